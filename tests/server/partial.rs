@@ -9,7 +9,7 @@ const SMALL: &str = "# small\n";
 const LARGE: usize = 4096;
 
 #[test]
-fn a_filter_leaves_out_what_git_would_leave_out() {
+fn filters_omit_the_same_objects_as_git() {
     let server = server_with_two_revisions();
     for filter in [
         "blob:none",
@@ -34,7 +34,7 @@ fn a_filter_leaves_out_what_git_would_leave_out() {
 }
 
 #[test]
-fn what_was_left_out_comes_when_it_is_checked_out() {
+fn omitted_objects_are_fetched_on_checkout() {
     let server = server_with_two_revisions();
     for filter in ["--filter=blob:none", "--filter=blob:limit=1k", "--filter=tree:0"] {
         for git in server.gits(&["0", "2"]) {
@@ -47,7 +47,7 @@ fn what_was_left_out_comes_when_it_is_checked_out() {
 }
 
 #[test]
-fn only_what_is_checked_out_comes() {
+fn only_checked_out_blobs_are_fetched() {
     let server = server_with_two_revisions();
     for git in server.gits(&["0", "2"]) {
         let clone = git.clone_with("default", &["--filter=blob:none"]);
@@ -59,7 +59,7 @@ fn only_what_is_checked_out_comes() {
 }
 
 #[test]
-fn a_partial_clone_follows_and_pushes() {
+fn partial_clone_can_pull_and_push() {
     let server = server_with_two_revisions();
     for filter in ["--filter=blob:none", "--filter=tree:0"] {
         for git in server.gits(&["0", "2"]) {
@@ -75,7 +75,7 @@ fn a_partial_clone_follows_and_pushes() {
 }
 
 #[test]
-fn a_clone_can_be_partial_and_shallow() {
+fn clone_can_be_partial_and_shallow() {
     let server = server_with_two_revisions();
     for git in server.gits(&["0", "2"]) {
         let clone = git.clone_with("default", &["--depth=1", "--filter=blob:none"]);
@@ -86,7 +86,7 @@ fn a_clone_can_be_partial_and_shallow() {
 }
 
 #[test]
-fn a_filter_that_does_not_work_is_refused_with_those_that_do() {
+fn unsupported_filter_error_lists_the_supported_filters() {
     let server = Server::start();
     for git in server.gits(&["0", "2"]) {
         let said =
@@ -96,7 +96,7 @@ fn a_filter_that_does_not_work_is_refused_with_those_that_do() {
     }
 }
 
-/// `default/small.conf`, changed in the second one, and `default/large.conf`.
+/// Commits `default/small.conf` and `default/large.conf`, then modifies the small file.
 fn server_with_two_revisions() -> Server {
     let server = Server::start();
     let clone = server.git().clone_of("default");

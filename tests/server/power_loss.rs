@@ -1,4 +1,4 @@
-//! A commit is acknowledged when the log has it. A loss of power may leave its files in the repository empty.
+//! A commit is acknowledged once it is in the log, so a power loss can leave its files in the repository empty.
 
 use std::fs;
 
@@ -7,11 +7,11 @@ use crate::fixture::{Options, Server, eventually, succeeds};
 enum Lost {
     Reference,
     Pack,
-    /// The pack of several commits, whose name no entry has.
+    /// A merged pack for several commits, which no log entry names.
     Batch,
 }
 
-/// Returns false if a checkpoint came before the kill: nothing can be lost after that.
+/// Returns false if a checkpoint happened before the kill, in which case nothing can be lost.
 fn loses_power(branch: &str, lost: &[Lost]) -> bool {
     let mut server = Server::start();
     let push = |server: &Server, content: &str| {
@@ -58,20 +58,20 @@ fn loses_power(branch: &str, lost: &[Lost]) -> bool {
 }
 
 #[test]
-fn a_commit_whose_reference_is_empty_is_applied_again() {
+fn commit_with_an_empty_ref_is_replayed() {
     for branch in ["boot", "topic"] {
         assert!((0..20).any(|_| loses_power(branch, &[Lost::Reference])));
     }
 }
 
 #[test]
-fn a_commit_whose_reference_and_pack_are_empty_is_applied_again() {
+fn commit_with_an_empty_ref_and_pack_is_replayed() {
     for branch in ["boot", "topic"] {
         assert!((0..20).any(|_| loses_power(branch, &[Lost::Reference, Lost::Pack])));
     }
 }
 
 #[test]
-fn an_empty_pack_that_no_commit_replaces_is_moved_away() {
+fn empty_batch_pack_is_moved_aside() {
     assert!((0..20).any(|_| loses_power("boot", &[Lost::Batch])));
 }

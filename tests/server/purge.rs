@@ -1,4 +1,4 @@
-//! A purge of the package deletes the files that the server makes, and no others.
+//! Purging the package deletes only the files that the server created.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::fixture::{Server, succeeds};
 
-/// Deletes the files that packaging/lib/made lists, and returns their names.
+/// Runs the purge script, and returns its list of the files that it did not delete.
 fn purge(server: &Server) -> String {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/lib/made");
     let shell = "set -e; . \"$1\"; delete_state \"$2\"";
@@ -24,7 +24,7 @@ fn used() -> Server {
 }
 
 #[test]
-fn nothing_is_left_of_what_the_server_has_made() {
+fn purge_deletes_everything_the_server_created() {
     let server = used();
     assert_eq!(purge(&server), "");
     let left = fs::read_dir(server.root.join("var/ecconfigd")).unwrap();
@@ -33,7 +33,7 @@ fn nothing_is_left_of_what_the_server_has_made() {
 }
 
 #[test]
-fn what_others_have_put_there_stays_and_is_told_of() {
+fn purge_keeps_and_reports_other_files() {
     let server = used();
     let state = server.root.join("var/ecconfigd");
     let copy = |to: &str| {
@@ -66,6 +66,7 @@ fn what_others_have_put_there_stays_and_is_told_of() {
         assert!(told.contains(&line), "{path}: {told}");
     }
     assert_eq!(told.lines().count(), expected.len(), "{told}");
-    let whole = |path: &Path| path.join("HEAD").is_file() && path.join("objects/pack").is_dir();
-    assert!(whole(&state.join("repo/east")));
+    let is_repository =
+        |path: &Path| path.join("HEAD").is_file() && path.join("objects/pack").is_dir();
+    assert!(is_repository(&state.join("repo/east")));
 }

@@ -1,10 +1,10 @@
-//! A commit upon an older revision is put on top of the newest one, if its client asks for that.
+//! The server rebases a commit onto the newest revision if the client requests it.
 
 use std::fs;
 
 use crate::fixture::{Clone, Server, succeeds};
 
-/// Pushes the clone's last commit without asking where the branch is, and returns the report.
+/// Pushes the clone's last commit without first requesting the refs, and returns the status report.
 fn push(server: &Server, clone: &Clone, header: &str) -> String {
     let (old, new, file) = (clone.rev("@~"), clone.rev("@"), server.root.join("body"));
     fs::write(&file, format!("{new}\n^{old}\n")).unwrap();
@@ -31,7 +31,7 @@ fn push(server: &Server, clone: &Clone, header: &str) -> String {
 const ASKED: &str = "X-Config-Rebase: yes";
 
 #[test]
-fn only_on_request_and_only_over_changes_of_other_files() {
+fn rebases_only_on_request_and_without_overlapping_files() {
     let server = Server::start();
     let clones: Vec<Clone> = (0..5).map(|_| server.git().clone_of("default")).collect();
     clones[0].push_file("n1/a", "first");
@@ -55,12 +55,12 @@ fn only_on_request_and_only_over_changes_of_other_files() {
     for command in [&["pull"][..], &["revert", "--no-edit", "@"], &["push"]] {
         succeeds(clones[0].git(command));
     }
-    assert!(push(&server, &clones[4], ASKED).contains("fetch first"), "nor after it was undone");
+    assert!(push(&server, &clones[4], ASKED).contains("fetch first"), "not even after a revert");
     server.fsck("default");
 }
 
 #[test]
-fn two_changes_that_are_valid_alone_are_judged_together() {
+fn rebased_commit_is_validated_again() {
     let server = Server::start_with_checks();
     server
         .git()
@@ -72,14 +72,14 @@ fn two_changes_that_are_valid_alone_are_judged_together() {
     let second = server.git().clone_of("default");
     first.push_file("default/a.conf", "include \"b.conf\"\n");
     second.write("default/b.conf", "include \"a.conf\"\n");
-    second.commit("The other way round");
+    second.commit("Include a.conf");
     let told = push(&server, &second, ASKED);
     assert!(told.contains("ng refs/heads/boot") && told.contains("include"), "{told}");
     assert_eq!(server.revision("default"), 3);
 }
 
 #[test]
-fn a_signed_commit_is_not_rebased() {
+fn signed_commit_is_not_rebased() {
     let server = Server::start();
     let (clone, key) = (server.git().clone_of("default"), server.root.join("key"));
     server.git().clone_of("default").push_file("a", "first");

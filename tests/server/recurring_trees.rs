@@ -1,16 +1,15 @@
-//! Histories that come back to what was before, as every revert makes them: the same tree stands in
-//! several places, and each client must still get all that is below it.
+//! Histories in which the same tree recurs, as after a revert. Clients must still receive everything reachable from it.
 
 use std::collections::BTreeSet;
 use std::fs;
 
 use crate::fixture::{Clone, Server, all_gits, succeeds};
 
-/// Two directories in the states that these letters name; `-` lets one be away.
+/// The states of two directories in each commit. `-` means that the directory is absent.
 const STATES: &str = "aa ab aa bb ab -b aa a- bb aa ab aa";
 
 #[test]
-fn clones_and_updates_are_whole_with_each_protocol() {
+fn clones_and_fetches_are_complete_with_every_protocol() {
     let server = Server::start();
     let clone = with_history(&server);
     let commits = succeeds(clone.git(&["rev-list", "--topo-order", "HEAD"]));

@@ -1,4 +1,4 @@
-//! Which branches and tags may be created, moved and deleted, by whom, and what refusals tell.
+//! Which refs each account may create, update and delete, and the reasons given for rejections.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -10,17 +10,17 @@ use crate::fixture::{Clone, Server, fails, succeeds};
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
-fn two_thousand_tags_come_with_one_push_and_one_that_is_refused_stops_no_other() {
+fn one_rejected_tag_does_not_block_two_thousand_others() {
     let server = Server::start();
     let (clone, other) = (server.git().clone_of("default"), server.git().clone_of("default"));
-    // Each reference is a file: with this one there can be none of the name `taken`.
+    // This causes a directory/file conflict with the tag `taken`.
     succeeds(other.git(&["push", "--quiet", "origin", "HEAD:refs/tags/taken/one"]));
     let head = clone.rev("HEAD");
     let names = (0..1_999).map(|number| format!("day/{number}")).chain(["taken".to_owned()]);
     let tags: String = names.map(|name| format!("{head} refs/tags/{name}\n")).collect();
     let packed = clone.path.join(".git/packed-refs");
     let others = fs::read_to_string(&packed).unwrap();
-    // Without its first line, which says that it is sorted.
+    // Drop the header, which claims that the file is sorted.
     fs::write(
         packed,
         others.lines().skip(1).map(|line| format!("{line}\n")).collect::<String>() + &tags,
@@ -29,13 +29,13 @@ fn two_thousand_tags_come_with_one_push_and_one_that_is_refused_stops_no_other()
     let told = fails(clone.git(&["push", "--tags"]));
     assert_eq!(told.matches("[remote rejected]").count(), 1, "{told}");
     assert!(told.contains("taken and refs/tags/taken/one cannot both exist"), "{told}");
-    let there = server.bare("default", &["for-each-ref", "--format=%(refname)", "refs/tags/day"]);
-    assert_eq!(there.lines().count(), 1_999);
+    let created = server.bare("default", &["for-each-ref", "--format=%(refname)", "refs/tags/day"]);
+    assert_eq!(created.lines().count(), 1_999);
     clone.push_file("a.conf", "a\n");
 }
 
 #[test]
-fn a_branch_may_have_slashes_in_its_name_and_be_deleted() {
+fn branch_with_slashes_can_be_created_and_deleted() {
     let (server, clone) = server_and_clone();
     succeeds(push(&clone, &["boot:feature/a/b", "boot:feature/c"]));
     assert_eq!(refs(&server), ["heads/boot", "heads/feature/a/b", "heads/feature/c"]);
@@ -45,7 +45,7 @@ fn a_branch_may_have_slashes_in_its_name_and_be_deleted() {
 }
 
 #[test]
-fn a_branch_at_a_known_commit_needs_no_pack() {
+fn branch_at_an_existing_commit_adds_no_pack() {
     let (server, clone) = server_and_clone();
     let packs = || fs::read_dir(server.repository("default").join("objects/pack")).unwrap().count();
     let before = packs();
@@ -55,7 +55,7 @@ fn a_branch_at_a_known_commit_needs_no_pack() {
 }
 
 #[test]
-fn a_topic_branch_may_be_rewound() {
+fn topic_branch_can_be_force_pushed() {
     let (server, clone) = server_and_clone();
     clone.commit("Too much");
     succeeds(push(&clone, &["boot:topic"]));
@@ -64,7 +64,7 @@ fn a_topic_branch_may_be_rewound() {
 }
 
 #[test]
-fn a_reference_that_another_program_holds_for_a_moment_is_waited_for() {
+fn push_waits_for_a_briefly_locked_ref() {
     let (server, clone) = server_and_clone();
     let lock = server.repository("default").join("refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
@@ -72,7 +72,7 @@ fn a_reference_that_another_program_holds_for_a_moment_is_waited_for() {
     thread::scope(|scope| {
         let pushed = scope.spawn(|| push(&clone, &["boot"]));
         server.wait_for_entry(&commit);
-        // The server tries to take the lock a few milliseconds later, and for a second.
+        // The server starts trying the lock within milliseconds, and retries for a second.
         thread::sleep(Duration::from_millis(100));
         fs::remove_file(&lock).unwrap();
         succeeds(pushed.join().unwrap());
@@ -81,14 +81,14 @@ fn a_reference_that_another_program_holds_for_a_moment_is_waited_for() {
 }
 
 #[test]
-fn a_lock_that_stays_is_told() {
+fn persistent_lock_is_reported() {
     let (server, clone) = server_and_clone();
     succeeds(push(&clone, &["boot:topic"]));
     server.bare("default", &["pack-refs", "--all"]);
     clone.commit("Too early");
     for (lock, refspec, told) in [
-        ("refs/heads/boot.lock", "boot", "refs/heads/boot is locked by another program; try again"),
-        ("packed-refs.lock", ":topic", "packed-refs is locked by another program; try again"),
+        ("refs/heads/boot.lock", "boot", "refs/heads/boot is locked by another process; try again"),
+        ("packed-refs.lock", ":topic", "packed-refs is locked by another process; try again"),
     ] {
         let lock = server.repository("default").join(lock);
         fs::write(&lock, "").unwrap();
@@ -101,24 +101,24 @@ fn a_lock_that_stays_is_told() {
 }
 
 #[test]
-fn the_kept_branches_cannot_be_deleted() {
+fn protected_branches_cannot_be_deleted() {
     let (server, clone) = server_and_clone();
     succeeds(push(&clone, &["boot:running"]));
     for branch in ["boot", "running"] {
         let said = fails(push(&clone, &[&format!(":{branch}")]));
         assert!(said.contains("[remote rejected]"), "{said}");
-        assert!(said.contains("this branch cannot be deleted"), "{said}");
+        assert!(said.contains("protected branch cannot be deleted"), "{said}");
     }
     assert_eq!(refs(&server), ["heads/boot", "heads/running"]);
 }
 
 #[test]
-fn the_kept_branches_only_move_forward() {
+fn protected_branches_reject_non_fast_forwards() {
     let (server, clone) = server_and_clone();
     clone.push_file("default/a.conf", "a\n");
     succeeds(push(&clone, &["boot:running"]));
     succeeds(clone.git(&["checkout", "--quiet", "-b", "other", "boot~1"]));
-    clone.commit("Beside it");
+    clone.commit("Diverge");
     for target in ["boot", "running"] {
         for source in ["boot~1", "other"] {
             let said = fails(push(&clone, &[&format!("+{source}:{target}")]));
@@ -131,17 +131,17 @@ fn the_kept_branches_only_move_forward() {
 }
 
 #[test]
-fn only_branches_and_tags_are_kept() {
+fn only_branches_and_tags_can_be_pushed() {
     let (server, clone) = server_and_clone();
     for name in ["refs/notes/commits", "refs/meta/config", "refs/changes/1", "refs/replace/x"] {
         let said = fails(push(&clone, &[&format!("boot:{name}")]));
-        assert!(said.contains("only branches and tags are kept here"), "{said}");
+        assert!(said.contains("only branches and tags can be pushed"), "{said}");
     }
     assert_eq!(refs(&server), ["heads/boot"]);
 }
 
 #[test]
-fn no_name_hides_another_one_or_is_taken_for_it() {
+fn ambiguous_ref_names_are_rejected() {
     let (server, clone) = server_and_clone();
     let id = clone.rev("boot");
     for name in [
@@ -156,10 +156,10 @@ fn no_name_hides_another_one_or_is_taken_for_it() {
         &format!("refs/tags/{id}"),
     ] {
         let said = fails(push(&clone, &[&format!("boot:{name}")]));
-        assert!(said.contains("git would take this name for another thing"), "{name}: {said}");
+        assert!(said.contains("reserved or ambiguous ref name"), "{name}: {said}");
     }
     assert_eq!(refs(&server), ["heads/boot"]);
-    // A reference that an earlier version accepted can be deleted.
+    // A ref that an earlier version accepted can be deleted.
     server.bare("default", &["update-ref", "refs/tags/boot", &id]);
     let server = server.restart();
     assert_eq!(refs(&server), ["heads/boot", "tags/boot"]);
@@ -169,7 +169,7 @@ fn no_name_hides_another_one_or_is_taken_for_it() {
 }
 
 #[test]
-fn a_branch_with_the_digits_of_a_commit_does_not_stand_for_it() {
+fn branch_named_like_a_commit_id_does_not_shadow_the_commit() {
     let (server, clone) = server_and_clone();
     let old = clone.push_file("a.conf", "old\n");
     let new = clone.push_file("a.conf", "new\n");
@@ -179,20 +179,20 @@ fn a_branch_with_the_digits_of_a_commit_does_not_stand_for_it() {
 }
 
 #[test]
-fn a_branch_points_to_a_commit_and_a_tag_leads_to_one() {
+fn branches_and_tags_must_point_to_commits() {
     let (server, clone) = server_and_clone();
     tag(&clone, "v1", "boot");
     let said = fails(push(&clone, &["v1:refs/heads/topic"]));
     assert!(said.contains("a branch must point to a commit"), "{said}");
     for object in ["boot^{tree}", "boot:default/ecelerity.conf"] {
         let said = fails(push(&clone, &[&format!("{object}:refs/tags/v2")]));
-        assert!(said.contains("a tag must lead to a commit"), "{said}");
+        assert!(said.contains("a tag must point to a commit"), "{said}");
     }
     assert_eq!(refs(&server), ["heads/boot"]);
 }
 
 #[test]
-fn a_refused_branch_does_not_keep_the_others_from_moving() {
+fn rejected_ref_does_not_block_the_others() {
     let (server, clone) = server_and_clone();
     let said = fails(push(&clone, &["boot:a", "boot:refs/notes/x", "boot:b"]));
     assert!(said.contains("[new branch]") && said.contains("[remote rejected]"), "{said}");
@@ -200,7 +200,7 @@ fn a_refused_branch_does_not_keep_the_others_from_moving() {
 }
 
 #[test]
-fn names_in_each_others_way_are_refused() {
+fn directory_file_conflicts_are_rejected() {
     let (server, clone) = server_and_clone();
     succeeds(push(&clone, &["boot:topic"]));
     for name in ["topic/a", "boot/a", "topic/a/b"] {
@@ -215,7 +215,7 @@ fn names_in_each_others_way_are_refused() {
 }
 
 #[test]
-fn of_names_in_each_others_way_an_atomic_push_makes_none() {
+fn atomic_push_with_a_directory_file_conflict_creates_nothing() {
     let (server, clone) = server_and_clone();
     let said = fails(push(&clone, &["--atomic", "boot:refs/heads/a", "boot:refs/heads/a/b"]));
     assert!(said.contains("cannot both exist"), "{said}");
@@ -225,7 +225,7 @@ fn of_names_in_each_others_way_an_atomic_push_makes_none() {
 }
 
 #[test]
-fn an_atomic_push_moves_all_branches() {
+fn atomic_push_updates_all_refs() {
     let (server, clone) = server_and_clone();
     clone.commit("Second");
     succeeds(push(&clone, &["boot~1:refs/heads/old"]));
@@ -236,7 +236,7 @@ fn an_atomic_push_moves_all_branches() {
 }
 
 #[test]
-fn an_atomic_push_moves_no_branch_if_one_is_refused() {
+fn atomic_push_updates_nothing_if_one_ref_is_rejected() {
     let (server, clone) = server_and_clone();
     let before = clone.rev("boot");
     clone.commit("Second");
@@ -247,7 +247,7 @@ fn an_atomic_push_moves_no_branch_if_one_is_refused() {
 }
 
 #[test]
-fn an_atomic_push_moves_no_branch_if_one_has_been_moved_meanwhile() {
+fn atomic_push_updates_nothing_if_one_ref_is_stale() {
     let (server, clone) = server_and_clone();
     succeeds(push(&clone, &["boot:a", "boot:b", "boot:c"]));
     clone.commit("Second");
@@ -266,18 +266,18 @@ fn an_atomic_push_moves_no_branch_if_one_has_been_moved_meanwhile() {
 }
 
 #[test]
-fn an_atomic_push_that_fails_half_way_is_undone() {
+fn atomic_push_is_rolled_back_after_a_partial_failure() {
     let (server, clone) = server_and_clone();
     succeeds(push(&clone, &["boot:gone"]));
     server.bare("default", &["pack-refs", "--all"]);
     let before = clone.rev("boot");
     clone.commit("Second");
-    // libgit2 writes them in the order of a hash, which cannot be predicted.
+    // libgit2 writes the refs in hash order, which is unpredictable.
     let all = ["--atomic", "boot", "boot:a", "boot:b", "boot:c", "boot:d", ":gone"];
     let obstacle = server.repository("default").join("packed-refs.lock");
     fs::write(&obstacle, "").unwrap();
     let said = fails(push(&clone, &all));
-    assert!(said.contains("packed-refs is locked by another program"), "{said}");
+    assert!(said.contains("packed-refs is locked by another process"), "{said}");
     assert_eq!(refs(&server), ["heads/boot", "heads/gone"]);
     assert_eq!(server.git().clone_of("default").rev("boot"), before);
     fs::remove_file(&obstacle).unwrap();
@@ -285,7 +285,7 @@ fn an_atomic_push_that_fails_half_way_is_undone() {
 }
 
 #[test]
-fn who_comes_second_in_a_race_changes_nothing() {
+fn loser_of_a_race_changes_nothing() {
     let (server, clone) = server_and_clone();
     succeeds(push(&clone, &["boot:topic"]));
     clone.commit("Second");
@@ -302,7 +302,7 @@ fn who_comes_second_in_a_race_changes_nothing() {
 }
 
 #[test]
-fn a_tag_is_cloned_fetched_moved_and_deleted() {
+fn tags_can_be_cloned_updated_and_deleted() {
     let (server, clone) = server_and_clone();
     tag(&clone, "v1", "boot");
     tag(&clone, "v1-signed-off", "v1");
@@ -322,7 +322,7 @@ fn a_tag_is_cloned_fetched_moved_and_deleted() {
 }
 
 #[test]
-fn a_tag_can_be_all_that_is_wanted() {
+fn tag_can_be_the_only_want() {
     let (server, clone) = server_and_clone();
     succeeds(clone.git(&["checkout", "--quiet", "--detach"]));
     let commit = clone.commit("On no branch");
@@ -340,7 +340,7 @@ fn a_tag_can_be_all_that_is_wanted() {
 }
 
 #[test]
-fn a_tag_comes_with_the_commit_it_names() {
+fn tags_are_included_with_their_commits() {
     let (server, clone) = server_and_clone();
     for (number, git) in server.gits(&["0", "2"]).into_iter().enumerate() {
         let other = git.clone_of("default");
@@ -361,7 +361,7 @@ fn a_tag_comes_with_the_commit_it_names() {
 }
 
 #[test]
-fn ls_remote_shows_what_tags_lead_to() {
+fn ls_remote_shows_peeled_tags() {
     let (server, clone) = server_and_clone();
     tag(&clone, "v1", "boot");
     tag(&clone, "v2", "v1");
@@ -377,7 +377,7 @@ fn ls_remote_shows_what_tags_lead_to() {
 }
 
 #[test]
-fn the_service_account_writes_the_running_configuration_only() {
+fn service_account_can_only_push_to_running() {
     let (server, clone) = server_and_clone();
     succeeds(push(&clone, &["boot:topic"]));
     let service = server.git().at(server.url_as("ecuser", "/config")).clone_of("default");
@@ -385,7 +385,7 @@ fn the_service_account_writes_the_running_configuration_only() {
     succeeds(push(&service, &["boot:running"]));
     for refused in ["boot", "boot:topic", "boot:other", "boot:refs/tags/v1", ":topic"] {
         let said = fails(push(&service, &[refused]));
-        assert!(said.contains("this account may write the branch running only"), "{said}");
+        assert!(said.contains("this account can only push to the running branch"), "{said}");
     }
     fails(push(&service, &[":running"]));
     fails(push(&service, &["+boot~1:running"]));
@@ -397,7 +397,7 @@ fn the_service_account_writes_the_running_configuration_only() {
 }
 
 #[test]
-fn a_merge_is_one_revision() {
+fn merge_is_one_revision() {
     let (server, clone) = server_and_clone();
     succeeds(clone.git(&["checkout", "--quiet", "-b", "topic"]));
     for file in ["default/a.conf", "default/b.conf"] {
@@ -414,7 +414,7 @@ fn a_merge_is_one_revision() {
 }
 
 #[test]
-fn a_merge_the_wrong_way_round_renumbers_and_says_so() {
+fn merge_with_swapped_parents_renumbers_revisions_and_warns() {
     let (server, clone) = server_and_clone();
     let other = server.git().clone_of("default");
     for file in ["default/a.conf", "default/b.conf"] {
@@ -447,7 +447,7 @@ fn tag(clone: &Clone, name: &str, target: &str) {
     succeeds(clone.git(&["tag", "--force", "--annotate", "--message", name, name, target]));
 }
 
-/// Lets another clone push after this one has read the references and before it pushes.
+/// Makes another clone push between this clone's ref advertisement and its push.
 #[track_caller]
 fn race(server: &Server, loser: &Clone, pushed: &str) -> Clone {
     let winner = server.git().clone_of("default");
@@ -462,7 +462,7 @@ fn race(server: &Server, loser: &Clone, pushed: &str) -> Clone {
     winner
 }
 
-/// The names of all references of the bare repository.
+/// The names of all refs in the bare repository.
 fn refs(server: &Server) -> Vec<String> {
     let list = server.bare("default", &["for-each-ref", "--format=%(refname:lstrip=1)"]);
     list.lines().map(str::to_owned).collect()

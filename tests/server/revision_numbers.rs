@@ -1,4 +1,4 @@
-//! The cache of revision numbers on disk: even if it is damaged, clients get the right numbers.
+//! Clients get correct revision numbers even if the on-disk revision index is corrupt.
 
 use std::fs;
 
@@ -27,7 +27,7 @@ fn assert_numbers(server: &Server) {
 }
 
 #[test]
-fn they_are_the_same_after_a_start_and_after_changes_by_hand() {
+fn numbers_are_correct_after_restarts_and_manual_updates() {
     let server = Server::start();
     with_revisions(&server, 6);
     let server = server.restart();
@@ -40,18 +40,18 @@ fn they_are_the_same_after_a_start_and_after_changes_by_hand() {
 }
 
 #[test]
-fn a_damaged_or_missing_file_is_made_again() {
+fn corrupt_or_missing_index_is_rebuilt() {
     let mut server = Server::start();
     with_revisions(&server, 6);
-    let whole = fs::read(server.state(FILE)).unwrap();
-    let mut changed = whole.clone();
+    let intact = fs::read(server.state(FILE)).unwrap();
+    let mut changed = intact.clone();
     changed[30] ^= 1;
-    let [cut, long] = [whole[..100].to_vec(), [&whole[..], &[0; 4096]].concat()];
+    let [cut, long] = [intact[..100].to_vec(), [&intact[..], &[0; 4096]].concat()];
     for content in [changed, cut, long, Vec::new()] {
         fs::write(server.state(FILE), content).unwrap();
         server = server.restart();
         assert_numbers(&server);
-        assert_eq!(fs::read(server.state(FILE)).unwrap(), whole);
+        assert_eq!(fs::read(server.state(FILE)).unwrap(), intact);
     }
     fs::remove_file(server.state(FILE)).unwrap();
     server = server.restart();

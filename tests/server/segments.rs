@@ -1,5 +1,5 @@
-//! Fetches are answered from segments that are kept. What clients get must be what a pack made for
-//! them would hold, and must not depend on what lies in the cache.
+//! Fetches are served from cached segments. Clients must receive the same objects as from a freshly built pack,
+//! regardless of the state of the cache.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -30,7 +30,7 @@ fn objects(clone: &Clone) -> BTreeSet<String> {
     list.lines().map(str::to_owned).collect()
 }
 
-/// The objects that a repository's references reach.
+/// The objects that are reachable from a repository's refs.
 fn reached(clone: &Clone) -> BTreeSet<String> {
     let list = succeeds(clone.git(&["rev-list", "--objects", "--no-object-names", "--all"]));
     list.lines().map(str::to_owned).collect()
@@ -39,16 +39,15 @@ fn reached(clone: &Clone) -> BTreeSet<String> {
 /// Checks that only wanted objects were sent.
 #[track_caller]
 fn exact(clone: &Clone) {
-    let (came, wanted) = (objects(clone), reached(clone));
-    let more: Vec<String> = came.difference(&wanted).map(|id| described(clone, id)).collect();
-    assert!(more.is_empty(), "more came than was wanted: {more:#?}");
+    let (received, wanted) = (objects(clone), reached(clone));
+    let extra: Vec<String> = received.difference(&wanted).map(|id| described(clone, id)).collect();
+    assert!(extra.is_empty(), "received unwanted objects: {extra:#?}");
 }
 
 fn described(clone: &Clone, id: &str) -> String {
     format!("{id}: {}", succeeds(clone.git(&["cat-file", "-p", id])))
 }
 
-/// Brings a mirror up to date.
 #[track_caller]
 fn update(mirror: &Clone, server: &Server) {
     let url = server.git().url("default");
@@ -61,16 +60,16 @@ fn check(clone: &Clone, server: &Server) {
     exact(clone);
     let refs = |text: String| -> BTreeSet<String> { text.lines().map(str::to_owned).collect() };
     let format = "--format=%(objectname) %(refname)";
-    let there = refs(server.bare("default", &["for-each-ref", format]));
-    assert_eq!(refs(succeeds(clone.git(&["for-each-ref", format]))), there);
+    let expected = refs(server.bare("default", &["for-each-ref", format]));
+    assert_eq!(refs(succeeds(clone.git(&["for-each-ref", format]))), expected);
 }
 
-/// A random number from 0 up to a limit.
+/// A random number in `0..end`.
 fn below(random: &mut Random, end: usize) -> usize {
     ((random.fraction() * end as f64) as usize).min(end - 1)
 }
 
-/// A random change like those that people make.
+/// Pushes a random, realistic change.
 fn change(random: &mut Random, writer: &Clone, number: usize) {
     let git = |arguments: &[&str]| _ = succeeds(writer.git(arguments));
     let file = format!("default/{}/{}.conf", below(random, 3), below(random, 4));
@@ -110,18 +109,18 @@ fn change(random: &mut Random, writer: &Clone, number: usize) {
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
-fn clones_and_updates_of_random_histories_hold_exactly_what_is_wanted() {
+fn random_histories_are_fetched_exactly() {
     follow(&mut Random::new());
 }
 
-/// Makes a random history, and updates mirrors of it now and then.
+/// Generates a random history, and updates mirrors of it at random times.
 fn follow(random: &mut Random) {
     let server = Server::start();
     let writer = server.git().clone_of("default");
     writer.push_file("default/second.conf", "first");
     let mut mirrors = vec![server.git().clone_with("default", &["--mirror"])];
     let has_segments = || segments(&server, "update-").len() > 5;
-    // Some seeds draw hardly anything but tags and branches, which need no segments.
+    // Some seeds generate mostly tags and branches, which need no segments.
     for number in (0..100).take_while(|number| *number < 25 || !has_segments()) {
         change(random, &writer, number);
         if below(random, 3) == 0 {
@@ -130,7 +129,7 @@ fn follow(random: &mut Random) {
         let index = below(random, mirrors.len());
         update(&mirrors[index], &server);
     }
-    assert!(has_segments(), "no segments have been made");
+    assert!(has_segments(), "no segments were built");
     for program in all_gits() {
         for version in ["0", "1", "2"] {
             let git = server.git().program(&program).option(&format!("protocol.version={version}"));
@@ -147,16 +146,16 @@ fn follow(random: &mut Random) {
     }
 }
 
-/// With the same commits one wanted a tag that another had, and got the other's answer.
+/// Clients that want the same commits but different tags must not share a cached pack.
 #[test]
-fn a_history_in_which_some_lack_tags_that_others_have() {
+fn clients_with_different_tags_get_different_packs() {
     const SEED: u64 = 1_795_392_920;
     follow(&mut Random::from(SEED));
 }
 
-/// git follows a tag if the commit comes to which it points.
+/// git auto-follows a tag if it receives the tagged commit.
 #[test]
-fn a_clone_of_a_branch_has_nothing_of_what_the_branch_was_before() {
+fn clone_of_a_force_pushed_branch_has_none_of_its_old_commits() {
     let server = Server::start();
     let writer = server.git().clone_of("default");
     let git = |arguments: &[&str]| _ = succeeds(writer.git(arguments));
@@ -173,7 +172,7 @@ fn a_clone_of_a_branch_has_nothing_of_what_the_branch_was_before() {
 }
 
 #[test]
-fn damaged_and_missing_segments_are_made_again() {
+fn corrupt_and_missing_segments_are_rebuilt() {
     let mut server = Server::start();
     let writer = server.git().clone_of("default");
     let old = server.git().clone_with("default", &["--mirror"]);
@@ -210,7 +209,7 @@ fn damaged_and_missing_segments_are_made_again() {
 }
 
 #[test]
-fn segments_stay_true_when_the_repository_is_rewritten_by_hand() {
+fn segments_stay_valid_after_a_manual_history_rewrite() {
     let server = Server::start();
     let writer = server.git().clone_of("default");
     let old = server.git().clone_with("default", &["--mirror"]);
@@ -234,7 +233,7 @@ fn segments_stay_true_when_the_repository_is_rewritten_by_hand() {
 }
 
 #[test]
-fn a_pushed_pack_that_is_exact_is_sent_on_as_it_is() {
+fn exact_pushed_pack_is_reused_as_a_segment() {
     let server = Server::start();
     let writer = server.git().clone_of("default");
     let text: String = (0..20_000).map(|number| format!("line {number}\n")).collect();
@@ -248,7 +247,7 @@ fn a_pushed_pack_that_is_exact_is_sent_on_as_it_is() {
 }
 
 #[test]
-fn old_segments_and_bases_are_not_kept_for_ever() {
+fn old_bases_are_evicted() {
     let server = Server::start();
     let writer = server.git().clone_of("default");
     for number in 0..6 {
@@ -271,7 +270,7 @@ fn old_segments_and_bases_are_not_kept_for_ever() {
 }
 
 #[test]
-fn who_waits_for_a_pack_that_another_is_given_holds_up_nobody_else() {
+fn waiting_for_a_shared_pack_does_not_block_other_clients() {
     let mut server = Server::start();
     server.stop();
     let blob = server.bare("default", &["hash-object", "-w", "HEAD"]);
@@ -303,7 +302,7 @@ fn who_waits_for_a_pack_that_another_is_given_holds_up_nobody_else() {
             (0..8).map(|n| scope.spawn(move || clone("held", format!("held{n}")))).collect();
         let others: Vec<_> = (0..5).map(|n| clone("boot", format!("boot{n}"))).collect();
         fs::rename(&aside, &object).unwrap();
-        eventually("all have their answers", || {
+        eventually("all clones have finished", || {
             // This unblocks a process that has opened the pipe, and does nothing otherwise.
             let flags = nix::libc::O_NONBLOCK;
             drop(fs::File::options().write(true).custom_flags(flags).open(&pipe));
@@ -312,6 +311,6 @@ fn who_waits_for_a_pack_that_another_is_given_holds_up_nobody_else() {
         others.into_iter().for_each(|other| _ = succeeds(other));
         let held = held.into_iter().map(|clone| clone.join().unwrap());
         let failed = held.filter(|clone| !clone.status.success()).count();
-        assert!(failed <= 1, "more failed than the one who read the pipe: {failed}");
+        assert!(failed <= 1, "only the clone that read the pipe may fail, but {failed} did");
     });
 }

@@ -1,5 +1,5 @@
-//! Cut histories. The measure is git itself: the same commands, given to git for the bare
-//! repository on the disk, must lead to the same history.
+//! Shallow clones. git is the oracle: running the same commands against the bare repository on disk must produce the
+//! same history.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,12 +9,12 @@ use crate::fixture::{Clone, Git, Server, fails, run_with_input, succeeds};
 
 /// Number of commits on the first branch of the history in these tests.
 const COMMITS: u64 = 8;
-/// The day of the first commit. Each further one is a day later.
+/// The time of the first commit. Each later commit is one day newer.
 const FIRST_DAY: u64 = 1_600_000_000;
 const DAY: u64 = 86_400;
 
 #[test]
-fn a_clone_is_as_deep_as_it_was_asked_to_be() {
+fn clone_has_the_requested_depth() {
     let server = server_with_history();
     for depth in ["--depth=1", "--depth=2", "--depth=4", "--depth=5", "--depth=100"] {
         compare(&server, &[depth], &[]);
@@ -22,7 +22,7 @@ fn a_clone_is_as_deep_as_it_was_asked_to_be() {
 }
 
 #[test]
-fn a_clone_is_cut_on_all_branches_and_at_tags() {
+fn depth_applies_to_all_branches_and_tags() {
     let server = server_with_history();
     compare(&server, &["--depth=2", "--no-single-branch"], &[]);
     compare(&server, &["--depth=1", "--branch=v4"], &[]);
@@ -30,7 +30,7 @@ fn a_clone_is_cut_on_all_branches_and_at_tags() {
 }
 
 #[test]
-fn a_clone_is_cut_by_date() {
+fn shallow_since_matches_git() {
     let server = server_with_history();
     for day in [1, 3, 4, COMMITS] {
         compare(&server, &[&since(day), "--no-single-branch"], &[]);
@@ -38,7 +38,7 @@ fn a_clone_is_cut_by_date() {
 }
 
 #[test]
-fn a_clone_is_cut_at_a_tag_or_a_branch() {
+fn shallow_exclude_matches_git() {
     let server = server_with_history();
     compare(&server, &["--shallow-exclude=v4"], &[]);
     compare(&server, &["--shallow-exclude=side"], &[]);
@@ -47,7 +47,7 @@ fn a_clone_is_cut_at_a_tag_or_a_branch() {
 }
 
 #[test]
-fn a_cut_history_can_be_made_deeper() {
+fn shallow_clone_can_be_deepened() {
     let server = server_with_history();
     compare(&server, &["--depth=1"], &[&["--deepen=1"], &["--deepen=2"], &["--deepen=100"]]);
     compare(&server, &["--depth=1"], &[&["--depth=3"], &["--depth=6"], &["--depth=100"]]);
@@ -57,7 +57,7 @@ fn a_cut_history_can_be_made_deeper() {
 }
 
 #[test]
-fn a_history_can_be_made_less_deep() {
+fn history_can_be_shortened() {
     let server = server_with_history();
     compare(&server, &["--depth=6"], &[&["--depth=2"], &["--depth=4"]]);
     compare(&server, &[], &[&["--depth=2"], &["--unshallow"]]);
@@ -65,7 +65,7 @@ fn a_history_can_be_made_less_deep() {
 }
 
 #[test]
-fn an_unshallowed_clone_has_all_that_a_whole_one_has() {
+fn unshallowed_clone_matches_a_full_clone() {
     let server = server_with_history();
     for git in server.gits(&["0", "2"]) {
         let (cut, whole) = (git.clone_with("default", &["--depth=1"]), git.clone_of("default"));
@@ -78,7 +78,7 @@ fn an_unshallowed_clone_has_all_that_a_whole_one_has() {
 }
 
 #[test]
-fn a_shallow_clone_fetches_what_is_new() {
+fn shallow_clone_fetches_new_commits() {
     let server = server_with_history();
     let mut gits = vec![on_disk(&server)];
     gits.extend(server.gits(&["0", "2"]));
@@ -92,7 +92,7 @@ fn a_shallow_clone_fetches_what_is_new() {
     };
     writer.push_file("default/a.conf", "# new\n");
     fetch_and_compare(&[]);
-    // The branch begins below the cut, so more than the new commits is missing.
+    // The branch starts below the shallow boundary, so the clone lacks more than the new commits.
     succeeds(writer.git(&["checkout", "--quiet", "-b", "old", "v2"]));
     writer.commit("On an old one");
     succeeds(writer.git(&["checkout", "--quiet", "boot"]));
@@ -104,7 +104,7 @@ fn a_shallow_clone_fetches_what_is_new() {
 }
 
 #[test]
-fn a_push_from_a_shallow_clone_is_whole() {
+fn push_from_a_shallow_clone_is_complete() {
     let server = server_with_history();
     for (number, git) in server.gits(&["0", "2"]).into_iter().enumerate() {
         let clone = git.clone_with("default", &["--depth=1"]);
@@ -115,7 +115,7 @@ fn a_push_from_a_shallow_clone_is_whole() {
 }
 
 #[test]
-fn a_cut_that_leaves_nothing_is_refused_in_gits_own_words() {
+fn invalid_shallow_requests_are_rejected_with_gits_wording() {
     let server = server_with_history();
     for git in server.gits(&["0", "2"]) {
         let said = fails(try_clone(&git, &since(1000)));
@@ -125,7 +125,7 @@ fn a_cut_that_leaves_nothing_is_refused_in_gits_own_words() {
     }
 }
 
-/// Does the same with each protocol of the server and with git alone, and compares after each step.
+/// Runs the same steps with each protocol version and with git alone, and compares the results of each step.
 #[track_caller]
 fn compare(server: &Server, clone: &[&str], fetches: &[&[&str]]) {
     let measure = steps(&on_disk(server), clone, fetches);
@@ -152,7 +152,7 @@ fn steps(git: &Git, options: &[&str], fetches: &[&[&str]]) -> Vec<History> {
     histories
 }
 
-/// Which tags git follows by itself, and so from where it counts, depends on the transport.
+/// Which tags git auto-follows, and therefore where it counts the depth from, depends on the transport.
 #[track_caller]
 fn clone_without_tags(git: &Git, options: &[&str]) -> Clone {
     git.clone_with("default", &[&["--no-tags"], options].concat())
@@ -166,9 +166,9 @@ fn fetch(clone: &Clone, options: &[&str]) {
 #[derive(Debug, PartialEq)]
 struct History {
     refs: String,
-    /// The commits with those of their parents that are present.
+    /// The commits, each with its parents that are present.
     commits: String,
-    /// The commits at which the history is cut.
+    /// The shallow commits.
     ends: BTreeSet<String>,
 }
 
@@ -182,8 +182,7 @@ fn history(clone: &Clone) -> History {
     }
 }
 
-/// Eight commits, tags at each second one, the branch `side` from the second, merged into the
-/// sixth.
+/// Eight commits with a tag on every second one. The branch `side` forks from the second and merges into the sixth.
 fn server_with_history() -> Server {
     let server = Server::start();
     let clone = server.git().clone_of("default");

@@ -1,4 +1,4 @@
-//! A first clone gets the objects as the repository has stored them.
+//! A first clone reuses the repository's stored pack entries.
 
 use crate::fixture::{Server, succeeds};
 
@@ -7,13 +7,13 @@ fn text(lines: usize) -> String {
 }
 
 #[test]
-fn a_clone_is_complete_and_has_no_base_that_only_a_deleted_branch_had() {
+fn clone_is_complete_and_omits_unreachable_delta_bases() {
     let server = Server::start();
     let clone = server.git().clone_with("default", &["--depth", "100"]);
     for lines in 200..205 {
         clone.push_file("some.conf", text(lines));
     }
-    // git stores the longest version whole, and the others as deltas to it.
+    // git stores the longest version undeltified, and the others as deltas against it.
     clone.write("some.conf", text(220));
     clone.commit("Not for long");
     succeeds(clone.git(&["push", "--quiet", "origin", "HEAD:refs/heads/gone"]));
@@ -26,7 +26,7 @@ fn a_clone_is_complete_and_has_no_base_that_only_a_deleted_branch_had() {
 }
 
 #[test]
-fn objects_are_not_compressed_again() {
+fn objects_are_not_recompressed() {
     let server = Server::start();
     server.git().clone_with("default", &["--depth", "100"]).push_file("some.conf", text(30_000));
     server.bare("default", &["-c", "pack.compression=0", "repack", "-a", "-d", "-F", "-q"]);
