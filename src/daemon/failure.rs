@@ -260,9 +260,9 @@ impl From<takeover::Error> for Failure {
 impl From<tls::Error> for Failure {
     fn from(error: tls::Error) -> Self {
         match error {
-            tls::Error::Write(..) => Self::cannot_create(error),
+            tls::Error::Write(..) => Self::cannot_create(error.with_hint()),
             tls::Error::Tls(_) => Self::system(error),
-            _ => Self::config(error),
+            _ => Self::config(error.with_hint()),
         }
     }
 }
