@@ -24,8 +24,8 @@ pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings)
         found.sort_by_key(|diagnostic| diagnostic.span);
         for diagnostic in found {
             let mut is_preexisting = false;
-            if let Some(place) = known.iter().position(|old| is_same(old, &diagnostic)) {
-                known.swap_remove(place);
+            if let Some(index) = known.iter().position(|old| is_same(old, &diagnostic)) {
+                known.swap_remove(index);
                 if !is_changed || diagnostic.severity != Severity::Error {
                     continue;
                 }

@@ -30,8 +30,8 @@ pub fn read(text: &str) -> Result<Vec<Peer>, Diagnostic> {
 }
 
 fn add_all(option: &Assignment<'_>, peers: &mut Peers) -> Result<(), Diagnostic> {
-    let malformed = |place: &Assignment<'_>| {
-        invalid(place.name.span, "expected `peers = [ NAME = \"ADDRESS\" ... ]`")
+    let malformed = |at: &Assignment<'_>| {
+        invalid(at.name.span, "expected `peers = [ NAME = \"ADDRESS\" ... ]`")
     };
     let Value::Dictionary(entries, _) = &option.value else {
         return Err(malformed(option));

@@ -33,8 +33,8 @@ impl<'t> SeenOptions<'t> {
     ) -> Option<Diagnostic> {
         let spec = known.iter().find(|spec| spec.is_core() && has_one_value(spec))?;
         let (first_stanza, first) = match self.first.entry((path, std::ptr::from_ref(spec))) {
-            Entry::Vacant(place) => {
-                place.insert((stanza, option));
+            Entry::Vacant(entry) => {
+                entry.insert((stanza, option));
                 return None;
             }
             Entry::Occupied(first) => *first.get(),

@@ -40,7 +40,8 @@ pub(super) fn outline<'t>(text: &'t str, scope: &'t config::Scope<'t>) -> Outlin
         outline: Outline::default(),
         settings: SeenOptions::default(),
     };
-    reader.scope(scope, Parent { place: StatementScope::TopLevel, path: 0, needs_restart: false });
+    reader
+        .scope(scope, Parent { context: StatementScope::TopLevel, path: 0, needs_restart: false });
     reader.outline
 }
 
@@ -56,7 +57,7 @@ struct Reader<'t> {
 /// The context of a statement.
 #[derive(Clone, Copy)]
 struct Parent {
-    place: StatementScope,
+    context: StatementScope,
     /// A hash of the names and arguments of all enclosing stanzas.
     path: u64,
     /// Whether every change inside it requires a mail server restart.
@@ -73,7 +74,7 @@ impl<'t> Reader<'t> {
                 Statement::Include(include) => self.outline.includes.push(OutlineInclude {
                     path: include.path.text.into(),
                     span: include.path.span,
-                    place: parent.place,
+                    context: parent.context,
                 }),
             }
         }
@@ -81,33 +82,33 @@ impl<'t> Reader<'t> {
 
     fn option(&mut self, option: &'t Assignment<'t>, parent: Parent, stanza: usize) {
         let (name, known) = (option.name, specs(option.name.text));
-        self.name(name, Some(&option.value), known, parent.place);
-        if parent.place.is_core() {
+        self.name(name, Some(&option.value), known, parent.context);
+        if parent.context.is_core() {
             self.problem(name, address::option(option, known));
             let repeated = self.settings.add(parent.path, stanza, option, known);
             self.problem(name, repeated);
             self.outline.add_reference(option, known);
         }
-        if parent.needs_restart || parent.place.needs_restart(known) {
+        if parent.needs_restart || parent.context.needs_restart(known) {
             self.restart(name, parent, hash_of(&option.value));
         }
     }
 
     fn stanza(&mut self, stanza: &'t Stanza<'t>, parent: Parent) {
         let (name, known) = (stanza.name, specs(stanza.name.text));
-        self.name(name, None, known, parent.place);
-        let place = parent.place.of_stanza(OptionScope::named(name.text), known);
-        if let (StatementScope::Stanza(scope), Some(argument)) = (place, stanza.argument) {
+        self.name(name, None, known, parent.context);
+        let context = parent.context.of_stanza(OptionScope::named(name.text), known);
+        if let (StatementScope::Stanza(scope), Some(argument)) = (context, stanza.argument) {
             self.problem(name, address::argument(scope, argument));
             self.outline.define(scope, argument.text);
         }
         let argument = stanza.argument.map(|argument| argument.text.to_ascii_lowercase());
         let path = hash(&(parent.path, name.text.to_ascii_lowercase(), argument));
-        let needs_restart = parent.needs_restart || parent.place.needs_restart(known);
+        let needs_restart = parent.needs_restart || parent.context.needs_restart(known);
         if needs_restart && stanza.body.statements.is_empty() {
             self.restart(name, parent, path);
         }
-        self.scope(&stanza.body, Parent { place, path, needs_restart });
+        self.scope(&stanza.body, Parent { context, path, needs_restart });
     }
 
     /// Checks that an option or stanza exists and is valid in its scope. At the top level of a file, the scope depends
@@ -117,12 +118,12 @@ impl<'t> Reader<'t> {
         name: Word<'_>,
         value: Option<&Value<'_>>,
         known: &'static [OptionSpec],
-        place: StatementScope,
+        context: StatementScope,
     ) {
         let is_full = self.outline.problems.len() + self.outline.top_level_problems >= MAX_PROBLEMS;
         self.unknown_names += usize::from(known.is_empty());
         let is_full = is_full || self.unknown_names > MAX_COMPARED_NAMES;
-        match place {
+        match context {
             _ if is_full && known.is_empty() => {}
             StatementScope::Unknown => {}
             StatementScope::Stanza(scope) => {
@@ -151,7 +152,7 @@ impl<'t> Reader<'t> {
         let line = self.line(name.span.start);
         self.outline.restarts.push(Restart {
             name: name.text.into(),
-            place: parent.place,
+            context: parent.context,
             option: hash(&(parent.path, name.text.to_ascii_lowercase())),
             value,
             span: name.span,

@@ -76,13 +76,13 @@ pub(crate) fn wrong_scope(
     if core.is_empty() || core.iter().any(|spec| spec.is_example) || known.iter().any(is_valid) {
         return None;
     }
-    let mut place = describe_scopes(scopes.iter().copied());
+    let mut location = describe_scopes(scopes.iter().copied());
     if is_included && scopes != [OptionScope::Global] {
-        place.push_str(", where this file is included");
+        location.push_str(", where this file is included");
     }
     let valid_scopes =
         core.iter().flat_map(|spec| spec.scopes).copied().filter(|scope| scope.is_core());
-    let message = format!("{name} has no effect {place}");
+    let message = format!("{name} has no effect {location}");
     let help = format!("it is only valid {}", describe_scopes(valid_scopes));
     Some(Diagnostic::warning(span, Code::WrongScope, message).with_help(help))
 }

@@ -40,7 +40,7 @@ pub(crate) struct TopLevel {
 pub(crate) struct OutlineInclude {
     pub path: Box<str>,
     pub span: Span,
-    pub place: StatementScope,
+    pub context: StatementScope,
 }
 
 /// A reference to a stanza that some file must define.
@@ -56,7 +56,7 @@ pub(crate) struct Reference {
 #[derive(Clone, Debug)]
 pub(crate) struct Restart {
     pub name: Box<str>,
-    pub place: StatementScope,
+    pub context: StatementScope,
     /// A hash of the option's name and enclosing stanzas.
     pub option: u64,
     /// A hash of the value.
@@ -112,7 +112,7 @@ impl Outline {
         let message = |it: &TopLevel| it.problem.as_ref().map(|problem| problem.0.message.clone());
         self.defined == other.defined
             && are_same(&self.includes, &other.includes, |a, b| {
-                (&a.path, a.place) == (&b.path, b.place)
+                (&a.path, a.context) == (&b.path, b.context)
             })
             && are_same(&self.references, &other.references, |a, b| {
                 (a.stanzas, &a.name) == (b.stanzas, &b.name)

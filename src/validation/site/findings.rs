@@ -99,14 +99,14 @@ impl Site {
 /// Checks a top-level statement of a file that is included in the given scopes. It is only reported if it is invalid
 /// in all of them.
 fn top_level(statement: &TopLevel, scope_set: &BTreeSet<StatementScope>) -> Option<Diagnostic> {
-    let scope = |place: &StatementScope| match place {
+    let scope = |context: &StatementScope| match context {
         StatementScope::Stanza(scope) => Some(*scope),
         StatementScope::TopLevel | StatementScope::Unknown => None,
     };
     let scopes: Option<Vec<_>> = scope_set.iter().map(scope).collect();
     let is_known = !scope_set.is_empty() && scopes.is_some();
     match &statement.problem {
-        _ if scope_set.iter().any(|place| !place.is_core()) => None,
+        _ if scope_set.iter().any(|context| !context.is_core()) => None,
         Some(problem) if is_known || problem.1 => Some(problem.0.clone()),
         _ if !is_known => None,
         _ => wrong_scope(&statement.name, statement.span, statement.known, &scopes?, true),

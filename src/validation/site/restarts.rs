@@ -58,14 +58,14 @@ pub fn may_need_restart(before: &FileAnalysis, after: &FileAnalysis) -> bool {
 /// The file's restart-only options and their values, independent of their order.
 fn values(file: &FileAnalysis) -> Vec<(u64, u64, StatementScope)> {
     let options = file.outline.restarts.iter();
-    let mut values: Vec<_> = options.map(|it| (it.option, it.value, it.place)).collect();
+    let mut values: Vec<_> = options.map(|it| (it.option, it.value, it.context)).collect();
     values.sort_unstable();
     values
 }
 
 fn includes(file: &FileAnalysis) -> Vec<(&str, StatementScope)> {
     let includes = file.outline.includes.iter();
-    let mut includes: Vec<_> = includes.map(|it| (&*it.path, it.place)).collect();
+    let mut includes: Vec<_> = includes.map(|it| (&*it.path, it.context)).collect();
     includes.sort_unstable();
     includes
 }
@@ -88,11 +88,11 @@ fn options(site: &Site) -> HashMap<u64, Vec<Setting<'_>>> {
 
 /// Whether the mail server reads the option in one of these scopes.
 fn is_read(option: &Restart, scope_set: &BTreeSet<StatementScope>) -> bool {
-    let is_used = scope_set.iter().any(|place| *place != StatementScope::TopLevel);
+    let is_used = scope_set.iter().any(|context| *context != StatementScope::TopLevel);
     let known = specs(&option.name);
     is_used
-        && (option.place != StatementScope::TopLevel
-            || scope_set.iter().any(|place| place.needs_restart(known)))
+        && (option.context != StatementScope::TopLevel
+            || scope_set.iter().any(|context| context.needs_restart(known)))
 }
 
 /// The multiset difference of `settings` and `others`, by value.

@@ -35,7 +35,7 @@ pub(super) fn file_scopes(site: &Site) -> Vec<BTreeSet<StatementScope>> {
         for inclusion in site.includes_of(file) {
             let Some(include) = site.include(inclusion) else { continue };
             let inner =
-                if include.place == StatementScope::TopLevel { scope } else { include.place };
+                if include.context == StatementScope::TopLevel { scope } else { include.context };
             rest.extend(inclusion.target.files().iter().map(|&file| (file, inner)));
         }
     }
