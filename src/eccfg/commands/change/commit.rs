@@ -301,7 +301,7 @@ fn apply_edits(
                 printable_list(overlapping.iter().map(Vec::as_slice))
             ),
             [
-                "eccfg pull brings them here, or eccfg pull --now --retry if they are not for this node yet",
+                "to merge them, run `eccfg pull`",
                 "if their rollout has not reached this node or failed here, run `eccfg pull --now --retry`",
             ],
         ));
