@@ -15,7 +15,7 @@ use super::reload::set_pending;
 use super::report::{is_node_working_copy, known_name};
 use super::state::{AgentState, checked_out};
 use crate::Error;
-use crate::output::colours::Colours;
+use crate::output::color::Colours;
 use crate::output::patch::{PatchForm, PatchStyle};
 use crate::session::Session;
 use crate::settings::node_settings;

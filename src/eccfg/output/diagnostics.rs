@@ -6,7 +6,7 @@ use ecconfigd_client as client;
 use ecconfigd_momentum::config::Severity;
 use ecconfigd_validation::{Report, human, human_styled};
 
-use super::colours::Colours;
+use super::color::Colours;
 use crate::session::Session;
 use crate::validate::Comparison;
 

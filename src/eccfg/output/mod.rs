@@ -1,7 +1,7 @@
 //! Output and interactive prompts.
 
 pub mod changes;
-pub mod colours;
+pub mod color;
 pub mod diagnostics;
 pub mod logging;
 pub mod pager;
@@ -15,7 +15,7 @@ use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::print;
 use serde::Serialize;
 
-use self::colours::Colours;
+use self::color::Colours;
 use self::progress::ProgressDisplay;
 use crate::Error;
 use crate::session::Session;

@@ -4,7 +4,7 @@ use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, write_tree};
 use git2::{Delta, DiffFindOptions, DiffFormat, DiffOptions, DiffStatsFormat, Tree};
 
-use super::colours::{Colours, Ink};
+use super::color::{Colours, Ink};
 use crate::Error;
 
 /// The width of a diffstat, in columns.

@@ -12,7 +12,7 @@ use crate::Error;
 use crate::cli::args::CheckOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::cli::paths::{is_within, resolve};
-use crate::output::colours::Colours;
+use crate::output::color::Colours;
 use crate::session::Session;
 use crate::validate::{Comparison, GitClone, judge_file};
 

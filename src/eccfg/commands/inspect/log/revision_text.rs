@@ -15,7 +15,7 @@ use super::SelectedRevision;
 use crate::Error;
 use crate::cli::args::LogOptions;
 use crate::history::{ChangedPath, History, changed_paths, decode, format_time, with_account};
-use crate::output::colours::Ink;
+use crate::output::color::Ink;
 use crate::output::patch::{PatchForm, PatchStyle};
 use crate::session::Session;
 
