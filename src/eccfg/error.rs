@@ -104,7 +104,7 @@ impl Error {
 
     /// Whether another server might succeed. This one may be unreachable, joining, a witness, lagging, unaware of
     /// this node, or have a repository that is damaged or in CONFLICT.
-    pub(crate) fn is_of_one_server(&self) -> bool {
+    pub(crate) fn is_server_specific(&self) -> bool {
         use client::Error::{Conflict, Connection, NotFound, UnknownNode};
         matches!(
             self,

@@ -51,7 +51,7 @@ pub fn command() -> clap::Command {
 /// Runs eccfg with the arguments of this process.
 pub fn main() -> ExitCode {
     process::harden();
-    match cli::completion::answer_shell() {
+    match cli::completion::complete_if_requested() {
         Ok(false) => {}
         Ok(true) => return ExitCode::SUCCESS,
         Err(error) => {
@@ -59,7 +59,7 @@ pub fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
-    let arguments = match cli::spelling::normalise(std::env::args_os().collect()) {
+    let arguments = match cli::normalize::normalize(std::env::args_os().collect()) {
         Ok(arguments) => arguments,
         Err(error) => {
             print_failure(&error);

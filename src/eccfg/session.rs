@@ -28,9 +28,9 @@ pub struct Session {
     /// Loaded on first use.
     pub(crate) credentials: OnceCell<Credentials>,
     /// The credentials entered after the server rejected a cached password.
-    pub(crate) typed_again: OnceCell<Credentials>,
+    pub(crate) retry_credentials: OnceCell<Credentials>,
     /// The key presented to servers, if it differs from the key of the credentials.
-    pub(crate) shown_key: OnceCell<NodePrivateKey>,
+    pub(crate) presented_key: OnceCell<NodePrivateKey>,
     /// The user who invoked eccfg, looked up on first use.
     pub(crate) caller: OnceCell<CallingUser>,
     /// Whether to pull the latest revision even if its rollout has not reached this node.
@@ -40,7 +40,7 @@ pub struct Session {
     /// Set if the user has specified a signing key.
     pub(crate) signer: RefCell<Option<Signer>>,
     /// The diagnostics printed so far, so that the server's copies are not repeated.
-    pub(crate) told: RefCell<String>,
+    pub(crate) shown: RefCell<String>,
     environment: OnceCell<Environment>,
     pager: RefCell<Option<Pager>>,
 }
@@ -54,13 +54,13 @@ impl Session {
             output: Output::new(options.quiet),
             options,
             credentials: OnceCell::new(),
-            typed_again: OnceCell::new(),
-            shown_key: OnceCell::new(),
+            retry_credentials: OnceCell::new(),
+            presented_key: OnceCell::new(),
             caller: OnceCell::new(),
             skips_waves: Cell::default(),
             proposes: Cell::default(),
             signer: RefCell::default(),
-            told: RefCell::default(),
+            shown: RefCell::default(),
             environment: OnceCell::new(),
             pager: RefCell::new(None),
         })
@@ -75,7 +75,7 @@ impl Session {
     ///
     /// # Errors
     /// [`Error::File`] if standard output cannot be redirected.
-    pub fn show_pages(&self) -> Result<(), Error> {
+    pub fn start_paging(&self) -> Result<(), Error> {
         let mut pager = self.pager.borrow_mut();
         let shown = pager.as_mut().map_or(Ok(()), Pager::show);
         shown.map_err(Error::file("standard output".as_ref()))
@@ -105,11 +105,11 @@ impl Session {
     pub fn working_copy(&self) -> Result<WorkingCopy, Error> {
         let paths = self.paths()?;
         WorkingCopy::open(&paths)?.ok_or_else(|| {
-            let how = match paths.tree.join(ecconfigd_worktree::SVN).exists() {
+            let hint = match paths.tree.join(ecconfigd_worktree::SVN).exists() {
                 true => "to convert the Subversion working copy there, run `eccfg takeover`",
                 false => "to create one, run `eccfg bootstrap HOST`",
             };
-            Error::refused(format!("no working copy found in {}", paths.tree.display()), [how])
+            Error::refused(format!("no working copy found in {}", paths.tree.display()), [hint])
         })
     }
 

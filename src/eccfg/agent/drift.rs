@@ -15,8 +15,8 @@ use super::reload::set_pending;
 use super::report::{is_node_working_copy, known_name};
 use super::state::{AgentState, checked_out};
 use crate::Error;
-use crate::output::color::Colours;
-use crate::output::patch::{PatchForm, PatchStyle};
+use crate::output::color::Colors;
+use crate::output::patch::{PatchFormat, PatchStyle};
 use crate::session::Session;
 use crate::settings::node_settings;
 
@@ -85,7 +85,7 @@ pub fn save_edits(
 
 /// Consumes the working copy, because it can no longer write objects to disk afterwards.
 fn patch(working_copy: WorkingCopy) -> Result<Vec<u8>, Error> {
-    let style = PatchStyle { colours: Colours::NONE, form: PatchForm::Lines };
+    let style = PatchStyle { colors: Colors::NONE, form: PatchFormat::Lines };
     let mut patch = Vec::new();
     for (number, checkout) in working_copy.checkouts.iter().enumerate() {
         checkout.keep_new_objects_in_memory()?;

@@ -34,7 +34,7 @@ pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
     let result = match pull_with_failover(OlderRevision::Refused) {
         Err(error @ Error::Older { .. }) if older != OlderRevision::Refused => {
             pull_with_failover(older).map_err(|retry_error| {
-                if retry_error.is_of_one_server() { error } else { retry_error }
+                if retry_error.is_server_specific() { error } else { retry_error }
             })
         }
         result => result,

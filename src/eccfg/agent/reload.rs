@@ -8,7 +8,7 @@ use super::rejection::quote_details;
 use super::shell::{ShellCommand, has_succeeded, mail_server_command};
 use super::state::AgentState;
 use crate::Error;
-use crate::output::logging::tell_journal;
+use crate::output::logging::log_to_journal;
 use crate::session::Session;
 
 /// The default: a command for the mail server's console.
@@ -99,7 +99,7 @@ pub fn reload(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> 
 pub fn after_interrupted_trial(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
     let message = "reverted an update that was interrupted before it passed its checks";
     session.output.warn(message);
-    tell_journal(message);
+    log_to_journal(message);
     match AgentState::load(&paths.state).reload_pending && is_enabled(session)? {
         true => reload_previous_files(session, paths),
         false => Ok(()),

@@ -18,7 +18,7 @@ use super::reload::reload_command;
 use super::report::node_name;
 use super::state::{AgentState, ids};
 use crate::Error;
-use crate::output::logging::tell_journal;
+use crate::output::logging::log_to_journal;
 use crate::session::Session;
 use crate::validate::{Comparison, may_need_restart};
 
@@ -66,7 +66,7 @@ pub fn warn_after_update(session: &Session, working_copy: &WorkingCopy, change: 
     for reason in pending.reasons() {
         let message = format!("restart the mail server to apply {reason}");
         session.output.warn(&message);
-        tell_journal(&message);
+        log_to_journal(&message);
     }
     let pending = Some(pending).filter(|pending| !pending.reasons().is_empty());
     if let Err(error) = AgentState::update(&working_copy.paths.state, |it| it.restart = pending) {

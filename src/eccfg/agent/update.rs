@@ -24,7 +24,7 @@ use super::state::{AgentState, checked_out, ids};
 use super::{reload, report};
 use crate::Error;
 use crate::output::changes;
-use crate::output::logging::tell_journal;
+use crate::output::logging::log_to_journal;
 use crate::session::Session;
 
 /// How to update the working copy. The default is `eccfg pull` without options.
@@ -131,7 +131,7 @@ impl<'a> Update<'a> {
         }
         // Done last, so that it does not delay a new revision.
         if self.mode.is_automatic
-            && !result.as_ref().is_err_and(Error::is_of_one_server)
+            && !result.as_ref().is_err_and(Error::is_server_specific)
             && let Err(error) = save_edits(self.session, remote, working_copy)
         {
             tracing::debug!("cannot upload the patch of local changes: {error}");
@@ -311,7 +311,7 @@ impl<'a> Update<'a> {
                 let error = Error::Rejected { rejection, is_repeat: false };
                 // The timer stays silent about a revision that is already rejected, so this may be the only entry.
                 let line = Message::new(&error).one_line();
-                tell_journal(&format!("{line}; {}", error.hints().join("; ")));
+                log_to_journal(&format!("{line}; {}", error.hints().join("; ")));
                 recorded.and(Err(error))
             }
             UpdateOutcome::Conflicted(conflicts) => {

@@ -23,8 +23,8 @@ pub struct CallerFiles {
 impl CallerFiles {
     pub fn read(command: &EccfgCommand) -> Result<Self, Error> {
         let verification = match command {
-            EccfgCommand::Bootstrap(options) => &options.contact.verification,
-            EccfgCommand::Takeover(options) => &options.contact.verification,
+            EccfgCommand::Bootstrap(options) => &options.enrollment.verification,
+            EccfgCommand::Takeover(options) => &options.enrollment.verification,
             EccfgCommand::Join(options) => &options.verification,
             EccfgCommand::Trust(options) => &options.verification,
             EccfgCommand::Put(PutOptions { source, destination: Some(_), .. }) => {

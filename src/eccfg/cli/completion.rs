@@ -23,41 +23,41 @@ pub const VARIABLE: &str = "ECCFG_COMPLETE";
 const MAX_REVISIONS: usize = 30;
 
 /// Prints completions if the shell requested them, and returns whether it did.
-pub fn answer_shell() -> clap::error::Result<bool> {
+pub fn complete_if_requested() -> clap::error::Result<bool> {
     let directory = env::current_dir().ok();
-    let shell = CompleteEnv::with_factory(|| with_values(crate::command())).var(VARIABLE);
+    let shell = CompleteEnv::with_factory(|| with_completers(crate::command())).var(VARIABLE);
     shell.try_complete(env::args_os(), directory.as_deref())
 }
 
 /// Attaches a completer to each argument that names a revision, file, subcluster or node.
-fn with_values(command: Command) -> Command {
+fn with_completers(command: Command) -> Command {
     let is_copy = command.get_name() == "copy";
-    let with_value = |argument: Arg| {
+    let with_completer = |argument: Arg| {
         let values: fn(&OsStr) -> Vec<CompletionCandidate> = match argument.get_id().as_str() {
-            "revision" | "change" => |typed| offered(typed, revisions),
-            "cluster" | "clustername" => |typed| offered(typed, subclusters),
-            "source" | "destination" if is_copy => |typed| offered(typed, subclusters),
+            "revision" | "change" => |typed| candidates(typed, revisions),
+            "cluster" | "clustername" => |typed| candidates(typed, subclusters),
+            "source" | "destination" if is_copy => |typed| candidates(typed, subclusters),
             "file" | "files" | "directory" | "source" | "destination" => files,
-            "node" => |typed| offered(typed, nodes),
+            "node" => |typed| candidates(typed, nodes),
             "wanted" => |typed| {
-                let mut all = offered(typed, nodes);
-                all.extend(offered(typed, subclusters));
+                let mut all = candidates(typed, nodes);
+                all.extend(candidates(typed, subclusters));
                 all
             },
             _ => return argument,
         };
         argument.add(ArgValueCompleter::new(values))
     };
-    command.mut_args(with_value).mut_subcommands(with_values)
+    command.mut_args(with_completer).mut_subcommands(with_completers)
 }
 
 /// A value and its description.
-type Offer = (String, Option<String>);
+type Candidate = (String, Option<String>);
 
 /// The values that start with `typed`. Errors result in no candidates.
-fn offered(
+fn candidates(
     typed: &OsStr,
-    values: fn(&Session) -> Result<Vec<Offer>, Error>,
+    values: fn(&Session) -> Result<Vec<Candidate>, Error>,
 ) -> Vec<CompletionCandidate> {
     let typed = typed.to_string_lossy();
     let values = session().and_then(|session| values(&session)).unwrap_or_default();
@@ -85,27 +85,27 @@ fn session() -> Result<Session, Error> {
     Ok(session)
 }
 
-fn revisions(session: &Session) -> Result<Vec<Offer>, Error> {
+fn revisions(session: &Session) -> Result<Vec<Candidate>, Error> {
     let working_copy = session.working_copy()?;
     let history = History::of(&working_copy, &working_copy.checkouts[0])?;
     let numbers = (1..=history.newest()).rev().take(MAX_REVISIONS);
-    let offer = |number| {
+    let candidate = |number| {
         let commit = history.revision(number)?.commit;
         let message = decode(&commit, commit.message_bytes());
         let subject = message.lines().next().unwrap_or_default();
         Ok((number.to_string(), Some(printable(subject.as_bytes()).to_string())))
     };
-    numbers.map(offer).collect()
+    numbers.map(candidate).collect()
 }
 
-fn subclusters(session: &Session) -> Result<Vec<Offer>, Error> {
+fn subclusters(session: &Session) -> Result<Vec<Candidate>, Error> {
     let working_copy = session.working_copy()?;
     let own = || working_copy.subclusters().into_iter().map(str::to_owned).collect();
     let names: Vec<String> = try_subcluster_names(session, &working_copy).unwrap_or_else(own);
     Ok(names.into_iter().map(|name| (name, None)).collect())
 }
 
-fn nodes(session: &Session) -> Result<Vec<Offer>, Error> {
+fn nodes(session: &Session) -> Result<Vec<Candidate>, Error> {
     let names = try_node_names(session, &session.working_copy()?).unwrap_or_default();
     Ok(names.into_iter().map(|name| (name, None)).collect())
 }
@@ -118,15 +118,15 @@ fn files(typed: &OsStr) -> Vec<CompletionCandidate> {
     let typed = typed.to_string_lossy();
     let directory = typed.rfind('/').map_or("", |end| &typed[..=end]);
     let here = env::current_dir().ok().filter(|here| here.starts_with(&tree) && *here != tree);
-    let places = [Some(tree), here].into_iter().flatten();
-    let names = places.flat_map(|place| names_in(&place.join(directory)));
+    let bases = [Some(tree), here].into_iter().flatten();
+    let names = bases.flat_map(|base| names_in(&base.join(directory)));
     // The shell inserts candidates unquoted, so a file name could otherwise run a command.
-    let names = names.filter(|name| name.chars().all(is_harmless));
+    let names = names.filter(|name| name.chars().all(is_shell_safe));
     let paths = names.map(|name| format!("{directory}{name}"));
     paths.filter(|path| path.starts_with(&*typed)).map(CompletionCandidate::new).collect()
 }
 
-fn is_harmless(c: char) -> bool {
+fn is_shell_safe(c: char) -> bool {
     c.is_alphanumeric() || "._-+,:@%/".contains(c)
 }
 

@@ -80,13 +80,14 @@ pub fn grouped(mut command: Command) -> Command {
 fn group(command: &Command, title: &str, names: &[&str]) -> String {
     let mut lines = Vec::new();
     for command in names.iter().filter_map(|name| command.find_subcommand(name)) {
-        let (name, is_alone) = (command.get_name(), !command.is_subcommand_required_set());
-        if is_alone {
+        let (name, is_runnable) = (command.get_name(), !command.is_subcommand_required_set());
+        if is_runnable {
             lines.push((name.to_owned(), about(command)));
         } else {
-            let others = command.get_subcommands();
-            lines
-                .extend(others.map(|other| (format!("{name} {}", other.get_name()), about(other))));
+            let subcommands = command.get_subcommands();
+            lines.extend(subcommands.map(|subcommand| {
+                (format!("{name} {}", subcommand.get_name()), about(subcommand))
+            }));
         }
     }
     let width = lines.iter().map(|(name, _)| name.len()).max().unwrap_or_default().max(14);

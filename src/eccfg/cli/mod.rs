@@ -4,6 +4,6 @@ pub mod args;
 pub mod caller_files;
 pub mod completion;
 pub mod help;
+pub mod normalize;
 pub mod paths;
 pub mod selection;
-pub mod spelling;

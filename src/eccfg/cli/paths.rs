@@ -24,12 +24,12 @@ pub fn resolve(working_copy: &WorkingCopy, argument: &Path) -> Result<Vec<u8>, E
     let paths = &working_copy.paths;
     let tree = &paths.tree;
     let here = in_working_copy(paths);
-    let names_nothing = normalise(argument).as_os_str().is_empty();
+    let is_dot = normalize(argument).as_os_str().is_empty();
     let candidates = if argument.is_absolute() {
         vec![argument.to_owned()]
     } else {
         let scope = tree.join(OsStr::from_bytes(&paths.scope));
-        let from_root = (paths.is_named || !names_nothing).then(|| scope.join(argument));
+        let from_root = (paths.is_named || !is_dot).then(|| scope.join(argument));
         let from_here = here.or_else(|| env::current_dir().ok()).map(|here| here.join(argument));
         [from_root, from_here].into_iter().flatten().collect()
     };
@@ -39,7 +39,7 @@ pub fn resolve(working_copy: &WorkingCopy, argument: &Path) -> Result<Vec<u8>, E
     let missing = |path: &&PathBuf| missing_directories(tree, path);
     match existing.or(inside.iter().rev().min_by_key(missing)) {
         Some(path) => Ok(path.as_os_str().as_bytes().to_vec()),
-        None => Err(outside(working_copy, argument)),
+        None => Err(outside_error(working_copy, argument)),
     }
 }
 
@@ -48,15 +48,15 @@ pub fn resolve(working_copy: &WorkingCopy, argument: &Path) -> Result<Vec<u8>, E
 ///
 /// # Errors
 /// [`Error::Usage`] if the path is outside the working copy or ambiguous.
-pub fn resolve_to_change(working_copy: &WorkingCopy, argument: &Path) -> Result<Vec<u8>, Error> {
+pub fn resolve_unambiguous(working_copy: &WorkingCopy, argument: &Path) -> Result<Vec<u8>, Error> {
     let path = resolve(working_copy, argument)?;
     let paths = &working_copy.paths;
-    let is_elsewhere = argument.is_relative()
+    let is_ambiguous = argument.is_relative()
         && !paths.is_named
         && in_working_copy(paths).is_none()
         && argument.symlink_metadata().is_ok();
-    let meant = paths.tree.join(OsStr::from_bytes(&path));
-    match is_elsewhere && meant.canonicalize().ok() != argument.canonicalize().ok() {
+    let target = paths.tree.join(OsStr::from_bytes(&path));
+    match is_ambiguous && target.canonicalize().ok() != argument.canonicalize().ok() {
         true => Err(Error::usage(
             format!(
                 "{} is ambiguous: it also exists in the current directory\nnote: nothing was changed",
@@ -64,7 +64,7 @@ pub fn resolve_to_change(working_copy: &WorkingCopy, argument: &Path) -> Result<
             ),
             [&format!(
                 "to select the file in the working copy, use its full path: {}",
-                meant.display()
+                target.display()
             )],
         )),
         false => Ok(path),
@@ -76,7 +76,7 @@ fn missing_directories(tree: &Path, path: &Path) -> usize {
     above.filter(|directory| !tree.join(directory).is_dir()).count()
 }
 
-fn outside(working_copy: &WorkingCopy, argument: &Path) -> Error {
+fn outside_error(working_copy: &WorkingCopy, argument: &Path) -> Error {
     let (argument, tree) = (argument.display(), working_copy.paths.tree.display());
     let message = format!("{argument} is outside the working copy {tree}");
     match other_working_copy(&working_copy.paths) {
@@ -92,7 +92,7 @@ fn outside(working_copy: &WorkingCopy, argument: &Path) -> Error {
 /// links.
 fn relative_to_tree(tree: &Path, path: &Path) -> Option<PathBuf> {
     let is_tree = |above: &&Path| above.canonicalize().is_ok_and(|above| above == *tree);
-    let path = normalise(path);
+    let path = normalize(path);
     let top = path.ancestors().find(|above| above == &tree);
     let top = top.or_else(|| path.ancestors().find(is_tree))?;
     let below = path.strip_prefix(top).ok()?;
@@ -100,7 +100,7 @@ fn relative_to_tree(tree: &Path, path: &Path) -> Option<PathBuf> {
 }
 
 /// Removes `.` and `..` components without accessing the file system.
-fn normalise(path: &Path) -> PathBuf {
+fn normalize(path: &Path) -> PathBuf {
     let mut normal = PathBuf::new();
     for component in path.components() {
         match component {
@@ -138,10 +138,10 @@ pub fn other_working_copy(paths: &WorkingCopyPaths) -> Option<PathBuf> {
 
 /// Warns if the user's shell shows different files than the command acts on, because it is in a replaced directory or
 /// in another working copy.
-pub fn warn_of_place(session: &Session) {
+pub fn warn_about_current_directory(session: &Session) {
     let Ok(paths) = session.paths() else { return };
     if let Some(directory) = replaced_directory(&paths) {
-        session.output.warn(advice(&directory, &paths.tree));
+        session.output.warn(stale_directory_warning(&directory, &paths.tree));
     } else if let Some(other) = other_working_copy(&paths)
         && WorkingCopy::exists_at(&paths).unwrap_or(false)
     {
@@ -153,7 +153,7 @@ pub fn warn_of_place(session: &Session) {
     }
 }
 
-fn advice(directory: &Path, tree: &Path) -> String {
+fn stale_directory_warning(directory: &Path, tree: &Path) -> String {
     match directory.is_dir() {
         true => {
             "an update replaced the current directory, so your shell no longer sees its files\n\

@@ -19,7 +19,7 @@ pub fn selected_changes(
 ) -> Result<Vec<LocalChange>, Error> {
     let changes = working_copy.changes()?;
     for file in files {
-        refuse_unknown_path(working_copy, &resolve(working_copy, file)?, &changes)?;
+        ensure_path_exists(working_copy, &resolve(working_copy, file)?, &changes)?;
     }
     select(working_copy, files, changes)
 }
@@ -44,7 +44,7 @@ pub fn select(
     Ok(changes)
 }
 
-fn refuse_unknown_path(
+fn ensure_path_exists(
     working_copy: &WorkingCopy,
     path: &[u8],
     changes: &[LocalChange],
@@ -71,8 +71,8 @@ pub fn take_revisions(working_copy: &WorkingCopy, files: &mut Vec<PathBuf>) -> O
 pub fn split_revision(file: &Path) -> Option<(&str, &Path)> {
     let text = file.to_str()?;
     let before = text.split_once(':');
-    let behind = text.rsplit_once('@').map(|(path, revision)| (revision, path));
-    let mut found = before.into_iter().chain(behind);
+    let after = text.rsplit_once('@').map(|(path, revision)| (revision, path));
+    let mut found = before.into_iter().chain(after);
     let (revision, path) = found.find(|(revision, _)| is_revision(revision))?;
     Some((revision, Path::new(path)))
 }

@@ -20,7 +20,7 @@ use crate::agent::report::report_end_of_conflict;
 use crate::agent::watch;
 use crate::cli::args::{EccfgCommand, NodesCommand, SubclusterCommand};
 use crate::cli::caller_files::CallerFiles;
-use crate::cli::paths::warn_of_place;
+use crate::cli::paths::warn_about_current_directory;
 use crate::commit::signer::Signer;
 use crate::history::reversal::Extent;
 use crate::login::privileges::drop_privileges;
@@ -49,7 +49,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         _ => None,
     };
     drop_privileges(session)?;
-    warn_of_place(session);
+    warn_about_current_directory(session);
     match command {
         EccfgCommand::Delete { files } => delete::run(session, &files),
         EccfgCommand::Revert { files } => {

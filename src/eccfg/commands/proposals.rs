@@ -9,8 +9,8 @@ use super::nodes::lines;
 use crate::Error;
 use crate::cli::args::{ApproveOptions, OutputFormat, ProposalsOptions};
 use crate::login::LoginAs;
-use crate::output::patch::foreign_patch;
-use crate::output::require_consent;
+use crate::output::patch::remote_patch;
+use crate::output::require_confirmation;
 use crate::session::Session;
 
 /// Lists the proposals of all subclusters, or shows one.
@@ -21,7 +21,7 @@ pub fn run(session: &Session, options: &ProposalsOptions) -> Result<(), Error> {
         Some(name) => all.push(find(&mut remote, &subclusters, name)?.1),
         None => {
             for subcluster in subclusters.iter().filter(|it| it.error.is_none()) {
-                all.extend(remote.get::<Vec<ProposalStatus>>(&address(subcluster))?);
+                all.extend(remote.get::<Vec<ProposalStatus>>(&proposals_path(subcluster))?);
             }
         }
     }
@@ -52,17 +52,16 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
             [&format!("to review it again, run `eccfg proposals {}`", options.name)],
         ));
     }
-    let is_asked = !options.yes && session.output.can_prompt();
-    if is_asked || !session.output.is_quiet {
+    let is_interactive = !options.yes && session.output.can_prompt();
+    if is_interactive || !session.output.is_quiet {
         show(session, &shown)?;
     }
-    require_consent(session, !is_asked, "Approve this proposal?")?;
-    if is_asked {
+    require_confirmation(session, !is_interactive, "Approve this proposal?")?;
+    if is_interactive {
         // The server may have closed the idle connection during the prompt.
         (remote, _) = session.connect_to_any(LoginAs::Caller)?;
     }
-    let approval =
-        ApprovalRequest { commit: shown.commit, options: options.going_live.push_options() };
+    let approval = ApprovalRequest { commit: shown.commit, options: options.deploy.push_options() };
     let approved: ProposalStatus = remote.send(Method::POST, &path, &approval)?;
     let [name, subcluster, _, approvals, ..] = cells(&approved);
     session.output.info(match approved.revision {
@@ -70,7 +69,7 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
         None => format!(
             "Approved proposal {name}. Approvals: {approvals}.\n\
              To deploy it, another administrator must run `eccfg approve {name}{}`.",
-            options.going_live.as_typed()
+            options.deploy.to_arguments()
         ),
     });
     Ok(())
@@ -101,7 +100,7 @@ fn find(
     for subcluster in
         subclusters.iter().filter(|it| only.map_or(it.error.is_none(), |only| it.name == only))
     {
-        let path = format!("{}/{}", address(subcluster), percent_encode(name));
+        let path = format!("{}/{}", proposals_path(subcluster), percent_encode(name));
         // It may have been pushed to another server a moment ago.
         match remote.get(&format!("{path}?consistent")) {
             Err(client::Error::NotFound(_)) => {}
@@ -121,7 +120,7 @@ fn find(
     }
 }
 
-fn address(subcluster: &SubclusterHead) -> String {
+fn proposals_path(subcluster: &SubclusterHead) -> String {
     format!("/subclusters/{}/proposals", percent_encode(&subcluster.name))
 }
 
@@ -143,7 +142,7 @@ fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), Error> {
     let text = format!(
         "Proposal {name} for {subcluster}, by {by}\nCommit: {commit}\nApprovals: {approvals}\n\n{message}\n{patch}"
     );
-    session.output.print_bytes(&foreign_patch(&text, session.output.colours))?;
+    session.output.print_bytes(&remote_patch(&text, session.output.colors))?;
     if proposal.patch_is_whole == Some(false) {
         // Printed even with `--quiet`, because approving an unseen change is dangerous.
         ecconfigd_base::print::warning(format_args!(

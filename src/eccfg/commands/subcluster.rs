@@ -9,7 +9,7 @@ use hyper::Method;
 use crate::Error;
 use crate::cli::args::{PinOptions, SubclusterCommand};
 use crate::login::LoginAs;
-use crate::output::require_consent;
+use crate::output::require_confirmation;
 use crate::session::Session;
 
 pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> {
@@ -141,7 +141,7 @@ fn copy_subcluster(
     session: &Session,
     remote: &mut Remote,
     copy: &Copy<'_>,
-    is_agreed: bool,
+    is_confirmed: bool,
 ) -> Result<(), Error> {
     let Copy { source, destination, with_history, existing } = copy;
     let before = existing.and_then(|head| head.revision);
@@ -152,11 +152,11 @@ fn copy_subcluster(
                 [&format!("to copy the latest files of {source} over it, omit --with-history")],
             ));
         }
-        (false, None) if is_agreed || session.output.can_prompt() => {
+        (false, None) if is_confirmed || session.output.can_prompt() => {
             let question = format_args!(
                 "Subcluster {destination} does not exist. Create it with the history of {source}?"
             );
-            require_consent(session, is_agreed, question)?;
+            require_confirmation(session, is_confirmed, question)?;
         }
         (false, None) => {
             return Err(Error::refused(
@@ -169,7 +169,7 @@ fn copy_subcluster(
                 "Subcluster {destination} already exists, at revision {}. Copy the files of {source} over it?",
                 before.unwrap_or_default()
             );
-            require_consent(session, is_agreed || !session.output.can_prompt(), question)?;
+            require_confirmation(session, is_confirmed || !session.output.can_prompt(), question)?;
         }
         (true, None) => {}
     }

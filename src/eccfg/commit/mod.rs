@@ -12,7 +12,7 @@ use git2::{Commit, FileMode, Oid, Repository, Signature};
 use crate::Error;
 use crate::agent::heads::{fetch_commit, request_heads};
 use crate::output::Output;
-use crate::output::diagnostics::tell_server_words;
+use crate::output::diagnostics::print_server_messages;
 use crate::session::Session;
 
 /// How often a commit is attempted while concurrent commits keep moving the branch.
@@ -138,16 +138,16 @@ fn push(
     commit: Oid,
 ) -> Result<PushResult, client::Error> {
     let (name, repository) = (&new.checkout.subcluster, &new.checkout.repository);
-    let (mut display, mut said) = (session.output.progress(), String::new());
+    let (mut display, mut server_output) = (session.output.progress(), String::new());
     let progress = &mut |progress: TransferProgress<'_>| match progress {
-        TransferProgress::Server(line) => said.extend([line, "\n"]),
+        TransferProgress::Server(line) => server_output.extend([line, "\n"]),
         other => display.update(other),
     };
     let pushed = timed(format_args!("send {commit} to {name}"), || {
         remote.push(name, repository, new.branch, parent, commit, progress)
     });
     drop(display);
-    tell_server_words(session, &said, &pushed);
+    print_server_messages(session, &server_output, &pushed);
     pushed
 }
 

@@ -29,8 +29,8 @@ impl Signer {
     /// # Errors
     /// [`Error::File`] if the key file does not exist.
     pub fn start(key: Option<&Path>) -> Result<Option<Self>, Error> {
-        let of_environment = std::env::var_os(VARIABLE).filter(|path| !path.is_empty());
-        let Some(key) = key.or(of_environment.as_ref().map(Path::new)) else { return Ok(None) };
+        let from_environment = std::env::var_os(VARIABLE).filter(|path| !path.is_empty());
+        let Some(key) = key.or(from_environment.as_ref().map(Path::new)) else { return Ok(None) };
         let key =
             key.metadata().and_then(|_| std::path::absolute(key)).map_err(Error::file(key))?;
         let mut shell = Command::new("/bin/sh");

@@ -103,7 +103,7 @@ impl Session {
                     error
                 }
             };
-            if !error.is_of_one_server() {
+            if !error.is_server_specific() {
                 if self.discard_rejected_password(&error) {
                     self.output.warn("the cached password is no longer valid");
                     (others, failures) = (servers, Vec::new());
@@ -140,7 +140,7 @@ impl Session {
             PasswordSource::NodeKey => NodeIdentity::load(&self.layout)?.map(|own| own.key),
             _ => None,
         };
-        if let Some(key) = self.shown_key.get().or(own.as_ref()) {
+        if let Some(key) = self.presented_key.get().or(own.as_ref()) {
             key.configure_client(&mut tls).map_err(|error| Error::refused(error, []))?;
         }
         Ok(tls)
@@ -148,7 +148,7 @@ impl Session {
 
     /// Presents this key on all later connections, regardless of who logs in.
     pub fn present_key(&self, key: NodePrivateKey) {
-        let _ = self.shown_key.set(key);
+        let _ = self.presented_key.set(key);
     }
 }
 

@@ -14,7 +14,7 @@ use encoding_rs::{Encoding, UTF_8};
 use git2::{Commit, Oid, Repository};
 
 pub use self::changed_paths::{ChangedPath, FollowedPath, changed_paths};
-pub use self::range::{RevisionRange, is_revision, parse_moment};
+pub use self::range::{RevisionRange, is_revision, parse_date};
 use crate::Error;
 
 pub struct Revision<'r> {
@@ -78,7 +78,7 @@ impl<'r> History<'r> {
             "BASE" => Some(self.checked_out),
             "PREV" => Some(self.checked_out + 1),
             _ => match name.strip_prefix('{').and_then(|time| time.strip_suffix('}')) {
-                Some(time) => self.position_at(parse_moment(time)?)?,
+                Some(time) => self.position_at(parse_date(time)?)?,
                 None => self.position_of(name),
             },
         };
@@ -175,9 +175,9 @@ impl<'r> History<'r> {
     }
 
     /// The index of the latest revision at this time.
-    fn position_at(&self, moment: i64) -> Result<Option<usize>, Error> {
+    fn position_at(&self, timestamp: i64) -> Result<Option<usize>, Error> {
         for (position, commit) in self.commits.iter().enumerate() {
-            if self.repository.find_commit(*commit)?.time().seconds() <= moment {
+            if self.repository.find_commit(*commit)?.time().seconds() <= timestamp {
                 return Ok(Some(position));
             }
         }

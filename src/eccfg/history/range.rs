@@ -22,11 +22,11 @@ impl<'t> RevisionRange<'t> {
         let (separator, excludes_from) =
             if text.contains("..") { ("..", true) } else { (":", false) };
         // A date may contain colons: `{2026-12-31 10:00}:HEAD`.
-        let behind_time = text.find('}').filter(|_| text.starts_with('{')).unwrap_or_default();
-        let Some(position) = text[behind_time..].find(separator) else {
+        let after_date = text.find('}').filter(|_| text.starts_with('{')).unwrap_or_default();
+        let Some(position) = text[after_date..].find(separator) else {
             return Self { from: text, to: None, excludes_from: false };
         };
-        let (from, to) = text.split_at(behind_time + position);
+        let (from, to) = text.split_at(after_date + position);
         let to = &to[separator.len()..];
         let to = to.trim_start_matches('.');
         let or = |text: &'t str, default| if text.is_empty() { default } else { text };
@@ -67,14 +67,16 @@ pub fn split_steps(text: &str) -> (&str, usize) {
 ///
 /// # Errors
 /// [`Error::Usage`] if the date is invalid.
-pub fn parse_moment(text: &str) -> Result<i64, Error> {
+pub fn parse_date(text: &str) -> Result<i64, Error> {
     let words = match text.contains(|c: char| c.is_ascii_alphabetic()) {
         true => text.replace('.', " "),
         false => text.to_owned(),
     };
-    let parse = |text: &str| parse_datetime(text).ok().map(|moment| moment.unix_epoch_second());
+    let parse =
+        |text: &str| parse_datetime(text).ok().map(|timestamp| timestamp.unix_epoch_second());
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let is_past = |moment: &i64| u64::try_from(*moment).is_ok_and(|moment| moment <= now);
+    let is_past =
+        |timestamp: &i64| u64::try_from(*timestamp).is_ok_and(|timestamp| timestamp <= now);
     let past = parse(&words).filter(is_past).or_else(|| parse(&format!("{words} ago")));
     past.or_else(|| parse(&words)).ok_or_else(|| {
         Error::usage(
@@ -116,14 +118,14 @@ mod tests {
 
     #[test]
     fn parses_dates_like_git() {
-        let now = parse_moment("now").unwrap();
+        let now = parse_date("now").unwrap();
         for (text, days) in [("2 weeks ago", 14), ("2.weeks", 14), ("3 days", 3), ("yesterday", 1)]
         {
-            let ago = now - parse_moment(text).unwrap();
+            let ago = now - parse_date(text).unwrap();
             assert!((ago - days * 86400).abs() <= 7200, "{text} is {ago} s ago");
         }
-        assert_eq!(parse_moment("2026-12-01 UTC").unwrap(), 1_796_083_200);
-        assert!(parse_moment("2999-01-01").unwrap() > now);
-        assert!(parse_moment("nonsense").is_err());
+        assert_eq!(parse_date("2026-12-01 UTC").unwrap(), 1_796_083_200);
+        assert!(parse_date("2999-01-01").unwrap() > now);
+        assert!(parse_date("nonsense").is_err());
     }
 }

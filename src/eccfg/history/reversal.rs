@@ -74,7 +74,7 @@ impl<'r> Reversal<'r> {
 
     /// The undone revisions that this node has not pulled. A revision that failed here or was rolled back counts as
     /// pulled, because the user must not have to install it again just to undo it.
-    pub fn unknown_here(
+    pub fn unpulled(
         &self,
         working_copy: &WorkingCopy,
         checkout: &Checkout,
@@ -94,11 +94,11 @@ impl<'r> Reversal<'r> {
     }
 
     /// One line per undone revision and changed file.
-    pub fn description(&self, checkout: &Checkout, unknown_here: &[usize]) -> Vec<String> {
+    pub fn description(&self, checkout: &Checkout, unpulled: &[usize]) -> Vec<String> {
         let name = &checkout.subcluster;
         let mut lines = vec![format!("Revisions of {name} to undo:")];
         lines.extend(self.undone.iter().map(|revision| {
-            let is_unknown = unknown_here.contains(&revision.number);
+            let is_unknown = unpulled.contains(&revision.number);
             format!(
                 "    {}{}",
                 summary(revision),
@@ -136,20 +136,20 @@ fn summary(Revision { number, commit }: &Revision<'_>) -> String {
 /// The maximum time between the two commits of one change.
 const MAX_SECONDS_APART: u64 = 60;
 /// How many of the latest revisions are searched.
-const SEARCHED: usize = 1000;
+const MAX_SEARCHED: usize = 1000;
 
 /// The revisions of `other`, whose latest commit is `newest`, that were committed together with one of `undone`.
 ///
 /// # Errors
 /// [`Error::Worktree`] if the repository cannot be read.
-pub fn other_half(
+pub fn related_revisions(
     undone: &[Revision<'_>],
     other: &Checkout,
     newest: Oid,
 ) -> Result<Vec<usize>, Error> {
     let all = revisions(&other.repository, newest)?;
     let mut numbers = Vec::new();
-    for (number, &id) in (1..=all.len()).rev().zip(&all).take(SEARCHED) {
+    for (number, &id) in (1..=all.len()).rev().zip(&all).take(MAX_SEARCHED) {
         let commit = other.repository.find_commit(id)?;
         if undone.iter().any(|revision| is_same_change(&revision.commit, &commit)) {
             numbers.push(number);

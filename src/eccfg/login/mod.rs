@@ -40,8 +40,11 @@ impl Session {
             LoginAs::Reader => self.node_credentials().or_else(|_| caller_credentials())?,
             LoginAs::Service => self.node_credentials()?,
         };
-        let cell =
-            if self.credentials.get().is_some() { &self.typed_again } else { &self.credentials };
+        let cell = if self.credentials.get().is_some() {
+            &self.retry_credentials
+        } else {
+            &self.credentials
+        };
         Ok(cell.get_or_init(|| credentials))
     }
 
@@ -58,7 +61,7 @@ impl Session {
         let is_usable = |credentials: &&Credentials| {
             credentials.source != PasswordSource::Cached || !self.caller().is_password_discarded()
         };
-        self.typed_again.get().or_else(|| self.credentials.get().filter(is_usable))
+        self.retry_credentials.get().or_else(|| self.credentials.get().filter(is_usable))
     }
 
     /// Sets the credentials, unless some are already in use.

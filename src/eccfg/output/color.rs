@@ -9,51 +9,51 @@ use terminal_size::terminal_size_of;
 
 /// The role of a piece of text, which determines its color.
 #[derive(Clone, Copy, Debug)]
-pub enum Ink {
+pub enum Highlight {
     /// The heading of a revision.
     Revision,
     FileHeader,
-    Place,
+    HunkHeader,
     Removed,
     Added,
 }
 
 /// Whether output is colored.
 #[derive(Clone, Copy, Debug)]
-pub struct Colours {
-    pub(super) is_on: bool,
+pub struct Colors {
+    pub(super) is_enabled: bool,
 }
 
-impl Colours {
+impl Colors {
     /// For text that is not printed to this terminal.
-    pub const NONE: Self = Self { is_on: false };
+    pub const NONE: Self = Self { is_enabled: false };
 
     pub fn on(stream: &impl IsTerminal) -> Self {
-        Self { is_on: use_color(stream) }
+        Self { is_enabled: use_color(stream) }
     }
 
     /// The color and width settings for diagnostics on this stream.
     pub fn look(stream: &(impl IsTerminal + AsFd)) -> TextStyle {
         let width = terminal_size_of(stream).map(|(width, _)| usize::from(width.0));
         let TextStyle { width: default, .. } = TextStyle::default();
-        TextStyle { use_color: Self::on(stream).is_on, width: width.unwrap_or(default) }
+        TextStyle { use_color: Self::on(stream).is_enabled, width: width.unwrap_or(default) }
     }
 
     /// Appends `text` to `painted`. Each line is colored separately, because pagers reset the color at a line break.
-    pub fn paint(self, ink: Ink, text: &[u8], painted: &mut Vec<u8>) {
-        if !self.is_on {
+    pub fn paint(self, highlight: Highlight, text: &[u8], painted: &mut Vec<u8>) {
+        if !self.is_enabled {
             return painted.extend_from_slice(text);
         }
-        let colour: &[u8] = match ink {
-            Ink::Revision => b"\x1b[33m",
-            Ink::FileHeader => b"\x1b[1m",
-            Ink::Place => b"\x1b[36m",
-            Ink::Removed => b"\x1b[31m",
-            Ink::Added => b"\x1b[32m",
+        let color: &[u8] = match highlight {
+            Highlight::Revision => b"\x1b[33m",
+            Highlight::FileHeader => b"\x1b[1m",
+            Highlight::HunkHeader => b"\x1b[36m",
+            Highlight::Removed => b"\x1b[31m",
+            Highlight::Added => b"\x1b[32m",
         };
         for line in text.split_inclusive(|&byte| byte == b'\n') {
             let (line, end) = line.split_at(line.len() - usize::from(line.ends_with(b"\n")));
-            painted.extend([colour, line, b"\x1b[m", end].concat());
+            painted.extend([color, line, b"\x1b[m", end].concat());
         }
     }
 }

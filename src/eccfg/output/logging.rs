@@ -29,7 +29,7 @@ pub fn init(options: &GlobalOptions) {
 }
 
 /// Copies a warning from an interactive command to the journal. A service's output already goes there.
-pub fn tell_journal(message: &str) {
+pub fn log_to_journal(message: &str) {
     if connected_to_journal() {
         return;
     }

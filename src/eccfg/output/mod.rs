@@ -15,7 +15,7 @@ use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::print;
 use serde::Serialize;
 
-use self::color::Colours;
+use self::color::Colors;
 use self::progress::ProgressDisplay;
 use crate::Error;
 use crate::session::Session;
@@ -26,7 +26,7 @@ pub struct Output {
     /// Whether only results and errors are printed.
     pub is_quiet: bool,
     /// The colors for standard output.
-    pub colours: Colours,
+    pub colors: Colors,
     is_terminal: bool,
 }
 
@@ -34,7 +34,7 @@ impl Output {
     pub fn new(is_quiet: bool) -> Self {
         Self {
             is_quiet,
-            colours: Colours::on(&io::stdout()),
+            colors: Colors::on(&io::stdout()),
             is_terminal: io::stdout().is_terminal(),
         }
     }
@@ -62,7 +62,7 @@ impl Output {
     /// terminal, where the pager would scroll it out of sight.
     pub fn note(&self, text: impl Display) {
         if self.is_terminal {
-            self.info(Message::new(text).render(Label::Note, self.colours.is_on));
+            self.info(Message::new(text).render(Label::Note, self.colors.is_enabled));
         } else if !self.is_quiet {
             print::message(Label::Note, text);
         }
@@ -128,12 +128,12 @@ impl Output {
 ///
 /// # Errors
 /// [`Error::Refused`] if the user declines or there is no terminal.
-pub fn require_consent(
+pub fn require_confirmation(
     session: &Session,
-    is_given: bool,
+    is_confirmed: bool,
     question: impl Display,
 ) -> Result<(), Error> {
-    if is_given {
+    if is_confirmed {
         return Ok(());
     }
     match session.output.confirm(question) {

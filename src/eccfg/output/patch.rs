@@ -4,7 +4,7 @@ use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, write_tree};
 use git2::{Delta, DiffFindOptions, DiffFormat, DiffOptions, DiffStatsFormat, Tree};
 
-use super::color::{Colours, Ink};
+use super::color::{Colors, Highlight};
 use crate::Error;
 
 /// The width of a diffstat, in columns.
@@ -12,13 +12,13 @@ const SUMMARY_WIDTH: usize = 80;
 
 #[derive(Clone, Copy)]
 pub struct PatchStyle {
-    pub colours: Colours,
-    pub form: PatchForm,
+    pub colors: Colors,
+    pub format: PatchFormat,
 }
 
 /// How much detail a patch shows for each file.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum PatchForm {
+pub enum PatchFormat {
     /// The changed lines.
     Lines,
     /// The number of changed lines.
@@ -68,11 +68,11 @@ impl PatchStyle {
         }
         let repository = &checkout.repository;
         let mut diff = repository.diff_tree_to_tree(before, after, Some(&mut options))?;
-        if self.form != PatchForm::Names {
+        if self.format != PatchFormat::Names {
             diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
         }
         let mut patch = Vec::new();
-        if self.form == PatchForm::Names {
+        if self.format == PatchFormat::Names {
             for delta in diff.deltas() {
                 let status = match delta.status() {
                     Delta::Added => FileStatus::Added,
@@ -85,7 +85,7 @@ impl PatchStyle {
             }
             return Ok(patch);
         }
-        if self.form == PatchForm::Counts {
+        if self.format == PatchFormat::Counts {
             if diff.deltas().len() == 0 {
                 return Ok(patch);
             }
@@ -94,17 +94,17 @@ impl PatchStyle {
             return Ok(patch);
         }
         diff.print(DiffFormat::Patch, |_, _, line| {
-            let (ink, sign) = match line.origin() {
-                '+' => (Some(Ink::Added), "+"),
-                '-' => (Some(Ink::Removed), "-"),
+            let (highlight, sign) = match line.origin() {
+                '+' => (Some(Highlight::Added), "+"),
+                '-' => (Some(Highlight::Removed), "-"),
                 ' ' => (None, " "),
-                'F' => (Some(Ink::FileHeader), ""),
-                'H' => (Some(Ink::Place), ""),
+                'F' => (Some(Highlight::FileHeader), ""),
+                'H' => (Some(Highlight::HunkHeader), ""),
                 _ => (None, ""),
             };
             let text = [sign.as_bytes(), line.content()].concat();
-            match ink {
-                Some(ink) => self.colours.paint(ink, &text, &mut patch),
+            match highlight {
+                Some(highlight) => self.colors.paint(highlight, &text, &mut patch),
                 None => patch.extend(text),
             }
             true
@@ -114,16 +114,16 @@ impl PatchStyle {
 }
 
 /// Colors a patch received from another machine, and replaces its control characters.
-pub fn foreign_patch(patch: &str, colours: Colours) -> Vec<u8> {
+pub fn remote_patch(patch: &str, colors: Colors) -> Vec<u8> {
     let mut shown = Vec::new();
     for line in patch.lines() {
         let parts: Vec<String> =
             line.split('\t').map(|it| printable(it.as_bytes()).to_string()).collect();
         let text = format!("{}\n", parts.join("\t")).into_bytes();
         match text[0] {
-            b'+' => colours.paint(Ink::Added, &text, &mut shown),
-            b'-' => colours.paint(Ink::Removed, &text, &mut shown),
-            b'@' => colours.paint(Ink::Place, &text, &mut shown),
+            b'+' => colors.paint(Highlight::Added, &text, &mut shown),
+            b'-' => colors.paint(Highlight::Removed, &text, &mut shown),
+            b'@' => colors.paint(Highlight::HunkHeader, &text, &mut shown),
             _ => shown.extend(text),
         }
     }

@@ -28,19 +28,19 @@ impl ProgressDisplay {
         Self { bar, start: Instant::now() }
     }
 
-    pub fn show_steps(&mut self, sentence: String, done: u64, all: u64) {
+    pub fn show_steps(&mut self, message: String, done: u64, all: u64) {
         let style = ProgressStyle::with_template("[{bar:20}] {elapsed_precise} {msg}");
         self.bar.set_style(style.expect("the template is well-formed").progress_chars("=> "));
         self.bar.set_length(all);
         self.bar.set_position(done);
-        self.bar.set_message(sentence);
+        self.bar.set_message(message);
     }
 
     pub fn update(&mut self, progress: TransferProgress<'_>) {
         if self.start.elapsed() < DISPLAY_DELAY {
             return;
         }
-        let (what, position, total) = match progress {
+        let (label, position, total) = match progress {
             TransferProgress::Receiving { objects, total, .. } => {
                 ("Receiving objects", objects as u64, total as u64)
             }
@@ -50,7 +50,7 @@ impl ProgressDisplay {
             TransferProgress::Sending { bytes, total } => ("Sending bytes", bytes, total),
             TransferProgress::Server(_) => return,
         };
-        self.bar.set_message(what);
+        self.bar.set_message(label);
         self.bar.set_length(total);
         self.bar.set_position(position);
     }

@@ -45,7 +45,7 @@ impl<'r> Comparison<'r> {
     ///
     /// # Errors
     /// [`Error::Worktree`] if a file cannot be read.
-    pub fn judge_change(&self) -> Result<Report, Error> {
+    pub fn validate_change(&self) -> Result<Report, Error> {
         // As on the server, a change cannot alter the rules that it is validated by.
         let policy = self.settings.validation.of(&self.subcluster);
         if policy.is_off() && self.changed_settings()?.is_none() {
@@ -83,11 +83,11 @@ impl<'r> Comparison<'r> {
         Ok(needed)
     }
 
-    /// The paths of all files that can be validated or, with `is_of_change`, only the changed ones.
-    pub fn checked_files(&self, is_of_change: bool) -> impl Iterator<Item = &str> {
+    /// The paths of all files that can be validated or, with `changed_only`, only the changed ones.
+    pub fn checked_files(&self, changed_only: bool) -> impl Iterator<Item = &str> {
         let is_same = |path, id| self.before.get(path).is_some_and(|file| file.id == id);
         let files = self.after.iter().map(|(path, file)| (path.as_str(), file.id));
-        let wanted = files.filter(move |&(path, id)| !is_of_change || !is_same(path, id));
+        let wanted = files.filter(move |&(path, id)| !changed_only || !is_same(path, id));
         let wanted = wanted.map(|(path, _)| path).filter(|path| Format::of(path).is_some());
         wanted.map(|path| path.strip_prefix(self.hidden_prefix()).unwrap_or(path))
     }

@@ -13,7 +13,7 @@ use git2::Oid;
 use super::comparison::FilesByPath;
 
 /// Parsing fewer files than this is faster than starting a thread.
-const FILES_OF_THREAD: usize = 100;
+const MIN_FILES_PER_THREAD: usize = 100;
 
 type Contents = HashMap<(Oid, Format), Vec<u8>>;
 
@@ -43,7 +43,7 @@ impl Examinations {
 fn examine_all(contents: Contents) -> HashMap<(Oid, Format), Arc<FileAnalysis>> {
     let contents: Vec<_> = contents.into_iter().collect();
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    let share = contents.len().div_ceil(cores).max(FILES_OF_THREAD);
+    let share = contents.len().div_ceil(cores).max(MIN_FILES_PER_THREAD);
     thread::scope(|scope| {
         let examine_share = |share: &[((Oid, Format), Vec<u8>)]| {
             let analysis =

@@ -44,7 +44,7 @@ impl Files for SingleFile<'_> {
 }
 
 /// Validates a single file. The user named it explicitly, so an unrecognized name is treated as configuration.
-pub fn judge_file(name: &str, content: &[u8]) -> Report {
+pub fn validate_file(name: &str, content: &[u8]) -> Report {
     let base = name.rsplit('/').next().unwrap_or(name);
     let path = if Format::of(base).is_some() { base } else { CONFIGURATION };
     let site = Site::read(&SingleFile { path, content });

@@ -20,14 +20,14 @@ pub struct CommitOptions {
     #[arg(long)]
     pub propose: bool,
     #[command(flatten)]
-    pub going_live: GoingLiveOptions,
+    pub deploy: DeployOptions,
     /// Files and directories to commit [default: all local changes]. Ignored files are committed only if named.
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]
-pub struct GoingLiveOptions {
+pub struct DeployOptions {
     /// Accept the change even if it fails validation. The reason is recorded.
     #[arg(long, value_name = "REASON", value_parser = reason)]
     pub force_invalid: Option<String>,
@@ -42,9 +42,9 @@ pub struct GoingLiveOptions {
     pub bake: Option<u32>,
 }
 
-impl GoingLiveOptions {
+impl DeployOptions {
     /// Formats these options for a suggested command, each preceded by a space.
-    pub fn as_typed(&self) -> String {
+    pub fn to_arguments(&self) -> String {
         let typed = |option: String| match option.split_once('=') {
             Some((name, value)) => {
                 format!(" --{name} {}", shlex::try_quote(value).unwrap_or_default())

@@ -89,7 +89,7 @@ pub struct LogOptions {
 
 impl LogOptions {
     /// Whether revisions are filtered by anything other than their paths.
-    pub fn is_limited(&self) -> bool {
+    pub fn has_filters(&self) -> bool {
         let texts = [&self.revision, &self.author, &self.grep, &self.since, &self.until];
         texts.into_iter().any(Option::is_some)
     }

@@ -1,11 +1,11 @@
 //! The command-line definition. `--help` and eccfg(8) are generated from the doc comments and examples.
 
-mod changing;
-mod joining;
-mod looking;
+mod change;
+mod inspect;
 mod nodes;
 mod proposals;
 mod rollout;
+mod setup;
 mod subcluster;
 
 use std::path::PathBuf;
@@ -13,20 +13,20 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand};
 use ecconfigd_base::help::{examples, exit_status};
 
-pub use self::changing::{
-    AcceptedSide, AddOptions, CommitOptions, CopyDirectoryOptions, GoingLiveOptions, PutOptions,
+pub use self::change::{
+    AcceptedSide, AddOptions, CommitOptions, CopyDirectoryOptions, DeployOptions, PutOptions,
     ResolveOptions, RestoreOptions, UndoOptions,
 };
-pub use self::joining::{
-    BootstrapOptions, FirstContactOptions, JoinOptions, NodeTakeoverOptions, RegisterOptions,
-    VerificationOptions,
-};
-pub use self::looking::{
+pub use self::inspect::{
     BlameOptions, CheckOptions, DiffOptions, ListOptions, LogOptions, OutputFormat,
 };
 pub use self::nodes::{NodesCommand, NodesOptions, TimesOptions, WaitOptions};
 pub use self::proposals::{ApproveOptions, ProposalsOptions};
 pub use self::rollout::{RolloutCommand, RolloutOptions};
+pub use self::setup::{
+    BootstrapOptions, EnrollmentOptions, JoinOptions, NodeTakeoverOptions, RegisterOptions,
+    VerificationOptions,
+};
 pub use self::subcluster::{PinOptions, SubclusterCommand};
 use crate::error::EXIT_CODES;
 

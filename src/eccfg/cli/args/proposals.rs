@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::{GoingLiveOptions, OutputFormat};
+use super::{DeployOptions, OutputFormat};
 
 #[derive(Debug, Args)]
 pub struct ProposalsOptions {
@@ -22,7 +22,7 @@ pub struct ApproveOptions {
     #[arg(long, value_name = "ID")]
     pub commit: Option<String>,
     #[command(flatten)]
-    pub going_live: GoingLiveOptions,
+    pub deploy: DeployOptions,
     /// Proposal to approve, as NAME or SUBCLUSTER/NAME.
     pub name: String,
 }

@@ -26,7 +26,7 @@ pub struct BootstrapOptions {
     #[arg(long)]
     pub singlenode: bool,
     #[command(flatten)]
-    pub contact: FirstContactOptions,
+    pub enrollment: EnrollmentOptions,
     /// Server to check out from [default: localhost].
     #[arg(value_name = "HOST[:PORT]")]
     pub server: Option<String>,
@@ -56,7 +56,7 @@ pub struct JoinOptions {
 }
 
 #[derive(Debug, Args)]
-pub struct FirstContactOptions {
+pub struct EnrollmentOptions {
     /// Name of this node [default: node_name in cluster.boot, or the short host name].
     #[arg(long, value_name = "NAME")]
     pub node_name: Option<String>,
@@ -83,7 +83,7 @@ pub struct NodeTakeoverOptions {
     #[arg(long, value_name = "DIR", default_value_t)]
     pub live_dir: ecconfigd_momentum::LiveDirectory,
     #[command(flatten)]
-    pub contact: FirstContactOptions,
+    pub enrollment: EnrollmentOptions,
     /// Server to use [default: the one that Subversion checked out from].
     #[arg(value_name = "HOST[:PORT]")]
     pub server: Option<String>,

@@ -3,16 +3,16 @@
 use clap::Command;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meaning {
+pub enum AliasTarget {
     /// The equivalent command, possibly with options.
     Command(&'static str),
     /// There is no direct equivalent. These `note:` and `hint:` lines explain what to do instead.
-    Advice(&'static str),
+    Hints(&'static str),
 }
 
 /// Aliases and their targets. The first target that exists in the current context wins: `list` means `ls`, but after
 /// `subcluster` it means `clusters`.
-const COMMANDS: [(&[&str], &[&str]); 26] = [
+const ALIASES: [(&[&str], &[&str]); 26] = [
     (&["update", "up"], &["pull"]),
     (&["fetch"], &["pull --dry-run"]),
     (&["st", "stat"], &["status"]),
@@ -42,7 +42,7 @@ const COMMANDS: [(&[&str], &[&str]); 26] = [
     (&["members"], &["slaves"]),
 ];
 
-const ADVICE: [(&[&str], &str); 8] = [
+const HINTS: [(&[&str], &str); 8] = [
     (
         &["push"],
         "note: `eccfg commit` sends changes to the server directly\n\
@@ -80,18 +80,18 @@ const ADVICE: [(&[&str], &str); 8] = [
 ];
 
 /// Looks up a word that is not a subcommand of `command`.
-pub fn meaning(word: &str, command: &Command) -> Option<Meaning> {
+pub fn lookup(word: &str, command: &Command) -> Option<AliasTarget> {
     // After the first position, the word may be the name of a subcluster or a file.
     let is_first = command.get_name() == "eccfg";
-    let commands = COMMANDS.iter().filter(|(words, _)| words.contains(&word));
-    let exists = |meant: &&&str| {
-        let name = meant.split(' ').next().unwrap_or_default();
+    let commands = ALIASES.iter().filter(|(words, _)| words.contains(&word));
+    let exists = |target: &&&str| {
+        let name = target.split(' ').next().unwrap_or_default();
         command.find_subcommand(name).is_some() || is_first && name.starts_with("--")
     };
     let mut commands = commands.flat_map(|(_, commands)| *commands);
-    if let Some(meant) = commands.find(exists) {
-        return Some(Meaning::Command(meant));
+    if let Some(target) = commands.find(exists) {
+        return Some(AliasTarget::Command(target));
     }
-    let advice = ADVICE.iter().find(|(words, _)| is_first && words.contains(&word));
-    advice.map(|(_, advice)| Meaning::Advice(advice))
+    let hints = HINTS.iter().find(|(words, _)| is_first && words.contains(&word));
+    hints.map(|(_, hints)| AliasTarget::Hints(hints))
 }

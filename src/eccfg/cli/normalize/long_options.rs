@@ -27,19 +27,19 @@ const ORIGINAL: [&str; 18] = [
 
 /// The shortest abbreviation of any other option. This prevents a short option from Subversion or git from being
 /// mistaken for a long option with the same initial.
-const MIN_LETTERS: usize = 3;
+const MIN_ABBREVIATION: usize = 3;
 
 /// Finds an option by its name or abbreviation. Returns `None` if it is unknown or ambiguous.
 pub fn find<'a>(options: &[&'a Arg], typed: &str) -> Option<&'a Arg> {
     let exact = options.iter().find(|option| names(option).any(|name| name == typed));
     let is_original = |name: &str| ORIGINAL.contains(&name) && name.starts_with(typed);
-    let is_other = |name: &str| typed.len() >= MIN_LETTERS && name.starts_with(typed);
+    let is_other = |name: &str| typed.len() >= MIN_ABBREVIATION && name.starts_with(typed);
     let exact = exact.copied();
-    exact.or_else(|| only(options, is_original)).or_else(|| only(options, is_other))
+    exact.or_else(|| unique_match(options, is_original)).or_else(|| unique_match(options, is_other))
 }
 
 /// The matching option, if there is exactly one.
-fn only<'a>(options: &[&'a Arg], is_wanted: impl Fn(&str) -> bool) -> Option<&'a Arg> {
+fn unique_match<'a>(options: &[&'a Arg], is_wanted: impl Fn(&str) -> bool) -> Option<&'a Arg> {
     let mut found = options.iter().filter(|option| names(option).any(&is_wanted));
     found.next().copied().filter(|_| found.next().is_none())
 }

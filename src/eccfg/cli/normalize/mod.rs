@@ -1,20 +1,20 @@
 //! Normalizes the command line for clap. Like the original tool, eccfg accepts long options that are abbreviated or
 //! have a single hyphen. It also accepts the command names of Subversion and git.
 
+mod aliases;
 mod long_options;
-mod other_words;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use clap::{Arg, Command, CommandFactory};
 
-use self::other_words::Meaning;
+use self::aliases::AliasTarget;
 use super::args::CommandLine;
 use crate::Error;
 
 /// Short options from git that override a global option of eccfg for one command: (command, letter, long option).
-const LETTERS: [(&str, u8, &str); 1] = [("log", b'p', "patch")];
+const SHORT_OVERRIDES: [(&str, u8, &str); 1] = [("log", b'p', "patch")];
 
 /// The error for `eccfg revert -r REVISION`.
 const REVERT_REVISION: &str = "revert discards local changes and does not take a revision\n\
@@ -26,7 +26,7 @@ const REVERT_REVISION: &str = "revert discards local changes and does not take a
 ///
 /// # Errors
 /// [`Error::Usage`] with a hint for a Subversion or git command that has no direct equivalent.
-pub fn normalise(arguments: Vec<OsString>) -> Result<Vec<OsString>, Error> {
+pub fn normalize(arguments: Vec<OsString>) -> Result<Vec<OsString>, Error> {
     let mut eccfg = CommandLine::command();
     eccfg.build();
     let has_separator = arguments.iter().any(|argument| argument == "--");
@@ -53,7 +53,7 @@ enum NextArgument {
     /// As the value of the preceding option.
     Value,
     /// As a positional argument, because it follows `--`.
-    NoOption,
+    Positional,
 }
 
 struct ArgumentReader<'c> {
@@ -68,13 +68,13 @@ struct ArgumentReader<'c> {
 impl ArgumentReader<'_> {
     fn read(&mut self, argument: OsString) -> Result<(), Error> {
         let replaced = match (self.next, argument.as_bytes()) {
-            (NextArgument::NoOption, _) => None,
+            (NextArgument::Positional, _) => None,
             (NextArgument::Value, _) => {
                 self.next = NextArgument::Any;
                 None
             }
             (NextArgument::Any, b"--") => {
-                self.next = NextArgument::NoOption;
+                self.next = NextArgument::Positional;
                 None
             }
             (NextArgument::Any, b"--json") if self.has_option("format") => {
@@ -116,28 +116,30 @@ impl ArgumentReader<'_> {
     /// Interprets an argument that starts with a single hyphen.
     fn letters(&mut self, letters: &[u8]) -> Option<Vec<OsString>> {
         let command = self.command.get_name();
-        let own = LETTERS.iter().find(|(name, letter, _)| *name == command && letters == [*letter]);
+        let own = SHORT_OVERRIDES
+            .iter()
+            .find(|(name, letter, _)| *name == command && letters == [*letter]);
         match letters {
             _ if own.is_some() => self.long_option(own?.2.as_bytes()),
             b"v" => self.long_option(self.meaning_of_v()),
             // git's `-a` commits all tracked files and no others, which is what eccfg does by default.
             [b'a', rest @ ..] if command == "commit" && rest.starts_with(b"m") => {
-                self.next = self.after_letters(rest);
+                self.next = self.after_short_options(rest);
                 Some(vec![text(&[b"-", rest].concat())])
             }
-            [letter] if self.has_letter(*letter) => {
-                self.next = self.after_letters(letters);
+            [letter] if self.has_short_option(*letter) => {
+                self.next = self.after_short_options(letters);
                 None
             }
-            [b'r', value @ ..] if !self.has_letter(b'r') && self.has_revision_argument() => {
+            [b'r', value @ ..] if !self.has_short_option(b'r') && self.has_revision_argument() => {
                 Some(Some(value).filter(|value| !value.is_empty()).map(text).into_iter().collect())
             }
             // As in `git log -5`.
-            number if self.has_letter(b'n') && is_number(number) => {
+            number if self.has_short_option(b'n') && is_number(number) => {
                 Some(vec![text(&[b"-n", number].concat())])
             }
             _ => self.long_option(letters).or_else(|| {
-                self.next = self.after_letters(letters);
+                self.next = self.after_short_options(letters);
                 None
             }),
         }
@@ -153,9 +155,9 @@ impl ArgumentReader<'_> {
     }
 
     /// In a group of short options (`-am`), the first that takes a value consumes the rest, or else the next argument.
-    fn after_letters(&self, letters: &[u8]) -> NextArgument {
+    fn after_short_options(&self, letters: &[u8]) -> NextArgument {
         let takes_value = |letter: &u8| {
-            let mut options = self.command.get_arguments().filter(|o| is_letter_of(o, *letter));
+            let mut options = self.command.get_arguments().filter(|o| has_short_name(o, *letter));
             options.any(|option| option.get_action().takes_values())
         };
         match letters.iter().position(takes_value) {
@@ -168,8 +170,8 @@ impl ArgumentReader<'_> {
         self.command.get_arguments().any(|option| option.get_long() == Some(name))
     }
 
-    fn has_letter(&self, letter: u8) -> bool {
-        self.command.get_arguments().any(|option| is_letter_of(option, letter))
+    fn has_short_option(&self, letter: u8) -> bool {
+        self.command.get_arguments().any(|option| has_short_name(option, letter))
     }
 
     /// Whether the command takes a positional revision, so that `rollback -r 7` means `rollback 7`.
@@ -185,13 +187,13 @@ impl ArgumentReader<'_> {
             return Ok(None);
         }
         let before_files = self.has_separator.then(|| format!("{word} --"));
-        let before_files = before_files.and_then(|word| other_words::meaning(&word, self.command));
-        match before_files.or_else(|| other_words::meaning(word, self.command)) {
+        let before_files = before_files.and_then(|word| aliases::lookup(&word, self.command));
+        match before_files.or_else(|| aliases::lookup(word, self.command)) {
             None => Ok(None),
-            Some(Meaning::Advice(advice)) => {
-                Err(Error::usage(format!("unknown command {word:?}\n{advice}"), []))
+            Some(AliasTarget::Hints(hints)) => {
+                Err(Error::usage(format!("unknown command {word:?}\n{hints}"), []))
             }
-            Some(Meaning::Command(command)) => {
+            Some(AliasTarget::Command(command)) => {
                 self.command = command
                     .split(' ')
                     .fold(self.command, |here, word| here.find_subcommand(word).unwrap_or(here));
@@ -201,7 +203,7 @@ impl ArgumentReader<'_> {
     }
 }
 
-fn is_letter_of(option: &Arg, letter: u8) -> bool {
+fn has_short_name(option: &Arg, letter: u8) -> bool {
     let aliases = option.get_all_short_aliases().unwrap_or_default();
     option.get_short().into_iter().chain(aliases).any(|short| short == char::from(letter))
 }

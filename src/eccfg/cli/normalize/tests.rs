@@ -3,17 +3,17 @@
 use super::*;
 
 fn read(line: &str) -> Vec<OsString> {
-    normalise(["eccfg"].into_iter().chain(line.split(' ')).map(OsString::from).collect()).unwrap()
+    normalize(["eccfg"].into_iter().chain(line.split(' ')).map(OsString::from).collect()).unwrap()
 }
 
 /// The normalized arguments, without the program name.
-fn normalised(line: &str) -> String {
+fn normalized(line: &str) -> String {
     read(line)[1..].join(" ".as_ref()).into_string().unwrap()
 }
 
 #[test]
 fn long_options_can_be_abbreviated_and_have_one_hyphen() {
-    for (typed, meant) in [
+    for (typed, expected) in [
         ("bootstrap -clustername west", "bootstrap --clustername west"),
         ("bootstrap -c west -s", "bootstrap --clustername west --singlenode"),
         ("-wc /tmp/conf pull -man", "--wc /tmp/conf pull --manual"),
@@ -26,7 +26,7 @@ fn long_options_can_be_abbreviated_and_have_one_hyphen() {
         ("commit -am -debug", "commit -m -debug"),
         ("commit -a", "commit -a"),
     ] {
-        assert_eq!(normalised(typed), meant);
+        assert_eq!(normalized(typed), expected);
     }
 }
 
@@ -43,13 +43,13 @@ fn short_options_and_values_are_unchanged() {
         "commit -m -debug -p -quiet --message -mine",
         "status update",
     ] {
-        assert_eq!(normalised(words), words);
+        assert_eq!(normalized(words), words);
     }
 }
 
 #[test]
 fn short_options_of_svn_and_git_are_not_treated_as_abbreviations() {
-    for (typed, meant) in [
+    for (typed, expected) in [
         ("log -r 3:5", "log -r 3:5"),
         ("log -5 -p", "log -n5 --patch"),
         ("rollback -r 7", "rollback 7"),
@@ -62,13 +62,13 @@ fn short_options_of_svn_and_git_are_not_treated_as_abbreviations() {
         ("-v", "--version"),
         ("-h", "-h"),
     ] {
-        assert_eq!(normalised(typed), meant);
+        assert_eq!(normalized(typed), expected);
     }
 }
 
 #[test]
 fn svn_and_git_commands_are_replaced_or_explained() {
-    for (typed, meant) in [
+    for (typed, expected) in [
         ("update", "pull"),
         ("-u ci ci -m ci", "-u ci commit -m ci"),
         ("help ann", "help blame"),
@@ -81,16 +81,16 @@ fn svn_and_git_commands_are_replaced_or_explained() {
         ("undelete a.conf", "restore a.conf"),
         ("create list", "subcluster create list"),
     ] {
-        assert_eq!(normalised(typed), meant);
+        assert_eq!(normalized(typed), expected);
     }
-    for (typed, advice) in [
+    for (typed, hints) in [
         ("push", "unknown command \"push\"\nnote: `eccfg commit` sends changes"),
         ("revert -r 12", REVERT_REVISION),
         ("revert -c12 a.conf", REVERT_REVISION),
     ] {
         let words = ["eccfg"].into_iter().chain(typed.split(' ')).map(OsString::from);
-        let error = normalise(words.collect()).unwrap_err();
-        assert!(error.to_string().starts_with(advice), "{error}");
+        let error = normalize(words.collect()).unwrap_err();
+        assert!(error.to_string().starts_with(hints), "{error}");
     }
 }
 
@@ -102,7 +102,7 @@ fn common_svn_commands_have_an_equivalent() {
         "update", "up", "st", "stat", "ci", "di", "annotate", "ann", "praise", "list", "checkout",
         "co", "rm", "del", "remove", "resolved",
     ] {
-        let meant = other_words::meaning(word, &eccfg);
-        assert!(matches!(meant, Some(Meaning::Command(_))), "{word}: {meant:?}");
+        let expected = aliases::lookup(word, &eccfg);
+        assert!(matches!(expected, Some(AliasTarget::Command(_))), "{word}: {expected:?}");
     }
 }

@@ -16,13 +16,13 @@ use crate::Error;
 use crate::agent::heads::{fetch_commit, fetch_newest, request_heads};
 use crate::agent::reload::reload_command;
 use crate::agent::report::is_node_working_copy;
-use crate::cli::args::{CommitOptions, GoingLiveOptions};
+use crate::cli::args::{CommitOptions, DeployOptions};
 use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::selected_changes;
 use crate::commit::message::message_or_prompt;
 use crate::commit::{NewCommit, commit_and_push, print_revision};
 use crate::login::LoginAs;
-use crate::output::diagnostics::tell_mistakes;
+use crate::output::diagnostics::print_diagnostics;
 use crate::session::Session;
 use crate::settings::{settings_at, settings_in};
 use crate::validate::Comparison;
@@ -35,7 +35,7 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
         session.output.info("Nothing to commit");
         return Ok(());
     }
-    judge_changes(session, options, &working_copy, &changes)?;
+    validate_changes(session, options, &working_copy, &changes)?;
     let default = default_message(&working_copy, &changes);
     let summary = summary(&working_copy, &changes);
     let message = options.message.as_deref();
@@ -47,13 +47,13 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
             drop(lock);
             let message = message_or_prompt(session, None, default, &summary)?;
             let (lock, working_copy) = session.lock_working_copy()?;
-            refuse_update(&heads, &working_copy)?;
+            ensure_not_updated(&heads, &working_copy)?;
             (message, lock, working_copy)
         }
     };
-    let of_checkout = |number| changes.iter().filter(|c| c.checkout == number).collect();
+    let changes_in = |number| changes.iter().filter(|c| c.checkout == number).collect();
     let mut parts: Vec<Vec<&LocalChange>> =
-        (0..working_copy.checkouts.len()).map(of_checkout).collect();
+        (0..working_copy.checkouts.len()).map(changes_in).collect();
     parts.retain(|changes| !changes.is_empty());
     let needs_approval = parts.len() > 1 && check_all_parts(session, &working_copy, &parts)?;
     session.proposes.set(options.propose || needs_approval);
@@ -67,8 +67,8 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     next_steps.dedup();
     next_steps.iter().for_each(|step| session.output.info(step));
     match proposals.is_empty() {
-        true => tell_how_to_reload(session, &working_copy),
-        false => Err(Error::Proposed { proposals, options: options.going_live.as_typed() }),
+        true => print_reload_hint(session, &working_copy),
+        false => Err(Error::Proposed { proposals, options: options.deploy.to_arguments() }),
     }
 }
 
@@ -76,7 +76,7 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
 ///
 /// # Errors
 /// [`Error::InvalidCommit`] if there are errors and `--force-invalid` was not given.
-fn judge_changes(
+fn validate_changes(
     session: &Session,
     options: &CommitOptions,
     working_copy: &WorkingCopy,
@@ -85,18 +85,18 @@ fn judge_changes(
     let comparison = Comparison::of_changes(working_copy, changes)?;
     // The server rejects this too, but by then the changes to the other subcluster would be live.
     if let Some(report) = comparison.settings_errors()? {
-        tell_mistakes(session, &comparison, &report);
+        print_diagnostics(session, &comparison, &report);
         return Err(Error::InvalidSettings);
     }
-    let report = comparison.judge_change()?;
-    tell_mistakes(session, &comparison, &report);
-    match report.has_errors() && options.going_live.force_invalid.is_none() {
+    let report = comparison.validate_change()?;
+    print_diagnostics(session, &comparison, &report);
+    match report.has_errors() && options.deploy.force_invalid.is_none() {
         false => Ok(()),
         true => Err(Error::InvalidCommit),
     }
 }
 
-fn refuse_update(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Result<(), Error> {
+fn ensure_not_updated(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Result<(), Error> {
     match working_copy.heads()? == heads {
         true => Ok(()),
         false => Err(Error::refused(
@@ -108,7 +108,7 @@ fn refuse_update(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Result<()
 
 /// As in the original, the committing node does not reload its mail server: the user has usually done that already to
 /// test the change.
-fn tell_how_to_reload(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
+fn print_reload_hint(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
     // Only for interactive use.
     if session.output.can_prompt()
         && is_node_working_copy(session, working_copy)?
@@ -185,7 +185,7 @@ fn commit_checkout(
     let base = checkout.files(Some(working_copy.head(checkout)?))?;
     let edits = store_edits(working_copy, changes)?;
     let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
-    remote.push_options = options.going_live.push_options();
+    remote.push_options = options.deploy.push_options();
     let new = NewCommit { checkout, branch: BOOT, message };
     // Unlike a rollback or a copy, this change does not depend on the other files.
     remote.may_rebase = true;
@@ -218,7 +218,7 @@ fn commit_checkout(
         return Ok(None);
     }
     let settings = latest_settings(session, &mut remote, working_copy);
-    Ok(Some(next_step(&options.going_live, settings.as_ref(), checkout)))
+    Ok(Some(next_step(&options.deploy, settings.as_ref(), checkout)))
 }
 
 /// The settings in effect on the server. The checked-out copy may be out of date, especially during a freeze. This
@@ -235,11 +235,7 @@ fn latest_settings(
 }
 
 /// Describes how a new revision reaches the other nodes.
-fn next_step(
-    options: &GoingLiveOptions,
-    settings: Option<&Settings>,
-    checkout: &Checkout,
-) -> String {
+fn next_step(options: &DeployOptions, settings: Option<&Settings>, checkout: &Checkout) -> String {
     let name = &checkout.subcluster;
     let Some(rollout) = settings.map(|settings| settings.rollout.of(name)) else {
         return "To see which nodes have the change, run `eccfg nodes`.".to_owned();
@@ -333,19 +329,19 @@ pub fn changes_to_commit(
         !working_copy.exists(directory) || !tracked.iter().any(|file| is_within(file, directory))
     };
     let whole: Vec<&Vec<u8>> = named.iter().filter(is_whole).collect();
-    let is_meant = |change: &LocalChange| {
+    let is_selected = |change: &LocalChange| {
         let path = working_copy.path_of(change);
         is_named(change) || whole.iter().any(|directory| is_within(&path, directory))
     };
-    let mut questions = Questions { session, working_copy, last: None, undecided: Vec::new() };
+    let mut prompter = Prompter { session, working_copy, last: None, undecided: Vec::new() };
     let mut accepted = Vec::new();
     for change in changes {
         let is_accepted = match change.status {
             FileStatus::Unknown => {
-                options.add_all || is_meant(&change) || questions.is_added(&change)?
+                options.add_all || is_selected(&change) || prompter.confirm_add(&change)?
             }
             FileStatus::Missing => {
-                options.delete_all || is_meant(&change) || questions.is_deleted(&change)
+                options.delete_all || is_selected(&change) || prompter.confirm_delete(&change)
             }
             _ => true,
         };
@@ -353,14 +349,14 @@ pub fn changes_to_commit(
             accepted.push(change);
         }
     }
-    match questions.undecided.is_empty() {
+    match prompter.undecided.is_empty() {
         true => Ok(accepted),
-        false => Err(Error::Undecided(questions.undecided)),
+        false => Err(Error::Undecided(prompter.undecided)),
     }
 }
 
 /// Asks the user about new and missing files.
-struct Questions<'a> {
+struct Prompter<'a> {
     session: &'a Session,
     working_copy: &'a WorkingCopy,
     /// The last new path and the user's decision, so that a new directory needs only one prompt.
@@ -369,8 +365,8 @@ struct Questions<'a> {
     undecided: Vec<Vec<u8>>,
 }
 
-impl Questions<'_> {
-    fn is_added(&mut self, change: &LocalChange) -> Result<bool, Error> {
+impl Prompter<'_> {
+    fn confirm_add(&mut self, change: &LocalChange) -> Result<bool, Error> {
         let path = self.working_copy.path_of(change);
         if let Some((new, answer)) = &self.last
             && is_within(&path, new)
@@ -383,7 +379,7 @@ impl Questions<'_> {
         Ok(answer)
     }
 
-    fn is_deleted(&mut self, change: &LocalChange) -> bool {
+    fn confirm_delete(&mut self, change: &LocalChange) -> bool {
         self.confirm("Delete", &self.working_copy.path_of(change))
     }
 

@@ -9,7 +9,7 @@ use crate::cli::args::CopyDirectoryOptions;
 use crate::cli::paths::{is_within, resolve};
 use crate::commit::{NewCommit, PushedCommit, commit_and_push, print_result};
 use crate::login::LoginAs;
-use crate::output::require_consent;
+use crate::output::require_confirmation;
 use crate::session::Session;
 
 /// What happens to files that exist only in the destination.
@@ -58,7 +58,7 @@ pub fn run(
     let message = options.message.clone().unwrap_or(default);
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
     let new = NewCommit { checkout, branch: BOOT, message: &message };
-    let (mut is_agreed, mut is_replaced) = (options.yes || !session.output.can_prompt(), false);
+    let (mut is_confirmed, mut is_replaced) = (options.yes || !session.output.can_prompt(), false);
     let pushed = commit_and_push(session, &mut remote, &new, |files| {
         let copied = copy_directory(files, from, to, extra)?;
         is_replaced = files.keys().any(|path| is_within(path, to));
@@ -69,8 +69,8 @@ pub fn run(
                 ExtraFiles::Keep => "",
             };
             let question = format_args!("{to} already exists. Copy {from} over it{loss}?");
-            require_consent(session, is_agreed, question)?;
-            is_agreed = true;
+            require_confirmation(session, is_confirmed, question)?;
+            is_confirmed = true;
         }
         Ok(copied)
     })?;

@@ -34,8 +34,9 @@ impl Transfer {
             let name = from.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
             to = if to.is_empty() { name.to_vec() } else { [&to[..], b"/", name].concat() };
         }
-        let refuse =
-            |path: &[u8], why: &str| Err(Error::refused(format!("{} {why}", printable(path)), []));
+        let refuse = |path: &[u8], reason: &str| {
+            Err(Error::refused(format!("{} {reason}", printable(path)), []))
+        };
         if !working_copy.exists(&from) {
             return refuse(
                 &from,

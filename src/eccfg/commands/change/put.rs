@@ -73,7 +73,7 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
     let has_printed = |output: &Output| has_succeeded(output) && !output.stdout.is_empty();
     let output = ShellCommand::new(session, "running configuration", &command).run(has_printed);
     let not_saved =
-        |why| Error::refused(format!("cannot save the running configuration: {why}"), []);
+        |reason| Error::refused(format!("cannot save the running configuration: {reason}"), []);
     let content = output.map_err(not_saved)?.stdout;
     let login = if session.is_unattended() { LoginAs::Service } else { LoginAs::Caller };
     // A node with a key can write only to the directory of its registered name.

@@ -23,7 +23,7 @@ pub fn run(session: &Session, options: &ResolveOptions) -> Result<(), Error> {
     }
     if side(options).is_none() && !options.revert {
         // Check all files first, so that a partial result is not mistaken for a complete one.
-        changes.iter().try_for_each(|change| refuse_markers(&working_copy, change))?;
+        changes.iter().try_for_each(|change| ensure_no_markers(&working_copy, change))?;
     }
     for change in changes {
         match side(options) {
@@ -37,7 +37,7 @@ pub fn run(session: &Session, options: &ResolveOptions) -> Result<(), Error> {
     Ok(())
 }
 
-fn refuse_markers(working_copy: &WorkingCopy, change: &LocalChange) -> Result<(), Error> {
+fn ensure_no_markers(working_copy: &WorkingCopy, change: &LocalChange) -> Result<(), Error> {
     let content = working_copy.content(change)?.unwrap_or_default();
     if !content.split(|&byte| byte == b'\n').any(|line| line.starts_with(MARKER)) {
         return Ok(());

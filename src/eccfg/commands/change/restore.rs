@@ -5,7 +5,7 @@ use ecconfigd_worktree::{FileStatus, WorkingCopy, WorkingCopyLock};
 
 use crate::Error;
 use crate::cli::args::RestoreOptions;
-use crate::cli::paths::{is_within, resolve_to_change};
+use crate::cli::paths::{is_within, resolve_unambiguous};
 use crate::cli::selection::take_revisions;
 use crate::history::{History, Revision};
 use crate::session::Session;
@@ -21,7 +21,7 @@ pub fn run(session: &Session, options: &RestoreOptions) -> Result<(), Error> {
         ));
     }
     for file in &files {
-        let path = resolve_to_change(&working_copy, file)?;
+        let path = resolve_unambiguous(&working_copy, file)?;
         let is_reverted =
             revision.is_none() && revert_changes(session, &lock, &working_copy, &path)?;
         if !is_reverted {
@@ -90,7 +90,7 @@ fn restore_version(
             )],
         ));
     }
-    refuse_unsaved_changes(working_copy, &history, tree_path)?;
+    ensure_no_unsaved_changes(working_copy, &history, tree_path)?;
     let current = working_copy.current_files(number)?;
     files.retain(|file, version| current.get(file) != Some(version));
     for (file, version) in &files {
@@ -115,7 +115,7 @@ fn restore_version(
 }
 
 /// Fails if restoring would overwrite contents that are not in any revision.
-fn refuse_unsaved_changes(
+fn ensure_no_unsaved_changes(
     working_copy: &WorkingCopy,
     history: &History<'_>,
     path: &[u8],

@@ -6,7 +6,7 @@ use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, WorkingCopy};
 
 use crate::Error;
-use crate::cli::paths::{resolve, resolve_to_change};
+use crate::cli::paths::{resolve, resolve_unambiguous};
 use crate::cli::selection::selected_changes;
 use crate::history::is_revision;
 use crate::session::Session;
@@ -14,9 +14,9 @@ use crate::session::Session;
 pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let changes = selected_changes(&working_copy, files);
-    let mut changes = changes.map_err(|error| with_advice(error, files))?;
-    files.iter().try_for_each(|file| resolve_to_change(&working_copy, file).map(drop))?;
-    refuse_untracked(&working_copy, files)?;
+    let mut changes = changes.map_err(|error| with_revision_hint(error, files))?;
+    files.iter().try_for_each(|file| resolve_unambiguous(&working_copy, file).map(drop))?;
+    ensure_tracked(&working_copy, files)?;
     // Untracked files in a directory have no earlier version to revert to.
     changes.retain(|change| change.status != FileStatus::Unknown);
     if changes.is_empty() {
@@ -31,7 +31,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
 }
 
 /// `git revert` takes a revision, so point a user who passes one to `eccfg revert-revision`.
-fn with_advice(error: Error, files: &[PathBuf]) -> Error {
+fn with_revision_hint(error: Error, files: &[PathBuf]) -> Error {
     let mut names = files.iter().filter_map(|file| file.to_str());
     match (error, names.find(|name| is_revision(name))) {
         (Error::NoSuchPath { path, .. }, revision) => {
@@ -42,7 +42,7 @@ fn with_advice(error: Error, files: &[PathBuf]) -> Error {
 }
 
 /// Fails if an untracked file is named explicitly, because the user expects something to happen to it.
-fn refuse_untracked(working_copy: &WorkingCopy, files: &[PathBuf]) -> Result<(), Error> {
+fn ensure_tracked(working_copy: &WorkingCopy, files: &[PathBuf]) -> Result<(), Error> {
     let mut untracked = working_copy.changes()?;
     untracked.retain(|change| change.status == FileStatus::Unknown);
     untracked.extend(working_copy.ignored_files()?);

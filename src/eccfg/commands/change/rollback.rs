@@ -13,10 +13,10 @@ use crate::agent::pull::pull;
 use crate::agent::update::UpdateMode;
 use crate::cli::args::UndoOptions;
 use crate::commit::{NewCommit, PushedCommit, create_commit, print_result, push_commit};
-use crate::history::reversal::{Extent, Reversal, other_half};
+use crate::history::reversal::{Extent, Reversal, related_revisions};
 use crate::login::LoginAs;
-use crate::output::diagnostics::tell_mistakes;
-use crate::output::{changes, require_consent};
+use crate::output::diagnostics::print_diagnostics;
+use crate::output::{changes, require_confirmation};
 use crate::session::Session;
 use crate::validate::Comparison;
 
@@ -53,16 +53,16 @@ pub fn run(
     let new = NewCommit { checkout, branch: BOOT, message };
     let commit = create_commit(session, &new, Some(newest), &reversal.after)?;
     commits[number] = commit;
-    refuse_local_overlaps(session, &working_copy, &commits)?;
+    ensure_no_local_conflicts(session, &working_copy, &commits)?;
     // Do not block other commands while waiting for confirmation.
     drop(lock);
-    tell_of_other_half(session, &working_copy, number, &reversal, &commits)?;
+    warn_about_related_revisions(session, &working_copy, number, &reversal, &commits)?;
     // Validation errors do not block a rollback: this configuration was live before and may be needed urgently.
     let comparison = Comparison::of_commits(&working_copy, &before, &commits)?;
-    tell_mistakes(session, &comparison, &comparison.judge_change()?);
+    print_diagnostics(session, &comparison, &comparison.validate_change()?);
     confirm(session, &working_copy, checkout, &reversal, options.yes)?;
     let revision = push_commit(session, &mut remote, &new, Some(newest), commit);
-    let revision = revision.map_err(|error| overtaken(error, checkout))?.revision;
+    let revision = revision.map_err(|error| explain_stale_push(error, checkout))?.revision;
     let pushed = PushedCommit { commit, before: reversal.before, revision, is_rebased: false };
     print_result(session.output, checkout, Some(&pushed));
     drop(remote);
@@ -83,7 +83,7 @@ fn pull_new_revision(session: &Session) -> Result<(), Error> {
 }
 
 /// Fails if local changes would prevent checking out `commits` on this node.
-fn refuse_local_overlaps(
+fn ensure_no_local_conflicts(
     session: &Session,
     working_copy: &WorkingCopy,
     commits: &[Oid],
@@ -100,7 +100,7 @@ fn refuse_local_overlaps(
 }
 
 /// Warns about revisions in the other repository that were committed together with the undone ones.
-fn tell_of_other_half(
+fn warn_about_related_revisions(
     session: &Session,
     working_copy: &WorkingCopy,
     number: usize,
@@ -109,7 +109,7 @@ fn tell_of_other_half(
 ) -> Result<(), Error> {
     let others = working_copy.checkouts.iter().zip(commits).enumerate();
     for (_, (other, newest)) in others.filter(|(other, _)| *other != number) {
-        for revision in other_half(&reversal.undone, other, *newest)? {
+        for revision in related_revisions(&reversal.undone, other, *newest)? {
             let (name, option) = (&other.subcluster, if number == 0 { "--global " } else { "" });
             session.output.warn(format_args!(
                 "revision {revision} of {name} was part of the same change and will not be undone\n\
@@ -127,16 +127,16 @@ fn confirm(
     working_copy: &WorkingCopy,
     checkout: &Checkout,
     reversal: &Reversal<'_>,
-    is_agreed: bool,
+    is_confirmed: bool,
 ) -> Result<(), Error> {
-    let unknown_here = reversal.unknown_here(working_copy, checkout)?;
-    for line in reversal.description(checkout, &unknown_here) {
-        match is_agreed {
+    let unpulled = reversal.unpulled(working_copy, checkout)?;
+    for line in reversal.description(checkout, &unpulled) {
+        match is_confirmed {
             true => session.output.info(line),
             false => session.output.print(line),
         }
     }
-    if is_agreed && !unknown_here.is_empty() {
+    if is_confirmed && !unpulled.is_empty() {
         return Err(Error::refused(
             "--yes cannot undo revisions that this node has not pulled\nnote: nothing was committed",
             [
@@ -145,11 +145,11 @@ fn confirm(
             ],
         ));
     }
-    require_consent(session, is_agreed, "Undo these changes?")
+    require_confirmation(session, is_confirmed, "Undo these changes?")
 }
 
 /// Explains a push that failed because of a commit made during the confirmation prompt.
-fn overtaken(error: Error, checkout: &Checkout) -> Error {
+fn explain_stale_push(error: Error, checkout: &Checkout) -> Error {
     match error {
         Error::Remote(client::Error::Stale { .. }) => Error::refused(
             format!(

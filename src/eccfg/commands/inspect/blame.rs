@@ -16,7 +16,7 @@ use crate::history::{History, decode, format_time};
 use crate::session::Session;
 
 /// Shown as the author of uncommitted lines.
-const NOBODY: &str = "(not committed)";
+const UNCOMMITTED: &str = "(not committed)";
 
 pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
@@ -60,7 +60,7 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     if !shown.ends_with(b"\n") && !shown.is_empty() {
         shown.push(b'\n');
     }
-    session.show_pages()?;
+    session.start_paging()?;
     session.output.print_bytes(&shown)
 }
 
@@ -82,8 +82,8 @@ fn commit_of_current_file(
     let repository = &checkout.repository;
     let tree = repository.find_tree(write_tree(repository, &current)?)?;
     let parent = history.checked_out()?.commit;
-    let who = Signature::now(NOBODY, "eccfg@localhost")?;
-    Ok(repository.commit(None, &who, &who, "", &tree, &[&parent])?)
+    let signature = Signature::now(UNCOMMITTED, "eccfg@localhost")?;
+    Ok(repository.commit(None, &signature, &signature, "", &tree, &[&parent])?)
 }
 
 /// The revision, author and date of each line.
@@ -107,7 +107,7 @@ fn blamed_lines(
                 let date = time.split(' ').next().unwrap_or_default().to_owned();
                 (number.to_string(), printable(author.as_bytes()).to_string(), date)
             }
-            None => ("-".to_owned(), NOBODY.to_owned(), String::new()),
+            None => ("-".to_owned(), UNCOMMITTED.to_owned(), String::new()),
         };
         lines.extend(std::iter::repeat_n(line, hunk.lines_in_hunk()));
     }

@@ -12,9 +12,9 @@ use crate::Error;
 use crate::cli::args::CheckOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::cli::paths::{is_within, resolve};
-use crate::output::color::Colours;
+use crate::output::color::Colors;
 use crate::session::Session;
-use crate::validate::{Comparison, GitClone, judge_file};
+use crate::validate::{Comparison, GitClone, validate_file};
 
 /// The git clone that `--wc` names or that contains the current directory. On a node, a repository found through the
 /// current directory counts only if it is a clone of a subcluster.
@@ -23,10 +23,10 @@ pub fn clone_of_caller(session: &Session) -> Option<GitClone> {
     let is_named = named.is_some();
     let clone = GitClone::around(&named.or_else(|| env::current_dir().ok())?)?;
     let is_node_working_copy = |paths: WorkingCopyPaths| paths.is_eccfg_checkout();
-    let is_meant = is_named
+    let is_selected = is_named
         || clone.subcluster().is_some()
         || !session.paths().is_ok_and(is_node_working_copy);
-    (is_meant && !WorkingCopyPaths::of(&clone.root).is_ok_and(is_node_working_copy))
+    (is_selected && !WorkingCopyPaths::of(&clone.root).is_ok_and(is_node_working_copy))
         .then_some(clone)
 }
 
@@ -63,7 +63,7 @@ struct Selection<'f> {
     /// Paths in the working copy. The empty path selects everything.
     within: Vec<Vec<u8>>,
     /// The contents of files outside the working copy, by name.
-    elsewhere: BTreeMap<String, &'f [u8]>,
+    external: BTreeMap<String, &'f [u8]>,
 }
 
 impl<'f> Selection<'f> {
@@ -75,7 +75,7 @@ impl<'f> Selection<'f> {
         scope: &[u8],
         locate: impl Fn(&Path) -> Option<Vec<u8>>,
     ) -> Result<Self, Error> {
-        let mut selection = Self { within: Vec::new(), elsewhere: BTreeMap::new() };
+        let mut selection = Self { within: Vec::new(), external: BTreeMap::new() };
         if options.files.is_empty() {
             selection.within.push(scope.to_vec());
         }
@@ -83,7 +83,7 @@ impl<'f> Selection<'f> {
             if let Some(path) = locate(file) {
                 selection.within.push(path);
             } else if let Some(content) = files.checked.get(file) {
-                selection.elsewhere.insert(file.display().to_string(), content);
+                selection.external.insert(file.display().to_string(), content);
             } else {
                 let name = file.display();
                 return Err(Error::refused(format!("{name} not found or not readable"), []));
@@ -103,27 +103,27 @@ fn check(
     selection: &Selection<'_>,
     comparison: Option<&Comparison<'_>>,
 ) -> Result<(), Error> {
-    let is_of_change = !options.all && options.files.is_empty();
+    let changed_only = !options.all && options.files.is_empty();
     let mut report = match comparison {
-        Some(comparison) if is_of_change => comparison.judge_change()?,
+        Some(comparison) if changed_only => comparison.validate_change()?,
         Some(comparison) if !selection.within.is_empty() => comparison.validate_all()?,
         _ => Report::default(),
     };
     report.diagnostics.retain(|found| selection.has(&found.file));
-    for (name, content) in &selection.elsewhere {
-        report.diagnostics.extend(judge_file(name, content).diagnostics);
+    for (name, content) in &selection.external {
+        report.diagnostics.extend(validate_file(name, content).diagnostics);
     }
-    let content = |file: &str| match selection.elsewhere.get(file) {
+    let content = |file: &str| match selection.external.get(file) {
         Some(content) => Some(content.to_vec()),
         None => comparison?.content(file),
     };
-    let text = options.format.show(&report, &content, Colours::look(&stdout()));
+    let text = options.format.show(&report, &content, Colors::look(&stdout()));
     session.output.print_bytes(text.as_bytes())?;
     if report.diagnostics.is_empty() && options.format == ReportFormat::Human {
         let of_working_copy =
-            comparison.into_iter().flat_map(|all| all.checked_files(is_of_change));
+            comparison.into_iter().flat_map(|all| all.checked_files(changed_only));
         let count = of_working_copy.filter(|path| selection.has(path)).count();
-        session.output.info(nothing_found(count + selection.elsewhere.len(), is_of_change));
+        session.output.info(success_message(count + selection.external.len(), changed_only));
     }
     match report.has_errors() {
         false => Ok(()),
@@ -131,8 +131,8 @@ fn check(
     }
 }
 
-fn nothing_found(count: usize, is_of_change: bool) -> String {
-    match (count, is_of_change) {
+fn success_message(count: usize, changed_only: bool) -> String {
+    match (count, changed_only) {
         (0, true) => {
             "No configuration files have changed. To check all files, run `eccfg check --all`."
                 .to_owned()

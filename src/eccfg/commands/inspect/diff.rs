@@ -14,30 +14,30 @@ use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::take_revisions;
 use crate::history::{History, RevisionRange};
 use crate::login::LoginAs;
-use crate::output::patch::{PatchForm, PatchStyle};
+use crate::output::patch::{PatchFormat, PatchStyle};
 use crate::session::Session;
 
 pub fn run(session: &Session, options: DiffOptions) -> Result<(), Error> {
-    let form = match options {
-        DiffOptions { stat: true, .. } => PatchForm::Counts,
-        DiffOptions { name_status: true, .. } => PatchForm::Names,
-        _ => PatchForm::Lines,
+    let format = match options {
+        DiffOptions { stat: true, .. } => PatchFormat::Counts,
+        DiffOptions { name_status: true, .. } => PatchFormat::Names,
+        _ => PatchFormat::Lines,
     };
-    let style = PatchStyle { colours: session.output.colours, form };
+    let style = PatchStyle { colors: session.output.colors, format };
     // BASE:HEAD is how Subversion users ask for the server's changes.
-    let is_of_server = options.server || options.revision == ["BASE:HEAD"];
+    let is_against_server = options.server || options.revision == ["BASE:HEAD"];
     // In Subversion, `-r HEAD` means the server's latest revision. git's HEAD is written without `-r`.
-    if !is_of_server
+    if !is_against_server
         && options.revision.iter().chain(&options.change).any(|text| text.contains("HEAD"))
         && let Err(error) = fetch_head(session)
     {
         session.output.warn(format_args!("using the latest local revision as HEAD: {error}"));
     }
-    let patch = match is_of_server {
+    let patch = match is_against_server {
         true => diff_with_server(session, &options.files, style)?,
-        false => diff_here(session, options, style)?,
+        false => diff_local(session, options, style)?,
     };
-    session.show_pages()?;
+    session.start_paging()?;
     session.output.print_bytes(&patch)
 }
 
@@ -48,7 +48,11 @@ fn fetch_head(session: &Session) -> Result<Vec<Oid>, Error> {
 }
 
 /// Compares revisions and files that are available locally.
-fn diff_here(session: &Session, options: DiffOptions, style: PatchStyle) -> Result<Vec<u8>, Error> {
+fn diff_local(
+    session: &Session,
+    options: DiffOptions,
+    style: PatchStyle,
+) -> Result<Vec<u8>, Error> {
     let working_copy = session.working_copy()?;
     let mut files = options.files;
     let range = match options.revision.is_empty() {
@@ -144,14 +148,14 @@ impl<'w> Selection<'w> {
         style: PatchStyle,
     ) -> Result<Vec<u8>, Error> {
         for path in &self.paths {
-            let is_there = |checkout: &Checkout, files: &TreeFiles| {
+            let contains_path = |checkout: &Checkout, files: &TreeFiles| {
                 files.keys().any(|file| is_within(&checkout.tree_path(file), path))
             };
             let mut all = differences.iter();
             let is_known = path.is_empty()
                 || self.working_copy.exists(path)
                 || all.any(|(checkout, before, after)| {
-                    is_there(checkout, before) || is_there(checkout, after)
+                    contains_path(checkout, before) || contains_path(checkout, after)
                 });
             if !is_known {
                 return Err(Error::refused(

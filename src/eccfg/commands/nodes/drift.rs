@@ -14,7 +14,7 @@ use super::table::WIDTH;
 use super::{retain_named, warn_of_silent_members};
 use crate::Error;
 use crate::login::LoginAs;
-use crate::output::patch::foreign_patch;
+use crate::output::patch::remote_patch;
 use crate::session::Session;
 
 /// Shows the drift of all nodes, of one subcluster, or of one node.
@@ -46,7 +46,7 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
                 shorten(&format!("{}: changed running options: {options}", row.node), WIDTH);
             text += &format!("{heading}\n{}", or_explanation(files.options(row, global))?);
         }
-        session.output.print_bytes(&foreign_patch(&text, session.output.colours))?;
+        session.output.print_bytes(&remote_patch(&text, session.output.colors))?;
     }
     warn_of_silent_members(session, &list.silent);
     if !rows.is_empty() {

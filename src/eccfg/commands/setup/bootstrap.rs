@@ -7,7 +7,7 @@ use ecconfigd_worktree::{
     WorkingCopyPaths,
 };
 
-use super::first_contact::FirstContact;
+use super::enrollment::Enrollment;
 use super::{cluster_boot_file, join};
 use crate::Error;
 use crate::agent::check::TreeCheck;
@@ -24,51 +24,51 @@ const DEFAULT_SUBCLUSTER: &str = "default";
 pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) -> Result<(), Error> {
     let paths = session.paths()?;
     let boot = session.cluster_boot()?;
-    refuse_existing(&paths)?;
+    ensure_no_working_copy(&paths)?;
     let subcluster = subcluster(options, boot.as_ref());
     let server = options.server.as_deref().unwrap_or("localhost").parse()?;
-    let mut contact = FirstContact::make(session, server, &options.contact, files)?;
+    let mut enrollment = Enrollment::begin(session, server, &options.enrollment, files)?;
     let lock = WorkingCopyLock::take(&paths)?;
-    let origin = format!("https://{}", contact.remote.address());
+    let origin = format!("https://{}", enrollment.remote.address());
     // Another eccfg may have bootstrapped while this one waited for the lock.
-    refuse_existing(&paths)?;
+    ensure_no_working_copy(&paths)?;
     let mut working_copy = WorkingCopy::create(&lock, &paths, &subcluster, &origin)?;
     session.recover(&lock, &mut working_copy)?;
-    let plan = plan_first_checkout(session, &mut contact.remote, &working_copy)?;
+    let plan = plan_first_checkout(session, &mut enrollment.remote, &working_copy)?;
     session.cache_login();
     // Write cluster.boot before the working copy exists, so that an interrupted bootstrap can simply be rerun.
     if !options.singlenode {
         let file = session.layout.cluster_boot();
         cluster_boot_file::set(&file, "cluster_name", &subcluster)?;
-        if let Some(name) = &options.contact.node_name {
+        if let Some(name) = &options.enrollment.node_name {
             cluster_boot_file::set(&file, "node_name", name)?;
         }
     }
-    contact.store_password()?;
+    enrollment.store_password()?;
     let created = working_copy.updater(&lock).apply(plan, Validators::default())?;
     changes::print_checkout(session.output, &paths.tree, &created);
-    warn_of_invalid_files(session, &working_copy)?;
-    contact.register();
-    session.learn_members(&mut contact.remote);
-    match options.singlenode || contact.has_token {
+    warn_if_invalid(session, &working_copy)?;
+    enrollment.register();
+    session.learn_members(&mut enrollment.remote);
+    match options.singlenode || enrollment.has_token {
         true => Ok(()),
-        false => join::after_bootstrap(session, &mut contact.remote),
+        false => join::after_bootstrap(session, &mut enrollment.remote),
     }
 }
 
 /// Warns if the first configuration fails validation. It stays in place, because there is nothing to revert to and the
 /// user needs the files to fix them.
-fn warn_of_invalid_files(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
+fn warn_if_invalid(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
     let Some(check) = TreeCheck::of(session, working_copy)? else { return Ok(()) };
-    if let Err(why) = check.validate(&working_copy.paths.tree) {
+    if let Err(reason) = check.validate(&working_copy.paths.tree) {
         session.output.warn(format_args!(
-            "this configuration failed validation, so the mail server may not start: {why}"
+            "this configuration failed validation, so the mail server may not start: {reason}"
         ));
     }
     Ok(())
 }
 
-fn refuse_existing(paths: &WorkingCopyPaths) -> Result<(), Error> {
+fn ensure_no_working_copy(paths: &WorkingCopyPaths) -> Result<(), Error> {
     match WorkingCopy::open(paths)? {
         None if paths.tree.join(SVN).exists() => Err(Error::refused(
             format!("{} is a Subversion working copy", paths.tree.display()),

@@ -6,7 +6,7 @@ use ecconfigd_worktree::WorkingCopyPaths;
 
 use super::register;
 use crate::Error;
-use crate::cli::args::FirstContactOptions;
+use crate::cli::args::EnrollmentOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::connection::trust::trust_server;
 use crate::login::LoginAs;
@@ -15,7 +15,7 @@ use crate::session::Session;
 
 const STORE_PASSWORD_HINT: &str = "To let `eccfg pull --auto` log in, run `eccfg store-password`.";
 
-pub struct FirstContact<'a> {
+pub struct Enrollment<'a> {
     session: &'a Session,
     pub remote: Remote,
     /// The pending registration. `None` if a token has already completed it.
@@ -24,12 +24,12 @@ pub struct FirstContact<'a> {
     has_service_password: bool,
 }
 
-impl<'a> FirstContact<'a> {
+impl<'a> Enrollment<'a> {
     /// Verifies the server and logs in. With a token, also registers the node.
-    pub fn make(
+    pub fn begin(
         session: &'a Session,
         server: Address,
-        options: &FirstContactOptions,
+        options: &EnrollmentOptions,
         files: CallerFiles,
     ) -> Result<Self, Error> {
         trust_server(session, &server, &options.verification, files)?;
@@ -69,7 +69,7 @@ impl<'a> FirstContact<'a> {
 fn registration<'a>(
     session: &'a Session,
     paths: &WorkingCopyPaths,
-    options: &FirstContactOptions,
+    options: &EnrollmentOptions,
 ) -> Result<Option<Registration<'a>>, Error> {
     let token = token(options.token.as_deref())?;
     let is_wanted = token.is_some() || options.node_name.is_some();

@@ -39,7 +39,7 @@ pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Resu
             ["specify another server of the cluster"],
         ));
     }
-    refuse_active_member(&mut remote, &own_name(session)?, key)?;
+    ensure_not_active_member(&mut remote, &own_name(session)?, key)?;
     session.cache_login();
     join(session, &mut remote, key)
 }
@@ -47,7 +47,7 @@ pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Resu
 /// Fails if this machine is already a responsive member. A joining member starts with an empty log, which would cost
 /// the cluster a vote. After a key change, however, the machine must rejoin even if connections with the old key are
 /// still open.
-fn refuse_active_member(remote: &mut Remote, name: &str, key: KeyId) -> Result<(), Error> {
+fn ensure_not_active_member(remote: &mut Remote, name: &str, key: KeyId) -> Result<(), Error> {
     let key = key.to_string();
     let MemberList { members, .. } = remote.get("/members")?;
     match members.iter().any(|it| it.name == name && it.key == key && it.own.is_some()) {
@@ -76,9 +76,9 @@ pub fn after_bootstrap(session: &Session, remote: &mut Remote) -> Result<(), Err
         return Ok(());
     }
     match join(session, remote, key) {
-        Err(why @ Error::Refused { .. }) => {
+        Err(reason @ Error::Refused { .. }) => {
             session.output.info(format_args!(
-                "This machine's ecconfigd remains standalone ({why}).\n\
+                "This machine's ecconfigd remains standalone ({reason}).\n\
                  To add it to the cluster, run `eccfg join {}` as an administrator.",
                 remote.address(),
             ));

@@ -2,7 +2,7 @@
 
 pub mod bootstrap;
 mod cluster_boot_file;
-mod first_contact;
+mod enrollment;
 pub mod join;
 pub mod password;
 pub mod register;

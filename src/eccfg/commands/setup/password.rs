@@ -22,12 +22,12 @@ pub fn store(session: &Session) -> Result<(), Error> {
     };
     let password = read.map_err(Error::file("standard input".as_ref()))?;
     let credentials = Credentials::new(SERVICE, password);
-    refuse_wrong_password(session, &credentials)?;
+    verify_password(session, &credentials)?;
     session.store_if_service(&credentials).map(drop)
 }
 
 /// Verifies the password now, so that a timer does not fail later. An unreachable server is not an error.
-fn refuse_wrong_password(session: &Session, credentials: &Credentials) -> Result<(), Error> {
+fn verify_password(session: &Session, credentials: &Credentials) -> Result<(), Error> {
     let is_bootstrapped =
         session.paths().is_ok_and(|paths| matches!(WorkingCopy::open(&paths), Ok(Some(_))));
     if !is_bootstrapped {

@@ -18,22 +18,22 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
         session.log_in_as(Credentials::for_token(&registration.name, token));
     }
     let servers = session.servers(Some(&working_copy))?;
-    let mut taken = None;
+    let mut name_conflict = None;
     let registered = session.with_failover(&servers, LoginAs::Caller, |remote| match registration
         .submit(remote)
     {
-        Err(Error::Remote(client::Error::Conflict(why))) => {
-            taken = Some(why);
+        Err(Error::Remote(client::Error::Conflict(reason))) => {
+            name_conflict = Some(reason);
             Ok(())
         }
         submitted => submitted,
     });
     let (mut remote, ()) = registered?;
-    if let Some(why) = taken {
-        let question = format_args!("{why}\nReplace it with this machine?");
+    if let Some(reason) = name_conflict {
+        let question = format_args!("{reason}\nReplace it with this machine?");
         if session.output.confirm(question) != Some(true) {
             return Err(Error::refused(
-                format!("{why}"),
+                format!("{reason}"),
                 [
                     "if this machine replaces the other one, run `eccfg register --replace`",
                     "otherwise, run `eccfg register --node-name NAME` with a different name",
@@ -60,8 +60,8 @@ pub fn after_bootstrap(
     remote: &mut Remote,
 ) -> bool {
     let mut submitted = registration.submit(remote);
-    if let Err(Error::Remote(client::Error::Conflict(why))) = &submitted
-        && session.output.confirm(format_args!("{why}\nReplace it with this machine?"))
+    if let Err(Error::Remote(client::Error::Conflict(reason))) = &submitted
+        && session.output.confirm(format_args!("{reason}\nReplace it with this machine?"))
             == Some(true)
     {
         submitted = registration.submit_replacing(remote);
@@ -69,16 +69,16 @@ pub fn after_bootstrap(
     let output = session.output;
     match &submitted {
         Ok(()) => output.info(format_args!("This node is registered as {}.", registration.name)),
-        Err(Error::Remote(client::Error::Conflict(why))) => output.info(format_args!(
-            "This node was not registered: {why}.\n\
+        Err(Error::Remote(client::Error::Conflict(reason))) => output.info(format_args!(
+            "This node was not registered: {reason}.\n\
              If this machine replaces the other one, run `eccfg register --replace`.\n\
              Otherwise, run `eccfg register --node-name NAME` with a different name."
         )),
         Err(Error::Remote(client::Error::Authentication(_))) => output.info(
             "To give this node its own key instead of a stored password, run `eccfg register` as an administrator.",
         ),
-        Err(why) => output.warn(format_args!(
-            "cannot register this node: {why}\nhint: to try again, run `eccfg register`"
+        Err(reason) => output.warn(format_args!(
+            "cannot register this node: {reason}\nhint: to try again, run `eccfg register`"
         )),
     }
     submitted.is_ok()

@@ -11,7 +11,7 @@ use ecconfigd_worktree::{
 use git2::Oid;
 
 use super::cluster_boot_file;
-use super::first_contact::FirstContact;
+use super::enrollment::Enrollment;
 use crate::Error;
 use crate::agent::heads::fetch_newest;
 use crate::cli::args::NodeTakeoverOptions;
@@ -97,7 +97,7 @@ fn convert(
     let (old_server, subcluster) = root.origin(&options.live_dir)?;
     let server = options.server.as_deref().or(old_server).unwrap_or("localhost");
     let server: Address = server.parse()?;
-    let mut contact = FirstContact::make(session, server.clone(), &options.contact, files)?;
+    let mut enrollment = Enrollment::begin(session, server.clone(), &options.enrollment, files)?;
     let lock = WorkingCopyLock::take(paths)?;
     if WorkingCopy::exists_at(paths)? {
         return Ok(());
@@ -106,24 +106,24 @@ fn convert(
         &lock,
         paths,
         &subcluster,
-        &format!("https://{}", contact.remote.address()),
+        &format!("https://{}", enrollment.remote.address()),
     )?;
-    let newest = fetch_newest(session, &mut contact.remote, &working_copy)?;
+    let newest = fetch_newest(session, &mut enrollment.remote, &working_copy)?;
     session.cache_login();
     // The original's cron job may have updated the tree during a prompt.
     let now = read()?;
     if let (Some(global), Some(commit)) = (working_copy.checkouts.get(1), newest.get(1))
         && now[1].url.is_empty()
     {
-        warn_of_new_global_files(session, global, *commit)?;
+        warn_about_new_global_files(session, global, *commit)?;
     }
     let bases = now.iter().zip(&working_copy.checkouts).zip(newest);
     let bases: Vec<_> = bases
         .map(|((svn, checkout), newest)| Ok((svn.base_commit(checkout, newest)?, svn)))
         .collect::<Result<_, Error>>()?;
-    contact.store_password()?;
-    contact.register();
-    session.learn_members(&mut contact.remote);
+    enrollment.store_password()?;
+    enrollment.register();
+    session.learn_members(&mut enrollment.remote);
     if !paths.is_named {
         update_cluster_boot(session, options, server)?;
     }
@@ -146,7 +146,7 @@ fn convert(
 }
 
 /// A server that was started before the import has the sample files in `global`.
-fn warn_of_new_global_files(
+fn warn_about_new_global_files(
     session: &Session,
     global: &Checkout,
     newest: Oid,
@@ -173,7 +173,7 @@ fn update_cluster_boot(
     let (file, Some(boot)) = (session.layout.cluster_boot(), session.cluster_boot()?) else {
         return Ok(());
     };
-    if let Some(name) = &options.contact.node_name {
+    if let Some(name) = &options.enrollment.node_name {
         cluster_boot_file::set(&file, "node_name", name)?;
     }
     if !boot.repo.contains(&RepoSource::Auto) && !boot.repo.contains(&RepoSource::Server(server)) {
@@ -211,7 +211,7 @@ fn print_result(session: &Session, working_copy: &WorkingCopy) -> Result<(), Err
 fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
     if paths.subversion().exists() {
         let lock = if WorkingCopy::exists_at(paths)? {
-            go_back(session)?
+            revert_to_takeover(session)?
         } else {
             WorkingCopyLock::take(paths)?
         };
@@ -233,7 +233,7 @@ fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
 
 /// Reverts the files to the revision that Subversion knows. Otherwise Subversion would treat later revisions as local
 /// changes, and its next update would write conflict markers into the live configuration.
-fn go_back(session: &Session) -> Result<WorkingCopyLock, Error> {
+fn revert_to_takeover(session: &Session) -> Result<WorkingCopyLock, Error> {
     let (lock, mut working_copy) = session.lock_working_copy()?;
     let commits = working_copy.paths.takeover_commits()?;
     if working_copy.is_at(&commits)? {

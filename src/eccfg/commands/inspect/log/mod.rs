@@ -56,7 +56,7 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     if selected.is_empty() && options.number != Some(0) {
         let paths = printable_list(paths.iter().map(Vec::as_slice));
         return Err(Error::refused(
-            match options.is_limited() || paths.is_empty() {
+            match options.has_filters() || paths.is_empty() {
                 true => "no revision known to this node matches".to_owned(),
                 false => format!("no revision contains {paths}"),
             },
@@ -79,7 +79,7 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
         return Ok(());
     }
     let newest = newest.filter(|_| options.revision.is_none());
-    session.show_pages()?;
+    session.start_paging()?;
     let newer = newest.and_then(|newest| newer_at_server(newest, checkout, &history));
     newer.into_iter().for_each(|note| session.output.note(note));
     print(&text, &history, &selected)
@@ -109,13 +109,17 @@ fn print(
 }
 
 /// A note about unpulled revisions, if the server is ahead of this node.
-fn newer_at_server(there: u64, checkout: &Checkout, history: &History<'_>) -> Option<String> {
-    let here = history.newest();
-    let there = usize::try_from(there).ok()?;
-    let count = there.checked_sub(here).filter(|count| *count > 0)?;
+fn newer_at_server(
+    server_latest: u64,
+    checkout: &Checkout,
+    history: &History<'_>,
+) -> Option<String> {
+    let local_latest = history.newest();
+    let server_latest = usize::try_from(server_latest).ok()?;
+    let count = server_latest.checked_sub(local_latest).filter(|count| *count > 0)?;
     let revisions = if count == 1 { "newer revision" } else { "newer revisions" };
     Some(format!(
-        "this node has {} up to revision {here}, and the server has {count} {revisions}\n\
+        "this node has {} up to revision {local_latest}, and the server has {count} {revisions}\n\
          hint: to see the changes, run `eccfg diff --server`\n\
          hint: to apply them, run `eccfg pull`",
         checkout.subcluster

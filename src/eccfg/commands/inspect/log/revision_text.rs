@@ -15,8 +15,8 @@ use super::SelectedRevision;
 use crate::Error;
 use crate::cli::args::LogOptions;
 use crate::history::{ChangedPath, History, changed_paths, decode, format_time, with_account};
-use crate::output::color::Ink;
-use crate::output::patch::{PatchForm, PatchStyle};
+use crate::output::color::Highlight;
+use crate::output::patch::{PatchFormat, PatchStyle};
 use crate::session::Session;
 
 /// Separates revisions, as in Subversion.
@@ -50,10 +50,10 @@ impl RevisionText<'_> {
         let message = decode(&commit, commit.message_bytes());
         let mut lines = message.trim_end().lines().map(|line| printable(line.as_bytes()));
         let mut text = Vec::new();
-        let colours = self.session.output.colours;
+        let colors = self.session.output.colors;
         if self.options.oneline {
             let date = time.split(' ').next().unwrap_or_default();
-            colours.paint(Ink::Revision, format!("r{number} {id:.7}").as_bytes(), &mut text);
+            colors.paint(Highlight::Revision, format!("r{number} {id:.7}").as_bytes(), &mut text);
             let subject = lines.next().map(|line| line.to_string()).unwrap_or_default();
             text.extend(format!(" {date} {author}: {subject}\n").bytes());
             if self.options.verbose {
@@ -62,7 +62,7 @@ impl RevisionText<'_> {
         } else {
             text.extend(format!("{SEPARATOR}\n").bytes());
             let heading = format!("r{number} | {author} | {time} | {id:.7}\n");
-            colours.paint(Ink::Revision, heading.as_bytes(), &mut text);
+            colors.paint(Highlight::Revision, heading.as_bytes(), &mut text);
             if let Some(reason) = self.forced.get(&id) {
                 let reason = printable(reason.as_bytes());
                 text.extend(format!("Validation overridden: {reason}\n").bytes());
@@ -102,9 +102,9 @@ impl RevisionText<'_> {
     fn patch(&self, commit: &Commit<'_>, paths: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
         let before = commit.parents().next().map(|parent| parent.tree()).transpose()?;
         let after = commit.tree()?;
-        let colours = self.session.output.colours;
-        let form = if self.options.stat { PatchForm::Counts } else { PatchForm::Lines };
-        let style = PatchStyle { colours, form };
+        let colors = self.session.output.colors;
+        let format = if self.options.stat { PatchFormat::Counts } else { PatchFormat::Lines };
+        let style = PatchStyle { colors, format };
         let mut patch = Vec::new();
         for path in paths {
             patch.extend(style.between_trees(

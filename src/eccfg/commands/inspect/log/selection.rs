@@ -5,7 +5,7 @@ use git2::Commit;
 
 use crate::Error;
 use crate::cli::args::LogOptions;
-use crate::history::{FollowedPath, History, RevisionRange, decode, parse_moment};
+use crate::history::{FollowedPath, History, RevisionRange, decode, parse_date};
 
 pub struct SelectedRevision {
     pub number: usize,
@@ -25,7 +25,7 @@ pub fn select(
     let limit = options.number.unwrap_or(usize::MAX);
     let mut followed: Vec<FollowedPath<'_>> =
         paths.iter().map(|path| FollowedPath::new(&checkout.repository, path)).collect();
-    let is_of_all = paths.iter().any(|path| path.is_empty());
+    let matches_all_paths = paths.iter().any(|path| path.is_empty());
     let mut selected = Vec::new();
     // Renames are followed from the latest revision, even if it is outside the range.
     for number in (span.oldest..=history.newest()).rev() {
@@ -34,14 +34,14 @@ pub fn select(
         }
         let commit = history.revision(number)?.commit;
         let mut names = Vec::new();
-        if is_of_all {
+        if matches_all_paths {
             names.push(Vec::new());
         } else {
             for path in &mut followed {
                 names.extend(path.name_if_changed(&commit)?);
             }
         }
-        if number <= span.newest && !names.is_empty() && filter.takes(&commit) {
+        if number <= span.newest && !names.is_empty() && filter.matches(&commit) {
             selected.push(SelectedRevision { number, paths: names });
         }
     }
@@ -90,17 +90,17 @@ struct Filter {
 
 impl Filter {
     fn new(options: &LogOptions) -> Result<Self, Error> {
-        let moment = |text: &Option<String>| text.as_deref().map(parse_moment).transpose();
+        let timestamp = |text: &Option<String>| text.as_deref().map(parse_date).transpose();
         Ok(Self {
             author: options.author.as_ref().map(|text| text.to_lowercase()),
             message: options.grep.as_ref().map(|text| text.to_lowercase()),
-            since: moment(&options.since)?,
-            until: moment(&options.until)?,
+            since: timestamp(&options.since)?,
+            until: timestamp(&options.until)?,
         })
     }
 
-    fn takes(&self, commit: &Commit<'_>) -> bool {
-        let holds = |wanted: &Option<String>, text: &[u8]| {
+    fn matches(&self, commit: &Commit<'_>) -> bool {
+        let contains = |wanted: &Option<String>, text: &[u8]| {
             wanted
                 .as_ref()
                 .is_none_or(|wanted| decode(commit, text).to_lowercase().contains(wanted))
@@ -108,8 +108,8 @@ impl Filter {
         let author = commit.author();
         let author = [author.name_bytes(), b" <", author.email_bytes(), b">"].concat();
         let time = commit.time().seconds();
-        holds(&self.author, &author)
-            && holds(&self.message, commit.message_bytes())
+        contains(&self.author, &author)
+            && contains(&self.message, commit.message_bytes())
             && self.since.is_none_or(|since| time >= since)
             && self.until.is_none_or(|until| time <= until)
     }
