@@ -4,7 +4,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn each_line_has_its_revision_through_renames_and_local_changes() {
+fn blame_follows_renames_and_marks_local_changes() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("old.conf", "1\n2\n3\n4\n5\n");
@@ -24,16 +24,16 @@ fn each_line_has_its_revision_through_renames_and_local_changes() {
     assert!(lines[0].starts_with("-  (not committed) ") && lines[0].ends_with("  zero"), "{shown}");
     assert!(lines[3].starts_with("4  admin ") && lines[3].ends_with("  three"), "{shown}");
     for line in ["blame old.conf", "blame default", "blame nowhere.conf"] {
-        assert!(machine.fails(1, line).contains("there is no file"), "{line}");
+        assert!(machine.fails(1, line).contains("not found in this revision"), "{line}");
     }
     assert_eq!(machine.ok("blame 4 new.conf"), expected.concat());
-    assert!(machine.fails(1, "blame -L 9 new.conf").contains("the last one is 6"));
+    assert!(machine.fails(1, "blame -L 9 new.conf").contains("the last line is 6"));
     machine.fails(2, "blame -L x new.conf");
     machine.fails(2, "blame new.conf default/common.conf");
 }
 
 #[test]
-fn a_commit_beside_those_of_others_has_the_number_that_the_server_gave() {
+fn rebased_commit_has_the_revision_number_from_the_server() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("one.conf", "one\n");

@@ -11,7 +11,7 @@ use crate::fixture::{BINARY, Server, succeeds};
 use crate::machine::{ECCFG, Machine};
 
 #[test]
-fn every_directory_and_file_is_told_and_there() {
+fn bootstrap_creates_and_lists_every_directory_and_file() {
     let server = Server::start();
     let machine = Machine::new(&server);
     let told = machine.bootstrap("");
@@ -27,20 +27,20 @@ fn every_directory_and_file_is_told_and_there() {
         machine.git(".", &["log", "--format=%s"]),
         server.bare("default", &["log", "--format=%s"])
     );
-    assert_eq!(machine.reloads(), 0, "nothing runs yet that could be told");
+    assert_eq!(machine.reloads(), 0, "no mail server is running yet");
 }
 
 #[test]
-fn it_happens_once() {
+fn second_bootstrap_is_rejected() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let printed = machine.fails(1, &format!("bootstrap {}", machine.server));
-    assert!(printed.contains("there is a working copy in"), "{printed}");
-    assert!(printed.contains("eccfg pull brings it up to date"), "{printed}");
+    assert!(printed.contains("a working copy already exists in"), "{printed}");
+    assert!(printed.contains("to update it, run `eccfg pull`"), "{printed}");
 }
 
 #[test]
-fn the_subcluster_is_written_down_and_other_keys_are_kept() {
+fn bootstrap_records_the_subcluster_and_preserves_other_keys() {
     let server = Server::start();
     server.git().clone_of("default");
     let machine = Machine::new(&server);
@@ -51,7 +51,7 @@ fn the_subcluster_is_written_down_and_other_keys_are_kept() {
 }
 
 #[test]
-fn the_subcluster_that_is_written_down_is_taken() {
+fn subcluster_defaults_to_the_one_in_cluster_boot() {
     let server = Server::start();
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=global\n");
@@ -60,7 +60,7 @@ fn the_subcluster_that_is_written_down_is_taken() {
 }
 
 #[test]
-fn a_single_node_writes_nothing_down() {
+fn singlenode_does_not_write_cluster_boot() {
     let server = Server::start();
     let machine = Machine::new(&server);
     machine.bootstrap("--singlenode");
@@ -75,7 +75,7 @@ fn a_single_node_writes_nothing_down() {
 }
 
 #[test]
-fn timers_and_cron_look_after_every_node_that_was_bootstrapped() {
+fn bootstrap_creates_the_paths_that_enable_timers_and_cron() {
     let server = Server::start();
     let machine = Machine::new(&server);
     let watched = [
@@ -108,7 +108,7 @@ fn an_unknown_subcluster_changes_nothing() {
 }
 
 #[test]
-fn files_that_are_there_already_are_local_changes() {
+fn existing_files_become_local_changes() {
     let server = Server::start();
     let machine = Machine::new(&server);
     machine.write("own.conf", "own\n");
@@ -118,7 +118,7 @@ fn files_that_are_there_already_are_local_changes() {
 }
 
 #[test]
-fn files_that_are_there_already_and_differ_are_not_touched() {
+fn conflicting_existing_files_are_not_overwritten() {
     let server = Server::start();
     let machine = Machine::new(&server);
     machine.write("default/ecelerity.conf", "own\n");
@@ -128,20 +128,20 @@ fn files_that_are_there_already_and_differ_are_not_touched() {
         printed.contains("C    default/ecelerity.conf  (added both locally and upstream)"),
         "{printed}"
     );
-    assert!(printed.contains("move it away, bootstrap"), "{printed}");
+    assert!(printed.contains("move the directory aside, bootstrap"), "{printed}");
     assert_eq!(machine.files(), ["default/ecelerity.conf"]);
     assert_eq!(machine.read("default/ecelerity.conf"), "own\n");
 }
 
 #[test]
-fn quiet_says_nothing() {
+fn quiet_prints_nothing() {
     let server = Server::start();
     let machine = Machine::new(&server);
     assert_eq!(machine.bootstrap("--quiet"), "");
 }
 
 #[test]
-fn a_wrong_password_a_wrong_key_and_nobody_have_exit_codes_of_their_own() {
+fn login_connection_and_trust_failures_have_distinct_exit_codes() {
     let server = Server::start();
     let machine = Machine::new(&server);
     let bootstrap = |with: &str, at: &str| {
@@ -157,7 +157,7 @@ fn a_wrong_password_a_wrong_key_and_nobody_have_exit_codes_of_their_own() {
 }
 
 #[test]
-fn another_place_can_be_named() {
+fn wc_option_selects_another_directory() {
     let server = Server::start();
     let machine = Machine::new(&server);
     let place = machine.root.join("elsewhere/here");
@@ -170,12 +170,12 @@ fn another_place_can_be_named() {
         assert_eq!(status(option), "?    default/new.conf\n", "{option}");
     }
     let printed = machine.fails(1, "status");
-    assert!(printed.contains("there is no working copy in"), "{printed}");
-    assert!(printed.contains("eccfg bootstrap HOST makes one"), "{printed}");
+    assert!(printed.contains("no working copy found in"), "{printed}");
+    assert!(printed.contains("to create one, run `eccfg bootstrap HOST`"), "{printed}");
 }
 
 #[test]
-fn a_link_to_the_place_stays_a_link() {
+fn symlinked_working_copy_remains_a_symlink() {
     let server = Server::start();
     let machine = Machine::new(&server);
     let place = machine.root.join("disk/conf");
@@ -190,7 +190,7 @@ fn a_link_to_the_place_stays_a_link() {
 }
 
 #[test]
-fn a_listed_server_that_was_never_started_is_told_how_it_becomes_a_member() {
+fn listed_server_that_was_never_started_gets_instructions_to_join() {
     let server = Server::start();
     let global = server.git().clone_of("global");
     let list = "msgc_server {\n  peers = [\n    cm1.example.com = \"192.0.2.1\"\n  ]\n}\n";
@@ -200,7 +200,7 @@ fn a_listed_server_that_was_never_started_is_told_how_it_becomes_a_member() {
         machine.write_etc("cluster.boot", &format!("cluster_name=default\nnode_name={name}\n"));
         let printed = machine.bootstrap("");
         assert_eq!(
-            printed.contains("its ecconfigd was never started"),
+            printed.contains("its ecconfigd has never been started"),
             is_told,
             "{name}: {printed}"
         );
@@ -213,8 +213,8 @@ fn a_listed_server_that_was_never_started_is_told_how_it_becomes_a_member() {
 }
 
 #[test]
-fn the_first_contact_with_a_fresh_host_starts_its_server_and_needs_no_fingerprint() {
-    // As systemd does it: the socket is there before the server, which the first connection starts.
+fn local_bootstrap_activates_the_server_and_needs_no_fingerprint() {
+    // As with systemd's socket activation, the first connection starts the server.
     let socket = TcpListener::bind("127.0.0.1:0").unwrap();
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("root");

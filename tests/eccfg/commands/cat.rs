@@ -4,7 +4,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn a_file_is_printed_at_any_revision() {
+fn cat_prints_a_file_at_any_revision() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
@@ -32,25 +32,25 @@ fn a_file_is_printed_at_any_revision() {
 }
 
 #[test]
-fn what_is_not_there_is_told() {
+fn missing_file_or_revision_is_an_error() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
     let printed = machine.fails(1, "cat -r 1 default/new.conf");
-    assert!(printed.contains("there is no file default/new.conf in revision 1"), "{printed}");
+    assert!(printed.contains("file default/new.conf not found in revision 1"), "{printed}");
     let printed = machine.fails(1, "cat default");
-    assert!(
-        printed.contains("there is no file default in the working copy's revision"),
-        "{printed}"
-    );
+    assert!(printed.contains("file default not found in the checked-out revision"), "{printed}");
     for revision in ["99", "0", "x", "1234567", "''"] {
         let printed = machine.fails(1, &format!("cat -r {revision} default/new.conf"));
-        assert!(printed.contains("there is no revision") && printed.contains("is 2"), "{printed}");
+        assert!(
+            printed.contains(" not found\nnote: the latest revision known to this node is 2"),
+            "{printed}"
+        );
     }
 }
 
 #[test]
-fn files_of_global_have_revisions_of_their_own() {
+fn global_has_separate_revisions() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("global/all.conf", "1\n");

@@ -5,16 +5,16 @@ use std::fs;
 use crate::fixture::Server;
 use crate::machine::Machine;
 
-/// Without the brace that closes it.
+/// A stanza without its closing brace.
 const UNCLOSED: &str = "Relay_Hosts = (\n  \"192.0.2.0/24\"\n)\nESMTP_Listener {\n  Port = 25\n";
 
 #[test]
-fn a_missing_brace_is_shown_before_it_is_committed() {
+fn check_reports_a_missing_brace() {
     let server = Server::start_with_checks();
     let machine = Machine::of(&server);
     assert_eq!(
         machine.ok("check"),
-        "No configuration file was changed here: eccfg check --all checks all.\n"
+        "No configuration files have changed. To check all files, run `eccfg check --all`.\n"
     );
     machine.write("default/listeners.conf", UNCLOSED);
     let shown = machine.fails(10, "check");
@@ -23,26 +23,28 @@ fn a_missing_brace_is_shown_before_it_is_committed() {
     assert!(shown.contains("\n4 | ESMTP_Listener {\n  |                ^"), "{shown}");
     assert!(shown.contains("\n1 error in 1 file\n"), "{shown}");
     machine.write("default/listeners.conf", format!("{UNCLOSED}}}\n"));
-    assert_eq!(machine.ok("check"), "No mistakes in 1 changed file.\n");
+    assert_eq!(machine.ok("check"), "No problems found in 1 changed file.\n");
     assert_eq!(machine.ok("check --quiet"), "");
 }
 
 #[test]
-fn files_that_were_not_changed_are_checked_if_they_are_named() {
+fn unchanged_files_are_checked_if_named() {
     let server = Server::start_with_checks();
     let machine = Machine::of(&server);
-    assert_eq!(machine.ok("check default/common.conf"), "No mistakes in 1 file.\n");
-    assert!(machine.ok("check --all").starts_with("No mistakes in "));
+    assert_eq!(machine.ok("check default/common.conf"), "No problems found in 1 file.\n");
+    assert!(machine.ok("check --all").starts_with("No problems found in "));
     machine.write("default/listeners.conf", UNCLOSED);
     machine.ok("check default/common.conf");
     for line in ["check default", "check --all", "check default/listeners.conf"] {
         assert!(machine.fails(10, line).contains("default/listeners.conf:4:16"), "{line}");
     }
-    assert!(machine.fails(1, "check default/nowhere.conf").contains("there is no default/nowhere"));
+    assert!(
+        machine.fails(1, "check default/nowhere.conf").contains("default/nowhere.conf not found")
+    );
 }
 
 #[test]
-fn a_clone_is_checked_where_there_is_no_node() {
+fn check_works_in_a_git_clone() {
     let server = Server::start_with_checks();
     let machine = Machine::new(&server);
     let clone = server.git().clone_of("default");
@@ -57,9 +59,9 @@ fn a_clone_is_checked_where_there_is_no_node() {
         assert_eq!(code, Some(10), "{shown}");
         assert!(shown.contains(" default/listeners.conf:4:16\n"), "{shown}");
     }
-    let no_mistakes = (Some(0), "No mistakes in 1 file.\n".to_owned());
+    let no_mistakes = (Some(0), "No problems found in 1 file.\n".to_owned());
     assert_eq!(check(&["check", "common.conf"]), no_mistakes);
-    // On a node, a repository that has nothing to do with ecconfigd is not meant.
+    // On a node, an unrelated git repository is ignored.
     machine.bootstrap("");
     assert_eq!(check(&["check"]).0, Some(10));
     clone.git(&["remote", "remove", "origin"]);
@@ -68,7 +70,7 @@ fn a_clone_is_checked_where_there_is_no_node() {
 }
 
 #[test]
-fn a_file_outside_is_checked_by_itself() {
+fn file_outside_the_working_copy_is_checked_alone() {
     let server = Server::start_with_checks();
     let machine = Machine::new(&server);
     let file = machine.root.with_file_name("new.conf");
@@ -78,5 +80,5 @@ fn a_file_outside_is_checked_by_itself() {
     machine.bootstrap("");
     assert!(machine.fails(10, &line).contains("new.conf:4:16"));
     fs::write(&file, "Port = 25\n").unwrap();
-    assert_eq!(machine.ok(&line), "No mistakes in 1 file.\n");
+    assert_eq!(machine.ok(&line), "No problems found in 1 file.\n");
 }

@@ -4,18 +4,17 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn clone_makes_an_exact_copy_in_one_commit() {
+fn clone_creates_an_exact_copy_in_one_commit() {
     let server = Server::start();
     let machine = machine_with_nodes(&server);
     let told = machine.ok("clone n1 n2");
     assert_eq!(
         told,
-        "Committed revision 3.\n\
-         Changed n2, which was there. To undo it: eccfg revert-revision 3\n"
+        "Committed revision 3.\nUpdated n2. To undo this, run `eccfg revert-revision 3`.\n"
     );
     assert_eq!(machine.git(".", &["log", "--format=%s", "-1", "origin/boot"]), "Clone n1 to n2\n");
     machine.assert_clean();
-    assert_eq!(machine.read("n2/own.conf"), "n2\n", "it comes with the next pull");
+    assert_eq!(machine.read("n2/own.conf"), "n2\n", "the copy arrives with the next pull");
     machine.ok("pull");
     machine.assert_clean();
     assert_eq!(machine.read("n2/a.conf"), "n1\n");
@@ -24,7 +23,7 @@ fn clone_makes_an_exact_copy_in_one_commit() {
 }
 
 #[test]
-fn overlay_keeps_what_only_the_destination_has() {
+fn overlay_keeps_extra_files_in_the_destination() {
     let server = Server::start();
     let machine = machine_with_nodes(&server);
     machine.ok("overlay -m Why n1 n2");
@@ -38,21 +37,24 @@ fn overlay_keeps_what_only_the_destination_has() {
 }
 
 #[test]
-fn the_destination_need_not_be_there_and_paths_may_be_absolute() {
+fn destination_is_created_and_paths_can_be_absolute() {
     let server = Server::start();
     let machine = machine_with_nodes(&server);
     let source = machine.conf.join("n1");
     let told = machine.ok(&format!("clone {}/ deep/n3/", source.display()));
-    assert!(told.ends_with("Made deep/n3: eccfg pull brings it here.\n"), "{told}");
+    assert!(
+        told.ends_with("Created deep/n3. To get it on this node, run `eccfg pull`.\n"),
+        "{told}"
+    );
     machine.ok("pull");
     assert_eq!(machine.read("deep/n3/sub/b.conf"), "b\n");
 }
 
 #[test]
-fn on_a_terminal_it_is_asked_before_a_directory_is_replaced() {
+fn overwriting_a_directory_needs_confirmation_on_a_terminal() {
     let server = Server::start();
     let machine = machine_with_nodes(&server);
-    let question = "n2 is there already: copy n1 over it, and delete what only it has? (y/n) ";
+    let question = "n2 already exists. Copy n1 over it and delete its extra files? (y/n) ";
     let (code, shown) = machine.answers("clone n1 n2", &[(question, "n")]);
     assert_eq!((code, server.revision("default")), (Some(1), 2), "{shown}");
     for (line, answers) in [
@@ -68,7 +70,7 @@ fn on_a_terminal_it_is_asked_before_a_directory_is_replaced() {
 }
 
 #[test]
-fn local_changes_do_not_take_part() {
+fn local_changes_are_not_copied() {
     let server = Server::start();
     let machine = machine_with_nodes(&server);
     machine.write("n1/a.conf", "not committed\n");
@@ -79,20 +81,20 @@ fn local_changes_do_not_take_part() {
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn invalid_paths_are_rejected() {
     let server = Server::start();
     let machine = machine_with_nodes(&server);
     for (line, code, why) in [
-        ("clone nowhere n2", 1, "the newest revision has no directory nowhere"),
-        ("clone n1/a.conf n2", 1, "has no directory n1/a.conf"),
-        ("clone n1 n1", 2, "must be two directories of the same repository"),
-        ("clone n1 global/n1", 2, "must be two directories of the same repository"),
-        ("clone . n2", 2, "leads outside"),
-        ("clone n1 n1/below", 2, "lies in"),
-        ("clone n1/sub n1", 2, "lies in"),
+        ("clone nowhere n2", 1, "directory nowhere not found in the latest revision"),
+        ("clone n1/a.conf n2", 1, "directory n1/a.conf not found"),
+        ("clone n1 n1", 2, "must be different directories in the same repository"),
+        ("clone n1 global/n1", 2, "must be different directories in the same repository"),
+        ("clone . n2", 2, "is outside the working copy"),
+        ("clone n1 n1/below", 2, "n1/below is inside n1"),
+        ("clone n1/sub n1", 2, "n1/sub is inside n1"),
         ("clone n1", 2, "required"),
-        ("overlay n1 n2/own.conf", 1, "cannot be made, for n2/own.conf is there"),
-        ("clone n1 ../x", 2, "leads outside"),
+        ("overlay n1 n2/own.conf", 1, ": n2/own.conf is in the way"),
+        ("clone n1 ../x", 2, "is outside the working copy"),
     ] {
         let printed = machine.fails(code, line);
         assert!(printed.contains(why), "{line}: {printed}");

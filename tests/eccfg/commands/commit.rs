@@ -8,7 +8,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn nothing_changed_is_nothing_to_commit() {
+fn clean_working_copy_has_nothing_to_commit() {
     let server = Server::start();
     let machine = Machine::of(&server);
     assert_eq!(machine.ok("commit"), "Nothing to commit\n");
@@ -17,7 +17,7 @@ fn nothing_changed_is_nothing_to_commit() {
 }
 
 #[test]
-fn what_is_sent_is_told() {
+fn commit_lists_the_changed_files() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
@@ -29,7 +29,8 @@ fn what_is_sent_is_told() {
          Sending        default/ecelerity.conf\n\
          Adding         default/new.conf\n\
          Transmitting file data.\n\
-         Committed revision 2.\n"
+         Committed revision 2.\n\
+         Other nodes will apply the change on their next pull (see `eccfg nodes`).\n"
     );
     machine.assert_clean();
     assert_eq!(machine.git(".", &["log", "-1", "--format=%an %s"]), "admin Why\n");
@@ -39,7 +40,26 @@ fn what_is_sent_is_told() {
 }
 
 #[test]
-fn quiet_commits_without_a_word() {
+fn commit_reports_waves_and_freezes_that_the_node_has_not_pulled() {
+    for (rollout, options, expected) in [
+        ("waves = ( \"50%\" )", "", "will roll out in waves. To follow it, run `eccfg rollout`."),
+        ("bake = 1", "--waves 50%", "will roll out in waves"),
+        ("freeze = yes", "", "Rollouts of default are frozen."),
+        ("freeze = yes", "--now", "on their next pull"),
+    ] {
+        let server = Server::start();
+        let machine = Machine::of(&server);
+        let settings = format!("rollout {{ {rollout} }}\n");
+        server.git().clone_of("global").push_file("ecconfigd.conf", settings);
+        machine.write("default/common.conf", "changed\n");
+        let printed = machine.ok(&format!("commit -m Change {options}"));
+        let (_, next_step) = printed.split_once("Committed revision 2.\n").unwrap();
+        assert!(next_step.contains(expected), "{rollout} {options}: {printed}");
+    }
+}
+
+#[test]
+fn quiet_commit_prints_nothing() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
@@ -48,21 +68,21 @@ fn quiet_commits_without_a_word() {
 }
 
 #[test]
-fn a_commit_needs_a_reason() {
+fn empty_message_aborts_the_commit() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
     for line in ["commit -m ''", "commit -m ' '"] {
         let printed = machine.fails(2, line);
-        assert!(printed.contains("give it with --message TEXT"), "{printed}");
+        assert!(printed.contains("provide one with --message TEXT"), "{printed}");
     }
     assert_eq!(server.revision("default"), 1);
-    let (code, shown) = machine.answers("commit", &[("Why? ", "")]);
+    let (code, shown) = machine.answers("commit", &[("Commit message: ", "")]);
     assert_eq!((code, server.revision("default")), (Some(2), 1), "{shown}");
 }
 
 #[test]
-fn without_a_terminal_the_files_are_the_reason() {
+fn message_defaults_to_the_file_names_without_a_terminal() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for path in ["a.conf", "b.conf", "c.conf", "d.conf"] {
@@ -74,7 +94,7 @@ fn without_a_terminal_the_files_are_the_reason() {
 }
 
 #[test]
-fn in_a_pipe_unknown_and_missing_files_stop_the_commit() {
+fn untracked_and_missing_files_abort_the_commit_without_a_terminal() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/new.conf", "new\n");
@@ -97,7 +117,7 @@ fn in_a_pipe_unknown_and_missing_files_stop_the_commit() {
 }
 
 #[test]
-fn files_that_are_named_are_committed_alone() {
+fn only_named_files_are_committed() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
@@ -113,7 +133,8 @@ fn files_that_are_named_are_committed_alone() {
          Deleting       default/eccluster.conf\n\
          Adding         default/new.conf\n\
          Transmitting file data.\n\
-         Committed revision 2.\n"
+         Committed revision 2.\n\
+         Other nodes will apply the change on their next pull (see `eccfg nodes`).\n"
     );
     let left = "M    default/ecelerity.conf\n?    default/other.conf\n?    global/all.conf\n";
     assert_eq!(machine.ok("status"), left);
@@ -121,11 +142,11 @@ fn files_that_are_named_are_committed_alone() {
     assert_eq!(machine.ok("status"), "?    global/all.conf\n");
     assert_eq!(machine.ok("commit default/common.conf"), "Nothing to commit\n");
     let printed = machine.fails(1, "commit -m fix the bug");
-    assert!(printed.contains("there is no the in the working copy"), "{printed}");
+    assert!(printed.contains("error: the not found in the working copy"), "{printed}");
 }
 
 #[test]
-fn what_editors_leave_behind_is_sent_by_name_only() {
+fn editor_backups_are_committed_only_if_named() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let left = [
@@ -153,22 +174,22 @@ fn what_editors_leave_behind_is_sent_by_name_only() {
 }
 
 #[test]
-fn the_changes_are_shown_before_the_reason_is_asked_for() {
+fn changes_are_listed_before_the_message_prompt() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
     machine.write("default/new.conf", "new\n");
-    let answers = [("Why? ", "status"), ("Why? ", "ls"), ("Why? ", "Listen elsewhere")];
+    let answers = ["status", "ls", "Listen elsewhere"].map(|input| ("Commit message: ", input));
     let (code, shown) = machine.answers("commit --add-all", &answers);
     assert_eq!(code, Some(0), "{shown}");
-    let list = "What is sent:\n    M    default/ecelerity.conf\n    A    default/new.conf\nWhy? ";
+    let list = "Changes to be committed:\n    M    default/ecelerity.conf\n    A    default/new.conf\nCommit message: ";
     assert!(shown.contains(list), "{shown}");
-    assert!(shown.contains("status is a command, not a reason"), "{shown}");
+    assert!(shown.contains("\"status\" looks like a command, not a commit message"), "{shown}");
     assert_eq!(machine.git(".", &["log", "-1", "--format=%s"]), "Listen elsewhere\n");
 }
 
 #[test]
-fn the_reason_can_be_written_in_an_editor() {
+fn message_can_be_written_in_an_editor() {
     let server = Server::start();
     let mut machine = Machine::of(&server);
     let editor = machine.root.join("editor");
@@ -190,7 +211,7 @@ fn the_reason_can_be_written_in_an_editor() {
 }
 
 #[test]
-fn on_a_terminal_each_is_asked_about_and_a_new_directory_once() {
+fn commit_prompts_for_each_file_and_once_per_new_directory() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("n1/a.conf", "a\n");
@@ -201,7 +222,7 @@ fn on_a_terminal_each_is_asked_about_and_a_new_directory_once() {
         ("Delete default/common.conf? (y/n) ", "y"),
         ("Add n1? (y/n) ", "y"),
         ("Add other.conf? (y/n) ", "n"),
-        ("Why? ", "A reason"),
+        ("Commit message: ", "A reason"),
     ];
     let (code, shown) = machine.answers("commit", &answers);
     assert_eq!(code, Some(0), "{shown}");
@@ -212,7 +233,7 @@ fn on_a_terminal_each_is_asked_about_and_a_new_directory_once() {
 }
 
 #[test]
-fn the_subcluster_and_global_are_told_separately() {
+fn subcluster_and_global_get_separate_revisions() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
@@ -224,7 +245,8 @@ fn the_subcluster_and_global_are_told_separately() {
          Committed revision 2.\n\
          Adding         global/all.conf\n\
          Transmitting file data.\n\
-         Committed revision 2 of global.\n"
+         Committed revision 2 of global.\n\
+         Other nodes will apply the change on their next pull (see `eccfg nodes`).\n"
     );
     machine.assert_clean();
     assert_eq!(server.curl("/config/global/boot/all.conf").send().text(), "all\n");
@@ -232,16 +254,19 @@ fn the_subcluster_and_global_are_told_separately() {
 }
 
 #[test]
-fn others_changes_to_other_files_do_not_hinder() {
+fn concurrent_changes_to_other_files_do_not_block_a_commit() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("default/one.conf", "one\n");
     two.write("default/two.conf", "two\n");
     let told = two.ok("commit --add-all -m Two");
-    assert!(told.contains("Committed revision 3.\nOthers have committed as well"), "{told}");
+    assert!(
+        told.contains("Committed revision 3.\nThe server also has changes from others"),
+        "{told}"
+    );
     assert!(two.ok("info").contains("\nRevision: 1\n"));
     two.assert_clean();
-    assert!(!two.has("default/one.conf"), "theirs come with the next pull");
+    assert!(!two.has("default/one.conf"), "the other change arrives with the next pull");
     assert_eq!(two.ok("commit -m Again"), "Nothing to commit\n");
     two.commit_file("default/two.conf", "two again\n");
     two.assert_clean();
@@ -257,7 +282,7 @@ fn others_changes_to_other_files_do_not_hinder() {
 }
 
 #[test]
-fn others_changes_to_the_same_files_are_listed_and_nothing_is_sent() {
+fn concurrent_changes_to_the_same_files_abort_the_commit() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.write("default/common.conf", "one\n");
@@ -277,13 +302,13 @@ fn others_changes_to_the_same_files_are_listed_and_nothing_is_sent() {
 }
 
 #[test]
-fn what_others_committed_alike_is_no_conflict() {
+fn identical_concurrent_change_is_not_a_conflict() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("default/common.conf", "same\n");
     two.write("default/common.conf", "same\n");
     let told = two.ok("commit -m Two");
-    assert!(told.contains("the server has these changes already"), "{told}");
+    assert!(told.contains("the server already has these changes"), "{told}");
     two.assert_clean();
     assert_eq!(server.revision("default"), 2);
     two.ok("pull");
@@ -291,7 +316,7 @@ fn what_others_committed_alike_is_no_conflict() {
 }
 
 #[test]
-fn every_byte_is_kept() {
+fn contents_are_preserved_byte_for_byte() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.write("bytes/crlf.conf", "a\r\nb\r\n");
@@ -317,23 +342,23 @@ fn every_byte_is_kept() {
 }
 
 #[test]
-fn the_right_to_execute_is_a_change() {
+fn executable_bit_is_versioned() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("run.sh", "#!/bin/sh\n");
     two.ok("pull");
     two.chmod("run.sh", 0o600);
-    assert_eq!(two.ok("status"), "", "who may read is no change");
+    assert_eq!(two.ok("status"), "", "read permissions are not versioned");
     one.chmod("run.sh", 0o755);
     assert_eq!(one.ok("status"), "M    run.sh\n");
     one.ok("commit -m Run");
     one.assert_clean();
     two.ok("pull");
-    assert_eq!(two.mode("run.sh"), 0o700, "only who may read may execute");
+    assert_eq!(two.mode("run.sh"), 0o700, "execute permission follows read permission");
 }
 
 #[test]
-fn a_file_becomes_a_directory_and_back_and_a_link() {
+fn path_can_change_between_file_directory_and_symlink() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("thing", "file\n");
@@ -364,7 +389,7 @@ fn a_file_becomes_a_directory_and_back_and_a_link() {
 }
 
 #[test]
-fn a_name_that_no_node_could_hold_is_told() {
+fn non_utf8_file_name_is_rejected() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let name = std::ffi::OsStr::from_bytes(b"bad-\xff.conf");
@@ -378,7 +403,7 @@ fn a_name_that_no_node_could_hold_is_told() {
 }
 
 #[test]
-fn ignored_files_are_neither_told_nor_sent() {
+fn ignored_files_are_not_listed_or_committed() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write(".gitignore", "*.swp\n/private/\n");
@@ -397,7 +422,7 @@ fn ignored_files_are_neither_told_nor_sent() {
 }
 
 #[test]
-fn a_reader_and_the_service_may_not_commit() {
+fn service_account_and_wrong_password_cannot_commit() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
@@ -410,7 +435,7 @@ fn a_reader_and_the_service_may_not_commit() {
 }
 
 #[test]
-fn what_git_has_staged_is_committed_too() {
+fn changes_staged_with_git_are_committed() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/new.conf", "new\n");
@@ -426,7 +451,7 @@ fn what_git_has_staged_is_committed_too() {
 }
 
 #[test]
-fn what_was_committed_with_git_is_a_local_change() {
+fn commit_made_with_git_remains_a_local_change() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     two.write("default/common.conf", "changed\n");
@@ -444,17 +469,14 @@ fn what_was_committed_with_git_is_a_local_change() {
 }
 
 #[test]
-fn what_is_refused_of_one_repository_is_not_committed_to_the_other() {
+fn conflict_in_global_also_aborts_the_subcluster_commit() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("global/all.conf", "one\n");
     two.write("default/common.conf", "two\n");
     two.write("global/all.conf", "two\n");
     let printed = two.fails(1, "commit --add-all -m Both");
-    assert!(
-        printed.contains("nothing was committed") && printed.contains("global/all.conf"),
-        "{printed}"
-    );
+    assert!(printed.contains("commit aborted") && printed.contains("global/all.conf"), "{printed}");
     assert_eq!(two.ok("status"), "M    default/common.conf\n?    global/all.conf\n");
     assert_eq!(server.revision("default"), 1);
 }

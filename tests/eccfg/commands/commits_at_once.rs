@@ -1,4 +1,4 @@
-//! Many nodes commit other files at the same moment.
+//! Many nodes commit different files at the same time.
 
 use std::thread;
 
@@ -6,7 +6,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn each_is_in_at_its_first_try_and_gets_the_others_by_a_pull() {
+fn concurrent_commits_succeed_without_retries() {
     let server = Server::start();
     let machines: Vec<Machine> =
         (0..6).map(|number| Machine::named(&server, &format!("n{number}"))).collect();

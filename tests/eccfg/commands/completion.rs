@@ -1,4 +1,4 @@
-//! What the shell offers at the Tab key.
+//! Shell completion.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use crate::fixture::{Server, succeeds};
 use crate::machine::{ECCFG, Machine};
 
 #[test]
-fn revisions_files_subclusters_and_nodes_are_offered() {
+fn revisions_files_subclusters_and_nodes_are_completed() {
     let server = Server::start();
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
@@ -27,14 +27,14 @@ fn revisions_files_subclusters_and_nodes_are_offered() {
         ("log --one", "--oneline"),
     ] {
         let offered = offered(&machine, line);
-        // Where an option can stand, the options follow.
+        // Options are listed after the values wherever an option is allowed.
         let is_option = |value: &&str| value.starts_with("--") && !line.ends_with("--one");
         let values: Vec<&str> = offered.lines().filter(|value| !is_option(value)).collect();
         assert_eq!(values.join("\n"), offers, "{line}");
     }
 }
 
-/// What bash is told when the line is typed so far.
+/// The completions that bash receives for a partial command line.
 fn offered(machine: &Machine, line: &str) -> String {
     let root = machine.root.to_str().unwrap();
     let words = ["eccfg", "--root", root].into_iter().chain(line.split(' '));

@@ -4,7 +4,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn a_copy_has_the_history_of_its_source() {
+fn copy_keeps_the_history_of_its_source() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("n1/a.conf", "1\n2\n3\n4\n5\n6\n");
@@ -12,7 +12,7 @@ fn a_copy_has_the_history_of_its_source() {
     machine.write("n2/a.conf", "1\n2\n3\n4\n5\n6\n7\n");
     machine.ok("commit -m Copied");
     assert!(machine.ok("log n2/a.conf").contains("\nr2 | "));
-    assert!(machine.fails(1, "cp n1/a.conf n2").contains("is there already"));
+    assert!(machine.fails(1, "cp n1/a.conf n2").contains("already exists"));
     machine.ok("cp n1/a.conf global");
     machine.ok("commit -m Shared");
     machine.assert_clean();

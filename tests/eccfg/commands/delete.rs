@@ -4,7 +4,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn it_takes_effect_at_the_next_commit_without_a_question() {
+fn deletion_is_committed_without_a_prompt() {
     let server = Server::start();
     let machine = Machine::of(&server);
     assert_eq!(machine.ok("delete default/common.conf"), "D    default/common.conf\n");
@@ -18,7 +18,7 @@ fn it_takes_effect_at_the_next_commit_without_a_question() {
 }
 
 #[test]
-fn a_directory_goes_with_all_that_is_in_it() {
+fn directory_is_deleted_recursively() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("n1/sub/a.conf", "a\n");
@@ -36,7 +36,7 @@ fn a_directory_goes_with_all_that_is_in_it() {
 }
 
 #[test]
-fn it_survives_a_pull_and_can_be_undone() {
+fn scheduled_deletion_survives_a_pull_and_can_be_reverted() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.ok("delete default/common.conf");
@@ -48,18 +48,21 @@ fn it_survives_a_pull_and_can_be_undone() {
 }
 
 #[test]
-fn what_no_revision_has_is_not_deleted_and_then_nothing_is() {
+fn uncommitted_changes_prevent_the_entire_deletion() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "changed\n");
     let printed = machine.fails(1, "delete default/ecelerity.conf default/common.conf");
-    assert!(printed.contains("default/common.conf is not deleted"), "{printed}");
-    assert!(printed.contains("revert or remove it first"), "{printed}");
+    assert!(printed.contains("cannot delete default/common.conf"), "{printed}");
+    assert!(printed.contains("revert or remove the file first"), "{printed}");
     let printed = machine.fails(1, "delete default");
-    assert!(printed.contains("default/common.conf has changes that no revision has"), "{printed}");
+    assert!(printed.contains("default/common.conf has uncommitted changes"), "{printed}");
     machine.write("default/unknown.conf", "x\n");
     let printed = machine.fails(1, "delete default/unknown.conf");
-    assert!(printed.contains("is not under version control: remove it with rm"), "{printed}");
+    assert!(
+        printed.contains("is not under version control\nhint: to delete an untracked file, use rm"),
+        "{printed}"
+    );
     machine.fails(1, &format!("delete '{}'", machine.conf.display()));
     machine.fails(2, "delete .");
     machine.fails(1, "delete nowhere");
@@ -67,7 +70,7 @@ fn what_no_revision_has_is_not_deleted_and_then_nothing_is() {
 }
 
 #[test]
-fn what_lies_behind_a_link_is_not_touched() {
+fn files_behind_a_symlink_are_not_touched() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let outside = machine.root.join("outside");

@@ -6,7 +6,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn it_is_what_git_shows() {
+fn output_matches_git_diff() {
     let server = Server::start();
     let machine = Machine::of(&server);
     assert_eq!(machine.ok("diff"), "");
@@ -27,7 +27,7 @@ fn it_is_what_git_shows() {
 }
 
 #[test]
-fn files_of_global_are_shown_with_their_whole_path() {
+fn files_in_global_are_shown_with_their_prefix() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("global/all.conf", "one\n");
@@ -41,7 +41,7 @@ fn files_of_global_are_shown_with_their_whole_path() {
 }
 
 #[test]
-fn revisions_are_compared_as_git_and_svn_users_write_them() {
+fn diff_accepts_git_and_svn_revision_syntax() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for content in ["one\n", "two\n", "three\n"] {
@@ -75,13 +75,13 @@ fn revisions_are_compared_as_git_and_svn_users_write_them() {
     let shown = machine.ok("diff -r 2 default/new.conf");
     assert!(shown.ends_with("-one\n+four\n"), "{shown}");
     for line in ["diff -r 99", "diff 2 4 default/nwe.conf", "diff -c x"] {
-        assert!(machine.fails(1, line).contains("there is no "), "{line}");
+        assert!(machine.fails(1, line).contains(" not found"), "{line}");
     }
     machine.fails(2, "diff -r 1:2 default global");
 }
 
 #[test]
-fn what_the_server_has_beyond_this_node_is_shown_and_not_taken() {
+fn diff_server_shows_unpulled_changes_without_applying_them() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("default/new.conf", "new\n");
@@ -99,7 +99,7 @@ fn what_the_server_has_beyond_this_node_is_shown_and_not_taken() {
 }
 
 #[test]
-fn colours_are_for_terminals() {
+fn color_is_used_only_on_a_terminal() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "changed\n");
@@ -109,7 +109,7 @@ fn colours_are_for_terminals() {
 }
 
 #[test]
-fn to_look_writes_nothing() {
+fn read_only_commands_write_no_objects() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "changed\n");

@@ -4,7 +4,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn the_lines_are_those_that_scripts_know() {
+fn info_prints_the_lines_of_svn_info() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");

@@ -4,7 +4,7 @@ use crate::fixture::{Server, checked_json};
 use crate::machine::Machine;
 
 #[test]
-fn what_eccfg_prints_is_as_its_schemas_say() {
+fn json_output_matches_the_schemas() {
     let server = Server::start();
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");

@@ -4,7 +4,7 @@ use crate::fixture::{Server, on_terminal, succeeds};
 use crate::machine::{ECCFG, Machine};
 
 #[test]
-fn each_revision_tells_who_when_why_and_what() {
+fn log_shows_author_date_paths_and_message() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
@@ -27,7 +27,7 @@ fn each_revision_tells_who_when_why_and_what() {
 }
 
 #[test]
-fn they_can_be_limited_by_number_and_path() {
+fn log_can_be_limited_by_count_and_path() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
@@ -46,13 +46,13 @@ fn they_can_be_limited_by_number_and_path() {
     assert!(machine.ok("log global").contains("   A global/all.conf\n"));
     machine.remove("n1/x.conf");
     machine.ok("commit --delete-all -m Gone");
-    assert_eq!(revisions("log n1/x.conf"), ["r5", "r3"], "it is gone and has a history");
+    assert_eq!(revisions("log n1/x.conf"), ["r5", "r3"], "a deleted file still has a history");
     let printed = machine.fails(1, "log default/nwe.conf");
-    assert!(printed.contains("no revision knows default/nwe.conf"), "{printed}");
+    assert!(printed.contains("no revision contains default/nwe.conf"), "{printed}");
 }
 
 #[test]
-fn ranges_and_limits_are_those_of_svn_and_git() {
+fn log_accepts_git_and_svn_ranges_and_filters() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for number in 2..=5 {
@@ -85,7 +85,9 @@ fn ranges_and_limits_are_those_of_svn_and_git() {
         "log -r {2001-01-01}",
         "log --until 2.years",
     ] {
-        assert!(machine.fails(1, line).contains("no revision"), "{line}");
+        let printed = machine.fails(1, line);
+        let expected = if line.contains("-r ") { " not found" } else { "no revision" };
+        assert!(printed.contains(expected), "{line}: {printed}");
     }
     let lines = machine.ok("log --oneline -2");
     assert_eq!(lines.lines().count(), 2, "{lines}");
@@ -98,7 +100,7 @@ fn ranges_and_limits_are_those_of_svn_and_git() {
 }
 
 #[test]
-fn a_file_is_followed_through_its_names_and_beyond_its_end() {
+fn log_follows_renames_and_deletions() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let lines = "1\n2\n3\n4\n5\n6\n7\n8\n";
@@ -119,13 +121,13 @@ fn a_file_is_followed_through_its_names_and_beyond_its_end() {
 }
 
 #[test]
-fn what_the_server_has_beyond_is_told_beside_the_result() {
+fn log_notes_newer_revisions_on_the_server() {
     let mut server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("new.conf", "1\n");
     one.commit_file("new.conf", "2\n");
     let told = two.warns("log");
-    assert!(told.contains("up to revision 1; the server has 2 revisions more"), "{told}");
+    assert!(told.contains("up to revision 1, and the server has 2 newer revisions"), "{told}");
     two.ok("pull");
     two.ok("log");
     server.kill();
@@ -133,7 +135,7 @@ fn what_the_server_has_beyond_is_told_beside_the_result() {
 }
 
 #[test]
-fn a_pager_shows_it_on_a_terminal() {
+fn log_uses_the_pager_on_a_terminal() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let root = machine.root.display();
@@ -147,10 +149,10 @@ fn a_pager_shows_it_on_a_terminal() {
     assert!(paged.contains("page:r1 | ") && paged.ends_with("\nafter 0\n"), "{paged}");
     assert!(shown("no-such-pager").contains("\nr1 | "));
     assert!(shown("").starts_with("-----"));
-    assert!(shown("head -n 1").ends_with("-\nafter 0\n"), "one that ends early ends the log");
+    assert!(shown("head -n 1").ends_with("-\nafter 0\n"), "the log stops when the pager exits");
 }
 
-/// The revisions that a command lists, in their order.
+/// The revisions that a command lists, in order.
 #[track_caller]
 fn revisions(machine: &Machine, line: &str) -> Vec<String> {
     let log = machine.ok(line);
@@ -159,7 +161,7 @@ fn revisions(machine: &Machine, line: &str) -> Vec<String> {
 }
 
 #[test]
-fn commits_that_are_not_in_utf8_are_read_as_they_say() {
+fn commit_encoding_header_is_honored() {
     let server = Server::start();
     let clone = server.git().option("i18n.commitEncoding=ISO-8859-1").clone_of("default");
     let message = clone.path.join(".git/message");
@@ -172,7 +174,7 @@ fn commits_that_are_not_in_utf8_are_read_as_they_say() {
 }
 
 #[test]
-fn nothing_that_a_terminal_would_obey_is_told() {
+fn control_characters_in_messages_are_replaced() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "1\n");

@@ -7,7 +7,7 @@ use crate::machine::Machine;
 
 const LINES: &str = "1\n2\n3\n4\n5\n6\n7\n8\n9\n";
 
-/// A machine with this file in its working copy, and a clone in which it can be changed.
+/// A machine that has this file, and a clone for changing it upstream.
 fn begin(path: &str, content: impl AsRef<[u8]>) -> (Server, Machine, Clone) {
     let server = Server::start();
     let clone = server.git().clone_of("default");
@@ -22,7 +22,7 @@ fn rename(clone: &Clone, from: &str, to: &str) {
 }
 
 #[test]
-fn the_mode_is_merged_beside_the_content_of_a_binary_file() {
+fn mode_and_contents_of_a_binary_file_are_merged() {
     let (_server, machine, clone) = begin("key", b"\0old");
     machine.chmod("key", 0o755);
     clone.push_file("key", b"\0new");
@@ -31,7 +31,7 @@ fn the_mode_is_merged_beside_the_content_of_a_binary_file() {
 }
 
 #[test]
-fn a_file_that_was_renamed_to_the_name_of_a_new_one_leaves_its_old_name() {
+fn upstream_rename_onto_a_new_local_file_removes_the_old_name() {
     let (_server, machine, clone) = begin("old.conf", LINES);
     machine.write("new.conf", "mine\n");
     rename(&clone, "old.conf", "new.conf");
@@ -44,7 +44,7 @@ fn a_file_that_was_renamed_to_the_name_of_a_new_one_leaves_its_old_name() {
 }
 
 #[test]
-fn a_file_that_was_renamed_in_two_ways_has_both_names_and_all_changes() {
+fn file_renamed_on_both_sides_gets_both_names_and_all_changes() {
     let (_server, machine, clone) = begin("old.conf", LINES);
     machine.remove("old.conf");
     machine.write("mine.conf", LINES.replace('1', "mine"));
@@ -62,7 +62,7 @@ fn a_file_that_was_renamed_in_two_ways_has_both_names_and_all_changes() {
 }
 
 #[test]
-fn a_file_that_was_renamed_here_and_deleted_upstream_is_asked_about_under_its_new_name() {
+fn local_rename_and_upstream_deletion_conflict_under_the_new_name() {
     let (_server, machine, clone) = begin("old.conf", LINES);
     fs::rename(machine.conf.join("old.conf"), machine.conf.join("new.conf")).unwrap();
     machine.git(".", &["add", "--all"]);
@@ -78,7 +78,7 @@ fn a_file_that_was_renamed_here_and_deleted_upstream_is_asked_about_under_its_ne
 }
 
 #[test]
-fn an_empty_file_that_became_a_link_is_not_taken_for_another_empty_file() {
+fn empty_file_replaced_by_a_symlink_is_not_treated_as_a_rename() {
     let (_server, machine, clone) = begin("empty", "");
     clone.write("another", "");
     fs::remove_file(clone.path.join("empty")).unwrap();

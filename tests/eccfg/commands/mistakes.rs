@@ -1,23 +1,23 @@
-//! Mistakes that `eccfg commit` finds before it sends anything, and those that go live all the same.
+//! Validation in `eccfg commit`, and the ways to override it.
 
 use crate::fixture::{Server, eventually};
 use crate::machine::Machine;
 
 const UNCLOSED: &str = "ESMTP_Listener {\n  Enable = true\n";
 
-/// How often each message that is shown is there.
+/// How often a diagnostic appears in the output.
 fn count(shown: &str, code: &str) -> usize {
     shown.matches(&format!("[{code}]: ")).count()
 }
 
 #[test]
-fn nothing_is_committed_that_the_mail_server_cannot_read() {
+fn invalid_configuration_is_not_committed() {
     let server = Server::start_with_checks();
     let machine = Machine::of(&server);
     machine.write("default/listeners.conf", UNCLOSED);
     let shown = machine.fails(10, "commit --add-all -m Listen");
     assert!(shown.contains("default/listeners.conf:1:16\n"), "{shown}");
-    assert!(shown.contains("nothing was committed"), "{shown}");
+    assert!(shown.contains("commit aborted"), "{shown}");
     assert!(shown.contains("--force-invalid REASON"), "{shown}");
     assert_eq!(server.revision("default"), 1);
     machine.write("default/listeners.conf", format!("{UNCLOSED}}}\n"));
@@ -26,7 +26,7 @@ fn nothing_is_committed_that_the_mail_server_cannot_read() {
 }
 
 #[test]
-fn only_what_is_committed_is_judged() {
+fn only_committed_files_are_validated() {
     let server = Server::start_with_checks();
     let machine = Machine::of(&server);
     machine.write("default/listeners.conf", UNCLOSED);
@@ -36,7 +36,7 @@ fn only_what_is_committed_is_judged() {
 }
 
 #[test]
-fn a_warning_is_shown_once_and_lets_the_change_through() {
+fn warning_is_shown_once_and_does_not_block_the_commit() {
     let server = Server::start_with_checks();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", b"# Gr\xfc\xdfe\nRelay_Hosts = ( \"10.0.0.0/8\" )\n");
@@ -48,7 +48,7 @@ fn a_warning_is_shown_once_and_lets_the_change_through() {
 }
 
 #[test]
-fn a_person_can_have_it_go_live_and_go_on_from_there() {
+fn force_invalid_commits_and_does_not_block_later_commits() {
     let server = Server::start_with_checks();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", UNCLOSED);
@@ -56,9 +56,9 @@ fn a_person_can_have_it_go_live_and_go_on_from_there() {
     let shown = machine.warns("commit -m Listen --force-invalid 'the module reads it'");
     assert_eq!(count(&shown, "unclosed-bracket"), 1, "{shown}");
     assert_eq!(server.revision("default"), 2);
-    let recorded = "Live although invalid: the module reads it";
+    let recorded = "Validation overridden: the module reads it";
     eventually("the reason is recorded", || machine.ok("log").contains(recorded));
-    // What was there before refuses nothing.
+    // Existing errors do not block a commit.
     machine.write("default/common.conf", format!("# Known\n{UNCLOSED}"));
     let shown = machine.warns("commit -m Comment");
     assert!(shown.contains("warning[unclosed-bracket]: "), "{shown}");
@@ -66,7 +66,7 @@ fn a_person_can_have_it_go_live_and_go_on_from_there() {
 }
 
 #[test]
-fn what_was_live_before_can_be_live_again() {
+fn rollback_to_an_invalid_revision_is_allowed() {
     let server = Server::start_with_checks();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", UNCLOSED);
@@ -79,19 +79,19 @@ fn what_was_live_before_can_be_live_again() {
 }
 
 #[test]
-fn administrators_decide_what_is_refused() {
+fn validation_can_be_disabled_in_the_settings() {
     let server = Server::start_with_checks();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", UNCLOSED);
     machine.fails(10, "check");
     machine.write("global/ecconfigd.conf", "validation \"default\" { errors = off }\n");
     machine.ok("commit global/ecconfigd.conf -m Rules");
-    assert_eq!(machine.ok("check"), "No mistakes in 1 changed file.\n");
+    assert_eq!(machine.ok("check"), "No problems found in 1 changed file.\n");
     machine.ok("commit -m Listen");
 }
 
 #[test]
-fn a_change_that_needs_a_restart_is_noted() {
+fn commit_notes_changes_that_need_a_restart() {
     let server = Server::start_with_checks();
     let machine = Machine::of(&server);
     let changed = machine.read("default/ecelerity.conf").replace("/var/spool/ecelerity", "/spool");

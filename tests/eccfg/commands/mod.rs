@@ -1,4 +1,4 @@
-//! Tests of the commands with the real binaries, one file for each command.
+//! End-to-end tests with the real binaries, one file per command.
 
 mod add;
 mod blame;
