@@ -1,4 +1,4 @@
-//! What all commands have in common: the global options, how options are written, the exit codes.
+//! Behavior common to all commands: global options, abbreviations, aliases and exit codes.
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
@@ -7,7 +7,7 @@ use crate::fixture::{Server, succeeds, text};
 use crate::machine::Machine;
 
 #[test]
-fn options_may_be_shortened_and_have_one_hyphen() {
+fn options_can_be_abbreviated_and_have_one_hyphen() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for (number, line) in [
@@ -32,7 +32,7 @@ fn options_may_be_shortened_and_have_one_hyphen() {
 }
 
 #[test]
-fn the_password_option_may_be_shortened_in_every_way() {
+fn password_option_accepts_every_abbreviation() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for option in ["-p", "--p", "-pass", "--passw", "-password"] {
@@ -42,7 +42,7 @@ fn the_password_option_may_be_shortened_in_every_way() {
 }
 
 #[test]
-fn what_cannot_be_understood_is_2_and_help_is_0() {
+fn usage_errors_exit_with_2_and_help_with_0() {
     let server = Server::start();
     let machine = Machine::new(&server);
     for line in ["", "nonsense", "pull --nonsense", "--quiet --debug status", "delete", "pull -m"] {
@@ -54,12 +54,13 @@ fn what_cannot_be_understood_is_2_and_help_is_0() {
 }
 
 #[test]
-fn help_has_the_commands_in_groups_and_own_options_first() {
+fn help_groups_the_commands_and_lists_common_options_last() {
     let server = Server::start();
     let machine = Machine::new(&server);
     for help in [machine.fails(2, ""), machine.ok("help"), machine.ok("-h"), machine.ok("--help")] {
         let place = |text: &str| help.find(text).unwrap_or_else(|| panic!("no {text}: {help}"));
-        let titles = ["Usage: ", "\nLook:\n", "\nChange:\n", "\nSubclusters:\n", "\nThis node:\n"];
+        let titles =
+            ["Usage: ", "\nInspect:\n", "\nChange:\n", "\nSubclusters:\n", "\nThis node:\n"];
         assert!(titles.map(place).is_sorted(), "{help}");
         assert!(place("  subcluster create") < place("\nOptions:\n"), "{help}");
     }
@@ -68,22 +69,18 @@ fn help_has_the_commands_in_groups_and_own_options_first() {
 }
 
 #[test]
-fn the_words_of_svn_do_what_they_do_there() {
+fn svn_commands_work_as_silent_aliases() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "changed\n");
-    for (typed, meant, shown) in [
-        ("st", "status", "M    default/common.conf\n"),
-        ("di --stat", "diff", "1 file changed"),
-        ("ci -m Why", "commit", "Committed revision 2."),
-        ("up", "pull", "OK: default at revision 2"),
-        ("subcluster ls", "clusters", "default global\n"),
+    for (alias, expected) in [
+        ("st", "M    default/common.conf\n"),
+        ("di --stat", "1 file changed"),
+        ("ci -m Why", "Committed revision 2."),
+        ("up", "OK: default at revision 2"),
+        ("subcluster ls", "default global\n"),
     ] {
-        let output = machine.run(typed);
-        let (told, printed) = (String::from_utf8(output.stderr).unwrap(), output.stdout);
-        let word = typed.trim_start_matches("subcluster ").split(' ').next().unwrap();
-        assert_eq!(told, format!("eccfg: {word}: {meant} here\n"));
-        assert!(String::from_utf8_lossy(&printed).contains(shown), "{typed}");
+        assert!(machine.ok(alias).contains(expected), "{alias}");
     }
     assert_eq!(machine.ok("up -q"), "");
     assert_eq!(machine.ok("status -s"), "");
@@ -91,12 +88,12 @@ fn the_words_of_svn_do_what_they_do_there() {
     assert!(machine.fails(2, "show 1:default/common.conf").contains("eccfg cat -r 1 default/com"));
     assert!(machine.fails(2, "status -u").contains("eccfg pull --dry-run"));
     let told = machine.fails(2, "push");
-    assert!(told.contains("eccfg commit has sent it already"), "{told}");
+    assert!(told.contains("`eccfg commit` sends changes to the server directly"), "{told}");
     assert!(machine.fails(2, "comit").contains("'commit'"));
 }
 
 #[test]
-fn a_revision_is_never_taken_for_another_root() {
+fn short_r_is_never_an_abbreviation_of_root() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("new.conf", "new\n");
@@ -107,7 +104,7 @@ fn a_revision_is_never_taken_for_another_root() {
 }
 
 #[test]
-fn a_reader_that_goes_away_does_no_harm_and_a_full_disk_is_told() {
+fn closed_pipe_is_ignored_and_full_disk_is_reported() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let mut gone = machine.eccfg(&["cat", "default/ecelerity.conf"]);
@@ -122,11 +119,11 @@ fn a_reader_that_goes_away_does_no_harm_and_a_full_disk_is_told() {
 }
 
 #[test]
-fn in_the_journal_the_exit_status_is_told_in_words() {
+fn exit_status_is_explained_in_the_journal() {
     let mut server = Server::start();
     let machine = Machine::of(&server);
     server.kill();
-    // systemd tells in this way that the standard error is the journal.
+    // This is how systemd indicates that standard error is the journal.
     let path = machine.root.join("journal");
     let journal = File::create(&path).unwrap();
     let metadata = journal.metadata().unwrap();
@@ -135,5 +132,8 @@ fn in_the_journal_the_exit_status_is_told_in_words() {
     assert_eq!(status.unwrap().code(), Some(4));
     let told = fs::read_to_string(&path).unwrap();
     let (message, _) = told.split_once("\nhint: ").unwrap();
-    assert!(message.ends_with("(exit status 4: the server cannot be reached, or fails)"), "{told}");
+    assert!(
+        message.ends_with("\nnote: exit status 4: the server is unreachable or failed"),
+        "{told}"
+    );
 }

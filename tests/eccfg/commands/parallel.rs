@@ -1,4 +1,4 @@
-//! Several commands at the same time, on one node and on many.
+//! Concurrent commands, on one node and on many.
 
 use std::fs::File;
 use std::io::Read;
@@ -10,7 +10,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn a_second_one_waits_and_says_so() {
+fn second_command_reports_that_it_is_waiting() {
     let server = Server::start();
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
@@ -26,14 +26,14 @@ fn a_second_one_waits_and_says_so() {
 }
 
 #[test]
-fn an_automatic_one_gives_way() {
+fn automatic_pull_is_skipped_while_the_working_copy_is_locked() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.store_password(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
     let held = hold(&machine);
     let told = machine.ok("pull --auto");
-    assert!(told.contains("Another eccfg is at work: nothing was done."), "{told}");
+    assert!(told.contains("Skipped: another eccfg process is running."), "{told}");
     assert_eq!(machine.ok("pull --auto --quiet"), "");
     drop(held);
     machine.ok("pull --auto");
@@ -41,7 +41,7 @@ fn an_automatic_one_gives_way() {
 }
 
 #[test]
-fn who_only_looks_does_not_wait() {
+fn read_only_commands_do_not_wait_for_the_lock() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let _held = hold(&machine);
@@ -51,7 +51,7 @@ fn who_only_looks_does_not_wait() {
 }
 
 #[test]
-fn many_nodes_commit_at_once_and_nothing_is_lost() {
+fn concurrent_commits_from_many_nodes_lose_nothing() {
     const NODES: usize = 4;
     let server = Server::start();
     let nodes: Vec<Machine> = (0..NODES).map(|_| Machine::of(&server)).collect();

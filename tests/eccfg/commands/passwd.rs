@@ -4,7 +4,7 @@ use crate::fixture::{Server, run_with_input, succeeds, text};
 use crate::machine::Machine;
 
 #[test]
-fn it_changes_the_password_of_the_account_that_asks() {
+fn passwd_changes_the_password_of_the_logged_in_account() {
     let server = Server::start();
     let mut machine = Machine::of(&server);
     let weak = run_with_input(&mut machine.eccfg(&["passwd"]), "admin1\n");
@@ -13,10 +13,7 @@ fn it_changes_the_password_of_the_account_that_asks() {
 
     let new = "four words of mine";
     let said = succeeds(run_with_input(&mut machine.eccfg(&["passwd"]), format!("{new}\n")));
-    assert_eq!(
-        said,
-        "Your password has been changed. The other servers of the cluster have it within seconds.\n"
-    );
+    assert_eq!(said, "Password changed. It will reach the other servers within seconds.\n");
     assert!(!machine.run("subcluster clusters").status.success());
     machine.password = new.into();
     machine.ok("subcluster clusters");

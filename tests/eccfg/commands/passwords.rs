@@ -1,4 +1,4 @@
-//! Who eccfg logs in as, and with which password.
+//! How eccfg selects the account and obtains its password.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -8,7 +8,7 @@ use crate::fixture::{Server, text};
 use crate::machine::{ECCFG, Machine};
 
 #[test]
-fn on_a_terminal_it_is_asked_for_once_and_not_shown() {
+fn password_is_prompted_for_once_and_not_echoed() {
     let server = Server::start();
     let mut machine = Machine::of(&server).without_key();
     let password = std::mem::take(&mut machine.password);
@@ -17,7 +17,7 @@ fn on_a_terminal_it_is_asked_for_once_and_not_shown() {
     let (code, shown) = machine.answers("commit -m Why", &asked);
     assert_eq!(code, Some(0), "{shown}");
     assert!(shown.contains("Committed revision 2.\n") && !shown.contains(&password), "{shown}");
-    let (code, shown) = machine.answers("rollback 1", &[("Undo this? (y/n) ", "y")]);
+    let (code, shown) = machine.answers("rollback 1", &[("Undo these changes? (y/n) ", "y")]);
     assert_eq!(code, Some(0), "{shown}");
     assert!(!shown.contains("Password for"), "{shown}");
     let (code, shown) =
@@ -26,7 +26,7 @@ fn on_a_terminal_it_is_asked_for_once_and_not_shown() {
 }
 
 #[test]
-fn without_a_terminal_it_is_said_how_to_give_it() {
+fn missing_password_without_a_terminal_suggests_alternatives() {
     let server = Server::start();
     let machine = Machine::of(&server).without_key();
     // A new session has no terminal.
@@ -39,7 +39,7 @@ fn without_a_terminal_it_is_said_how_to_give_it() {
 }
 
 #[test]
-fn a_file_may_hold_it() {
+fn password_can_be_read_from_a_file() {
     let server = Server::start();
     let mut machine = Machine::of(&server);
     let file = machine.root.join("password");

@@ -1,4 +1,4 @@
-//! The account that pushed a revision stands beside its author, if it is another.
+//! The account that pushed a revision is shown next to the author if they differ.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use crate::fixture::{Reply, Server, checked_json, eventually, succeeds, text};
 use crate::machine::Machine;
 
 #[test]
-fn who_pushes_the_commits_of_others_is_told_wherever_the_author_is() {
+fn pushing_account_is_shown_wherever_the_author_is() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.write("new.conf", "1\n");
@@ -41,7 +41,7 @@ fn who_pushes_the_commits_of_others_is_told_wherever_the_author_is() {
 }
 
 #[test]
-fn what_eccfg_and_the_server_commit_is_of_the_account_alone() {
+fn commits_by_eccfg_and_the_server_show_only_the_account() {
     let server = Server::start();
     succeeds(server.ecconfigd(
         &["passwd", "--create", "--force", "--role", "administrator", "joe"],
@@ -65,7 +65,7 @@ fn what_eccfg_and_the_server_commit_is_of_the_account_alone() {
 }
 
 #[test]
-fn a_copy_with_its_history_says_who_pushed_that() {
+fn copy_with_history_keeps_the_pushing_accounts() {
     let server = Server::start();
     succeeds(server.ecconfigd(
         &["passwd", "--create", "--force", "--role", "administrator", "joe"],
@@ -79,7 +79,7 @@ fn a_copy_with_its_history_says_who_pushed_that() {
 }
 
 #[test]
-fn only_ids_of_commits_are_looked_up() {
+fn pushed_by_query_accepts_only_commit_ids() {
     let server = Server::start();
     let commit = server.git().clone_of("default").push_file("new.conf", "of Jane\n");
     let ask = |query: &str| server.curl(&format!("/subclusters/default{query}")).send();
@@ -94,26 +94,26 @@ fn only_ids_of_commits_are_looked_up() {
 }
 
 #[test]
-fn why_an_invalid_revision_went_live_is_told() {
+fn log_shows_the_reason_for_force_invalid() {
     let server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
     clone.write("default/listener.conf", "Listener {\n");
     clone.commit("A listener");
     succeeds(clone.git(&["push", "-o", "force-invalid=the site begins"]));
     let machine = Machine::of(&server);
-    let told = "\nLive although invalid: the site begins\n";
+    let told = "\nValidation overridden: the site begins\n";
     eventually("the reason is recorded", || machine.ok("log").matches(told).count() == 1);
     let revisions = checked_json("eccfg log", &machine.ok("log --format json"));
     let forced = [0, 1].map(|index| revisions[index]["forced"].clone());
     assert_eq!(forced, [json!("the site begins"), json!(null)]);
 }
 
-/// The list of files that a browser shows.
+/// The directory listing that a browser receives.
 fn page(server: &Server, subcluster: &str, query: &str) -> String {
     server.curl(&format!("/config/{subcluster}/boot/{query}")).send().text()
 }
 
-/// A request of joe.
+/// A request authenticated as joe.
 fn request(server: &Server, path: &str) -> crate::fixture::Curl {
     server.curl_anonymous(path).args(["--user", "joe:secret of joe"])
 }

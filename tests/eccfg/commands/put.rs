@@ -6,7 +6,7 @@ use crate::fixture::{Server, SvnDump, succeeds, text};
 use crate::machine::Machine;
 
 #[test]
-fn a_file_is_put_if_and_only_if_it_differs() {
+fn put_commits_a_file_only_if_it_differs() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let source = machine.root.join("source.conf");
@@ -15,7 +15,7 @@ fn a_file_is_put_if_and_only_if_it_differs() {
     assert_eq!(put("n1/x.conf"), "Committed revision 2.\n");
     assert_eq!(put("n1/x.conf"), "Nothing to commit\n");
     assert_eq!(server.curl("/config/default/boot/n1/x.conf").send().text(), "1\r\n");
-    assert!(!machine.has("n1/x.conf"), "it comes with the next pull");
+    assert!(!machine.has("n1/x.conf"), "the file arrives with the next pull");
     fs::write(&source, "2\n").unwrap();
     assert_eq!(put("-m Why n1/x.conf --quiet"), "");
     machine.ok("pull");
@@ -26,7 +26,7 @@ fn a_file_is_put_if_and_only_if_it_differs() {
 }
 
 #[test]
-fn a_file_put_over_a_link_is_a_file() {
+fn put_replaces_a_symlink_with_a_regular_file() {
     let server = Server::start();
     let machine = Machine::of(&server);
     std::os::unix::fs::symlink("default", machine.conf.join("link")).unwrap();
@@ -40,16 +40,16 @@ fn a_file_put_over_a_link_is_a_file() {
 }
 
 #[test]
-fn what_cannot_be_put_is_refused() {
+fn invalid_source_or_destination_is_rejected() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for (line, code, why) in [
         ("put /nowhere/x n1/x.conf", 6, "/nowhere/x: No such file"),
-        ("put /etc/passwd", 2, "where is /etc/passwd to be put?"),
-        ("put /etc/passwd default", 1, "default cannot be made, for default/"),
-        ("put /etc/passwd /etc/x", 2, "leads outside"),
-        ("put /etc/passwd .", 2, "leads outside"),
-        ("put /etc/passwd global", 2, "name the file"),
+        ("put /etc/passwd", 2, "missing destination for /etc/passwd"),
+        ("put /etc/passwd default", 1, "cannot create default: default/"),
+        ("put /etc/passwd /etc/x", 2, "is outside the working copy"),
+        ("put /etc/passwd .", 2, "is outside the working copy"),
+        ("put /etc/passwd global", 2, "include the file name"),
     ] {
         let printed = machine.fails(code, line);
         assert!(printed.contains(why), "{line}: {printed}");
@@ -58,7 +58,7 @@ fn what_cannot_be_put_is_refused() {
 }
 
 #[test]
-fn the_running_configuration_is_saved_if_it_changed() {
+fn running_configuration_is_saved_only_if_it_changed() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
@@ -69,12 +69,12 @@ fn the_running_configuration_is_saved_if_it_changed() {
     assert!(put("two").starts_with("Committed "));
     assert_eq!(server.bare("default", &["show", "running:mta1/running.conf"]), "two\n");
     assert_eq!(server.bare("default", &["rev-list", "--count", "running"]), "2\n");
-    assert_eq!(server.revision("default"), 1, "the live configuration has nothing to do with it");
+    assert_eq!(server.revision("default"), 1, "the live configuration is unaffected");
     machine.assert_clean();
 }
 
 #[test]
-fn each_node_has_its_own() {
+fn each_node_saves_its_own_running_configuration() {
     let server = Server::start();
     for name in ["mta1", "mta2"] {
         let machine = Machine::of(&server);
@@ -86,7 +86,7 @@ fn each_node_has_its_own() {
 }
 
 #[test]
-fn unattended_it_asks_as_the_service() {
+fn unattended_put_logs_in_as_the_service_account() {
     let server = Server::start();
     let machine = Machine::of(&server).without_key();
     machine.store_password(&server);
@@ -96,7 +96,7 @@ fn unattended_it_asks_as_the_service() {
         let mut command = machine.eccfg(&line);
         command.env_remove("ECCFG_PASSWORD").env_remove("USER").output().unwrap()
     };
-    // With a message the node makes the commit itself.
+    // With a message, the node creates the commit itself.
     for options in [&[][..], &["-m", "Why"]] {
         let refused = text(&put(options));
         assert!(refused.contains("has a key of its own, and nobody else may write"), "{refused}");
@@ -107,7 +107,7 @@ fn unattended_it_asks_as_the_service() {
 }
 
 #[test]
-fn a_mail_server_that_does_not_answer_saves_nothing() {
+fn nothing_is_saved_if_the_running_command_fails() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for (command, why) in [
@@ -120,7 +120,7 @@ fn a_mail_server_that_does_not_answer_saves_nothing() {
             .output();
         let printed = text(&output.unwrap());
         assert!(
-            printed.contains("the running configuration was not saved") && printed.contains(why),
+            printed.contains("cannot save the running configuration") && printed.contains(why),
             "{printed}"
         );
     }
@@ -133,7 +133,7 @@ fn a_mail_server_that_does_not_answer_saves_nothing() {
 }
 
 #[test]
-fn the_running_command_stands_in_the_file_environment() {
+fn running_command_can_be_set_in_the_environment_file() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("environment", "ECCFG_RUNNING='echo configured'\n");
@@ -143,7 +143,7 @@ fn the_running_command_stands_in_the_file_environment() {
 }
 
 #[test]
-fn the_command_has_no_terminal_where_it_could_type_for_root() {
+fn running_command_has_no_controlling_terminal() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
@@ -155,7 +155,7 @@ fn the_command_has_no_terminal_where_it_could_type_for_root() {
 }
 
 #[test]
-fn who_gives_a_reason_finds_it_in_the_history() {
+fn message_of_put_running_is_recorded() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
@@ -168,7 +168,7 @@ fn who_gives_a_reason_finds_it_in_the_history() {
 }
 
 #[test]
-fn a_running_configuration_replaces_an_imported_file_with_the_name_of_the_node() {
+fn running_configuration_replaces_an_imported_file_named_after_the_node() {
     let server = Server::start();
     let dump = SvnDump::new(&["boot", "running"]).add("boot/a.conf", "", &[]);
     let dump = ["mta1", "mta2", "mta3"]

@@ -1,11 +1,11 @@
-//! A shell that stands in the working copy while an update replaces it.
+//! A shell whose current directory is replaced by an update.
 
 use std::process::Command;
 
 use crate::fixture::Server;
 use crate::machine::{ECCFG, Machine};
 
-/// Runs a shell's commands in a directory of the working copy, with eccfg as `eccfg`.
+/// Runs shell commands in a directory of the working copy, with `eccfg` defined as a function.
 fn in_directory(machine: &Machine, directory: &str, commands: &str) -> String {
     let define =
         format!("eccfg() {{ '{ECCFG}' --root '{}' \"$@\" 2>&1; }}", machine.root.display());
@@ -24,13 +24,13 @@ fn push_two_files(server: &Server, content: &str) {
 }
 
 #[test]
-fn every_command_says_so_and_is_about_the_new_one() {
+fn commands_warn_and_act_on_the_new_directory() {
     let server = Server::start();
     let machine = Machine::of(&server);
     push_two_files(&server, "1\n");
     let told = in_directory(&machine, "default", "eccfg pull; ls; eccfg status; eccfg info");
     assert!(told.contains("not told to reload") && told.contains(": / ("), "{told}");
-    assert_eq!(told.matches("to see the new ones, type: cd .\n").count(), 2, "{told}");
+    assert_eq!(told.matches("to enter the new directory, run `cd .`\n").count(), 2, "{told}");
     assert!(!told.contains("\na.conf\n"), "the shell itself cannot see them: {told}");
     push_two_files(&server, "2\n");
     let told = in_directory(
@@ -38,12 +38,12 @@ fn every_command_says_so_and_is_about_the_new_one() {
         "default",
         "eccfg pull; eccfg cat a.conf; eccfg status .; cd .; cat a.conf; eccfg status",
     );
-    assert_eq!(told.matches("type: cd .\n").count(), 2, "{told}");
+    assert_eq!(told.matches("run `cd .`\n").count(), 2, "{told}");
     assert!(told.ends_with("\n2\n"), "{told}");
 }
 
 #[test]
-fn one_that_is_deleted_is_told_with_a_way_out() {
+fn warning_about_a_deleted_directory_suggests_cd() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("old/a.conf", "1\n");
@@ -51,7 +51,9 @@ fn one_that_is_deleted_is_told_with_a_way_out() {
     clone.git(&["rm", "-rq", "old"]);
     clone.push_file("new.conf", "1\n");
     let told = in_directory(&machine, "old", "eccfg pull; eccfg status");
-    let way_out =
-        format!("deleted the directory that you are in; type: cd {}\n", machine.conf.display());
+    let way_out = format!(
+        "deleted the current directory\nhint: to return to the working copy, run `cd {}`\n",
+        machine.conf.display()
+    );
     assert!(told.ends_with(&way_out), "{told}");
 }

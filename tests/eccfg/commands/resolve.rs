@@ -4,16 +4,16 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn a_mended_file_is_an_ordinary_change() {
+fn resolved_file_is_an_ordinary_change() {
     let pair = InConflict::new();
     let node = &pair.node;
     let printed = node.fails(1, "resolve both.conf");
-    assert!(printed.contains("still has the markers of the conflict"), "{printed}");
+    assert!(printed.contains("still contains conflict markers"), "{printed}");
     assert!(node.ok("status both.conf").starts_with('C'));
     node.write("both.conf", "fixed\n");
-    assert_eq!(node.ok("resolve both.conf"), "Resolved conflict of both.conf\n");
+    assert_eq!(node.ok("resolve both.conf"), "Resolved conflict in both.conf\n");
     assert_eq!(node.ok("status both.conf"), "M    both.conf\n");
-    assert!(node.ok("resolve both.conf").starts_with("No file is marked as in conflict."));
+    assert!(node.ok("resolve both.conf").starts_with("No conflicts to resolve."));
     node.write("new.conf", "fixed\n");
     node.ok("resolve");
     assert_eq!(
@@ -27,14 +27,14 @@ fn a_mended_file_is_an_ordinary_change() {
 }
 
 #[test]
-fn without_a_file_all_are_meant() {
+fn resolve_defaults_to_all_files() {
     let pair = InConflict::new();
     pair.node.ok("resolve --revert");
     pair.node.assert_clean();
 }
 
 #[test]
-fn what_a_person_removes_is_deleted() {
+fn removed_file_resolves_to_a_deletion() {
     let pair = InConflict::new();
     let node = &pair.node;
     for path in ["both.conf", "gone.conf", "left.conf", "new.conf"] {
@@ -47,7 +47,7 @@ fn what_a_person_removes_is_deleted() {
 }
 
 #[test]
-fn the_local_side_can_be_given_up() {
+fn resolve_revert_discards_the_local_side() {
     let pair = InConflict::new();
     let node = &pair.node;
     node.ok("resolve --revert both.conf gone.conf left.conf new.conf");
@@ -58,7 +58,7 @@ fn the_local_side_can_be_given_up() {
 }
 
 #[test]
-fn one_side_can_be_taken_of_one_file_and_of_all() {
+fn one_side_can_be_chosen_for_one_file_or_all() {
     for (options, both, has_gone, has_left) in [
         ("--mine", "mine\n", true, false),
         ("--accept mine-full", "mine\n", true, false),
@@ -67,7 +67,7 @@ fn one_side_can_be_taken_of_one_file_and_of_all() {
     ] {
         let pair = InConflict::new();
         let node = &pair.node;
-        // The deletion that the conflict is about.
+        // Restore the local deletion that caused the conflict.
         node.remove("left.conf");
         node.ok(&format!("resolve {options} both.conf"));
         assert_eq!(node.read("both.conf"), both, "{options}");
@@ -85,7 +85,7 @@ fn one_side_can_be_taken_of_one_file_and_of_all() {
 }
 
 #[test]
-fn what_does_not_overlap_stays_merged() {
+fn choosing_a_side_keeps_the_cleanly_merged_hunks() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     let lines = |first: &str, last: &str| format!("{first}\n2\n3\n4\n5\n6\n{last}\n");
@@ -100,14 +100,14 @@ fn what_does_not_overlap_stays_merged() {
 }
 
 #[test]
-fn revert_gives_it_up_as_well() {
+fn revert_also_clears_conflicts() {
     let pair = InConflict::new();
     pair.node.ok(&format!("revert '{}'", pair.node.conf.display()));
     pair.node.assert_clean();
     assert_eq!(pair.node.read("new.conf"), "theirs\n");
 }
 
-/// A machine with conflicts that `pull --manual` has left.
+/// A machine with conflicts left by `pull --manual`.
 struct InConflict {
     node: Machine,
     server: Server,
@@ -131,7 +131,7 @@ impl InConflict {
         }
         node.remove("left.conf");
         node.fails(1, "pull --manual");
-        // The file was deleted locally and is written again: that is what resolving keeps.
+        // The file was deleted locally. Resolving must keep this new version.
         node.write("left.conf", "fixed\n");
         Self { node, server }
     }

@@ -4,20 +4,20 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn a_file_that_was_deleted_comes_back() {
+fn deleted_file_is_restored() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("n1/new.conf", "1\n");
     machine.commit_file("n1/new.conf", "2\n");
     machine.remove("n1/new.conf");
     machine.ok("restore n1/new.conf");
-    assert_eq!(machine.read("n1/new.conf"), "2\n", "it was not committed");
+    assert_eq!(machine.read("n1/new.conf"), "2\n", "the deletion was not committed");
     machine.remove("n1/new.conf");
     machine.ok("commit --delete-all -m Gone");
     let told = machine.ok("restore n1/new.conf");
     assert_eq!(
         told,
-        "A    n1/new.conf\nThis is of revision 3: eccfg commit sends it to all nodes.\n"
+        "A    n1/new.conf\nRestored from revision 3. To deploy it, run `eccfg commit`.\n"
     );
     assert_eq!(machine.ok("status"), "A    n1/new.conf\n");
     machine.ok("commit -m Back");
@@ -26,27 +26,29 @@ fn a_file_that_was_deleted_comes_back() {
 }
 
 #[test]
-fn an_older_version_is_a_local_change() {
+fn earlier_version_is_restored_as_a_local_change() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("n1/new.conf", "1\n");
     machine.commit_file("n1/new.conf", "2\n");
     assert!(machine.ok("restore -r 2 n1").starts_with("M    n1/new.conf\n"));
     assert_eq!(machine.read("n1/new.conf"), "1\n");
-    assert!(machine.ok("restore 2 n1/new.conf").contains("is as in revision 2 already"));
+    assert!(machine.ok("restore 2 n1/new.conf").contains("already matches revision 2"));
     machine.write("n1/new.conf", "3\n");
     let printed = machine.fails(1, "restore n1/new.conf -r 3");
-    assert!(printed.contains("n1/new.conf has changes that no revision has"), "{printed}");
+    assert!(printed.contains("n1/new.conf has uncommitted changes"), "{printed}");
     assert_eq!(machine.ok("restore n1/new.conf"), "Reverted n1/new.conf\n");
-    assert_eq!(machine.ok("restore -r3 n1"), "n1 is as in revision 3 already.\n");
+    assert_eq!(machine.ok("restore -r3 n1"), "n1 already matches revision 3.\n");
     let printed = machine.fails(1, "restore -r 1 n1/new.conf");
-    assert!(printed.contains("no n1/new.conf in revision 1; the last revision that has it is 3"));
-    assert!(machine.fails(1, "restore nowhere.conf").contains("there is no nowhere.conf"));
+    assert!(
+        printed
+            .contains("n1/new.conf not found in revision 1\nhint: to restore it from revision 3,")
+    );
+    assert!(machine.fails(1, "restore nowhere.conf").contains("nowhere.conf not found"));
 }
 
-/// A file is deleted, and so is another that gets its name.
 #[test]
-fn each_file_of_a_name_can_be_reached() {
+fn each_deleted_file_with_the_same_name_can_be_restored() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for content in ["one\n", "two\n"] {
@@ -58,7 +60,7 @@ fn each_file_of_a_name_can_be_reached() {
     assert_eq!(machine.read("n1/new.conf"), "two\n");
     assert!(
         told.contains(
-            "deleted after revision 2. To restore that one: eccfg restore -r 2 n1/new.conf"
+            "deleted after revision 2\nhint: to restore that file instead, run `eccfg restore -r 2 n1/new.conf`"
         ),
         "{told}"
     );
@@ -67,14 +69,9 @@ fn each_file_of_a_name_can_be_reached() {
     // The log shows revision 3 as the one that deleted it.
     let printed = machine.fails(1, "restore -r 3 n1/new.conf");
     assert!(
-        printed.contains(
-            "the last one before it that has it is 2\nhint: eccfg restore -r 2 n1/new.conf"
-        ),
+        printed.contains("to restore it from revision 2, run `eccfg restore -r 2 n1/new.conf`"),
         "{printed}"
     );
     machine.ok("commit -m Back");
-    assert_eq!(
-        machine.ok("restore -r 2 n1/new.conf"),
-        "n1/new.conf is as in revision 2 already.\n"
-    );
+    assert_eq!(machine.ok("restore -r 2 n1/new.conf"), "n1/new.conf already matches revision 2.\n");
 }

@@ -25,7 +25,7 @@ fn changes_and_deletions_are_undone() {
 }
 
 #[test]
-fn a_whole_directory_comes_back_with_its_modes() {
+fn revert_restores_a_directory_and_preserves_modes() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.chmod("default/common.conf", 0o600);
@@ -38,7 +38,7 @@ fn a_whole_directory_comes_back_with_its_modes() {
 }
 
 #[test]
-fn what_was_never_committed_stays() {
+fn revert_keeps_uncommitted_files() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/unknown.conf", "precious\n");
@@ -50,7 +50,7 @@ fn what_was_never_committed_stays() {
 }
 
 #[test]
-fn a_file_that_was_never_committed_is_named() {
+fn naming_an_untracked_file_is_an_error() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/unknown.conf", "precious\n");
@@ -58,24 +58,27 @@ fn a_file_that_was_never_committed_is_named() {
     machine.write("default/common.conf", "changed\n");
     for file in ["default/unknown.conf", "default/common.conf.orig"] {
         let printed = machine.fails(1, &format!("revert default/common.conf {file}"));
-        assert!(printed.contains(&format!("{file} was never committed")), "{printed}");
+        assert!(
+            printed.contains(&format!("cannot revert {file}: it is not under version control")),
+            "{printed}"
+        );
     }
     assert_eq!(machine.read("default/common.conf"), "changed\n");
     assert_eq!(machine.ok("revert default/ecelerity.conf"), "Nothing to revert\n");
 }
 
 #[test]
-fn whoever_names_a_revision_is_told_the_command_for_that() {
+fn revision_argument_suggests_revert_revision() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for revision in ["7", "r7"] {
         let printed = machine.fails(1, &format!("revert {revision}"));
-        assert!(printed.ends_with(&format!("eccfg revert-revision {revision}\n")), "{printed}");
+        assert!(printed.ends_with(&format!("`eccfg revert-revision {revision}`\n")), "{printed}");
     }
 }
 
 #[test]
-fn the_current_directory_is_meant_only_where_it_is_in_the_working_copy() {
+fn dot_is_accepted_only_inside_the_working_copy() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "changed\n");
@@ -83,9 +86,9 @@ fn the_current_directory_is_meant_only_where_it_is_in_the_working_copy() {
     let tree = machine.conf.display().to_string();
     for line in ["revert .", "revert ..", "revert default/..", "status ."] {
         let printed = machine.fails(2, line);
-        assert!(printed.contains("leads outside of the working copy"), "{printed}");
+        assert!(printed.contains("is outside the working copy"), "{printed}");
     }
-    // A variable that is not set.
+    // As from an unset shell variable.
     machine.fails(2, "revert ''");
     let other = machine.root.join("other/conf");
     machine.ok(&format!("bootstrap --wc '{}' {}", other.display(), machine.server));
@@ -107,7 +110,7 @@ fn the_current_directory_is_meant_only_where_it_is_in_the_working_copy() {
 }
 
 #[test]
-fn a_directory_in_the_place_of_a_file_and_the_other_way_round_is_told() {
+fn revert_fails_if_a_file_and_a_directory_have_swapped_types() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.remove("default/common.conf");
@@ -132,7 +135,7 @@ fn a_directory_in_the_place_of_a_file_and_the_other_way_round_is_told() {
 }
 
 #[test]
-fn what_a_killed_one_left_is_no_hindrance() {
+fn leftover_temporary_file_does_not_block_revert() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc(".conf.file", "half\n");

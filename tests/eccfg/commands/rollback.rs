@@ -3,10 +3,10 @@
 use crate::fixture::Server;
 use crate::machine::Machine;
 
-const QUESTION: &str = "Undo this? (y/n) ";
+const QUESTION: &str = "Undo these changes? (y/n) ";
 
 #[test]
-fn the_files_of_a_revision_are_committed_again_and_are_here() {
+fn rollback_commits_the_earlier_files_and_pulls_them() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
@@ -33,7 +33,7 @@ fn the_files_of_a_revision_are_committed_again_and_are_here() {
 }
 
 #[test]
-fn it_is_shown_what_is_undone_and_nobody_who_is_not_asked_undoes_it() {
+fn rollback_shows_its_plan_and_needs_confirmation() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
@@ -42,14 +42,14 @@ fn it_is_shown_what_is_undone_and_nobody_who_is_not_asked_undoes_it() {
     machine.ok("commit --delete-all -m 'Say why\n\nand more'");
     let printed = machine.fails(1, "rollback 1");
     let shown: Vec<&str> = printed.lines().collect();
-    assert_eq!(shown[0], "Revisions of default that are undone:");
+    assert_eq!(shown[0], "Revisions of default to undo:");
     assert!(shown[1].starts_with("    r3 | admin | 2"), "{printed}");
     assert!(
         shown[1].ends_with(" | Say why") && shown[2].contains("    r2 | admin | "),
         "{printed}"
     );
     assert_eq!(shown[4..6], ["    A    default/common.conf", "    D    default/new.conf"]);
-    assert!(printed.contains("there is no terminal to ask on\nhint: with --yes"), "{printed}");
+    assert!(printed.contains("without a terminal\nnote: nothing was changed\nhint: to proceed without confirmation, add --yes"), "{printed}");
     let (code, shown) = machine.answers("rollback 1", &[(QUESTION, "n")]);
     assert!(code == Some(1) && shown.contains("nothing was changed"), "{shown}");
     assert_eq!(server.revision("default"), 3);
@@ -72,27 +72,28 @@ fn global_can_be_rolled_back() {
 }
 
 #[test]
-fn what_this_node_has_never_seen_is_undone_only_by_somebody_who_was_shown_it() {
+fn unpulled_revisions_are_undone_only_after_a_prompt() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let clone = server.git().clone_of("default");
     clone.push_file("new.conf", "1\n");
     clone.push_file("new.conf", "2\n");
     let printed = machine.fails(1, "rollback --yes 2");
-    assert!(printed.contains("| not here yet\n") && printed.contains("eccfg pull"), "{printed}");
+    assert!(printed.contains("| not pulled yet\n") && printed.contains("eccfg pull"), "{printed}");
     assert_eq!(server.revision("default"), 3);
     let (code, shown) = machine.answers("rollback 2", &[(QUESTION, "y")]);
     assert_eq!((code, machine.read("new.conf")), (Some(0), "1\n".into()), "{shown}");
     let printed = machine.fails(1, "rollback 99");
     assert!(
-        printed.contains("there is no revision 99; the newest that this node knows is 4"),
+        printed
+            .contains("revision 99 not found\nnote: the latest revision known to this node is 4"),
         "{printed}"
     );
     assert_eq!(server.revision("default"), 4);
 }
 
 #[test]
-fn what_comes_in_while_the_question_is_open_is_not_undone() {
+fn commit_made_during_the_prompt_is_not_undone() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("new.conf", "1\n");
@@ -100,13 +101,13 @@ fn what_comes_in_while_the_question_is_open_is_not_undone() {
     let commit = |_: &str| _ = clone.push_file("theirs.conf", "theirs\n");
     let (code, shown) = machine.answers_while("rollback 1", &[(QUESTION, "y")], commit);
     assert_eq!(code, Some(1), "{shown}");
-    assert!(shown.contains("somebody has just committed to default"), "{shown}");
+    assert!(shown.contains("default has just received a new revision"), "{shown}");
     machine.ok("pull");
     assert_eq!((server.revision("default"), machine.read("theirs.conf")), (3, "theirs\n".into()));
 }
 
 #[test]
-fn local_changes_stay_and_overlaps_are_met_before_the_commit() {
+fn local_changes_are_kept_and_conflicts_abort_before_the_commit() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
@@ -118,14 +119,17 @@ fn local_changes_stay_and_overlaps_are_met_before_the_commit() {
     for line in ["rollback --yes 3", "rollback 3", "revert-revision --yes 4"] {
         let printed = machine.fails(1, line);
         assert!(printed.contains("C    default/new.conf"), "{printed}");
-        assert!(printed.contains("nothing was committed, because local changes"), "{printed}");
+        assert!(
+            printed.contains("conflicts with local changes\nnote: nothing was committed"),
+            "{printed}"
+        );
     }
     assert_eq!(server.revision("default"), 4);
     assert_eq!(machine.read("default/new.conf"), "mine\n");
 }
 
 #[test]
-fn one_revision_in_the_middle_is_undone_and_the_later_ones_stay() {
+fn revert_revision_keeps_later_revisions() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let lines = |first: &str, last: &str| format!("{first}\n2\n3\n4\n5\n6\n7\n{last}\n");
@@ -145,7 +149,7 @@ fn one_revision_in_the_middle_is_undone_and_the_later_ones_stay() {
 }
 
 #[test]
-fn later_changes_of_the_same_lines_are_told_and_stay() {
+fn revert_revision_fails_if_later_revisions_conflict() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("a.conf", "1\n");
@@ -153,12 +157,12 @@ fn later_changes_of_the_same_lines_are_told_and_stay() {
     machine.commit_file("a.conf", "3\n");
     let printed = machine.fails(1, "revert-revision --yes 3");
     assert!(printed.starts_with("C    a.conf\n"), "{printed}");
-    assert!(printed.contains("later revisions have changed the same lines"), "{printed}");
+    assert!(printed.contains("later revisions changed the same lines"), "{printed}");
     assert_eq!((server.revision("default"), machine.read("a.conf")), (4, "3\n".into()));
 }
 
 #[test]
-fn a_person_can_decide_in_the_files_where_later_changes_overlap() {
+fn manual_revert_revision_leaves_conflict_markers() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("a.conf", "1\n");
@@ -181,11 +185,11 @@ fn a_person_can_decide_in_the_files_where_later_changes_overlap() {
     assert_eq!(machine.read("gone.conf"), "back again\n");
     server.git().clone_of("default").push_file("a.conf", "4\n");
     let printed = machine.fails(1, "revert-revision --manual 6");
-    assert!(printed.contains("eccfg pull brings it here"), "{printed}");
+    assert!(printed.contains("to update the working copy, run `eccfg pull`"), "{printed}");
 }
 
 #[test]
-fn what_only_this_node_lacks_in_the_end_is_told() {
+fn failed_pull_after_a_rollback_reports_that_the_commit_succeeded() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
@@ -193,7 +197,10 @@ fn what_only_this_node_lacks_in_the_end_is_told() {
     let edit = |_: &str| std::fs::write(conf.join("default/new.conf"), "mine\n").unwrap();
     let (code, shown) = machine.answers_while("rollback 1", &[(QUESTION, "y")], edit);
     assert_eq!(code, Some(1), "{shown}");
-    assert!(shown.contains("live on the other nodes; only this node does not have it"), "{shown}");
+    assert!(
+        shown.contains("will reach the other nodes, but this node could not pull it"),
+        "{shown}"
+    );
     assert_eq!(
         (server.revision("default"), machine.read("default/new.conf")),
         (3, "mine\n".into())

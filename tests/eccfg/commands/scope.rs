@@ -1,10 +1,10 @@
-//! `--wc DIRECTORY`, where the directory lies in a working copy: the command is about that alone.
+//! `--wc DIRECTORY` limits a command to a directory inside the working copy.
 
 use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn only_what_is_in_the_directory_is_shown_and_committed() {
+fn only_changes_in_the_directory_are_shown_and_committed() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "changed\n");
@@ -29,6 +29,6 @@ fn only_what_is_in_the_directory_is_shown_and_committed() {
     let all = within("default", "pull");
     assert!(
         all.contains("default at revision 2, global at revision 2"),
-        "an update is of all: {all}"
+        "a pull always updates the entire working copy: {all}"
     );
 }

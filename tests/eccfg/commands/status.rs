@@ -4,7 +4,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn every_kind_of_change_has_its_letter() {
+fn each_kind_of_change_has_a_status_letter() {
     let server = Server::start();
     let machine = Machine::of(&server);
     assert_eq!(machine.ok("status"), "");
@@ -22,7 +22,7 @@ fn every_kind_of_change_has_its_letter() {
                ?    default/unknown.conf\n\
                ?    global/all.conf\n";
     assert_eq!(machine.ok("status"), all);
-    assert_eq!(machine.ok("status --quiet"), all, "it is what was asked for");
+    assert_eq!(machine.ok("status --quiet"), all, "--quiet does not hide the result");
     assert_eq!(machine.ok("status global"), "?    global/all.conf\n");
     assert_eq!(
         machine.ok("status default/common.conf default/eccluster.conf"),
@@ -32,7 +32,7 @@ fn every_kind_of_change_has_its_letter() {
 }
 
 #[test]
-fn paths_are_of_the_working_copy_wherever_one_stands() {
+fn paths_resolve_against_the_working_copy_from_any_directory() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "changed\n");
@@ -50,22 +50,22 @@ fn paths_are_of_the_working_copy_wherever_one_stands() {
     for outside in ["/etc/passwd", "../cluster.boot", "default/../../x", ".git/HEAD", "global/.git"]
     {
         let printed = machine.fails(2, &format!("status {outside}"));
-        assert!(printed.contains("leads outside of the working copy"), "{printed}");
+        assert!(printed.contains("is outside the working copy"), "{printed}");
     }
 }
 
 #[test]
-fn a_path_that_is_nowhere_is_told() {
+fn nonexistent_path_is_an_error() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for command in ["status", "diff", "revert", "resolve"] {
         let printed = machine.fails(1, &format!("{command} default/comon.conf"));
-        assert!(printed.contains("there is no default/comon.conf"), "{printed}");
+        assert!(printed.contains("default/comon.conf not found"), "{printed}");
     }
 }
 
 #[test]
-fn a_file_that_was_rewritten_alike_is_unchanged() {
+fn file_rewritten_with_the_same_contents_is_unchanged() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let content = machine.read("default/common.conf");
@@ -75,7 +75,7 @@ fn a_file_that_was_rewritten_alike_is_unchanged() {
 }
 
 #[test]
-fn a_change_of_the_same_size_at_the_same_time_is_seen() {
+fn change_with_the_same_size_and_timestamp_is_detected() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("x.conf", "aaaa\n");

@@ -6,7 +6,7 @@ use crate::fixture::{Server, run_with_input, text};
 use crate::machine::Machine;
 
 #[test]
-fn it_is_taken_from_the_standard_input_and_kept_for_few_to_read() {
+fn password_is_read_from_stdin_and_stored_privately() {
     let server = Server::start();
     let machine = Machine::of(&server).without_key();
     machine.store_password(&server);
@@ -20,7 +20,7 @@ fn it_is_taken_from_the_standard_input_and_kept_for_few_to_read() {
 }
 
 #[test]
-fn it_can_be_stored_before_the_first_bootstrap() {
+fn password_can_be_stored_before_bootstrap() {
     let server = Server::start();
     let machine = Machine::new(&server);
     machine.store_password(&server);
@@ -29,7 +29,7 @@ fn it_can_be_stored_before_the_first_bootstrap() {
 }
 
 #[test]
-fn on_a_terminal_it_is_not_shown() {
+fn password_is_not_echoed_on_a_terminal() {
     let server = Server::start();
     let machine = Machine::of(&server).without_key();
     let password = server.password("ecuser");
@@ -40,7 +40,7 @@ fn on_a_terminal_it_is_not_shown() {
 }
 
 #[test]
-fn a_password_that_the_server_refuses_is_not_stored() {
+fn wrong_password_is_not_stored() {
     let server = Server::start();
     let machine = Machine::of(&server).without_key();
     let mut command = machine.eccfg(&["store-password"]);

@@ -4,23 +4,23 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn they_are_made_copied_and_listed() {
+fn subclusters_can_be_created_copied_and_listed() {
     let server = Server::start();
     let machine = Machine::of(&server);
     assert_eq!(machine.ok("subcluster clusters"), "default global\n");
-    assert_eq!(machine.ok("subcluster create west"), "Created west\n");
+    assert_eq!(machine.ok("subcluster create west"), "Created subcluster west.\n");
     assert_eq!(machine.ok("subcluster clusters"), "default global west\n");
     machine.commit_file("default/new.conf", "1\n");
     assert_eq!(
         machine.ok("subcluster copy --with-history default east"),
-        "Made east from default, with its history.\n"
+        "Created subcluster east with the history of default.\n"
     );
     assert_eq!(server.revision("east"), 2);
     let told = machine.ok("subcluster copy default west");
-    assert!(told.starts_with("Changed west, which was there: revision 2 has "), "{told}");
-    assert!(told.ends_with("eccfg revert-revision 2\n"), "{told}");
+    assert!(told.starts_with("Copied the files of default to west as revision 2."), "{told}");
+    assert!(told.ends_with("`eccfg revert-revision 2` on a node of west.\n"), "{told}");
     let told = machine.ok("subcluster copy default west");
-    assert_eq!(told, "west has the files of default already.\n");
+    assert_eq!(told, "Subcluster west already has the files of default.\n");
     assert_eq!(server.curl("/config/west/boot/default/new.conf").send().text(), "1\n");
     assert!(machine.ok("subcluster clusters").contains("east"));
     for line in ["copy --with-history default west", "copy default north"] {
@@ -34,13 +34,12 @@ fn they_are_made_copied_and_listed() {
 }
 
 #[test]
-fn on_a_terminal_it_is_asked_before_one_is_changed() {
+fn copy_prompts_before_overwriting_a_subcluster() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.ok("subcluster create west");
     machine.commit_file("default/new.conf", "1\n");
-    let question =
-        "west is there already, at revision 1: copy the files of default over its files? (y/n) ";
+    let question = "west already exists, at revision 1. Copy the files of default over it? (y/n) ";
     let line = "subcluster copy default west";
     let (code, shown) = machine.answers(line, &[(question, "no")]);
     assert_eq!((code, server.revision("west")), (Some(1), 1), "{shown}");
@@ -52,17 +51,17 @@ fn on_a_terminal_it_is_asked_before_one_is_changed() {
 }
 
 #[test]
-fn on_a_terminal_it_is_asked_before_one_is_made() {
+fn copy_prompts_before_creating_a_subcluster() {
     let server = Server::start();
     let machine = Machine::of(&server);
-    let question = "there is no subcluster east yet: make it, with the history of default? (y/n) ";
+    let question = "east does not exist. Create it with the history of default? (y/n) ";
     let line = "subcluster copy default east";
     let (code, shown) = machine.answers(line, &[(question, "no")]);
     assert_eq!(code, Some(1), "{shown}");
     assert_eq!(machine.ok("subcluster clusters"), "default global\n");
     let (code, shown) = machine.answers(line, &[(question, "yes")]);
     assert!(
-        code == Some(0) && shown.contains("Made east from default, with its history."),
+        code == Some(0) && shown.contains("Created subcluster east with the history of default."),
         "{shown}"
     );
     machine.ok("subcluster copy --yes default west");
@@ -70,17 +69,17 @@ fn on_a_terminal_it_is_asked_before_one_is_made() {
 }
 
 #[test]
-fn one_is_deleted_by_its_name_and_can_be_brought_back() {
+fn deletion_needs_the_name_typed_and_can_be_undone() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.ok("subcluster copy --with-history default west");
     server.git().clone_of("west").push_file("west.conf", "west\n");
     machine.ok("put running -u admin --running-command 'echo x'");
     let printed = machine.fails(1, "subcluster delete west");
-    assert!(printed.contains("there is no terminal to ask on"), "{printed}");
+    assert!(printed.contains("cannot ask for confirmation without a terminal"), "{printed}");
     let question = "Type the name of the subcluster to delete it: ";
     let (code, shown) = machine.answers("subcluster delete west", &[(question, "default")]);
-    assert!(code == Some(1) && shown.contains("No node uses it."), "{shown}");
+    assert!(code == Some(1) && shown.contains("No nodes use this subcluster."), "{shown}");
     assert_eq!(machine.ok("subcluster clusters"), "default global west\n");
     let (code, shown) = machine.answers("subcluster delete west", &[(question, "west")]);
     assert!(code == Some(0) && shown.contains("eccfg subcluster undelete west"), "{shown}");
@@ -88,7 +87,10 @@ fn one_is_deleted_by_its_name_and_can_be_brought_back() {
     let machine = Machine::of(&server);
     assert_eq!(machine.ok("subcluster clusters"), "default global\n");
     assert_eq!(server.curl("/config/west/boot/").send().status, 404);
-    assert_eq!(machine.ok("subcluster undelete west"), "west is back, with its history\n");
+    assert_eq!(
+        machine.ok("subcluster undelete west"),
+        "Restored subcluster west with its history.\n"
+    );
     assert_eq!(server.revision("west"), 2);
     assert_eq!(server.curl("/config/west/boot/west.conf").send().text(), "west\n");
     assert!(machine.fails(1, "subcluster undelete west").contains("west"));
@@ -116,7 +118,7 @@ fn a_new_subcluster_can_be_bootstrapped() {
 }
 
 #[test]
-fn in_conflict_nothing_is_updated_or_committed() {
+fn conflict_blocks_pulls_and_commits() {
     let server = Server::start();
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
@@ -136,7 +138,7 @@ fn in_conflict_nothing_is_updated_or_committed() {
 }
 
 #[test]
-fn the_one_server_is_the_master() {
+fn standalone_server_is_the_leader() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let master = machine.ok("subcluster master");
@@ -152,7 +154,7 @@ fn the_one_server_is_the_master() {
 }
 
 #[test]
-fn they_touch_no_files() {
+fn subcluster_commands_do_not_touch_the_working_copy() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let before = machine.files();

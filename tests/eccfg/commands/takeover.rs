@@ -1,4 +1,4 @@
-//! `eccfg takeover`. tests/system has the programs and the cron jobs.
+//! `eccfg takeover`. tests/system covers the replacement of programs and cron jobs.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use crate::machine::Machine;
 const HISTORY: &str = "cd boot/default; mkdir empty; ln -s a.conf link
     for n in b c d; do echo \"# $n\" >$n.conf; done; echo '# $Id$' >k.conf; ci; svn ps svn:keywords Id k.conf; ci";
 
-/// A server and a node that has checked out with this client.
+/// A server, and a node that was checked out with this Subversion client.
 fn site(client: &str) -> (Server, Svn, Machine) {
     let (server, svn, global) =
         (Server::start_with_checks(), Svn::new("west", HISTORY), Svn::new("global", ""));
@@ -35,13 +35,13 @@ fn keeps_everything(client: &str) {
     let before = old_status();
     let status =
         "M    default/a.conf\nD    default/c.conf\nA    default/new.conf\n?    default/unknown\n";
-    assert!(machine.ok(&takeover(&machine)).contains("west is taken over, at revision 3 of 5."));
+    assert!(machine.ok(&takeover(&machine)).contains("Took over west at revision 3 of 5."));
     assert_eq!(machine.ok("status"), status);
     machine.ok("pull");
     machine.ok("takeover --undo");
     assert_eq!(old_status(), before);
     machine.ok(&takeover(&machine));
-    // As if it had been killed before its last step.
+    // Simulate an interruption before the last step.
     fs::rename(machine.etc(".eccfg/conf/subversion/.svn"), machine.conf.join(".svn")).unwrap();
     machine.ok("takeover");
     assert_eq!(machine.ok("status"), status);
@@ -57,7 +57,7 @@ fn keeps_everything(client: &str) {
 
 #[test]
 #[ignore = "needs Subversion"]
-fn a_working_copy_of_several_revisions_keeps_its_local_changes() {
+fn mixed_revision_working_copy_keeps_its_local_changes() {
     keeps_everything("svn");
 }
 
@@ -90,7 +90,7 @@ fn modes_keywords_and_line_endings_are_not_local_changes() {
 
 #[test]
 #[ignore = "needs the packages svnkit and liblz4-java"]
-fn so_does_one_of_subversion_1_6() {
+fn subversion_1_6_working_copy_is_converted() {
     let client = "java -Dsvnkit.wc.17=false -cp '/usr/share/svnkit/*:/usr/share/java/svnkit.jar:/usr/share/java/lz4-java.jar' org.tmatesoft.svn.cli.SVN";
     assert!(site(client).2.read("default/.svn/entries").starts_with("10\n"));
     keeps_everything(client);
@@ -99,7 +99,7 @@ fn so_does_one_of_subversion_1_6() {
 
 #[test]
 #[ignore = "needs Subversion"]
-fn another_history_an_older_one_and_conflicts_are_refused() {
+fn diverged_outdated_or_conflicted_working_copy_is_rejected() {
     let (server, svn, machine) = site("svn");
     let (other, before) = (Svn::new("west", ""), machine.files());
     for (script, why) in [

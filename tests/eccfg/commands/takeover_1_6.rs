@@ -1,5 +1,5 @@
-//! `eccfg takeover` of working copies in the format of Subversion 1.6, without Subversion. The entries
-//! have the fields that SVNKit writes in that format, except those that eccfg does not read.
+//! `eccfg takeover` of working copies in the Subversion 1.6 format, without running Subversion. The entries have the
+//! fields that SVNKit writes, except those that eccfg does not read.
 
 use md5::{Digest, Md5};
 
@@ -126,7 +126,7 @@ fn file_externals_and_changes_inside_scheduled_copies_are_kept() {
 }
 
 #[test]
-fn a_switched_path_and_another_history_are_refused_as_such() {
+fn switched_path_and_different_history_have_distinct_errors() {
     let (_server, machine) = site(SvnDump::new(&["boot"]).add("boot/a", "1\n", &[]));
     machine.write("a", "2\n");
     for (more, why) in [
@@ -139,7 +139,7 @@ fn a_switched_path_and_another_history_are_refused_as_such() {
 }
 
 #[test]
-fn only_what_subversion_shows_as_modified_is_modified() {
+fn modified_files_match_svn_status() {
     let (executable, id) = (("svn:executable", "*"), ("svn:keywords", "Id"));
     let native = ("svn:eol-style", "native");
     // The name, the properties, the text in the repository and the text on disk.
@@ -175,7 +175,10 @@ fn only_what_subversion_shows_as_modified_is_modified() {
     }
     machine.chmod("script", 0o755);
     let warned = machine.warns(&takeover(&machine));
-    assert!(warned.contains(": chmod-minus, chmod-plus\n") && warned.contains("mode: script\n"));
+    assert!(
+        warned.contains(": chmod-minus, chmod-plus\n")
+            && warned.contains("in the repository: script\n")
+    );
     assert_eq!(machine.mode("script"), 0o755);
     assert_eq!(
         machine.ok("status"),
@@ -187,7 +190,7 @@ fn only_what_subversion_shows_as_modified_is_modified() {
 }
 
 #[test]
-fn a_node_without_global_is_warned_of_the_files_that_it_will_get() {
+fn node_without_global_is_warned_about_incoming_files() {
     let server = Server::start();
     succeeds(SvnDump::new(&["boot"]).import(&server, &["west"]));
     let machine = Machine::new(&server);
@@ -196,10 +199,10 @@ fn a_node_without_global_is_warned_of_the_files_that_it_will_get() {
 }
 
 #[test]
-fn a_checkout_of_another_live_directory_needs_the_option() {
+fn nonstandard_live_directory_requires_live_dir() {
     let (_server, machine) = site(SvnDump::new(&["boot"]));
     write_entries(&machine, "", "3=https://manager/config/west/my%20site/conf", &[]);
     assert!(machine.fails(1, &takeover(&machine)).contains("--live-dir DIR"));
     let printed = machine.ok(&format!("{} --live-dir 'my site/conf'", takeover(&machine)));
-    assert!(printed.contains("west is taken over"), "{printed}");
+    assert!(printed.contains("Took over west"), "{printed}");
 }
