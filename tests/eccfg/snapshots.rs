@@ -1,4 +1,4 @@
-//! What the commands print on their main paths: standard output, standard error and exit code.
+//! Snapshots of the help, the main workflows and the common errors: standard output, standard error and exit code.
 //!
 //! After an intended change, run these tests with `INSTA_UPDATE=always` and review the diff of `snapshots/`.
 
@@ -7,7 +7,7 @@ use std::fmt::Write;
 use crate::fixture::Server;
 use crate::machine::Machine;
 
-/// Commands on one machine, with what they print.
+/// Commands run on one machine, with their output.
 struct Transcript<'a> {
     machine: &'a Machine,
     text: String,
@@ -31,7 +31,7 @@ impl<'a> Transcript<'a> {
         }
     }
 
-    /// The commands since the last call, with placeholders for what differs from run to run.
+    /// Returns the transcript since the last call, with placeholders for values that vary between runs.
     fn take(&mut self) -> String {
         let Machine { root, server, fingerprint, .. } = self.machine;
         let text = std::mem::take(&mut self.text).replace(root.to_str().unwrap(), "");
@@ -47,7 +47,7 @@ impl<'a> Transcript<'a> {
                 _ => is_id.then_some("[ID]"),
             }
         };
-        let separators = [' ', '\n', '.'];
+        let separators = [' ', '\n', '.', '`'];
         let replace = |part: &str| {
             let word = part.trim_end_matches(separators);
             [placeholder(word).unwrap_or(word), &part[word.len()..]].concat()
@@ -57,7 +57,7 @@ impl<'a> Transcript<'a> {
 }
 
 #[test]
-fn a_node_is_set_up_and_its_files_are_changed() {
+fn setup_changes_and_history() {
     let server = Server::start_with_checks();
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
@@ -85,7 +85,7 @@ fn a_node_is_set_up_and_its_files_are_changed() {
 }
 
 #[test]
-fn a_node_pulls_rejects_and_loses_its_server() {
+fn pull_conflicts_and_failures() {
     let mut server = Server::start();
     let clone = server.git().clone_of("default");
     let machine = Machine::named(&server, "mta1");
@@ -107,8 +107,80 @@ fn a_node_pulls_rejects_and_loses_its_server() {
     let reloads = machine.reloads();
     machine.write_etc(".eccfg/conf/state.json", "");
     transcript.run(&["pull", "pull"]);
-    assert_eq!(machine.reloads(), reloads + 1, "a damaged record may have had a reload pending");
+    assert_eq!(machine.reloads(), reloads + 1, "the damaged state may have had a reload pending");
     assert!(server.stop().success());
     transcript.run(&["pull"]);
     insta::assert_snapshot!("failures", transcript.take());
+}
+
+#[test]
+fn common_errors() {
+    let server = Server::start();
+    let machine = Machine::named(&server, "mta1");
+    machine.commit_file("default/a.conf", "# one\n");
+    machine.commit_file("default/a.conf", "# two\n");
+    let mut transcript = Transcript::of(&machine);
+
+    transcript.run(&["comit", "push", "pull --nonsense", "rollback", "status -u", "revert -r 2"]);
+    transcript.run(&["status /etc/passwd", "put /etc/passwd", "log --since nonsense"]);
+    transcript.run(&[
+        "blame -L x default/a.conf",
+        "diff -r 1:2 default global",
+        "clone default default/b",
+    ]);
+    insta::assert_snapshot!("usage_errors", transcript.take());
+
+    machine.write("default/a.conf", "# edited\n");
+    machine.write("default/untracked.conf", "# new\n");
+    transcript.run(&[
+        "status default/typo.conf",
+        "log default/typo.conf",
+        "cat -r 1 default/a.conf",
+    ]);
+    transcript.run(&[
+        "restore -r 1 default/a.conf",
+        "restore -r 2 default/a.conf",
+        "delete default/a.conf",
+    ]);
+    transcript.run(&["delete default/untracked.conf", "revert default/untracked.conf"]);
+    transcript
+        .run(&["mv default/a.conf default/common.conf", "put /nonexistent/a.conf default/a.conf"]);
+    transcript.run(&["commit -m '' default/a.conf", "rollback --yes 2", "revert-revision --yes 2"]);
+    server.git().clone_of("default").push_file("default/a.conf", "# theirs\n");
+    transcript.run(&["commit -m Stale default/a.conf"]);
+    insta::assert_snapshot!("file_errors", transcript.take());
+
+    transcript.run(&[
+        "subcluster create default",
+        "subcluster copy default west",
+        "subcluster delete west",
+    ]);
+    transcript.run(&["subcluster delete --yes default", "approve typo", "nodes remove mta9"]);
+    transcript.run(&["rollout pause", "put running --running-command false", "join scmgr"]);
+    transcript.run(&["subcluster conflict default", "pull"]);
+    insta::assert_snapshot!("server_errors", transcript.take());
+}
+
+#[test]
+fn help_pages() {
+    fn render(command: &clap::Command, path: &[&str], pages: &mut String) {
+        let eccfg = ecconfigd_eccfg::command().term_width(80);
+        let page =
+            eccfg.try_get_matches_from([path, &["--help"]].concat()).unwrap_err().to_string();
+        // The common options are the same on every page, so only the first page shows them.
+        let page = match (page.split_once("Common options:"), page.split_once("\nExamples:")) {
+            (Some((before, _)), Some((_, after))) => {
+                format!("{before}[COMMON OPTIONS]\n\nExamples:{after}")
+            }
+            _ => page.clone(),
+        };
+        writeln!(pages, "$ {} --help", path.join(" ")).unwrap();
+        page.lines().chain([""]).for_each(|line| writeln!(pages, "{}", line.trim_end()).unwrap());
+        for subcommand in command.get_subcommands().filter(|it| !it.is_hide_set()) {
+            render(subcommand, &[path, &[subcommand.get_name()]].concat(), pages);
+        }
+    }
+    let mut pages = String::new();
+    render(&ecconfigd_eccfg::command(), &["eccfg"], &mut pages);
+    insta::assert_snapshot!("help", pages);
 }

@@ -6,7 +6,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn a_key_that_is_not_the_pinned_one_is_refused_until_it_is_accepted() {
+fn unknown_key_is_rejected_until_it_is_trusted() {
     let (first, second) = (Server::start(), Server::start());
     let machine = Machine::of(&first);
     let moved = Machine::new(&second);
@@ -20,14 +20,14 @@ fn a_key_that_is_not_the_pinned_one_is_refused_until_it_is_accepted() {
         machine.fails(5, &format!("trust --fingerprint {} {}", machine.fingerprint, moved.server));
     assert!(wrong.contains(&moved.fingerprint), "{wrong}");
     let told = machine.ok(&format!("trust --fingerprint {} {}", moved.fingerprint, moved.server));
-    assert_eq!(told, format!("{} is trusted.\n", moved.server));
+    assert_eq!(told, format!("This node now trusts {}.\n", moved.server));
     let mut pull = machine.eccfg(&["pull", "--allow-older"]);
     let output = pull.env("ECCFG_PASSWORD", &moved.password).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]
-fn an_authority_can_be_trusted() {
+fn certificate_authority_can_be_trusted() {
     let server = Server::start();
     let machine = Machine::new(&server);
     let file = server.certificate();
@@ -39,7 +39,7 @@ fn an_authority_can_be_trusted() {
 }
 
 #[test]
-fn nobody_is_asked_in_a_pipe_and_nothing_is_trusted() {
+fn nothing_is_trusted_without_a_terminal_or_fingerprint() {
     let server = Server::start();
     let machine = Machine::new(&server);
     let line = format!("trust mgr.invalid:{}", server.address.port());
@@ -51,7 +51,7 @@ fn nobody_is_asked_in_a_pipe_and_nothing_is_trusted() {
 }
 
 #[test]
-fn on_a_terminal_the_fingerprint_is_shown_and_asked_about() {
+fn fingerprint_is_confirmed_on_a_terminal() {
     let server = Server::start();
     let machine = Machine::new(&server);
     let line = format!("bootstrap {}", machine.server);

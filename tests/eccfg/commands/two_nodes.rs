@@ -1,4 +1,4 @@
-//! Two nodes that edit, commit and pull, as in the manual's chapter about them.
+//! Two nodes that edit, commit and pull, following the walkthrough in the manual.
 
 use crate::fixture::Server;
 use crate::machine::Machine;
@@ -19,12 +19,12 @@ fn two_nodes_share_a_configuration() {
     assert!(boot.ok("diff").contains("\n+# Edited.\n"));
     let told = boot.ok("commit --message 'Edit it'");
     assert!(told.starts_with("Sending        default/ecelerity.conf\n"), "{told}");
-    assert!(told.ends_with("Transmitting file data.\nCommitted revision 2.\n"), "{told}");
+    assert!(told.contains("Transmitting file data.\nCommitted revision 2.\n"), "{told}");
     assert!(two.ok("pull").starts_with("U    default/ecelerity.conf\n"));
     assert_eq!(two.read("default/ecelerity.conf"), boot.read("default/ecelerity.conf"));
     assert_eq!(two.reloads(), 1);
 
-    // Both repositories are edited: the directory of the node, and global.
+    // Edit both repositories: the node's directory and global.
     boot.write("boot/ecelerity.conf", "# Of the node boot.\n");
     boot.write("global/msgc_server.conf", "# Of all.\n");
     let told = boot.ok("commit --add-all -m 'Own and all'");
@@ -41,7 +41,7 @@ fn two_nodes_share_a_configuration() {
         two.write("default/ecelerity.conf", line("two"));
         let printed = two.fails(1, "commit -m 'By two'");
         assert!(
-            printed.contains("newer changes to the same files: default/ecelerity.conf"),
+            printed.contains("newer changes to the same files\n  default/ecelerity.conf"),
             "{printed}"
         );
         let printed = two.fails(1, "pull");
@@ -77,8 +77,7 @@ fn two_nodes_share_a_configuration() {
     two.ok("revert default/common.conf default/eccluster.conf");
     two.assert_clean();
 
-    // The second node becomes a copy of the first, and then gets the files of the first on top of
-    // its own.
+    // Clone the first node's directory to the second, then overlay it.
     two.ok("clone boot two");
     let told = two.warns("pull");
     assert!(told.contains("must be restarted: the directory two of this node is new"), "{told}");
@@ -93,7 +92,7 @@ fn two_nodes_share_a_configuration() {
         ("own\n".into(), "more\n".into())
     );
 
-    // The running configurations are saved on a branch of their own.
+    // Running configurations are saved on a separate branch.
     for (node, name) in [(&boot, "boot"), (&two, "two")] {
         node.ok(&format!("put running -u admin --running-command 'echo {name}'"));
         let kept = server.bare("default", &["show", &format!("running:{name}/running.conf")]);
