@@ -53,7 +53,7 @@ pub fn fetch_request(data: &[u8]) {
                 target: Id::ZERO,
                 peeled: Some(Id::ZERO),
             };
-            read_all(&request.answer(head.name, [head].into_iter()));
+            read_all(&request.response(head.name, [head].into_iter()));
         }
         Ok(None) | Err(_) => {}
     }

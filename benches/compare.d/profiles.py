@@ -10,11 +10,11 @@ from pathlib import Path
 
 HERTZ = 1999
 PARTS = {
-    "consolidation of packs": "consolidate",
-    "segments": "run_upkeep",
+    "consolidation of packs": "objects::repack",
+    "segments": "run_maintenance",
     "checkpoint": "checkpoint|StateStore.*save|unsynced.*sync",
     "quarantine and index": "Quarantine.*receive|drop_in_place.*Quarantine",
-    "judge and checks": "policy::judge",
+    "judge and checks": "push_rules::validate",
     "encoding of entries": "serde|base64",
     "redb": "redb",
     "journal": "^journal;|log::journal",

@@ -16,8 +16,9 @@ pub enum PolicyRejection {
     #[error("{account} is not allowed to change {} ({SETTINGS_FILE} restricts {pattern} to {})", .path.escape_debug(), .writers.join(", "))]
     NotAWriter { account: String, path: String, pattern: String, writers: Vec<String> },
     #[error(
-        "commit {:.7} must be signed with an SSH key; use eccfg's --signing-key option or `git -c \
-         gpg.format=ssh commit -S`",
+        "commit {:.7} must be signed with an SSH key\n\
+         hint: with eccfg, pass --signing-key FILE\n\
+         hint: with git, set gpg.format to ssh and run `git commit -S`",
         .commit
     )]
     Unsigned { commit: Id },

@@ -47,8 +47,8 @@ pub enum Error {
     Locked(String),
     /// The subcluster is in CONFLICT.
     #[error(
-        "subcluster {0} is in CONFLICT and rejects pulls and commits; to resolve it, run `eccfg subcluster \
-         resolve {0}`"
+        "subcluster {0} is in CONFLICT and rejects pulls and commits\n\
+         hint: to resolve it, run `eccfg subcluster resolve {0}` as an administrator"
     )]
     InConflict(SubclusterName),
     /// The repository is corrupt. The description is shown to clients.

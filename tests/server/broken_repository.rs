@@ -50,13 +50,13 @@ fn repository_corrupt_at_startup_does_not_affect_the_others() {
     for (what, damage) in damages {
         server.stop();
         let logged = server.log().len();
-        let spare = Spare::keep(&server);
+        let spare = Spare::create(&server);
         damage(&spare.path);
         server = server.start_again(Options::default());
         assert_broken(&server, what);
         // Requests do not log the error again.
         assert_eq!(errors(&server.log()[logged..]), 1, "{what}: {}", &server.log()[logged..]);
-        spare.fix();
+        spare.restore();
         assert_mended(&server, what);
         assert_eq!(server.log()[logged..].matches("is readable again").count(), 1, "{what}");
     }
@@ -68,14 +68,14 @@ fn corruption_at_runtime_is_reported_on_reload() {
     let mut server = Server::start();
     for (what, damage) in DAMAGES {
         let logged = server.log().len();
-        let spare = Spare::keep(&server);
+        let spare = Spare::create(&server);
         damage(&spare.path);
         reload(&mut server);
         assert_broken(&server, what);
         assert_eq!(errors(&server.log()[logged..]), 1, "{what}: {}", &server.log()[logged..]);
         reload(&mut server);
         assert_eq!(errors(&server.log()[logged..]), 2, "{what}: {}", &server.log()[logged..]);
-        spare.fix();
+        spare.restore();
         assert_mended(&server, what);
         reload(&mut server);
         assert_mended(&server, what);
@@ -87,7 +87,7 @@ fn corruption_at_runtime_is_reported_on_reload() {
 fn repaired_repository_is_served_without_a_reload() {
     let server = Server::start();
     for (what, damage) in DAMAGES {
-        let spare = Spare::keep(&server);
+        let spare = Spare::create(&server);
         damage(&spare.path);
         // The server may respond from memory, but must not send wrong data.
         for path in ["boot/default/ecelerity.conf", "info/refs?service=git-upload-pack"] {
@@ -97,7 +97,7 @@ fn repaired_repository_is_served_without_a_reload() {
             assert!(reply.status == 500 || reply.status == 200 && is_true, "{what}: {reply:?}");
         }
         assert_eq!(server.curl("/config/global/boot/").send().status, 200, "{what}");
-        spare.fix();
+        spare.restore();
         assert_mended(&server, what);
     }
     assert_works(&server, "default");
@@ -107,7 +107,7 @@ fn repaired_repository_is_served_without_a_reload() {
 #[test]
 fn repaired_repository_is_opened_only_once() {
     let mut server = Server::start();
-    let spare = Spare::keep(&server);
+    let spare = Spare::create(&server);
     // With this many branches, opening takes a while.
     let heads = spare.whole.join("refs/heads");
     for number in 0..3000 {
@@ -120,7 +120,7 @@ fn repaired_repository_is_opened_only_once() {
     assert!(said.contains("remote: subcluster default cannot be read at the moment"), "{said}");
     assert_no_server_path(&server.root, said.as_bytes());
     assert_works(&server, "global");
-    spare.fix();
+    spare.restore();
     let mut clients: Vec<Raw> = (0..32).map(|_| Raw::connect(&server)).collect();
     let authorization = authorization(&server, "admin");
     let request = format!("GET /config/default/boot/ HTTP/1.1\r\nHost: x\r\n{authorization}\r\n");
@@ -178,7 +178,7 @@ struct Spare {
 
 impl Spare {
     fn create(server: &Server) -> Self {
-        let (path, whole) = (server.repository("default"), server.root.join("whole"));
+        let (path, whole) = (server.repository("default"), server.root.join("intact"));
         let copied = std::process::Command::new("cp").arg("-a").arg(&path).arg(&whole).output();
         succeeds(copied.unwrap());
         Self { path, whole }

@@ -83,7 +83,7 @@ fn damaged_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
         ("no distance to the base", good().ofs_delta(0, SAME).bytes(), "delta base offset"),
         ("a base within an object", good().ofs_delta(3, SAME).bytes(), "delta base offset"),
         ("a delta beyond its base", good().ref_delta(hello, &beyond).bytes(), "apply delta"),
-        ("a delta for another", good().ref_delta(hello, &from_world).bytes(), "apply delta"),
+        ("a delta for another base", good().ref_delta(hello, &from_world).bytes(), "apply delta"),
         ("an empty delta", good().ref_delta(hello, b"").bytes(), "truncated delta"),
         (
             "a delta with a huge result",

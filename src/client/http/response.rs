@@ -141,7 +141,7 @@ impl Read for ResponseReader<'_> {
 pub(crate) fn protocol_error(address: &Address, error: protocol::Error) -> Error {
     match error {
         protocol::Error::Truncated => interrupted(address, ErrorKind::UnexpectedEof),
-        protocol::Error::Refused(reason) => problem::git_error(address, &reason),
+        protocol::Error::Rejected(reason) => problem::git_error(address, &reason),
         protocol::Error::Io(error) => interrupted(address, error.kind()),
         _ => problem::not_an_ecconfigd(address),
     }

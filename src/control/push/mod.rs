@@ -104,7 +104,7 @@ impl Push<'_> {
                 Err(error) => return Ok(self.unpack_failed(&request, error.into())),
             },
         };
-        if let Some(quarantine) = quarantine.iter().find(|q| !InlinePack::fits(q)) {
+        if let Some(quarantine) = quarantine.iter().find(|q| !InlinePack::can_inline(q)) {
             quarantine.start_sync();
         }
         let keyed = self.nodes_with_keys();
@@ -125,7 +125,10 @@ impl Push<'_> {
         if let Some(report) = rebase() {
             return Ok(report);
         }
-        if !may_rebase && request.commands.len() == 1 && quarantine.iter().all(InlinePack::fits) {
+        if !may_rebase
+            && request.commands.len() == 1
+            && quarantine.iter().all(InlinePack::can_inline)
+        {
             only_waits();
         }
         let outcomes = self.decide(&request, &judgement, quarantine.as_ref(), &options);

@@ -34,7 +34,7 @@ impl LsRefs {
     }
 
     /// Encodes the response: `HEAD`, which points to the branch `head`, followed by the matching refs.
-    pub fn answer<'a>(
+    pub fn response<'a>(
         &self,
         head: &str,
         refs: impl Iterator<Item = Advertised<'a>> + Clone,
@@ -87,7 +87,7 @@ mod tests {
             peeled: None,
         });
         let asked = ls_refs(&["symrefs", "ref-prefix HEAD", "ref-prefix refs/heads/b"]);
-        let answer = asked.answer("refs/heads/boot", refs.into_iter());
+        let answer = asked.response("refs/heads/boot", refs.into_iter());
         let answer = String::from_utf8(answer).unwrap();
         assert!(answer.contains(&format!("{commit} HEAD symref-target:refs/heads/boot\n")));
         assert!(answer.contains("refs/heads/boot\n"));
@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn empty_repository_reports_unborn_head() {
-        let answer = ls_refs(&["symrefs", "unborn"]).answer("refs/heads/boot", [].into_iter());
+        let answer = ls_refs(&["symrefs", "unborn"]).response("refs/heads/boot", [].into_iter());
         assert_eq!(answer, b"002eunborn HEAD symref-target:refs/heads/boot\n0000");
     }
 }

@@ -200,7 +200,7 @@ mod tests {
     #[test]
     fn ls_refs_response_round_trips() {
         let refs = [Advertised { name: "refs/heads/boot", target: ONE, peeled: None }];
-        let body = LsRefs::default().answer("refs/heads/boot", refs.into_iter());
+        let body = LsRefs::default().response("refs/heads/boot", refs.into_iter());
         let expected = [("HEAD".to_owned(), ONE), ("refs/heads/boot".to_owned(), ONE)];
         assert_eq!(read_refs(&body[..]).unwrap(), expected);
         assert!(read_refs(&body[..body.len() - 4]).is_err());

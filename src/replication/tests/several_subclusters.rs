@@ -213,7 +213,7 @@ fn other_member_receives_both_packs() {
     for (server, revision) in servers.iter().zip(1..) {
         let contents = [format!("{list}# {revision}\n").into_bytes(), too_large_for_an_entry()];
         let commits = [server.commit("global", &contents[0]), server.commit("west", &contents[1])];
-        assert_eq!(commits.each_ref().map(|(_, pack)| InlinePack::fits(pack)), [true, false]);
+        assert_eq!(commits.each_ref().map(|(_, pack)| InlinePack::can_inline(pack)), [true, false]);
         assert_eq!(server.propose(&commits).unwrap(), [revision + 1, revision]);
         let contents = contents.map(Some);
         assert_eq!(server.contents(), contents);

@@ -46,7 +46,7 @@ impl Subcluster {
                 request,
                 should_continue,
             };
-            fetch.answer(end, spool_dir)
+            fetch.respond(end, spool_dir)
         })
     }
 }
@@ -60,7 +60,7 @@ struct Fetch<'a> {
 }
 
 impl Fetch<'_> {
-    fn answer(&self, end: Option<BatchEnd>, spool_dir: &Path) -> Result<FetchAnswer, Error> {
+    fn respond(&self, end: Option<BatchEnd>, spool_dir: &Path) -> Result<FetchAnswer, Error> {
         let wants = self.request.wants.iter().map(|&id| Oid::from(id));
         let wants = Wants::sort(self.repository, wants)?;
         let cut = shallow::cut(self.repository, self.request, &wants.commits, self.snapshot)?;
@@ -126,7 +126,7 @@ impl Fetch<'_> {
             spool_dir,
         };
         let segments = &self.subcluster.segments;
-        let answer = segments.answer(&question, build);
+        let answer = segments.get_pack(&question, build);
         if segments.is_new_base_requested() {
             self.subcluster.needs_upkeep();
         }

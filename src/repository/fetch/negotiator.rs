@@ -5,8 +5,8 @@ use std::collections::HashSet;
 use ecconfigd_git::protocol::{Id, ObjectLookup};
 use git2::{Odb, OdbLookupFlags, Oid, Repository};
 
-/// Maximum number of commits read per request to decide whether the server is ready. Hitting it costs the client another
-/// round.
+/// Maximum number of commits read per request to decide whether the server is ready. Hitting it costs the client
+/// another round.
 const MAX_STEPS: usize = 100_000;
 
 pub(super) struct Negotiator<'a> {

@@ -45,7 +45,7 @@ impl InlinePack {
         let Some(PushedPack { pack: name, objects, length }) = quarantine.pushed() else {
             return Ok(None);
         };
-        if !Self::fits(quarantine) {
+        if !Self::can_inline(quarantine) {
             return Ok(None);
         }
         let [pack, index] = ["pack", "idx"].map(|ending| fs::read(quarantine.file(ending)));
@@ -57,7 +57,7 @@ impl InlinePack {
     }
 
     /// Whether a quarantined pack is small enough for a log entry.
-    pub fn fits(quarantine: &Quarantine) -> bool {
+    pub fn can_inline(quarantine: &Quarantine) -> bool {
         if quarantine.inline().is_some() {
             return true;
         }

@@ -116,7 +116,7 @@ impl<V: TreeVisitor> Walk<'_, V> {
     ) -> Result<(), Error> {
         let previous: Vec<TreeEntry<'_>> =
             bases.iter().filter_map(|base| base.get_name_bytes(entry.name_bytes())).collect();
-        // The same object with another type is another entry, and an invalid one.
+        // The same ID with a different type is a new, invalid entry.
         let is_same_kind = |old: &TreeEntry<'_>| {
             old.filemode_raw() == entry.filemode_raw()
                 || old.kind() == entry.kind() && !self.visit.is_special(entry)

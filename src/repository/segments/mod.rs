@@ -67,7 +67,7 @@ impl Segments {
     /// # Errors
     /// [`Error::InProgress`] if another request is building the same pack, in which case the caller should wait and
     /// retry. Other errors if an object cannot be read.
-    pub(super) fn answer<N: Fn(Oid) -> Option<u64>>(
+    pub(super) fn get_pack<N: Fn(Oid) -> Option<u64>>(
         &self,
         query: &SegmentQuery<'_, N>,
         build: impl Fn() -> Result<Spool, Error>,

@@ -286,7 +286,7 @@ impl Store {
             _ if self.is_repaired_by_members => "it will be repaired from the other members",
             Error::Unreadable { source, .. } if matches!(**source, Error::Subversion) => {
                 "move it away and run `systemctl restart ecconfigd`, which recreates global and default, \
-                 then import its history with `ecconfigd import-svn DIRECTORY`"
+                 then import its history with `ecconfigd import-svn SOURCE NAME`"
             }
             _ => "repair it and run `systemctl reload ecconfigd`",
         };

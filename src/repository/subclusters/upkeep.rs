@@ -91,8 +91,8 @@ impl Store {
     pub fn start_upkeep(self: &Arc<Self>, spool_dir: PathBuf) -> io::Result<()> {
         self.names().iter().for_each(|name| self.upkeep.schedule(name, 0));
         let store = self.clone();
-        thread::Builder::new().name("upkeep".into()).spawn(supervisor::thread(
-            "upkeep",
+        thread::Builder::new().name("maintenance".into()).spawn(supervisor::thread(
+            "maintenance",
             move || {
                 loop {
                     store.delete_expired();

@@ -35,7 +35,7 @@ fn fetch(segments: &Segments, dir: &TempDir, repository: &Repository, want: Oid)
         number: |_| None,
         spool_dir: dir.path(),
     };
-    segments.answer(&query, || Err(Error::NotFound("segments".into()))).unwrap();
+    segments.get_pack(&query, || Err(Error::NotFound("segments".into()))).unwrap();
 }
 
 #[test]

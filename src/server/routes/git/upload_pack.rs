@@ -51,7 +51,7 @@ pub(crate) async fn post(
         (Err(error), _) => refusal(error)?,
         (_, Err(conflict)) => refusal(conflict.into())?,
         (Ok(FetchCommand::LsRefs(ls_refs)), Ok(())) => {
-            full(ls_refs.answer(BOOT, subcluster.snapshot().advertised()))
+            full(ls_refs.response(BOOT, subcluster.snapshot().advertised()))
         }
         (Ok(FetchCommand::Pack(request, end)), Ok(())) => {
             // The request may contain many IDs, and stays in memory until the response is ready.
