@@ -8,7 +8,7 @@ use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::roles::PushRights;
-use ecconfigd_repository::{BOOT, Pusher, Store, judge};
+use ecconfigd_repository::{BOOT, Pusher, Store, validate_push};
 use git2::{Oid, Repository, Signature};
 
 const DIRECTORIES: usize = 100;
@@ -74,7 +74,8 @@ fn checks(c: &mut Criterion) {
                 force_invalid: None,
                 source: ChangeSource::Push,
             };
-            judge(store, &subcluster, None, &[command], pusher, &|| true).expect("it can be judged")
+            validate_push(store, &subcluster, None, &[command], pusher, &|| true)
+                .expect("it can be judged")
         };
         let store = open();
         assert!(!push(&store, BOOT).findings.has_errors);

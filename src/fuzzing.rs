@@ -40,12 +40,12 @@ pub fn fetch_request(data: &[u8]) {
     let cut = ShallowUpdate { shallow: vec![Id::ZERO], unshallow: vec![Id::ZERO] };
     if let Ok(Some((request, end))) = protocol::parse_fetch_v0(data) {
         let cut = request.deepen.as_ref().map(|_| &cut);
-        read_all(&protocol::answer_v0(&request, end, cut, &mut SomeObjects).lines);
+        read_all(&protocol::negotiate_v0(&request, end, cut, &mut SomeObjects).lines);
     }
     match protocol::parse_v2(data) {
         Ok(Some(protocol::V2Command::Fetch(request))) => {
             let cut = request.deepen.as_ref().map(|_| &cut);
-            read_all(&protocol::answer_v2(&request, cut, &mut SomeObjects).lines);
+            read_all(&protocol::negotiate_v2(&request, cut, &mut SomeObjects).lines);
         }
         Ok(Some(protocol::V2Command::LsRefs(request))) => {
             let head = protocol::Advertised {

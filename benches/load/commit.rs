@@ -147,8 +147,8 @@ fn must_be_accepted(body: &[u8]) -> Result<(), Failure> {
     }
     let PushReport { unpack, results } = PushReport::parse(&report)?;
     unpack?;
-    match results.into_iter().find_map(|result| result.refused) {
-        Some(refused) => Err(refused.into()),
+    match results.into_iter().find_map(|result| result.rejection) {
+        Some(rejection) => Err(rejection.into()),
         None => Ok(()),
     }
 }

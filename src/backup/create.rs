@@ -115,7 +115,8 @@ fn repository(
         Err(repository::Error::Subversion) => return Ok(None),
         opened => opened.map_err(corrupt)?,
     };
-    let RepositoryState { refs, journal, dangling } = on_disk.read_state().map_err(corrupt)?;
+    let RepositoryState { refs, intent_record, dangling } =
+        on_disk.read_state().map_err(corrupt)?;
     skipped.extend(dangling.iter().map(|(reference, id)| {
         format!("skipped {reference} in subcluster {name}, which points to missing object {id}")
     }));
@@ -128,7 +129,7 @@ fn repository(
     }
     let lines: String = refs.iter().map(|(name, id)| format!("{id} {name}\n")).collect();
     writer.bytes(&in_repository(name, "packed-refs"), lines.as_bytes())?;
-    if let Some((file, content)) = journal {
+    if let Some((file, content)) = intent_record {
         writer.bytes(&in_repository(name, file), &content)?;
     }
     let mut objects =

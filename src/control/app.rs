@@ -11,7 +11,7 @@ use ecconfigd_http::{Drain, Quota, WorkPool};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::Log;
 use ecconfigd_repository::active_settings;
-use ecconfigd_repository::{RevisionFacts, Store, Subcluster};
+use ecconfigd_repository::{RevisionInfo, Store, Subcluster};
 use ecconfigd_settings::ActiveSettings;
 use ecconfigd_tls::ServerTls;
 use tokio::sync::broadcast::error::RecvError;
@@ -215,7 +215,7 @@ impl App {
     }
 
     /// The author of a revision, followed by the account that pushed it if they differ.
-    pub fn author(&self, subcluster: &str, facts: &RevisionFacts) -> String {
+    pub fn author(&self, subcluster: &str, facts: &RevisionInfo) -> String {
         let by = self
             .log
             .state()

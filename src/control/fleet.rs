@@ -6,7 +6,7 @@ use ecconfigd_api::{NodeReport, NodeState, ReportedSubcluster, Timestamp};
 use ecconfigd_fleet::{NodeAssessment, NodeAssignment, node_state};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::browse;
-use ecconfigd_repository::{RevisionFacts, Snapshot};
+use ecconfigd_repository::{RevisionInfo, Snapshot};
 
 use crate::app::App;
 use crate::node_reports::{self, AllReports, ReceivedReport};
@@ -91,7 +91,7 @@ impl<'a> FleetRow<'a> {
 
     /// The subcluster and revision that caused the failure: the revision that the node rejected, or else the last one it
     /// received before its reload failed. `None` for failures that no revision caused. Blocks.
-    pub fn culprit(&self, app: &App) -> Option<(&'a str, RevisionFacts)> {
+    pub fn culprit(&self, app: &App) -> Option<(&'a str, RevisionInfo)> {
         let report = &self.received.report;
         let refused =
             report.parts.iter().find(|it| it.refused.is_some() && it.refused != it.commit);

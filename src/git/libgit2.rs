@@ -37,7 +37,7 @@ pub fn configure() -> Result<(), Error> {
         set(option as libc_int, value)?;
     }
     set_object_cache()?;
-    read_no_configuration()
+    ignore_system_config()
 }
 
 /// Makes libgit2 fsync everything that it writes, which is off by default. Same preconditions as [`configure`].
@@ -117,7 +117,7 @@ fn set_object_cache() -> Result<(), Error> {
 /// Ignores `~/.gitconfig` and `/etc/gitconfig`, which must not affect these repositories and are inaccessible in the
 /// service's sandbox. Also disables the ownership check, leaving access control to the file system.
 #[expect(unsafe_code, reason = "libgit2 does not synchronize access to these options")]
-fn read_no_configuration() -> Result<(), Error> {
+fn ignore_system_config() -> Result<(), Error> {
     use git2::ConfigLevel::{Global, ProgramData, System, XDG};
     for level in [ProgramData, System, XDG, Global] {
         // SAFETY: no other thread uses libgit2 yet.

@@ -11,7 +11,7 @@ use crate::{ChangeSource, ConfigChange, PolicyRejection};
 pub const PROPOSALS: &str = "refs/heads/proposals/";
 
 /// These files define the rules and the cluster membership, so write access to one implies access to everything.
-const KEY_FILES: [&str; 3] = [SETTINGS_FILE, "global/msgc_server.conf", "global/mbus.conf"];
+const CRITICAL_FILES: [&str; 3] = [SETTINGS_FILE, "global/msgc_server.conf", "global/mbus.conf"];
 
 /// Rejects a change that would go live with fewer approvals than one of its files needs.
 pub(crate) fn check(
@@ -62,7 +62,7 @@ fn rules<'a>(
     });
     let strictest =
         settings.approval.explicit().map(|stanza| stanza.required).max().unwrap_or_default();
-    own.chain(KEY_FILES.map(|file| (file, strictest))).filter(|(_, required)| *required > 0)
+    own.chain(CRITICAL_FILES.map(|file| (file, strictest))).filter(|(_, required)| *required > 0)
 }
 
 /// A change that awaits approval.

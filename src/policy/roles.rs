@@ -39,7 +39,7 @@ impl<'a> PushRights<'a> {
     ///
     /// # Errors
     /// [`PolicyRejection::RunningOnly`].
-    pub fn check_reference(self, name: &str) -> Result<(), PolicyRejection> {
+    pub fn check_ref(self, name: &str) -> Result<(), PolicyRejection> {
         match self == Self::All || name == "refs/heads/running" {
             true => Ok(()),
             false => Err(PolicyRejection::RunningOnly),

@@ -107,7 +107,7 @@ impl Member {
 
     /// Starts the background tasks of a cluster member.
     pub(super) fn spawn_loops(self: &Arc<Self>) {
-        self.machine.store.suspected_damage().enable_repair();
+        self.machine.store.suspected_corruption().enable_repair();
         self.runtime.spawn(supervisor::task("membership", reconcile::reconcile_loop(self.clone())));
         self.runtime.spawn(supervisor::finite_task(
             "log verification",

@@ -5,7 +5,7 @@ use std::io;
 use ecconfigd_git::protocol;
 use ecconfigd_state::Rejection;
 
-use crate::{AnswerInProgress, SubclusterName};
+use crate::{PackInProgress, SubclusterName};
 
 /// A repository error, with its cause for the log. `control` decides how much of it clients see.
 #[derive(Debug, thiserror::Error)]
@@ -77,7 +77,7 @@ pub enum Error {
     DiskReadOnly,
     /// Another request is building the same pack. Retry when it has finished.
     #[error("another request is building the same pack")]
-    InProgress(AnswerInProgress),
+    InProgress(PackInProgress),
     /// libgit2 failed.
     #[error("git: {0}")]
     Git(git2::Error),

@@ -12,7 +12,7 @@ use super::incoming::pack_check::CheckedPack;
 use super::{InlinePack, PackLimits, Quarantine, ReceiveOptions};
 
 /// Small limits, so that no input takes long.
-const INTAKE: ReceiveOptions<'static> = ReceiveOptions {
+const OPTIONS: ReceiveOptions<'static> = ReceiveOptions {
     limits: PackLimits {
         packed: 1 << 20,
         objects: 100,
@@ -20,7 +20,7 @@ const INTAKE: ReceiveOptions<'static> = ReceiveOptions {
         unpacked: 1 << 20,
         work: 16 << 20,
         held: 1 << 20,
-        named_bases: 100,
+        ref_deltas: 100,
     },
     should_continue: &|| true,
 };
@@ -28,7 +28,7 @@ const INTAKE: ReceiveOptions<'static> = ReceiveOptions {
 /// Fuzzes the pack checker, which must copy an accepted pack unchanged.
 pub fn pack_copy(data: &[u8]) {
     let mut copied = Vec::new();
-    let copy = CheckedPack::new(data, &INTAKE).and_then(|copy| copy.copy_to(&mut copied));
+    let copy = CheckedPack::new(data, &OPTIONS).and_then(|copy| copy.copy_to(&mut copied));
     assert!(copy.is_err() || copied == data);
 }
 
@@ -45,7 +45,7 @@ pub fn pack_objects(mut data: &[u8]) {
     let mut pack = [&b"PACK\0\0\0\x02"[..], &objects.to_be_bytes(), &entries].concat();
     pack.extend_from_slice(&Sha1::digest(&pack));
     let copy =
-        CheckedPack::new(&pack[..], &INTAKE).and_then(|copy| copy.copy_to(&mut std::io::sink()));
+        CheckedPack::new(&pack[..], &OPTIONS).and_then(|copy| copy.copy_to(&mut std::io::sink()));
     if copy.is_ok() {
         let dir = tempfile::tempdir().expect("cannot create a temporary directory");
         let received = Quarantine::receive_standalone(dir.path(), &pack[..]);

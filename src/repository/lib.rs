@@ -39,32 +39,34 @@ mod settings;
 mod spool;
 mod subclusters;
 
-pub use browse::{BrowsedPath, MAX_TEXT, RevisionFacts, SearchHit};
+pub use browse::{BrowsedPath, MAX_TEXT, RevisionInfo, SearchHit};
 pub use changes::{Applied, server_author};
 pub use checks::{
-    Findings, MAX_EXAMINED_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, WholeReport, check_made, check_new,
+    Findings, MAX_EXAMINED_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, SubclusterReport, check_applied,
+    check_new,
 };
 pub use ecconfigd_state::{
     Author, BOOT, Operation, Origin, Overrides, RefTransaction, RefUpdate, SubclusterChange,
 };
 pub use error::Error;
-pub use fetch::FetchAnswer;
+pub use fetch::FetchResponse;
 pub use incoming::{Inbox, InlinePack, PackLimits, Quarantine, ReceiveOptions};
 pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_text};
 pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates};
 pub use proposals::Review;
 pub use push_rules::{
-    Judgement, OthersRevisions, Pusher, Verdict, is_ordinary_ref, refuse_entry, validate_push,
+    OtherAuthorRevisions, PushValidation, Pusher, Verdict, entry_rejection_reason, is_ordinary_ref,
+    validate_push,
 };
 pub use refs::{Head, RUNNING, RefValue, Snapshot};
 pub use repair::{
-    FileKind, Ref, RepairedRefs, RepositoryFiles, RepositoryState, SuspectedDamage, file_kind,
+    FileKind, Ref, RepairedRefs, RepositoryFiles, RepositoryState, SuspectedCorruption, file_kind,
     pack_ids,
 };
-pub use segments::{AnswerInProgress, PushedPack};
+pub use segments::{PackInProgress, PushedPack};
 pub use settings::{active_settings, settings_on_disk};
 pub use spool::{Spool, SpoolReader, SpoolWriter};
-pub use subclusters::{DAYS_KEPT, Store, Subcluster, SubclusterName};
+pub use subclusters::{RETENTION_DAYS, Store, Subcluster, SubclusterName};
 
 /// Permissions of the files that this server adds to a repository.
 const FILE_MODE: u32 = 0o640;

@@ -87,28 +87,29 @@ impl Spool {
 
     /// Like [`Spool::read_at`], but only if all the bytes are in the page cache (`RWF_NOWAIT` in readv(2)). Never
     /// blocks. Always returns `None` on file systems that do not support the flag.
-    pub fn read_cached_at(&self, offset: u64, most: usize) -> Option<Bytes> {
-        let Self::File(file, length) = self else { return self.read_at(offset, most).ok() };
-        let left = usize::try_from(length.saturating_sub(offset)).unwrap_or(most);
-        let mut piece = vec![0; most.min(left)];
+    pub fn read_cached_at(&self, offset: u64, limit: usize) -> Option<Bytes> {
+        let Self::File(file, length) = self else { return self.read_at(offset, limit).ok() };
+        let left = usize::try_from(length.saturating_sub(offset)).unwrap_or(limit);
+        let mut piece = vec![0; limit.min(left)];
         let buffers = &mut [IoSliceMut::new(&mut piece)];
         let read = preadv2(&**file, buffers, offset, ReadWriteFlags::NOWAIT).ok()?;
         (read == piece.len()).then(|| piece.into())
     }
 
-    /// Reads up to `most` bytes at `offset`, or none at the end. Blocks if the content is in a file.
+    /// Reads up to `limit` bytes at `offset`, or none at the end. Blocks if the content is in a file.
     ///
     /// # Errors
     /// If the file cannot be read.
-    pub fn read_at(&self, offset: u64, most: usize) -> io::Result<Bytes> {
+    pub fn read_at(&self, offset: u64, limit: usize) -> io::Result<Bytes> {
         match self {
             Self::Memory(content) => {
                 let start = usize::try_from(offset).unwrap_or(usize::MAX).min(content.len());
-                Ok(content.slice(start..content.len().min(start.saturating_add(most))))
+                Ok(content.slice(start..content.len().min(start.saturating_add(limit))))
             }
             Self::File(file, length) => {
-                let most = most.min(usize::try_from(length.saturating_sub(offset)).unwrap_or(most));
-                let mut buffer = vec![0; most];
+                let limit =
+                    limit.min(usize::try_from(length.saturating_sub(offset)).unwrap_or(limit));
+                let mut buffer = vec![0; limit];
                 file.read_exact_at(&mut buffer, offset)?;
                 Ok(buffer.into())
             }

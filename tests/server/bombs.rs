@@ -26,22 +26,22 @@ fn node_pushes_are_limited_by_unpacked_size() {
         (0..count).fold(pack, |pack, last| pack.ref_delta(id, &of_base(times, last))).bytes()
     };
     let zeros = vec![0; 33 << 20];
-    for (what, pack, why) in [
+    for (case, pack, expected) in [
         ("one delta of 118 MB", many(1, 1800), "object is too large"),
         ("forty of 7 MB", many(40, 110), "pack is too large when unpacked (limit 268435456"),
         ("zeros", Pack::new().object(BLOB, &zeros).bytes(), "object is too large"),
         ("a chain", chain(300), "pack is too expensive to unpack (limit 1073741824"),
-        ("ref deltas", by_name(4_097), "too many ref deltas"),
+        ("ref deltas", ref_delta_chain(4_097), "too many ref deltas"),
         ("a million objects", Pack::new().claiming(1_000_000), "too many objects (limit 50000"),
     ] {
         let start = Instant::now();
-        let told = push(&server, "ecuser", &pack).text();
-        assert!(told.contains(why), "{what}: {told}");
-        assert!(start.elapsed() < Duration::from_secs(20), "{what} took {:?}", start.elapsed());
+        let output = push(&server, "ecuser", &pack).text();
+        assert!(output.contains(expected), "{case}: {output}");
+        assert!(start.elapsed() < Duration::from_secs(20), "{case} took {:?}", start.elapsed());
     }
     // Administrators may push entire histories.
-    let told = push(&server, "admin", &many(5, 1800)).text();
-    assert!(!told.contains("(limit ") && !told.contains("corrupt pack"), "{told}");
+    let output = push(&server, "admin", &many(5, 1800)).text();
+    assert!(!output.contains("(limit ") && !output.contains("corrupt pack"), "{output}");
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn deltas_that_produce_the_same_object_are_rejected() {
     let id_of = |text: &str| Oid::hash_object(ObjectType::Blob, text.as_bytes()).unwrap();
     let to_other = delta(17, 26, &[&[0x90, 17, 9][..], b"and more\n"].concat());
     let of_other = delta(26, 9, &[0x91, 17, 9]);
-    for (what, pack) in [
+    for (case, pack) in [
         ("one delta twice", pack().ref_delta(id, &twice).ref_delta(id, &twice)),
         ("an object and a delta", pack().ref_delta(id, &same)),
         (
@@ -69,8 +69,8 @@ fn deltas_that_produce_the_same_object_are_rejected() {
         ),
     ] {
         for account in ["ecuser", "admin"] {
-            let told = push(&server, account, &pack.bytes()).text();
-            assert!(told.contains("corrupt pack: duplicate object"), "{what}: {told}");
+            let output = push(&server, account, &pack.bytes()).text();
+            assert!(output.contains("corrupt pack: duplicate object"), "{case}: {output}");
         }
     }
 }
@@ -81,8 +81,8 @@ fn endless_empty_deflate_blocks_are_rejected() {
     // Empty deflate blocks, followed by one byte.
     let empty = [&[0x78, 1][..], &[0, 0, 0, 0xff, 0xff].repeat(4 << 20), &[1, 1, 0, 0xfe, 0xff, 1]];
     let pack = Pack::new().raw(BLOB, 1, &empty.concat()).bytes();
-    let told = push(&server, "ecuser", &pack).text();
-    assert!(told.contains("compressed object is larger than its content"), "{told}");
+    let output = push(&server, "ecuser", &pack).text();
+    assert!(output.contains("compressed object is larger than its content"), "{output}");
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn chain(length: usize) -> Vec<u8> {
 }
 
 /// A chain of small ref deltas, each stored before its base.
-fn by_name(count: usize) -> Vec<u8> {
+fn ref_delta_chain(count: usize) -> Vec<u8> {
     let content = |number: usize| format!("{number:08}");
     let id =
         |number: usize| Oid::hash_object(ObjectType::Blob, content(number).as_bytes()).unwrap();

@@ -3,7 +3,7 @@
 use crate::fixture::{Git, Server, all_gits, fails, succeeds};
 
 /// Every combination of git version, protocol version and HTTP version.
-fn every_way(server: &Server) -> Vec<Git> {
+fn all_clients(server: &Server) -> Vec<Git> {
     let mut clients = Vec::new();
     for program in all_gits() {
         for protocol in ["0", "1", "2"] {
@@ -20,7 +20,7 @@ fn every_way(server: &Server) -> Vec<Git> {
 #[test]
 fn every_client_can_clone_push_and_fetch() {
     let server = Server::start();
-    for (number, git) in every_way(&server).into_iter().enumerate() {
+    for (number, git) in all_clients(&server).into_iter().enumerate() {
         let (one, other) = (git.clone_of("default"), git.clone_of("default.git"));
         assert!(one.read("default/ecelerity.conf").starts_with('#'));
         let commit = one.push_file("default/ecelerity.conf", format!("# {number}\n"));
@@ -52,8 +52,8 @@ fn stale_push_is_rejected_with_fetch_first() {
     one.push_file("default/a.conf", "a\n");
     other.write("default/b.conf", "b\n");
     other.commit("Too late");
-    let said = fails(other.git(&["push"]));
-    assert!(said.contains("[rejected]") && said.contains("(fetch first)"), "{said}");
+    let stderr = fails(other.git(&["push"]));
+    assert!(stderr.contains("[rejected]") && stderr.contains("(fetch first)"), "{stderr}");
     succeeds(other.git(&["pull", "--quiet", "--rebase"]));
     succeeds(other.git(&["push", "--quiet"]));
 }

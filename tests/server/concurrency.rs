@@ -20,7 +20,7 @@ fn concurrent_pushes_to_one_branch_are_committed_or_rejected() {
     let pushers = scaled(60, 200);
     let server = Server::start();
     let late = Mutex::new(Vec::new());
-    let first = all_at_once(&server, pushers, |clone, number| {
+    let first = push_concurrently(&server, pushers, |clone, number| {
         let is_acknowledged = push(&clone, "boot");
         if !is_acknowledged {
             late.lock().unwrap().push((number, clone));
@@ -29,7 +29,7 @@ fn concurrent_pushes_to_one_branch_are_committed_or_rejected() {
     });
     let mut acknowledged: Vec<usize> = (0..pushers).filter(|&number| first[number]).collect();
     late.lock().unwrap().truncate(pushers / 5);
-    acknowledged.extend(try_again(&late));
+    acknowledged.extend(retry(&late));
     acknowledged.sort_unstable();
     let races = server.log().matches("refused: fetch first").count();
     println!("{} of {pushers} pushers acknowledged, {races} lost a race", acknowledged.len());
@@ -51,7 +51,7 @@ fn pushes_to_separate_branches_do_not_block_each_other_or_readers() {
         for _ in 0..READERS {
             scope.spawn(|| read_until(&server, &all_pushed));
         }
-        let results = all_at_once(&server, BRANCHES, |clone, number| {
+        let results = push_concurrently(&server, BRANCHES, |clone, number| {
             push(&clone, &format!("boot:refs/heads/topic/{number}"))
         });
         all_pushed.store(true, Ordering::Relaxed);
@@ -67,7 +67,7 @@ fn pushes_to_separate_branches_do_not_block_each_other_or_readers() {
 }
 
 /// Makes the clients fetch, rebase and push, and returns those that succeeded.
-fn try_again(late: &Mutex<Vec<(usize, Clone)>>) -> Vec<usize> {
+fn retry(late: &Mutex<Vec<(usize, Clone)>>) -> Vec<usize> {
     let take = || late.lock().unwrap().pop();
     let run = || {
         let mut acknowledged = Vec::new();
@@ -100,7 +100,7 @@ fn read_until(server: &Server, is_done: &AtomicBool) {
 }
 
 /// Gives each pusher a clone with one commit, whose subject is the pusher's number, and starts them simultaneously.
-fn all_at_once(
+fn push_concurrently(
     server: &Server,
     pushers: usize,
     push: impl Fn(Clone, usize) -> bool + Sync,

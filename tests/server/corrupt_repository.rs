@@ -10,9 +10,9 @@ use nix::unistd::geteuid;
 use crate::fixture::{Options, Raw, Server, assert_no_server_path, authorization, fails, succeeds};
 
 /// Corrupts a repository directory.
-type Damage = fn(&Path);
+type Corruption = fn(&Path);
 
-const DAMAGES: &[(&str, Damage)] = &[
+const CORRUPTIONS: &[(&str, Corruption)] = &[
     ("without HEAD", |path| fs::remove_file(path.join("HEAD")).unwrap()),
     ("a directory as HEAD", |path| {
         fs::remove_file(path.join("HEAD")).unwrap();
@@ -46,19 +46,20 @@ const DAMAGES: &[(&str, Damage)] = &[
 fn repository_corrupt_at_startup_does_not_affect_the_others() {
     let mut server = Server::start();
     // Startup would recover from this one by resetting the branch.
-    let damages = DAMAGES.iter().filter(|(what, _)| !what.ends_with("commit that is missing"));
-    for (what, damage) in damages {
+    let corruptions =
+        CORRUPTIONS.iter().filter(|(case, _)| !case.ends_with("commit that is missing"));
+    for (case, corrupt) in corruptions {
         server.stop();
         let logged = server.log().len();
-        let spare = Spare::create(&server);
-        damage(&spare.path);
+        let saved = SavedRepository::create(&server);
+        corrupt(&saved.path);
         server = server.start_again(Options::default());
-        assert_broken(&server, what);
+        assert_broken(&server, case);
         // Requests do not log the error again.
-        assert_eq!(errors(&server.log()[logged..]), 1, "{what}: {}", &server.log()[logged..]);
-        spare.restore();
-        assert_mended(&server, what);
-        assert_eq!(server.log()[logged..].matches("is readable again").count(), 1, "{what}");
+        assert_eq!(errors(&server.log()[logged..]), 1, "{case}: {}", &server.log()[logged..]);
+        saved.restore();
+        assert_recovered(&server, case);
+        assert_eq!(server.log()[logged..].matches("is readable again").count(), 1, "{case}");
     }
     assert_works(&server, "default");
 }
@@ -66,19 +67,19 @@ fn repository_corrupt_at_startup_does_not_affect_the_others() {
 #[test]
 fn corruption_at_runtime_is_reported_on_reload() {
     let mut server = Server::start();
-    for (what, damage) in DAMAGES {
+    for (case, corrupt) in CORRUPTIONS {
         let logged = server.log().len();
-        let spare = Spare::create(&server);
-        damage(&spare.path);
+        let saved = SavedRepository::create(&server);
+        corrupt(&saved.path);
         reload(&mut server);
-        assert_broken(&server, what);
-        assert_eq!(errors(&server.log()[logged..]), 1, "{what}: {}", &server.log()[logged..]);
+        assert_broken(&server, case);
+        assert_eq!(errors(&server.log()[logged..]), 1, "{case}: {}", &server.log()[logged..]);
         reload(&mut server);
-        assert_eq!(errors(&server.log()[logged..]), 2, "{what}: {}", &server.log()[logged..]);
-        spare.restore();
-        assert_mended(&server, what);
+        assert_eq!(errors(&server.log()[logged..]), 2, "{case}: {}", &server.log()[logged..]);
+        saved.restore();
+        assert_recovered(&server, case);
         reload(&mut server);
-        assert_mended(&server, what);
+        assert_recovered(&server, case);
     }
     assert_works(&server, "default");
 }
@@ -86,19 +87,19 @@ fn corruption_at_runtime_is_reported_on_reload() {
 #[test]
 fn repaired_repository_is_served_without_a_reload() {
     let server = Server::start();
-    for (what, damage) in DAMAGES {
-        let spare = Spare::create(&server);
-        damage(&spare.path);
+    for (case, corrupt) in CORRUPTIONS {
+        let saved = SavedRepository::create(&server);
+        corrupt(&saved.path);
         // The server may respond from memory, but must not send wrong data.
         for path in ["boot/default/ecelerity.conf", "info/refs?service=git-upload-pack"] {
             let reply = server.curl(&format!("/config/default/{path}")).send();
-            let is_true = reply.text().contains("ecelerity.conf: the mail server")
+            let is_correct = reply.text().contains("ecelerity.conf: the mail server")
                 || reply.text().contains("refs/heads/boot");
-            assert!(reply.status == 500 || reply.status == 200 && is_true, "{what}: {reply:?}");
+            assert!(reply.status == 500 || reply.status == 200 && is_correct, "{case}: {reply:?}");
         }
-        assert_eq!(server.curl("/config/global/boot/").send().status, 200, "{what}");
-        spare.restore();
-        assert_mended(&server, what);
+        assert_eq!(server.curl("/config/global/boot/").send().status, 200, "{case}");
+        saved.restore();
+        assert_recovered(&server, case);
     }
     assert_works(&server, "default");
 }
@@ -107,20 +108,20 @@ fn repaired_repository_is_served_without_a_reload() {
 #[test]
 fn repaired_repository_is_opened_only_once() {
     let mut server = Server::start();
-    let spare = Spare::create(&server);
+    let saved = SavedRepository::create(&server);
     // With this many branches, opening takes a while.
-    let heads = spare.whole.join("refs/heads");
+    let heads = saved.intact.join("refs/heads");
     for number in 0..3000 {
         fs::copy(heads.join("boot"), heads.join(number.to_string())).unwrap();
     }
-    fs::remove_file(spare.path.join("HEAD")).unwrap();
+    fs::remove_file(saved.path.join("HEAD")).unwrap();
     reload(&mut server);
     let git = server.git();
-    let said = fails(git.run(&["clone", &git.url("default"), "x"]));
-    assert!(said.contains("remote: subcluster default cannot be read at the moment"), "{said}");
-    assert_no_server_path(&server.root, said.as_bytes());
+    let stderr = fails(git.run(&["clone", &git.url("default"), "x"]));
+    assert!(stderr.contains("remote: subcluster default cannot be read at the moment"), "{stderr}");
+    assert_no_server_path(&server.root, stderr.as_bytes());
     assert_works(&server, "global");
-    spare.restore();
+    saved.restore();
     let mut clients: Vec<Raw> = (0..32).map(|_| Raw::connect(&server)).collect();
     let authorization = authorization(&server, "admin");
     let request = format!("GET /config/default/boot/ HTTP/1.1\r\nHost: x\r\n{authorization}\r\n");
@@ -143,9 +144,9 @@ fn subversion_repository_is_reported_and_left_untouched() {
     fs::write(repository.join("format"), "5\n").unwrap();
     let mut server = server.start_again(Options::default());
     assert_broken(&server, "Subversion");
-    let told = "contains a Subversion repository from the original ecconfigd (other subclusters are not affected); \
+    let expected = "contains a Subversion repository from the original ecconfigd (other subclusters are not affected); \
          move it away and run `systemctl restart ecconfigd`, which recreates global and default";
-    assert!(server.log().contains(told), "{}", server.log());
+    assert!(server.log().contains(expected), "{}", server.log());
     assert!(repository.join("format").exists() && !repository.join("objects").exists());
     fs::rename(&repository, server.root.join("away")).unwrap();
     server = server.restart();
@@ -167,21 +168,21 @@ fn repository_without_read_permission_is_reported() {
     assert_broken(&server, "without permission");
     assert!(server.log().contains("Permission denied"), "{}", server.log());
     allow(0o755);
-    assert_mended(&server, "without permission");
+    assert_recovered(&server, "without permission");
 }
 
 /// A repository that is about to be corrupted, and an intact copy to restore it from.
-struct Spare {
+struct SavedRepository {
     path: std::path::PathBuf,
-    whole: std::path::PathBuf,
+    intact: std::path::PathBuf,
 }
 
-impl Spare {
+impl SavedRepository {
     fn create(server: &Server) -> Self {
-        let (path, whole) = (server.repository("default"), server.root.join("intact"));
-        let copied = std::process::Command::new("cp").arg("-a").arg(&path).arg(&whole).output();
+        let (path, intact) = (server.repository("default"), server.root.join("intact"));
+        let copied = std::process::Command::new("cp").arg("-a").arg(&path).arg(&intact).output();
         succeeds(copied.unwrap());
-        Self { path, whole }
+        Self { path, intact }
     }
 
     fn restore(self) {
@@ -189,7 +190,7 @@ impl Spare {
             true => fs::remove_dir_all(&self.path).unwrap(),
             false => fs::remove_file(&self.path).unwrap(),
         }
-        fs::rename(self.whole, self.path).unwrap();
+        fs::rename(self.intact, self.path).unwrap();
     }
 }
 
@@ -203,26 +204,26 @@ fn errors(log: &str) -> usize {
 }
 
 #[track_caller]
-fn assert_broken(server: &Server, what: &str) {
+fn assert_broken(server: &Server, case: &str) {
     for path in ["", "boot/default/ecelerity.conf", "info/refs?service=git-upload-pack"] {
         let reply = server.curl(&format!("/config/default/{path}")).send();
-        let told = "subcluster default cannot be read at the moment";
-        assert!(reply.status == 503 && reply.text().contains(told), "{what} {path}: {reply:?}");
+        let expected = "subcluster default cannot be read at the moment";
+        assert!(reply.status == 503 && reply.text().contains(expected), "{case} {path}: {reply:?}");
     }
     let ready = server.curl_anonymous("/readyz").send();
-    assert_eq!((ready.status, ready.text().as_str()), (200, READY_BUT_ONE), "{what}");
-    assert_eq!(server.curl("/config/global/boot/").send().status, 200, "{what}");
+    assert_eq!((ready.status, ready.text().as_str()), (200, READY_BUT_ONE), "{case}");
+    assert_eq!(server.curl("/config/global/boot/").send().status, 200, "{case}");
 }
 
 const READY_BUT_ONE: &str = "ok, but 1 repositories cannot be read\n";
 
 #[track_caller]
-fn assert_mended(server: &Server, what: &str) {
+fn assert_recovered(server: &Server, case: &str) {
     for path in ["boot/default/ecelerity.conf", "info/refs?service=git-upload-pack"] {
         let reply = server.curl(&format!("/config/default/{path}")).send();
-        assert_eq!(reply.status, 200, "{what}: {reply:?}");
+        assert_eq!(reply.status, 200, "{case}: {reply:?}");
     }
-    assert_eq!(server.curl_anonymous("/readyz").send().text(), "ok\n", "{what}");
+    assert_eq!(server.curl_anonymous("/readyz").send().text(), "ok\n", "{case}");
 }
 
 #[track_caller]

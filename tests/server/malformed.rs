@@ -19,18 +19,18 @@ const SAME: &[u8] = &[5, 5, 0x90, 5];
 fn corrupt_packs_are_rejected_without_leftovers() {
     let server = Server::start();
     let before = state(&server);
-    for (what, pack, words) in damaged_packs() {
+    for (case, pack, expected) in corrupt_packs() {
         let reply = push(&server, a_commit().1, &pack);
-        assert_eq!(reply.status, 200, "{what}");
-        assert!(reply.text().contains(words), "{what}: {}", reply.text());
-        assert!(reply.text().contains("ng refs/heads/x unpacker error"), "{what}");
+        assert_eq!(reply.status, 200, "{case}");
+        assert!(reply.text().contains(expected), "{case}: {}", reply.text());
+        assert!(reply.text().contains("ng refs/heads/x unpacker error"), "{case}");
     }
     assert_eq!(state(&server), before);
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 /// Packs with one defect each, and the expected error.
-fn damaged_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
+fn corrupt_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
     let good = || a_commit().0;
     let bytes = good().bytes();
     let changed = |index: usize, byte: u8| {
@@ -118,17 +118,17 @@ fn malformed_objects_are_rejected_without_leftovers() {
         ("a tag of a file", vec![(BLOB, HELLO.into()), (TAG, tag(blob(HELLO), "blob"))]),
         ("a tag of nothing", vec![(TAG, tag(blob(b"no"), "commit"))]),
     ];
-    for (what, objects) in cases {
+    for (case, objects) in cases {
         let pack = objects.iter().fold(Pack::new(), |pack, (kind, text)| pack.object(*kind, text));
         let (kind, last) = objects.last().unwrap();
         let name = if *kind == TAG { "refs/tags/x" } else { "refs/heads/x" };
         let reply = push_to(&server, id(*kind, last), name, &pack.bytes());
-        let said = reply.text();
-        assert!(said.starts_with("000eunpack ok\n"), "{what}: {said}");
-        assert!(said.contains(&format!("ng {name} ")), "{what}: {said}");
+        let output = reply.text();
+        assert!(output.starts_with("000eunpack ok\n"), "{case}: {output}");
+        assert!(output.contains(&format!("ng {name} ")), "{case}: {output}");
     }
     assert_eq!(state(&server), before);
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn malformed_fetches_are_rejected() {
     for body in v2 {
         assert_eq!(fetch(&server, "2", &body).status, 400, "{}", body.escape_ascii());
     }
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn unsatisfiable_fetches_get_an_err_line() {
     let head = head(&server);
     let file = server.git().clone_of("default").rev("HEAD:default/ecelerity.conf");
     let asking = |argument: String| fetch_v2([format!("want {head}"), argument, "done".into()]);
-    for (body, words) in [
+    for (body, expected) in [
         (fetch_v2(["want 1111111111111111111111111111111111111111", "done"]), "not our ref"),
         (asking("deepen-not nowhere".into()), "deepen-not is not a ref"),
         (asking("deepen-since 99999999999".into()), "no commits selected"),
@@ -194,10 +194,10 @@ fn unsatisfiable_fetches_get_an_err_line() {
         (lines(["command=object-info"], "0000"), "is not supported"),
     ] {
         let reply = fetch(&server, "2", &body);
-        assert_eq!(reply.status, 200, "{words}");
+        assert_eq!(reply.status, 200, "{expected}");
         assert!(reply.text()[4..].starts_with("ERR "), "{}", reply.text());
-        assert!(reply.text().contains(words), "{}", reply.text());
-        assert!(reply.body.len() < 1000, "{words}");
+        assert!(reply.text().contains(expected), "{}", reply.text());
+        assert!(reply.body.len() < 1000, "{expected}");
     }
     // A blob cannot be shallow, so this line is ignored.
     let odd = fetch_v2([format!("want {head}"), format!("shallow {file}"), "done".into()]);
@@ -205,7 +205,7 @@ fn unsatisfiable_fetches_get_an_err_line() {
     let odd = asking(format!("shallow {file}"));
     let unshallow = [&odd[..odd.len() - 4], &lines(["deepen 2147483647"], "0000")].concat();
     assert!(fetch(&server, "2", &unshallow).text().contains("packfile"));
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn malformed_pushes_are_rejected() {
         assert_eq!(reply.status, 400, "{}", body.escape_ascii());
     }
     assert_eq!(state(&server), before);
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 #[test]
@@ -263,11 +263,11 @@ fn invalid_ref_names_are_rejected() {
         &long,
     ] {
         let reply = push_to(&server, Oid::from_str(&head).unwrap(), name, &Pack::new().bytes());
-        let refused = reply.text().contains(&format!("ng {name} "));
-        assert!(refused && reply.status == 200, "{name}: {reply:?}");
+        let rejected = reply.text().contains(&format!("ng {name} "));
+        assert!(rejected && reply.status == 200, "{name}: {reply:?}");
     }
     assert_eq!(state(&server), before);
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 #[test]
@@ -311,7 +311,7 @@ fn corrupt_gzip_is_a_client_error() {
         assert!(reply.text().contains("unpack corrupt pack"), "{reply:?}");
     }
     assert_eq!(state(&server), before);
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 #[test]
@@ -342,7 +342,7 @@ fn decompression_bombs_do_not_exhaust_memory() {
     });
     assert!(peak < 100 << 20, "the server took {} MiB", peak >> 20);
     assert_eq!(state(&server), before);
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 #[test]
@@ -359,7 +359,7 @@ fn deeply_nested_tags_do_not_overflow_the_stack() {
     assert!(reply.text().contains("ok refs/tags/tower"), "{reply:?}");
     let wanted = fetch_v2([format!("want {}", target.0), "done".into()]);
     assert!(fetch(&server, "2", &wanted).text().contains("packfile"));
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 /// Ten levels with ten entries each, in only ten tree objects.
@@ -384,7 +384,7 @@ fn tree_bombs_are_rejected() {
     let reply = push_body(&server, &push_body(&parent, new, "refs/heads/boot", &pack));
     assert!(reply.text().contains("ng refs/heads/boot "), "{reply:?}");
     assert_eq!(state(&server), before);
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 /// Without a limit, each unknown have would be compared with every common one.
@@ -400,7 +400,7 @@ fn huge_have_list_is_processed_quickly() {
     }
     body.extend(line("done"));
     assert_eq!(fetch(&server, "0", &body).status, 200);
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 #[test]
@@ -424,7 +424,7 @@ fn truncated_push_has_no_leftovers() {
     }
     server.wait_for_log_times("refused: the client went away", 3);
     assert_eq!(state(&server), before);
-    assert_unharmed(&server);
+    assert_healthy(&server);
 }
 
 /// The types and contents of objects.
@@ -524,7 +524,7 @@ fn state(server: &Server) -> Vec<String> {
 
 /// Checks that the repository passes fsck and accepts pushes, and that no error was logged.
 #[track_caller]
-fn assert_unharmed(server: &Server) {
+fn assert_healthy(server: &Server) {
     server.fsck("default");
     let clone = server.git().clone_of("default");
     succeeds(clone.git(&["fsck", "--full", "--strict"]));

@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 
 use crate::fixture::{Options, Server, fails, succeeds};
 
-fn by_hand(server: &Server, arguments: &[&str]) -> Output {
+fn run_git(server: &Server, arguments: &[&str]) -> Output {
     let path = server.state("repo/default");
     Command::new("git").arg("--git-dir").arg(path).args(arguments).output().unwrap()
 }
@@ -34,7 +34,7 @@ fn manual_gc_does_not_disturb_readers_or_writers() {
     let writer = server.git().clone_of("default");
     for round in 0..12 {
         let commit = writer.push_file("default/a.conf", format!("{round}\n"));
-        succeeds(by_hand(&server, &["gc", "--quiet", "--prune=now"]));
+        succeeds(run_git(&server, &["gc", "--quiet", "--prune=now"]));
         assert_eq!(server.git().clone_of("default").rev("HEAD"), commit);
         let file = server.curl("/config/default/boot/default/a.conf").send();
         assert_eq!(file.text(), format!("{round}\n"), "{file:?}");
@@ -47,8 +47,8 @@ fn manual_gc_does_not_disturb_readers_or_writers() {
 #[test]
 fn manual_commit_is_served_after_a_reload() {
     let mut server = Server::start();
-    let tree = succeeds(by_hand(&server, &["rev-parse", "boot^{tree}"]));
-    let commit = succeeds(by_hand(
+    let tree = succeeds(run_git(&server, &["rev-parse", "boot^{tree}"]));
+    let commit = succeeds(run_git(
         &server,
         &[
             "-c",
@@ -63,7 +63,7 @@ fn manual_commit_is_served_after_a_reload() {
             "By hand",
         ],
     ));
-    succeeds(by_hand(&server, &["update-ref", "refs/heads/boot", commit.trim()]));
+    succeeds(run_git(&server, &["update-ref", "refs/heads/boot", commit.trim()]));
     server.signal(Signal::SIGHUP);
     server.wait_for("READY=1");
     let reply = server.curl("/config/default/boot/").send();
@@ -75,9 +75,9 @@ fn manual_commit_is_served_after_a_reload() {
 fn log_shows_the_author_and_reflog_shows_the_pusher() {
     let server = Server::start();
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
-    let log = succeeds(by_hand(&server, &["log", "--format=%an %s", "boot"]));
+    let log = succeeds(run_git(&server, &["log", "--format=%an %s", "boot"]));
     assert!(log.starts_with("Jane Change default/a.conf\n"), "{log}");
-    let reflog = succeeds(by_hand(&server, &["reflog", "--format=%gn %ge", "boot"]));
+    let reflog = succeeds(run_git(&server, &["reflog", "--format=%gn %ge", "boot"]));
     assert!(reflog.starts_with("admin admin@127.0.0.1\n"), "{reflog}");
 }
 
@@ -99,31 +99,31 @@ fn every_branch_has_a_reflog_and_head_follows_boot() {
     succeeds(clone.git(&["push", "--quiet", "origin", ":topic/one"]));
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:topic"]));
     assert!(last("refs/heads/topic").starts_with(&format!("{zero} {new} admin ")));
-    let said = succeeds(by_hand(&server, &["reflog", "--format=%gs", "topic"]));
-    assert_eq!(said, "push\n");
+    let output = succeeds(run_git(&server, &["reflog", "--format=%gs", "topic"]));
+    assert_eq!(output, "push\n");
 }
 
 #[test]
 fn no_reflog_is_created_when_reflogs_are_disabled() {
     let server = Server::start();
-    succeeds(by_hand(&server, &["config", "core.logAllRefUpdates", "false"]));
+    succeeds(run_git(&server, &["config", "core.logAllRefUpdates", "false"]));
     let clone = server.git().clone_of("default");
     clone.push_file("default/a.conf", "a\n");
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:topic"]));
     assert!(!server.repository("default").join("logs/refs/heads/topic").exists());
     // Existing reflogs are still appended to.
-    let reflog = succeeds(by_hand(&server, &["reflog", "--format=%gs", "boot"]));
+    let reflog = succeeds(run_git(&server, &["reflog", "--format=%gs", "boot"]));
     assert_eq!(reflog.lines().next(), Some("push"));
     assert_eq!(reflog.lines().count(), 2, "{reflog}");
 }
 
 /// Commits to `boot` in the bare repository without notifying the server.
-fn commit_by_hand(server: &Server) -> String {
-    let tree = succeeds(by_hand(server, &["rev-parse", "boot^{tree}"]));
+fn commit_manually(server: &Server) -> String {
+    let tree = succeeds(run_git(server, &["rev-parse", "boot^{tree}"]));
     let who = ["-c", "user.name=Jane", "-c", "user.email=jane@example.com"];
     let commit = ["commit-tree", tree.trim(), "-p", "boot", "-m", "By hand"];
-    let commit = succeeds(by_hand(server, &[&who[..], &commit].concat()));
-    succeeds(by_hand(server, &["update-ref", "refs/heads/boot", commit.trim()]));
+    let commit = succeeds(run_git(server, &[&who[..], &commit].concat()));
+    succeeds(run_git(server, &["update-ref", "refs/heads/boot", commit.trim()]));
     commit.trim().to_owned()
 }
 
@@ -131,11 +131,11 @@ fn commit_by_hand(server: &Server) -> String {
 fn push_after_a_manual_commit_is_rejected_until_the_client_fetches() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    let commit = commit_by_hand(&server);
+    let commit = commit_manually(&server);
     clone.write("default/a.conf", "a\n");
     clone.commit("Mine");
-    let said = fails(clone.git(&["push"]));
-    assert!(said.contains("(fetch first)"), "{said}");
+    let output = fails(clone.git(&["push"]));
+    assert!(output.contains("(fetch first)"), "{output}");
     succeeds(clone.git(&["pull", "--quiet", "--rebase"]));
     assert_eq!(clone.rev("HEAD~1"), commit);
     succeeds(clone.git(&["push", "--quiet"]));

@@ -16,8 +16,8 @@ fn only_the_invalid_branch_is_rejected_and_the_others_can_be_fetched() {
             clone.commit("A topic");
         }
         let pushed = clone.git(&["push", "--all"]);
-        let told = if bad.is_some() { fails(pushed) } else { succeeds(pushed) };
-        assert_eq!(told.matches("remote rejected").count(), bad.iter().count(), "{told}");
+        let output = if bad.is_some() { fails(pushed) } else { succeeds(pushed) };
+        assert_eq!(output.matches("remote rejected").count(), bad.iter().count(), "{output}");
         succeeds(other.git(&["fetch"]));
     }
     for copy in [other, server.git().clone_of("default")] {

@@ -51,9 +51,9 @@ fn only_checked_out_blobs_are_fetched() {
     let server = server_with_two_revisions();
     for git in server.gits(&["0", "2"]) {
         let clone = git.clone_with("default", &["--filter=blob:none"]);
-        let whole = server.git().clone_of("default");
-        let old = whole.rev("boot~1:default/small.conf");
-        let missing: Vec<String> = objects(&whole).difference(&objects(&clone)).cloned().collect();
+        let full = server.git().clone_of("default");
+        let old = full.rev("boot~1:default/small.conf");
+        let missing: Vec<String> = objects(&full).difference(&objects(&clone)).cloned().collect();
         assert_eq!(missing, [old]);
     }
 }
@@ -89,10 +89,10 @@ fn clone_can_be_partial_and_shallow() {
 fn unsupported_filter_error_lists_the_supported_filters() {
     let server = Server::start();
     for git in server.gits(&["0", "2"]) {
-        let said =
+        let stderr =
             fails(git.run(&["clone", "--quiet", "--filter=sparse:oid=boot", &git.url("default")]));
         let expected = "filter 'sparse:oid' not supported; this server supports blob:none, ";
-        assert!(said.contains(expected), "{said}");
+        assert!(stderr.contains(expected), "{stderr}");
     }
 }
 

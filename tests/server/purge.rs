@@ -14,7 +14,7 @@ fn purge(server: &Server) -> String {
     succeeds(Command::new("sh").args(["-c", shell, "sh", script]).arg(state).output().unwrap())
 }
 
-fn used() -> Server {
+fn used_server() -> Server {
     let mut server = Server::start_with_checks();
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
@@ -25,7 +25,7 @@ fn used() -> Server {
 
 #[test]
 fn purge_deletes_everything_the_server_created() {
-    let server = used();
+    let server = used_server();
     assert_eq!(purge(&server), "");
     let left = fs::read_dir(server.root.join("var/ecconfigd")).unwrap();
     let left: Vec<_> = left.map(|entry| entry.unwrap().file_name()).collect();
@@ -34,7 +34,7 @@ fn purge_deletes_everything_the_server_created() {
 
 #[test]
 fn purge_keeps_and_reports_other_files() {
-    let server = used();
+    let server = used_server();
     let state = server.root.join("var/ecconfigd");
     let copy = |to: &str| {
         let (from, to) = (state.join("repo/default"), state.join(to));
@@ -50,7 +50,7 @@ fn purge_keeps_and_reports_other_files() {
     }
     std::os::unix::fs::symlink(state.join("repo/east"), state.join("repo.before-joining-1"))
         .unwrap();
-    let told = purge(&server);
+    let output = purge(&server);
     let expected = [
         "repo/east",
         "repo/default.old",
@@ -61,11 +61,11 @@ fn purge_keeps_and_reports_other_files() {
         "repo.before-joining-1",
     ];
     for path in expected {
-        assert!(fs::symlink_metadata(state.join(path)).is_ok(), "{path}: {told}");
+        assert!(fs::symlink_metadata(state.join(path)).is_ok(), "{path}: {output}");
         let line = format!("left: {}, since", state.join(path).display());
-        assert!(told.contains(&line), "{path}: {told}");
+        assert!(output.contains(&line), "{path}: {output}");
     }
-    assert_eq!(told.lines().count(), expected.len(), "{told}");
+    assert_eq!(output.lines().count(), expected.len(), "{output}");
     let is_repository =
         |path: &Path| path.join("HEAD").is_file() && path.join("objects/pack").is_dir();
     assert!(is_repository(&state.join("repo/east")));

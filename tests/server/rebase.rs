@@ -28,7 +28,7 @@ fn push(server: &Server, clone: &Clone, header: &str) -> String {
     curl.args(["--data-binary", &format!("@{}", file.display())]).send().text()
 }
 
-const ASKED: &str = "X-Config-Rebase: yes";
+const REBASE: &str = "X-Config-Rebase: yes";
 
 #[test]
 fn rebases_only_on_request_and_without_overlapping_files() {
@@ -40,13 +40,13 @@ fn rebases_only_on_request_and_without_overlapping_files() {
         succeeds(clone.git(&["rm", "default/common.conf"]));
         clone.commit("Late");
         assert!(push(&server, clone, "X-Other: yes").contains("fetch first"));
-        let told = push(&server, clone, ASKED);
+        let output = push(&server, clone, REBASE);
         assert!(
-            told.contains(if path == "n1/b" { "Committed revision 3." } else { "fetch first" }),
-            "{path}: {told}"
+            output.contains(if path == "n1/b" { "Committed revision 3." } else { "fetch first" }),
+            "{path}: {output}"
         );
     }
-    assert!(push(&server, &clones[4], ASKED).contains("fetch first"), "it is not committed twice");
+    assert!(push(&server, &clones[4], REBASE).contains("fetch first"), "it is not committed twice");
     assert_eq!(
         server.bare("default", &["show", "--name-status", "--format=%s"]),
         "Late\n\nD\tdefault/common.conf\nA\tn1/b\n"
@@ -55,7 +55,7 @@ fn rebases_only_on_request_and_without_overlapping_files() {
     for command in [&["pull"][..], &["revert", "--no-edit", "@"], &["push"]] {
         succeeds(clones[0].git(command));
     }
-    assert!(push(&server, &clones[4], ASKED).contains("fetch first"), "not even after a revert");
+    assert!(push(&server, &clones[4], REBASE).contains("fetch first"), "not even after a revert");
     server.fsck("default");
 }
 
@@ -73,8 +73,8 @@ fn rebased_commit_is_validated_again() {
     first.push_file("default/a.conf", "include \"b.conf\"\n");
     second.write("default/b.conf", "include \"a.conf\"\n");
     second.commit("Include a.conf");
-    let told = push(&server, &second, ASKED);
-    assert!(told.contains("ng refs/heads/boot") && told.contains("include"), "{told}");
+    let output = push(&server, &second, REBASE);
+    assert!(output.contains("ng refs/heads/boot") && output.contains("include"), "{output}");
     assert_eq!(server.revision("default"), 3);
 }
 
@@ -100,5 +100,5 @@ fn signed_commit_is_not_rebased() {
         "--no-edit",
         &format!("-S{}", key.display()),
     ]));
-    assert!(push(&server, &clone, ASKED).contains("fetch first"));
+    assert!(push(&server, &clone, REBASE).contains("fetch first"));
 }

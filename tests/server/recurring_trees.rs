@@ -17,9 +17,9 @@ fn clones_and_fetches_are_complete_with_every_protocol() {
     for program in all_gits() {
         for version in ["0", "2"] {
             let git = server.git().program(&program).option(&format!("protocol.version={version}"));
-            let whole = git.clone_of("default");
-            assert_eq!(objects(&whole, "HEAD"), objects(&clone, "HEAD"));
-            check(&whole);
+            let full = git.clone_of("default");
+            assert_eq!(objects(&full, "HEAD"), objects(&clone, "HEAD"));
+            check(&full);
             for (index, commit) in commits.iter().enumerate().skip(1).step_by(3) {
                 let old = git.clone_with("default", &["--depth", &(index + 1).to_string()]);
                 check(&old);

@@ -26,9 +26,9 @@ fn one_rejected_tag_does_not_block_two_thousand_others() {
         others.lines().skip(1).map(|line| format!("{line}\n")).collect::<String>() + &tags,
     )
     .unwrap();
-    let told = fails(clone.git(&["push", "--tags"]));
-    assert_eq!(told.matches("[remote rejected]").count(), 1, "{told}");
-    assert!(told.contains("taken and refs/tags/taken/one cannot both exist"), "{told}");
+    let message = fails(clone.git(&["push", "--tags"]));
+    assert_eq!(message.matches("[remote rejected]").count(), 1, "{message}");
+    assert!(message.contains("taken and refs/tags/taken/one cannot both exist"), "{message}");
     let created = server.bare("default", &["for-each-ref", "--format=%(refname)", "refs/tags/day"]);
     assert_eq!(created.lines().count(), 1_999);
     clone.push_file("a.conf", "a\n");
@@ -86,14 +86,14 @@ fn persistent_lock_is_reported() {
     succeeds(push(&clone, &["boot:topic"]));
     server.bare("default", &["pack-refs", "--all"]);
     clone.commit("Too early");
-    for (lock, refspec, told) in [
+    for (lock, refspec, message) in [
         ("refs/heads/boot.lock", "boot", "refs/heads/boot is locked by another process; try again"),
         ("packed-refs.lock", ":topic", "packed-refs is locked by another process; try again"),
     ] {
         let lock = server.repository("default").join(lock);
         fs::write(&lock, "").unwrap();
-        let refusal = fails(push(&clone, &[refspec]));
-        assert!(refusal.contains(told), "{refusal}");
+        let stderr = fails(push(&clone, &[refspec]));
+        assert!(stderr.contains(message), "{stderr}");
         fs::remove_file(&lock).unwrap();
         succeeds(push(&clone, &[refspec]));
     }
@@ -105,9 +105,9 @@ fn protected_branches_cannot_be_deleted() {
     let (server, clone) = server_and_clone();
     succeeds(push(&clone, &["boot:running"]));
     for branch in ["boot", "running"] {
-        let said = fails(push(&clone, &[&format!(":{branch}")]));
-        assert!(said.contains("[remote rejected]"), "{said}");
-        assert!(said.contains("protected branch cannot be deleted"), "{said}");
+        let stderr = fails(push(&clone, &[&format!(":{branch}")]));
+        assert!(stderr.contains("[remote rejected]"), "{stderr}");
+        assert!(stderr.contains("protected branch cannot be deleted"), "{stderr}");
     }
     assert_eq!(refs(&server), ["heads/boot", "heads/running"]);
 }
@@ -121,8 +121,11 @@ fn protected_branches_reject_non_fast_forwards() {
     clone.commit("Diverge");
     for target in ["boot", "running"] {
         for source in ["boot~1", "other"] {
-            let said = fails(push(&clone, &[&format!("+{source}:{target}")]));
-            assert!(said.contains(&format!("{source} -> {target} (non-fast-forward)")), "{said}");
+            let stderr = fails(push(&clone, &[&format!("+{source}:{target}")]));
+            assert!(
+                stderr.contains(&format!("{source} -> {target} (non-fast-forward)")),
+                "{stderr}"
+            );
         }
     }
     let now = server.git().clone_of("default");
@@ -134,8 +137,8 @@ fn protected_branches_reject_non_fast_forwards() {
 fn only_branches_and_tags_can_be_pushed() {
     let (server, clone) = server_and_clone();
     for name in ["refs/notes/commits", "refs/meta/config", "refs/changes/1", "refs/replace/x"] {
-        let said = fails(push(&clone, &[&format!("boot:{name}")]));
-        assert!(said.contains("only branches and tags can be pushed"), "{said}");
+        let stderr = fails(push(&clone, &[&format!("boot:{name}")]));
+        assert!(stderr.contains("only branches and tags can be pushed"), "{stderr}");
     }
     assert_eq!(refs(&server), ["heads/boot"]);
 }
@@ -155,8 +158,8 @@ fn ambiguous_ref_names_are_rejected() {
         "refs/heads/running/x",
         &format!("refs/tags/{id}"),
     ] {
-        let said = fails(push(&clone, &[&format!("boot:{name}")]));
-        assert!(said.contains("reserved or ambiguous ref name"), "{name}: {said}");
+        let stderr = fails(push(&clone, &[&format!("boot:{name}")]));
+        assert!(stderr.contains("reserved or ambiguous ref name"), "{name}: {stderr}");
     }
     assert_eq!(refs(&server), ["heads/boot"]);
     // A ref that an earlier version accepted can be deleted.
@@ -182,11 +185,11 @@ fn branch_named_like_a_commit_id_does_not_shadow_the_commit() {
 fn branches_and_tags_must_point_to_commits() {
     let (server, clone) = server_and_clone();
     tag(&clone, "v1", "boot");
-    let said = fails(push(&clone, &["v1:refs/heads/topic"]));
-    assert!(said.contains("a branch must point to a commit"), "{said}");
+    let stderr = fails(push(&clone, &["v1:refs/heads/topic"]));
+    assert!(stderr.contains("a branch must point to a commit"), "{stderr}");
     for object in ["boot^{tree}", "boot:default/ecelerity.conf"] {
-        let said = fails(push(&clone, &[&format!("{object}:refs/tags/v2")]));
-        assert!(said.contains("a tag must point to a commit"), "{said}");
+        let stderr = fails(push(&clone, &[&format!("{object}:refs/tags/v2")]));
+        assert!(stderr.contains("a tag must point to a commit"), "{stderr}");
     }
     assert_eq!(refs(&server), ["heads/boot"]);
 }
@@ -194,8 +197,8 @@ fn branches_and_tags_must_point_to_commits() {
 #[test]
 fn rejected_ref_does_not_block_the_others() {
     let (server, clone) = server_and_clone();
-    let said = fails(push(&clone, &["boot:a", "boot:refs/notes/x", "boot:b"]));
-    assert!(said.contains("[new branch]") && said.contains("[remote rejected]"), "{said}");
+    let stderr = fails(push(&clone, &["boot:a", "boot:refs/notes/x", "boot:b"]));
+    assert!(stderr.contains("[new branch]") && stderr.contains("[remote rejected]"), "{stderr}");
     assert_eq!(refs(&server), ["heads/a", "heads/b", "heads/boot"]);
 }
 
@@ -204,21 +207,21 @@ fn directory_file_conflicts_are_rejected() {
     let (server, clone) = server_and_clone();
     succeeds(push(&clone, &["boot:topic"]));
     for name in ["topic/a", "boot/a", "topic/a/b"] {
-        let said = fails(push(&clone, &[&format!("boot:refs/heads/{name}")]));
-        assert!(said.contains("cannot both exist"), "{said}");
-        assert!(!said.contains(server.root.to_str().unwrap()), "{said}");
+        let stderr = fails(push(&clone, &[&format!("boot:refs/heads/{name}")]));
+        assert!(stderr.contains("cannot both exist"), "{stderr}");
+        assert!(!stderr.contains(server.root.to_str().unwrap()), "{stderr}");
     }
     succeeds(push(&clone, &["boot:deep/a/b"]));
-    let said = fails(push(&clone, &["boot:refs/heads/deep/a"]));
-    assert!(said.contains("cannot both exist"), "{said}");
+    let stderr = fails(push(&clone, &["boot:refs/heads/deep/a"]));
+    assert!(stderr.contains("cannot both exist"), "{stderr}");
     assert_eq!(refs(&server), ["heads/boot", "heads/deep/a/b", "heads/topic"]);
 }
 
 #[test]
 fn atomic_push_with_a_directory_file_conflict_creates_nothing() {
     let (server, clone) = server_and_clone();
-    let said = fails(push(&clone, &["--atomic", "boot:refs/heads/a", "boot:refs/heads/a/b"]));
-    assert!(said.contains("cannot both exist"), "{said}");
+    let stderr = fails(push(&clone, &["--atomic", "boot:refs/heads/a", "boot:refs/heads/a/b"]));
+    assert!(stderr.contains("cannot both exist"), "{stderr}");
     assert_eq!(refs(&server), ["heads/boot"]);
     succeeds(push(&clone, &["boot:a"]));
     server.fsck("default");
@@ -240,8 +243,8 @@ fn atomic_push_updates_nothing_if_one_ref_is_rejected() {
     let (server, clone) = server_and_clone();
     let before = clone.rev("boot");
     clone.commit("Second");
-    let said = fails(push(&clone, &["--atomic", "boot", "boot:refs/notes/x", "boot:topic"]));
-    assert!(said.contains("(atomic push failure)"), "{said}");
+    let stderr = fails(push(&clone, &["--atomic", "boot", "boot:refs/notes/x", "boot:topic"]));
+    assert!(stderr.contains("(atomic push failure)"), "{stderr}");
     assert_eq!(refs(&server), ["heads/boot"]);
     assert_eq!(server.git().clone_of("default").rev("boot"), before);
 }
@@ -254,8 +257,8 @@ fn atomic_push_updates_nothing_if_one_ref_is_stale() {
     let before = server.git().clone_of("default").rev("boot");
     for branch in ["a", "b", "c"] {
         let winner = race(&server, &clone, &format!("boot:{branch}"));
-        let said = fails(push(&clone, &["--atomic", "boot:a", "boot:b", "boot:c"]));
-        assert!(said.contains("(fetch first)"), "{said}");
+        let stderr = fails(push(&clone, &["--atomic", "boot:a", "boot:b", "boot:c"]));
+        assert!(stderr.contains("(fetch first)"), "{stderr}");
         let now = server.git().clone_of("default");
         for name in ["a", "b", "c"] {
             let expected = if name == branch { winner.rev("boot") } else { before.clone() };
@@ -276,8 +279,8 @@ fn atomic_push_is_rolled_back_after_a_partial_failure() {
     let all = ["--atomic", "boot", "boot:a", "boot:b", "boot:c", "boot:d", ":gone"];
     let obstacle = server.repository("default").join("packed-refs.lock");
     fs::write(&obstacle, "").unwrap();
-    let said = fails(push(&clone, &all));
-    assert!(said.contains("packed-refs is locked by another process"), "{said}");
+    let stderr = fails(push(&clone, &all));
+    assert!(stderr.contains("packed-refs is locked by another process"), "{stderr}");
     assert_eq!(refs(&server), ["heads/boot", "heads/gone"]);
     assert_eq!(server.git().clone_of("default").rev("boot"), before);
     fs::remove_file(&obstacle).unwrap();
@@ -292,8 +295,8 @@ fn loser_of_a_race_changes_nothing() {
     let cases = [("boot:topic", ":topic"), ("boot:new", "boot:new"), ("boot", "boot")];
     for (first, second) in cases {
         let winner = race(&server, &clone, first);
-        let said = fails(push(&clone, &[second]));
-        assert!(said.contains("[rejected]") && said.contains("(fetch first)"), "{said}");
+        let stderr = fails(push(&clone, &[second]));
+        assert!(stderr.contains("[rejected]") && stderr.contains("(fetch first)"), "{stderr}");
         let name = first.split(':').next_back().unwrap();
         let now = server.git().clone_of("default").rev(&format!("origin/{name}"));
         assert_eq!(now, winner.rev("boot"));
@@ -383,9 +386,9 @@ fn service_account_can_only_push_to_running() {
     let service = server.git().at(server.url_as("ecuser", "/config")).clone_of("default");
     service.commit("Saved");
     succeeds(push(&service, &["boot:running"]));
-    for refused in ["boot", "boot:topic", "boot:other", "boot:refs/tags/v1", ":topic"] {
-        let said = fails(push(&service, &[refused]));
-        assert!(said.contains("this account can only push to the running branch"), "{said}");
+    for rejected in ["boot", "boot:topic", "boot:other", "boot:refs/tags/v1", ":topic"] {
+        let stderr = fails(push(&service, &[rejected]));
+        assert!(stderr.contains("this account can only push to the running branch"), "{stderr}");
     }
     fails(push(&service, &[":running"]));
     fails(push(&service, &["+boot~1:running"]));

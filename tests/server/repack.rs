@@ -68,8 +68,8 @@ fn repack_runs_alongside_readers_writers_and_git_repack() {
     thread::scope(|scope| {
         scope.spawn(|| {
             while !is_done() {
-                let whole = server.git().clone_with("default", &["--mirror"]);
-                succeeds(whole.git(&["fsck", "--full", "--strict"]));
+                let full = server.git().clone_with("default", &["--mirror"]);
+                succeeds(full.git(&["fsck", "--full", "--strict"]));
                 server.git().clone_with("default", &["--depth", "2"]);
             }
         });

@@ -31,15 +31,15 @@ fn objects(clone: &Clone) -> BTreeSet<String> {
 }
 
 /// The objects that are reachable from a repository's refs.
-fn reached(clone: &Clone) -> BTreeSet<String> {
+fn reachable(clone: &Clone) -> BTreeSet<String> {
     let list = succeeds(clone.git(&["rev-list", "--objects", "--no-object-names", "--all"]));
     list.lines().map(str::to_owned).collect()
 }
 
 /// Checks that only wanted objects were sent.
 #[track_caller]
-fn exact(clone: &Clone) {
-    let (received, wanted) = (objects(clone), reached(clone));
+fn assert_exact(clone: &Clone) {
+    let (received, wanted) = (objects(clone), reachable(clone));
     let extra: Vec<String> = received.difference(&wanted).map(|id| described(clone, id)).collect();
     assert!(extra.is_empty(), "received unwanted objects: {extra:#?}");
 }
@@ -57,7 +57,7 @@ fn update(mirror: &Clone, server: &Server) {
 #[track_caller]
 fn check(clone: &Clone, server: &Server) {
     succeeds(clone.git(&["fsck", "--full", "--strict", "--no-dangling"]));
-    exact(clone);
+    assert_exact(clone);
     let refs = |text: String| -> BTreeSet<String> { text.lines().map(str::to_owned).collect() };
     let format = "--format=%(objectname) %(refname)";
     let expected = refs(server.bare("default", &["for-each-ref", format]));
@@ -135,14 +135,14 @@ fn follow(random: &mut Random) {
             let git = server.git().program(&program).option(&format!("protocol.version={version}"));
             check(&git.clone_with("default", &["--mirror"]), &server);
             let single = git.clone_with("default", &["--bare", "--single-branch"]);
-            exact(&single);
+            assert_exact(&single);
         }
     }
     for mirror in &mirrors {
         update(mirror, &server);
         succeeds(mirror.git(&["fsck", "--full", "--strict", "--no-dangling"]));
-        let whole = objects(&server.git().clone_with("default", &["--mirror"]));
-        assert!(objects(mirror).is_superset(&whole));
+        let full = objects(&server.git().clone_with("default", &["--mirror"]));
+        assert!(objects(mirror).is_superset(&full));
     }
 }
 
@@ -167,7 +167,7 @@ fn clone_of_a_force_pushed_branch_has_none_of_its_old_commits() {
     writer.commit("Another one");
     git(&["push", "--quiet", "--force", "origin", "side"]);
     let clone = server.git().clone_with("default", &["--single-branch", "--branch=side"]);
-    exact(&clone);
+    assert_exact(&clone);
     assert_eq!(succeeds(clone.git(&["tag"])), "");
 }
 

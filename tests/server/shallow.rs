@@ -68,12 +68,12 @@ fn history_can_be_shortened() {
 fn unshallowed_clone_matches_a_full_clone() {
     let server = server_with_history();
     for git in server.gits(&["0", "2"]) {
-        let (cut, whole) = (git.clone_with("default", &["--depth=1"]), git.clone_of("default"));
-        assert_ne!(history(&cut), history(&whole));
-        succeeds(cut.git(&["fetch", "--quiet", "--unshallow"]));
+        let (shallow, full) = (git.clone_with("default", &["--depth=1"]), git.clone_of("default"));
+        assert_ne!(history(&shallow), history(&full));
+        succeeds(shallow.git(&["fetch", "--quiet", "--unshallow"]));
         let boot = |clone: &Clone| succeeds(clone.git(&["rev-list", "--objects", "origin/boot"]));
-        assert_eq!(boot(&cut), boot(&whole));
-        assert!(!cut.path.join(".git/shallow").exists());
+        assert_eq!(boot(&shallow), boot(&full));
+        assert!(!shallow.path.join(".git/shallow").exists());
     }
 }
 
@@ -87,8 +87,8 @@ fn shallow_clone_fetches_new_commits() {
     let writer = server.git().clone_of("default");
     let fetch_and_compare = |options: &[&str]| {
         clones.iter().for_each(|clone| fetch(clone, options));
-        let measure = history(&clones[0]);
-        clones.iter().for_each(|clone| assert_eq!(history(clone), measure));
+        let expected = history(&clones[0]);
+        clones.iter().for_each(|clone| assert_eq!(history(clone), expected));
     };
     writer.push_file("default/a.conf", "# new\n");
     fetch_and_compare(&[]);
@@ -118,19 +118,19 @@ fn push_from_a_shallow_clone_is_complete() {
 fn invalid_shallow_requests_are_rejected_with_gits_wording() {
     let server = server_with_history();
     for git in server.gits(&["0", "2"]) {
-        let said = fails(try_clone(&git, &since(1000)));
-        assert!(said.contains("no commits selected for shallow requests"), "{said}");
-        let said = fails(try_clone(&git, "--shallow-exclude=nowhere"));
-        assert!(said.contains("deepen-not is not a ref: nowhere"), "{said}");
+        let stderr = fails(try_clone(&git, &since(1000)));
+        assert!(stderr.contains("no commits selected for shallow requests"), "{stderr}");
+        let stderr = fails(try_clone(&git, "--shallow-exclude=nowhere"));
+        assert!(stderr.contains("deepen-not is not a ref: nowhere"), "{stderr}");
     }
 }
 
 /// Runs the same steps with each protocol version and with git alone, and compares the results of each step.
 #[track_caller]
 fn compare(server: &Server, clone: &[&str], fetches: &[&[&str]]) {
-    let measure = steps(&on_disk(server), clone, fetches);
+    let expected = steps(&on_disk(server), clone, fetches);
     for git in server.gits(&["0", "2"]) {
-        assert_eq!(steps(&git, clone, fetches), measure, "{clone:?} {fetches:?}");
+        assert_eq!(steps(&git, clone, fetches), expected, "{clone:?} {fetches:?}");
     }
 }
 

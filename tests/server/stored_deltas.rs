@@ -19,10 +19,10 @@ fn clone_is_complete_and_omits_unreachable_delta_bases() {
     succeeds(clone.git(&["push", "--quiet", "origin", "HEAD:refs/heads/gone"]));
     server.bare("default", &["repack", "-a", "-d", "-f", "-q"]);
     succeeds(clone.git(&["push", "--quiet", "origin", ":refs/heads/gone"]));
-    let whole = server.git().clone_of("default");
-    succeeds(whole.git(&["fsck", "--full", "--strict"]));
-    assert_eq!(whole.read("some.conf"), text(204));
-    assert!(!whole.git(&["cat-file", "-e", &clone.rev("HEAD:some.conf")]).status.success());
+    let full = server.git().clone_of("default");
+    succeeds(full.git(&["fsck", "--full", "--strict"]));
+    assert_eq!(full.read("some.conf"), text(204));
+    assert!(!full.git(&["cat-file", "-e", &clone.rev("HEAD:some.conf")]).status.success());
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn pack_error(error: git2::Error) -> PackError {
 pub(crate) fn publish(from: &Path, objects: &Path, name: &str) -> io::Result<()> {
     let files = PackFiles::new(from.join(format!("pack-{name}")), name);
     if geteuid().is_root() {
-        files.give_to(Owner::of(&fs::metadata(objects.join("pack"))?))?;
+        files.chown(Owner::of(&fs::metadata(objects.join("pack"))?))?;
     }
     files.content_sync()?.wait()?;
     files.publish_by_move(objects)?;

@@ -266,7 +266,7 @@ fn read_report(
         }
     }
     let report = PushReport::parse(&report).map_err(unreadable)?;
-    if report.unpack.is_ok() && report.results.iter().all(|result| result.refused.is_none()) {
+    if report.unpack.is_ok() && report.results.iter().all(|result| result.rejection.is_none()) {
         withheld.drain(..).for_each(|line| progress(TransferProgress::Server(&line)));
     }
     withheld.retain(|line| line.starts_with("hint: "));
@@ -282,8 +282,8 @@ impl BranchUpdate<'_> {
                 ServerRejectionKind::Unpack.by(address, reason).with_server_hints(hints);
             return Err(ConnectionError::Reported(rejection).into());
         }
-        let refused = report.results.iter().find_map(|result| result.refused.as_deref());
-        let Some(Problem { code, detail, .. }) = refused.map(Problem::from_git_reason) else {
+        let rejection = report.results.iter().find_map(|result| result.rejection.as_deref());
+        let Some(Problem { code, detail, .. }) = rejection.map(Problem::from_git_reason) else {
             return if report.results.is_empty() { Err(not_an_ecconfigd(address)) } else { Ok(()) };
         };
         let kind = ServerRejectionKind::Commit { subcluster: self.subcluster.to_owned() };

@@ -86,7 +86,7 @@ pub(super) fn confirm_rollback(visit: &Visit) -> Result<Page, Error> {
 pub(super) fn rollback(visit: &Visit) -> Result<Response<Body>, Error> {
     let at = visit.location()?;
     let shown = visit.parameters.number("newest")?.ok_or_else(overtaken)?;
-    commit(visit, &at, shown, NewFiles::AsIn(at.revision))
+    commit(visit, &at, shown, NewFiles::FromRevision(at.revision))
 }
 
 /// Commits upon the revision `parent` with the message of the form, and leads to the new revision. What needs approval

@@ -10,7 +10,7 @@ use ecconfigd_control::fleet::{self, StateCounts};
 use ecconfigd_control::rollouts;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::browse;
-use ecconfigd_repository::{RevisionFacts, Snapshot};
+use ecconfigd_repository::{RevisionInfo, Snapshot};
 use ecconfigd_validation::counted;
 
 use super::cluster::member_table;
@@ -186,8 +186,8 @@ fn bar(name: &str, counts: StateCounts) -> Phrase {
 /// Merges the histories from their newest revisions, so that only those are read that are shown.
 fn last_changes<'a>(
     visit: &Visit,
-    mut next: Vec<(&'a str, RevisionFacts)>,
-) -> Vec<(&'a str, RevisionFacts)> {
+    mut next: Vec<(&'a str, RevisionInfo)>,
+) -> Vec<(&'a str, RevisionInfo)> {
     let mut last = Vec::new();
     while last.len() < LAST_CHANGES && !next.is_empty() {
         next.sort_by_key(|(_, facts)| Reverse((facts.time, facts.number)));

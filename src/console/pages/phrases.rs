@@ -4,7 +4,7 @@ use ecconfigd_api::{NodeState, RolloutPhase};
 use ecconfigd_base::time::{unix_now, utc};
 use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_control::rollouts;
-use ecconfigd_repository::{RevisionFacts, Snapshot};
+use ecconfigd_repository::{RevisionInfo, Snapshot};
 
 use crate::html::{HtmlTable, Page, Paragraph, Phrase};
 use crate::parameters::address;
@@ -80,9 +80,9 @@ pub(super) fn rollout(snapshot: &Snapshot) -> Phrase {
 /// Revisions, each with the name of its subcluster.
 pub(super) fn revisions<'a>(
     visit: &Visit,
-    all: impl IntoIterator<Item = (&'a str, RevisionFacts)>,
+    all: impl IntoIterator<Item = (&'a str, RevisionInfo)>,
 ) -> HtmlTable {
-    let row = |(name, facts): (&str, RevisionFacts)| {
+    let row = |(name, facts): (&str, RevisionInfo)| {
         [
             revision_link(name, facts.number),
             facts.subject().into(),

@@ -4,7 +4,7 @@ use ecconfigd_base::time::utc;
 use ecconfigd_control::Error;
 use ecconfigd_control::rollouts;
 use ecconfigd_policy::signatures;
-use ecconfigd_repository::RevisionFacts;
+use ecconfigd_repository::RevisionInfo;
 use ecconfigd_repository::browse;
 use ecconfigd_validation::counted;
 
@@ -42,7 +42,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
 fn origin(
     visit: &Visit,
     at: &Location<'_>,
-    facts: &RevisionFacts,
+    facts: &RevisionInfo,
 ) -> Result<[(&'static str, Phrase); 5], Error> {
     let signature = signatures::describe(
         &visit.app.settings().settings,
@@ -58,7 +58,7 @@ fn origin(
     ])
 }
 
-fn spread(visit: &Visit, at: &Location<'_>, facts: &RevisionFacts) -> Vec<(&'static str, Phrase)> {
+fn spread(visit: &Visit, at: &Location<'_>, facts: &RevisionInfo) -> Vec<(&'static str, Phrase)> {
     let rows = visit.fleet();
     let parts = || rows.iter().map(|row| row.part).filter(|part| part.subcluster == at.name);
     let running = parts().filter(|part| part.commit == Some(facts.commit)).count();

@@ -9,7 +9,7 @@ use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_notify::new_event;
 use ecconfigd_replication::{Observation, Outbox, OutboxChange};
 use ecconfigd_repository::browse;
-use ecconfigd_repository::{Head, RevisionFacts, Subcluster};
+use ecconfigd_repository::{Head, RevisionInfo, Subcluster};
 use ecconfigd_settings::{EventKind, EventReceiver};
 use strum::VariantArray;
 
@@ -213,7 +213,7 @@ impl Observer {
         (!observations.is_empty()).then(|| self.notice(kind, observations, Vec::new()))
     }
 
-    fn event(&self, kind: EventKind, text: &str, about: Option<(&str, RevisionFacts)>) -> Event {
+    fn event(&self, kind: EventKind, text: &str, about: Option<(&str, RevisionInfo)>) -> Event {
         let event = new_event(kind, self.app.log.members().own_name(), text);
         let Some((name, facts)) = about else { return event };
         Event {

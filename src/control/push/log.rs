@@ -2,7 +2,7 @@
 
 use ecconfigd_base::events;
 use ecconfigd_git::protocol::RefCommand;
-use ecconfigd_repository::{Applied, BOOT, Judgement, Verdict};
+use ecconfigd_repository::{Applied, BOOT, PushValidation, Verdict};
 
 use super::Push;
 use super::report::CommandOutcome;
@@ -67,7 +67,7 @@ impl Push<'_> {
     pub(crate) fn log_findings(
         &self,
         commands: &[RefCommand],
-        judgement: &Judgement,
+        validation: &PushValidation,
         outcomes: &[CommandOutcome],
     ) {
         let mut finished = commands.iter().zip(outcomes);
@@ -75,8 +75,8 @@ impl Push<'_> {
         let Some((_, Ok(Applied { head: Some(head), .. }))) = live else { return };
         let Caller { account, client, .. } = self.caller;
         let (who, name, revision) = (&account.name, self.subcluster.name(), head.revision);
-        let found = &judgement.findings.summary;
-        match &judgement.forced {
+        let found = &validation.findings.summary;
+        match &validation.forced {
             Some(reason) => tracing::warn!(
                 message_id = events::INVALID_FORCED,
                 account = who,
@@ -128,6 +128,6 @@ fn paths(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Allowed { paths, more: 0, .. } => paths.join(" "),
         Verdict::Allowed { paths, more, .. } => format!("{} and {more} more", paths.join(" ")),
-        Verdict::Refused(_) => String::new(),
+        Verdict::Rejected(_) => String::new(),
     }
 }

@@ -14,14 +14,14 @@ use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::roles::PushRights;
 use ecconfigd_repository::{
-    self as repository, Applied, BOOT, InlinePack, Judgement, Operation, Origin, OthersRevisions,
-    PackLimits, PreparedChange, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate,
-    Subcluster, SubclusterChange, Verdict, judge,
+    self as repository, Applied, BOOT, InlinePack, Operation, Origin, OtherAuthorRevisions,
+    PackLimits, PreparedChange, PushValidation, Pusher, Quarantine, ReceiveOptions, RefTransaction,
+    RefUpdate, Subcluster, SubclusterChange, Verdict, validate_push,
 };
 
 pub use self::options::PushOptions;
 pub use self::rebase::CommitQueues;
-use self::report::{CommandOutcome, hint_lines, of_others, result};
+use self::report::{CommandOutcome, hint_lines, other_authors, result};
 use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
@@ -48,7 +48,7 @@ pub struct Push<'a> {
 #[derive(Clone, Copy)]
 struct Pushed<'a> {
     quarantine: Option<&'a Quarantine>,
-    of_others: Option<&'a OthersRevisions>,
+    other_authors: Option<&'a OtherAuthorRevisions>,
     forced: Option<&'a str>,
     options: &'a PushOptions,
 }
@@ -56,11 +56,12 @@ struct Pushed<'a> {
 impl<'a> Pushed<'a> {
     fn new(
         quarantine: Option<&'a Quarantine>,
-        judgement: &'a Judgement,
+        validation: &'a PushValidation,
         options: &'a PushOptions,
     ) -> Self {
-        let (of_others, forced) = (of_others(&judgement.verdicts), judgement.forced.as_deref());
-        Self { quarantine, of_others, forced, options }
+        let (other_authors, forced) =
+            (other_authors(&validation.verdicts), validation.forced.as_deref());
+        Self { quarantine, other_authors, forced, options }
     }
 }
 
@@ -96,7 +97,7 @@ impl Push<'_> {
             Err(missing) => return Ok(self.refuse(&request, Error::BadRequest(missing))),
         };
         let intake = ReceiveOptions { limits: self.allowance(), should_continue: is_wanted };
-        let quarantine = match request.brings_pack() {
+        let quarantine = match request.has_pack() {
             false => None,
             true => match Quarantine::receive(self.subcluster, pack, &intake) {
                 Ok(quarantine) => Some(quarantine),
@@ -110,16 +111,16 @@ impl Push<'_> {
         let keyed = self.nodes_with_keys();
         let force_invalid = options.force_invalid.as_deref();
         let pusher = Pusher { force_invalid, ..self.pusher(&keyed) };
-        let mut judgement =
-            match self.judge(quarantine.as_ref(), &request.commands, pusher, is_wanted) {
+        let mut validation =
+            match self.validate_push(quarantine.as_ref(), &request.commands, pusher, is_wanted) {
                 // The settings are in another repository. Use the report, because git would hide an HTTP error.
                 Err(error @ repository::Error::Unreadable { .. }) => {
                     return Ok(self.refuse(&request, error.into()));
                 }
-                judgement => judgement?,
+                validation => validation?,
             };
-        judgement.findings.text.push_str(&options.unknown.concat());
-        let may_rebase = may_rebase && matches!(judgement.verdicts[..], [Verdict::Allowed { .. }]);
+        validation.findings.text.push_str(&options.unknown.concat());
+        let may_rebase = may_rebase && matches!(validation.verdicts[..], [Verdict::Allowed { .. }]);
         let rebase =
             || self.rebase(&request, quarantine.as_ref().filter(|_| may_rebase)?, pusher, &options);
         if let Some(report) = rebase() {
@@ -131,7 +132,7 @@ impl Push<'_> {
         {
             only_waits();
         }
-        let outcomes = self.decide(&request, &judgement, quarantine.as_ref(), &options);
+        let outcomes = self.decide(&request, &validation, quarantine.as_ref(), &options);
         // A commit through another member won the race.
         if matches!(&outcomes[..], [Err(why)] if why.code == ErrorCode::Stale)
             && let Some(report) = rebase()
@@ -141,40 +142,46 @@ impl Push<'_> {
         if outcomes.iter().any(Result::is_ok) {
             *used_quarantine = quarantine;
         }
-        Ok(self.report_of(&request, &judgement, outcomes))
+        Ok(self.report_of(&request, &validation, outcomes))
     }
 
     /// Rejects all commands without reading the pack.
     fn refuse(&self, request: &PushRequest, error: Error) -> Vec<u8> {
-        let refused = |_: &RefCommand| Verdict::Refused(error.problem());
+        let refused = |_: &RefCommand| Verdict::Rejected(error.problem());
         let verdicts = request.commands.iter().map(refused).collect();
-        let judgement = Judgement { verdicts, ..Judgement::default() };
+        let validation = PushValidation { verdicts, ..PushValidation::default() };
         self.report_of(
             request,
-            &judgement,
-            self.decide(request, &judgement, None, &PushOptions::default()),
+            &validation,
+            self.decide(request, &validation, None, &PushOptions::default()),
         )
     }
 
-    fn judge(
+    fn validate_push(
         &self,
         quarantine: Option<&Quarantine>,
         commands: &[RefCommand],
         pusher: Pusher<'_>,
         is_wanted: &dyn Fn() -> bool,
-    ) -> Result<Judgement, repository::Error> {
-        let judgement =
-            judge(&self.app.store, self.subcluster, quarantine, commands, pusher, is_wanted)?;
-        for verdict in &judgement.verdicts {
+    ) -> Result<PushValidation, repository::Error> {
+        let validation = validate_push(
+            &self.app.store,
+            self.subcluster,
+            quarantine,
+            commands,
+            pusher,
+            is_wanted,
+        )?;
+        for verdict in &validation.verdicts {
             match verdict {
-                Verdict::Refused(why) if why.code == ErrorCode::InvalidConfiguration => {
+                Verdict::Rejected(why) if why.code == ErrorCode::InvalidConfiguration => {
                     METRICS.refusals.count("invalid")
                 }
-                Verdict::Refused(_) => METRICS.refusals.count("policy"),
+                Verdict::Rejected(_) => METRICS.refusals.count("policy"),
                 Verdict::Allowed { .. } => {}
             }
         }
-        Ok(judgement)
+        Ok(validation)
     }
 
     /// Returns a report of why the push could not be received. git treats an HTTP error here as a broken connection and
@@ -236,15 +243,15 @@ impl Push<'_> {
     fn decide(
         &self,
         request: &PushRequest,
-        judgement: &Judgement,
+        validation: &PushValidation,
         quarantine: Option<&Quarantine>,
         options: &PushOptions,
     ) -> Vec<CommandOutcome> {
-        let verdicts = &judgement.verdicts;
+        let verdicts = &validation.verdicts;
         let judged = request.commands.iter().zip(verdicts);
         let allowed = judged.filter(|(_, verdict)| matches!(verdict, Verdict::Allowed { .. }));
         let allowed: Vec<RefCommand> = allowed.map(|(command, _)| command.clone()).collect();
-        let pushed = Pushed::new(quarantine, judgement, options);
+        let pushed = Pushed::new(quarantine, validation, options);
         let changed = match request.atomic {
             false => self.change_each(&allowed, pushed),
             true if allowed.len() < verdicts.len() => {
@@ -253,7 +260,7 @@ impl Push<'_> {
             true => vec![self.outcome(self.propose(&allowed, pushed)); allowed.len()],
         };
         let outcomes = self.outcomes(request, verdicts, changed);
-        self.log_findings(&request.commands, judgement, &outcomes);
+        self.log_findings(&request.commands, validation, &outcomes);
         outcomes
     }
 
@@ -289,7 +296,7 @@ impl Push<'_> {
                     Verdict::Allowed { .. } => {
                         changed.next().expect("each allowed command has an outcome")
                     }
-                    Verdict::Refused(reason) => Err(reason.clone()),
+                    Verdict::Rejected(reason) => Err(reason.clone()),
                 };
                 self.log(command, verdict, &outcome);
                 outcome
@@ -362,14 +369,14 @@ impl Push<'_> {
             new: command.new,
         };
         let moves_boot = commands.iter().any(|command| command.name == BOOT);
-        let of_others = pushed.of_others.filter(|_| moves_boot);
+        let other_authors = pushed.other_authors.filter(|_| moves_boot);
         let (snapshot, account) = (self.subcluster.snapshot(), &self.caller.account.name);
         let records: Vec<RefCommand> =
             commands.iter().flat_map(|it| snapshot.proposal_records(it, account)).collect();
         let change = RefTransaction {
             updates: commands.iter().chain(&records).map(update).collect(),
             pack: pushed.quarantine.and_then(Quarantine::pack).map(str::to_owned),
-            origin: of_others.map(|revisions| Origin::Pushed(revisions.commits.clone())),
+            origin: other_authors.map(|revisions| Origin::Pushed(revisions.commits.clone())),
             forced: pushed.forced.filter(|_| moves_boot).map(str::to_owned),
         };
         SubclusterChange {
@@ -410,17 +417,17 @@ impl Push<'_> {
         let force_invalid = options.force_invalid.as_deref();
         // Access to each node's files was authorized when the server received them.
         let pusher = Pusher { source, force_invalid, ..self.pusher(&[]) };
-        let judgement = self.judge(quarantine, commands, pusher, &|| true)?;
-        for verdict in &judgement.verdicts {
-            if let Verdict::Refused(reason) = verdict {
+        let validation = self.validate_push(quarantine, commands, pusher, &|| true)?;
+        for verdict in &validation.verdicts {
+            if let Verdict::Rejected(reason) = verdict {
                 return Err(reason.clone().into());
             }
         }
-        let applied = self.propose(commands, Pushed::new(quarantine, &judgement, options))?;
-        for (command, verdict) in commands.iter().zip(&judgement.verdicts) {
+        let applied = self.propose(commands, Pushed::new(quarantine, &validation, options))?;
+        for (command, verdict) in commands.iter().zip(&validation.verdicts) {
             self.log(command, verdict, &Ok(applied));
         }
-        self.log_findings(commands, &judgement, &vec![Ok(applied); commands.len()]);
+        self.log_findings(commands, &validation, &vec![Ok(applied); commands.len()]);
         Ok(applied)
     }
 }

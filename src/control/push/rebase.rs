@@ -51,9 +51,9 @@ impl Push<'_> {
                 prepared.map_err(|error| self.log_failure(&error.into())).ok()??;
             let (commit, mut rebased) = (command.new, request.clone());
             rebased.commands = vec![command];
-            let judged = self.judge(Some(&quarantine), &rebased.commands, pusher, &|| true);
-            let mut judgement = judged.map_err(|error| self.log_failure(&error.into())).ok()?;
-            let outcomes = self.decide(&rebased, &judgement, Some(&quarantine), options);
+            let judged = self.validate_push(Some(&quarantine), &rebased.commands, pusher, &|| true);
+            let mut validation = judged.map_err(|error| self.log_failure(&error.into())).ok()?;
+            let outcomes = self.decide(&rebased, &validation, Some(&quarantine), options);
             let mut report = Vec::new();
             match &outcomes[0] {
                 Err(why) if why.code == ErrorCode::Stale => continue,
@@ -64,8 +64,8 @@ impl Push<'_> {
                     format!("{}\n", PushNotice::Rebased(commit)).as_bytes(),
                 ),
             }
-            judgement.findings.text.push_str(&options.unknown.concat());
-            report.extend(self.report_of(&rebased, &judgement, outcomes));
+            validation.findings.text.push_str(&options.unknown.concat());
+            report.extend(self.report_of(&rebased, &validation, outcomes));
             return Some(report);
         }
         None

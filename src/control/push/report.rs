@@ -2,7 +2,7 @@
 
 use ecconfigd_api::{Problem, PushNotice};
 use ecconfigd_git::protocol::{FORCE_INVALID, PushRequest, RefCommand, RefResult, report};
-use ecconfigd_repository::{Applied, BOOT, Judgement, OthersRevisions, Verdict};
+use ecconfigd_repository::{Applied, BOOT, OtherAuthorRevisions, PushValidation, Verdict};
 
 use super::Push;
 
@@ -18,13 +18,13 @@ impl Push<'_> {
     pub(super) fn report_of(
         &self,
         request: &PushRequest,
-        judgement: &Judgement,
+        validation: &PushValidation,
         outcomes: Vec<CommandOutcome>,
     ) -> Vec<u8> {
         let account = &self.caller.account.name;
-        let committed = committed(request, account, of_others(&judgement.verdicts), &outcomes);
+        let committed = committed(request, account, other_authors(&validation.verdicts), &outcomes);
         let hints = hint_lines(outcomes.iter().filter_map(|outcome| outcome.as_ref().err()));
-        let message = findings_text(judgement) + &hints + &committed;
+        let message = findings_text(validation) + &hints + &committed;
         let finished = request.commands.iter().zip(outcomes);
         let results: Vec<_> = finished
             .map(|(command, outcome)| result(command, outcome.err().map(|why| why.to_git_reason())))
@@ -52,14 +52,14 @@ pub(super) fn hint_lines<'a>(problems: impl IntoIterator<Item = &'a Problem>) ->
 fn committed(
     request: &PushRequest,
     account: &str,
-    of_others: Option<&OthersRevisions>,
+    other_authors: Option<&OtherAuthorRevisions>,
     outcomes: &[CommandOutcome],
 ) -> String {
     let mut finished = request.commands.iter().zip(outcomes);
     let boot = finished.find(|(command, _)| command.name == BOOT);
     let Some((_, Ok(Applied { head: Some(head), .. }))) = boot else { return String::new() };
     let committed = format!("{}\n", PushNotice::Committed(head.revision));
-    let Some(OthersRevisions { authors, .. }) = of_others else { return committed };
+    let Some(OtherAuthorRevisions { authors, .. }) = other_authors else { return committed };
     let label = if authors.len() == 1 { "Author" } else { "Authors" };
     let named: Vec<&str> = authors.iter().take(MAX_AUTHORS).map(String::as_str).collect();
     let more = match authors.len() - named.len() {
@@ -70,20 +70,22 @@ fn committed(
 }
 
 /// The pushed revisions whose author is not the pushing account, if any.
-pub(crate) fn of_others(verdicts: &[Verdict]) -> Option<&OthersRevisions> {
+pub(crate) fn other_authors(verdicts: &[Verdict]) -> Option<&OtherAuthorRevisions> {
     verdicts.iter().find_map(|verdict| match verdict {
-        Verdict::Allowed { of_others, .. } if !of_others.commits.is_empty() => Some(of_others),
+        Verdict::Allowed { other_authors, .. } if !other_authors.commits.is_empty() => {
+            Some(other_authors)
+        }
         _ => None,
     })
 }
 
 /// A command's status line in the report.
-pub(crate) fn result(command: &RefCommand, refused: Option<String>) -> RefResult {
-    RefResult { name: command.name.clone(), refused }
+pub(crate) fn result(command: &RefCommand, rejection: Option<String>) -> RefResult {
+    RefResult { name: command.name.clone(), rejection }
 }
 
 /// The validation diagnostics, followed by their effect on the push.
-fn findings_text(Judgement { findings, forced, .. }: &Judgement) -> String {
+fn findings_text(PushValidation { findings, forced, .. }: &PushValidation) -> String {
     let end = match forced {
         Some(reason) => {
             format!("warning: validation errors are overridden by {FORCE_INVALID}: {reason}\n")

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_git::libgit2;
-use ecconfigd_repository::{Error, SubclusterName, WholeReport};
+use ecconfigd_repository::{Error, SubclusterName, SubclusterReport};
 use ecconfigd_validation::{ReportFormat, TextStyle};
 
 use crate::daemon::failure::Failure;
@@ -25,7 +25,7 @@ pub(crate) fn check(
     let dir = layout.repositories();
     let missing = || Failure::usage(format!("subcluster {name:?} does not exist"));
     let known = SubclusterName::new(name).ok_or_else(missing)?;
-    let checked = WholeReport::of(&dir, &known).map_err(|error| match error {
+    let checked = SubclusterReport::of(&dir, &known).map_err(|error| match error {
         Error::NoSubcluster(_) => missing(),
         error => Failure::repositories(&dir, error),
     })?;

@@ -84,7 +84,7 @@ fn start_and_run(
     let reload = Arc::new(Reload { app: app.clone(), certificate });
     let reloading = reload.clone();
     reload::watch_accounts(&layout, move || reloading.accounts());
-    store.start_upkeep(layout.spool()).map_err(Failure::no_thread)?;
+    store.start_maintenance(layout.spool()).map_err(Failure::no_thread)?;
     runtime.spawn(supervisor::finite_task("failure count", failures.reset_when_stable()));
     let status = Arc::new(Status { addresses, app });
     let running = RunningServer { layout, status, reload, slots, stop, drain };

@@ -59,7 +59,7 @@ pub fn verified(file: &[u8]) -> Option<&[u8]> {
 ///
 /// # Errors
 /// If the content cannot be compressed.
-pub fn whole_entry(kind: ObjectType, content: &[u8]) -> io::Result<Vec<u8>> {
+pub fn undeltified_entry(kind: ObjectType, content: &[u8]) -> io::Result<Vec<u8>> {
     // libgit2's type numbers match the pack format's.
     let mut byte = (kind.raw() as u8) << 4 | (content.len() & 15) as u8;
     let (mut entry, mut length) = (Vec::new(), content.len() >> 4);

@@ -36,7 +36,7 @@ impl<'a> PackFiles<'a> {
     ///
     /// # Errors
     /// If this process may not change the owner.
-    pub fn give_to(&self, owner: Owner) -> io::Result<()> {
+    pub fn chown(&self, owner: Owner) -> io::Result<()> {
         PUBLISH_ORDER.iter().try_for_each(|extension| {
             owner.chown(&File::open(self.stem.with_added_extension(extension))?)
         })

@@ -32,7 +32,7 @@ pub enum Error {
     Unsupported(String),
     /// The server sent an `ERR` line with this reason.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// The input cannot be read.
     #[error("cannot read the git protocol stream")]
     Io(#[from] io::Error),

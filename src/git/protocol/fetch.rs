@@ -80,7 +80,7 @@ impl FetchRequest {
     }
 
     /// Parses a `shallow`, `filter` or `deepen` line. Any other line is an error.
-    pub(super) fn take_restriction(&mut self, line: &[u8]) -> Result<(), Error> {
+    pub(super) fn parse_restriction(&mut self, line: &[u8]) -> Result<(), Error> {
         if let Some(hex) = line.strip_prefix(b"shallow ") {
             return push_id(&mut self.shallow, hex, line, "shallow commits", MAX_SHALLOWS);
         }

@@ -13,7 +13,7 @@ pub enum BatchEnd {
     /// The client wants the pack.
     Done,
     /// The request ended after the wants, as the first request of a shallow fetch does.
-    Silence,
+    Eof,
 }
 
 /// Reads a request. Returns `None` if it has no wants.
@@ -44,16 +44,16 @@ fn want_line(request: &mut FetchRequest, line: &[u8]) -> Result<(), Error> {
     if let Some(rest) = line.strip_prefix(b"want ") {
         let (hex, capabilities) = rest.split_at(rest.len().min(super::Id::HEX_LEN));
         if request.wants.is_empty() {
-            take_capabilities(request, capabilities);
+            parse_capabilities(request, capabilities);
         }
         request.push_want(hex, line)
     } else {
-        request.take_restriction(line)
+        request.parse_restriction(line)
     }
 }
 
 /// Like git, this ignores unknown capabilities.
-fn take_capabilities(request: &mut FetchRequest, capabilities: &[u8]) {
+fn parse_capabilities(request: &mut FetchRequest, capabilities: &[u8]) {
     for word in capabilities.split(|&byte| byte == b' ') {
         match word {
             b"multi_ack" if request.multi_ack == MultiAck::Single => {
@@ -87,7 +87,7 @@ fn have_lines<R: Read>(
             // A flush before the first have ends the wants a second time.
             Some(Pkt::Flush) if request.haves.is_empty() => {}
             Some(Pkt::Flush) => return Ok(BatchEnd::Flush),
-            None if request.haves.is_empty() => return Ok(BatchEnd::Silence),
+            None if request.haves.is_empty() => return Ok(BatchEnd::Eof),
             None => return Ok(BatchEnd::Flush),
             Some(other) => return Err(Error::UnexpectedLine(format!("{other:?}"))),
         }
@@ -133,7 +133,7 @@ mod tests {
     fn first_shallow_request_has_only_wants() {
         let want = format!("want {HEX}");
         let (_, end) = parse(&body(&[&want, "deepen 1", "0000"])[..]).unwrap().unwrap();
-        assert_eq!(end, BatchEnd::Silence);
+        assert_eq!(end, BatchEnd::Eof);
     }
 
     #[test]

@@ -50,13 +50,13 @@ fn capability_line(command: &mut Option<V2Command>, line: &[u8]) -> Result<(), E
         b"object-format=sha1" => {}
         _ if line.starts_with(b"agent=") || line.starts_with(b"session-id=") => {}
         _ => {
-            return Err(Error::Unsupported(format!("\"{}\"", cut(line).escape_ascii())));
+            return Err(Error::Unsupported(format!("\"{}\"", truncate(line).escape_ascii())));
         }
     }
     Ok(())
 }
 
-fn cut(line: &[u8]) -> &[u8] {
+fn truncate(line: &[u8]) -> &[u8] {
     &line[..line.len().min(80)]
 }
 
@@ -64,7 +64,7 @@ fn arguments<R: Read>(command: &mut V2Command, lines: &mut PktReader<R>) -> Resu
     loop {
         match lines.read()? {
             Some(Pkt::Data(line)) => match command {
-                V2Command::LsRefs(ls_refs) => ls_refs.take_argument(line)?,
+                V2Command::LsRefs(ls_refs) => ls_refs.parse_argument(line)?,
                 V2Command::Fetch(request) => fetch_argument(request, line)?,
             },
             Some(Pkt::Flush) => return Ok(()),
@@ -88,7 +88,7 @@ fn fetch_argument(request: &mut FetchRequest, line: &[u8]) -> Result<(), Error> 
             } else if let Some(hex) = line.strip_prefix(b"have ") {
                 request.push_have(hex, line)?;
             } else {
-                request.take_restriction(line)?;
+                request.parse_restriction(line)?;
             }
         }
     }

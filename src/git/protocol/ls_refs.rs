@@ -14,7 +14,7 @@ pub struct LsRefs {
 }
 
 impl LsRefs {
-    pub(super) fn take_argument(&mut self, line: &[u8]) -> Result<(), Error> {
+    pub(super) fn parse_argument(&mut self, line: &[u8]) -> Result<(), Error> {
         match line {
             b"peel" => self.peel = true,
             b"symrefs" => self.symrefs = true,
@@ -73,7 +73,7 @@ mod tests {
     fn ls_refs(arguments: &[&str]) -> LsRefs {
         let mut ls_refs = LsRefs::default();
         for argument in arguments {
-            ls_refs.take_argument(argument.as_bytes()).unwrap();
+            ls_refs.parse_argument(argument.as_bytes()).unwrap();
         }
         ls_refs
     }
@@ -86,17 +86,17 @@ mod tests {
             target: commit,
             peeled: None,
         });
-        let asked = ls_refs(&["symrefs", "ref-prefix HEAD", "ref-prefix refs/heads/b"]);
-        let answer = asked.response("refs/heads/boot", refs.into_iter());
-        let answer = String::from_utf8(answer).unwrap();
-        assert!(answer.contains(&format!("{commit} HEAD symref-target:refs/heads/boot\n")));
-        assert!(answer.contains("refs/heads/boot\n"));
-        assert!(!answer.contains("running"));
+        let args = ls_refs(&["symrefs", "ref-prefix HEAD", "ref-prefix refs/heads/b"]);
+        let response = args.response("refs/heads/boot", refs.into_iter());
+        let response = String::from_utf8(response).unwrap();
+        assert!(response.contains(&format!("{commit} HEAD symref-target:refs/heads/boot\n")));
+        assert!(response.contains("refs/heads/boot\n"));
+        assert!(!response.contains("running"));
     }
 
     #[test]
     fn empty_repository_reports_unborn_head() {
-        let answer = ls_refs(&["symrefs", "unborn"]).response("refs/heads/boot", [].into_iter());
-        assert_eq!(answer, b"002eunborn HEAD symref-target:refs/heads/boot\n0000");
+        let response = ls_refs(&["symrefs", "unborn"]).response("refs/heads/boot", [].into_iter());
+        assert_eq!(response, b"002eunborn HEAD symref-target:refs/heads/boot\n0000");
     }
 }

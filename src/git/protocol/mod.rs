@@ -33,7 +33,7 @@ pub use filter::Filter;
 pub use id::Id;
 pub use ls_refs::LsRefs;
 pub use member_list::{KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list, member_list_tag};
-pub use negotiation::{Negotiated, ObjectLookup, ShallowUpdate, answer_v0, answer_v2};
+pub use negotiation::{Negotiated, ObjectLookup, ShallowUpdate, negotiate_v0, negotiate_v2};
 pub use pkt::{Pkt, PktReader};
 pub use push::{
     BAKE, FORCE_INVALID, NOW, PushRequest, REBASE_HEADER, RefCommand, Reporting, WAVES,

@@ -8,7 +8,7 @@ pub trait ObjectLookup {
     fn has(&mut self, id: Id) -> bool;
     /// Whether every want has one of these common objects as an ancestor, so that further negotiation would not shrink
     /// the pack much (`ok_to_give_up` in git's upload-pack.c).
-    fn is_enough(&mut self, common: &[Id]) -> bool;
+    fn is_ready(&mut self, common: &[Id]) -> bool;
 }
 
 /// The result of one round.
@@ -46,27 +46,27 @@ impl ShallowUpdate {
 
 /// One round of protocol v0 or v1: any shallow lines, then the lines of `get_common_commits` in git's upload-pack.c.
 /// Clients fail on a second NAK, so there is at most one.
-pub fn answer_v0(
+pub fn negotiate_v0(
     request: &FetchRequest,
     end: BatchEnd,
     shallow: Option<&ShallowUpdate>,
-    known: &mut impl ObjectLookup,
+    lookup: &mut impl ObjectLookup,
 ) -> Negotiated {
     let mut lines = Vec::new();
     if let Some(shallow) = shallow {
         shallow.write(&mut lines);
         pkt::flush(&mut lines);
     }
-    if end == BatchEnd::Silence {
+    if end == BatchEnd::Eof {
         return Negotiated { lines, common: Vec::new(), pack_follows: false };
     }
     let mut batch = Batch { lines, common: Vec::new(), missed: false, ready: false };
     for &have in &request.haves {
-        batch.add_have(have, request.multi_ack, known);
+        batch.add_have(have, request.multi_ack, lookup);
     }
     let pack_follows = match end {
         BatchEnd::Done => batch.finish(request.multi_ack),
-        _ => batch.flush(request, known),
+        _ => batch.flush(request, lookup),
     };
     Negotiated { lines: batch.lines, common: batch.common, pack_follows }
 }
@@ -79,8 +79,8 @@ struct Batch {
 }
 
 impl Batch {
-    fn add_have(&mut self, have: Id, multi_ack: MultiAck, known: &mut impl ObjectLookup) {
-        if known.has(have) {
+    fn add_have(&mut self, have: Id, multi_ack: MultiAck, lookup: &mut impl ObjectLookup) {
+        if lookup.has(have) {
             self.common.push(have);
             match multi_ack {
                 MultiAck::Detailed => self.ack(have, " common"),
@@ -91,7 +91,7 @@ impl Batch {
             return;
         }
         self.missed = true;
-        if multi_ack != MultiAck::Single && (self.ready || known.is_enough(&self.common)) {
+        if multi_ack != MultiAck::Single && (self.ready || lookup.is_ready(&self.common)) {
             self.ready = true;
             // Acknowledging an object that the server lacks stops the client from offering its ancestors.
             let state = if multi_ack == MultiAck::Detailed { " ready" } else { " continue" };
@@ -104,10 +104,10 @@ impl Batch {
     }
 
     /// Responds to a flush-pkt. Returns whether the pack follows immediately.
-    fn flush(&mut self, request: &FetchRequest, known: &mut impl ObjectLookup) -> bool {
+    fn flush(&mut self, request: &FetchRequest, lookup: &mut impl ObjectLookup) -> bool {
         let last = self.common.last().copied();
         if let (MultiAck::Detailed, false, Some(last)) = (request.multi_ack, self.missed, last)
-            && known.is_enough(&self.common)
+            && lookup.is_ready(&self.common)
         {
             self.ready = true;
             self.ack(last, " ready");
@@ -135,15 +135,15 @@ impl Batch {
 }
 
 /// One round of protocol v2: the sections before the pack, and the `packfile` header if the pack follows.
-pub fn answer_v2(
+pub fn negotiate_v2(
     request: &FetchRequest,
     shallow: Option<&ShallowUpdate>,
-    known: &mut impl ObjectLookup,
+    lookup: &mut impl ObjectLookup,
 ) -> Negotiated {
-    let common: Vec<Id> = request.haves.iter().copied().filter(|&id| known.has(id)).collect();
+    let common: Vec<Id> = request.haves.iter().copied().filter(|&id| lookup.has(id)).collect();
     let mut lines = Vec::new();
     if !request.done && !request.haves.is_empty() {
-        let ready = !request.wait_for_done && !common.is_empty() && known.is_enough(&common);
+        let ready = !request.wait_for_done && !common.is_empty() && lookup.is_ready(&common);
         acknowledgments(&mut lines, &common, ready);
         if !ready {
             pkt::flush(&mut lines);
@@ -177,13 +177,13 @@ fn acknowledgments(lines: &mut Vec<u8>, common: &[Id], ready: bool) {
 mod tests {
     use super::*;
 
-    struct Having(Vec<Id>);
+    struct FakeLookup(Vec<Id>);
 
-    impl ObjectLookup for Having {
+    impl ObjectLookup for FakeLookup {
         fn has(&mut self, id: Id) -> bool {
             self.0.contains(&id)
         }
-        fn is_enough(&mut self, common: &[Id]) -> bool {
+        fn is_ready(&mut self, common: &[Id]) -> bool {
             !common.is_empty()
         }
     }
@@ -214,19 +214,23 @@ mod tests {
 
     #[test]
     fn clone_gets_one_nak_and_a_pack() {
-        let round =
-            answer_v0(&request(&[], MultiAck::Detailed), BatchEnd::Done, None, &mut Having(vec![]));
+        let round = negotiate_v0(
+            &request(&[], MultiAck::Detailed),
+            BatchEnd::Done,
+            None,
+            &mut FakeLookup(vec![]),
+        );
         assert_eq!(words(&round.lines), ["NAK"]);
         assert!(round.pack_follows);
     }
 
     #[test]
     fn no_common_objects_yields_one_nak_and_no_pack() {
-        let round = answer_v0(
+        let round = negotiate_v0(
             &request(&[1, 2], MultiAck::Detailed),
             BatchEnd::Flush,
             None,
-            &mut Having(vec![]),
+            &mut FakeLookup(vec![]),
         );
         assert_eq!(words(&round.lines), ["NAK"]);
         assert!(!round.pack_follows);
@@ -234,11 +238,11 @@ mod tests {
 
     #[test]
     fn last_common_object_is_acknowledged_again_on_done() {
-        let round = answer_v0(
+        let round = negotiate_v0(
             &request(&[1, 2], MultiAck::Detailed),
             BatchEnd::Done,
             None,
-            &mut Having(vec![id(1)]),
+            &mut FakeLookup(vec![id(1)]),
         );
         let (one, two) = (id(1), id(2));
         let expected =
@@ -249,9 +253,9 @@ mod tests {
 
     #[test]
     fn pack_follows_ready_with_no_done() {
-        let mut asked = request(&[1], MultiAck::Detailed);
-        asked.no_done = true;
-        let round = answer_v0(&asked, BatchEnd::Flush, None, &mut Having(vec![id(1)]));
+        let mut fetch = request(&[1], MultiAck::Detailed);
+        fetch.no_done = true;
+        let round = negotiate_v0(&fetch, BatchEnd::Flush, None, &mut FakeLookup(vec![id(1)]));
         let one = id(1);
         let expected = [
             format!("ACK {one} common"),
@@ -266,8 +270,8 @@ mod tests {
     #[test]
     fn first_shallow_request_gets_only_the_boundary() {
         let update = ShallowUpdate { shallow: vec![id(3)], unshallow: vec![] };
-        let asked = request(&[], MultiAck::Detailed);
-        let round = answer_v0(&asked, BatchEnd::Silence, Some(&update), &mut Having(vec![]));
+        let fetch = request(&[], MultiAck::Detailed);
+        let round = negotiate_v0(&fetch, BatchEnd::Eof, Some(&update), &mut FakeLookup(vec![]));
         assert_eq!(words(&round.lines), [format!("shallow {}", id(3)), "Flush".into()]);
         assert!(round.lines.starts_with(b"0034"), "libgit2 rejects a trailing newline");
         assert!(!round.pack_follows);
@@ -275,7 +279,8 @@ mod tests {
 
     #[test]
     fn v2_sends_the_pack_after_ready() {
-        let round = answer_v2(&request(&[1], MultiAck::Single), None, &mut Having(vec![id(1)]));
+        let round =
+            negotiate_v2(&request(&[1], MultiAck::Single), None, &mut FakeLookup(vec![id(1)]));
         let expected =
             ["acknowledgments", &format!("ACK {}", id(1)), "ready", "Delimiter", "packfile"];
         assert_eq!(words(&round.lines), expected);
@@ -284,7 +289,7 @@ mod tests {
 
     #[test]
     fn v2_sends_nak_without_common_objects() {
-        let round = answer_v2(&request(&[1], MultiAck::Single), None, &mut Having(vec![]));
+        let round = negotiate_v2(&request(&[1], MultiAck::Single), None, &mut FakeLookup(vec![]));
         assert_eq!(words(&round.lines), ["acknowledgments", "NAK", "Flush"]);
         assert!(!round.pack_follows);
     }

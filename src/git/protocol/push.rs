@@ -33,7 +33,7 @@ pub struct PushRequest {
     /// The values of `git push -o`.
     pub options: Vec<String>,
     /// Whether a possibly empty list of options follows the commands.
-    pub(super) brings_options: bool,
+    pub(super) has_options: bool,
     /// Whether there were more than [`MAX_COMMANDS`] commands. The first ones are retained for the status report.
     pub has_too_many: bool,
 }
@@ -82,14 +82,14 @@ impl PushRequest {
                         });
                     }
                 }
-                Some(Pkt::Data(line)) => request.take_command(line)?,
+                Some(Pkt::Data(line)) => request.parse_command(line)?,
                 Some(Pkt::Flush) => break,
                 None if request.commands.is_empty() => return Ok((request, lines.into_inner())),
                 None => return Err(Error::Truncated),
                 Some(other) => return Err(Error::UnexpectedLine(format!("{other:?}"))),
             }
         }
-        if request.brings_options {
+        if request.has_options {
             request.options = read_options(&mut lines)?;
         }
         Ok((request, lines.into_inner()))
@@ -111,11 +111,11 @@ impl PushRequest {
     }
 
     /// Whether a pack follows. git sends none if every command is a deletion.
-    pub fn brings_pack(&self) -> bool {
+    pub fn has_pack(&self) -> bool {
         self.commands.iter().any(|command| !command.new.is_zero())
     }
 
-    fn take_command(&mut self, line: &[u8]) -> Result<(), Error> {
+    fn parse_command(&mut self, line: &[u8]) -> Result<(), Error> {
         if self.commands.len() == MAX_COMMANDS {
             self.has_too_many = true;
             return Ok(());
@@ -123,20 +123,20 @@ impl PushRequest {
         let mut halves = line.splitn(2, |&byte| byte == 0);
         let command = halves.next().unwrap_or_default();
         if let (true, Some(capabilities)) = (self.commands.is_empty(), halves.next()) {
-            self.take_capabilities(capabilities);
+            self.parse_capabilities(capabilities);
         }
         let command = RefCommand::parse(command).ok_or_else(|| Error::unexpected(line))?;
         self.commands.push(command);
         Ok(())
     }
 
-    fn take_capabilities(&mut self, capabilities: &[u8]) {
+    fn parse_capabilities(&mut self, capabilities: &[u8]) {
         for word in capabilities.split(|&byte| byte == b' ') {
             match word {
                 b"report-status" | b"report-status-v2" => self.reporting = Reporting::Status,
                 b"side-band-64k" => self.sideband = Sideband::Large,
                 b"atomic" => self.atomic = true,
-                b"push-options" => self.brings_options = true,
+                b"push-options" => self.has_options = true,
                 _ => {}
             }
         }
@@ -194,7 +194,7 @@ mod tests {
         assert_eq!(request.commands[1].new, Id::ZERO);
         assert_eq!(request.reporting, Reporting::Status);
         assert_eq!(request.sideband, Sideband::Large);
-        assert!(request.atomic && request.brings_pack());
+        assert!(request.atomic && request.has_pack());
     }
 
     /// A push request with this capability and these options.

@@ -8,7 +8,7 @@ pub struct RefResult {
     /// The full name.
     pub name: String,
     /// The reason, if the update was rejected. It must be a single line.
-    pub refused: Option<String>,
+    pub rejection: Option<String>,
 }
 
 /// Encodes the response to a push. `unpack` is the result for the pack. git prints `message` with the prefix `remote:`.
@@ -36,7 +36,7 @@ fn status_lines(unpack: Result<(), &str>, results: &[RefResult]) -> Vec<u8> {
     let mut out = Vec::new();
     pkt::line(&mut out, format_args!("unpack {}", unpack.err().unwrap_or("ok")));
     for result in results {
-        match &result.refused {
+        match &result.rejection {
             None => pkt::line(&mut out, format_args!("ok {}", result.name)),
             Some(reason) => pkt::line(&mut out, format_args!("ng {} {reason}", result.name)),
         }
@@ -51,10 +51,10 @@ mod tests {
     use super::*;
 
     fn results() -> [RefResult; 2] {
-        let done = RefResult { name: "refs/heads/a".into(), refused: None };
-        let refused =
-            RefResult { name: "refs/heads/b".into(), refused: Some("fetch first".into()) };
-        [done, refused]
+        let done = RefResult { name: "refs/heads/a".into(), rejection: None };
+        let rejection =
+            RefResult { name: "refs/heads/b".into(), rejection: Some("fetch first".into()) };
+        [done, rejection]
     }
 
     const STATUS: &str =

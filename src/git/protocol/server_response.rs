@@ -23,14 +23,14 @@ impl<R: Read> SidebandReader<R> {
     /// Reads a fetch response up to the start of the pack.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the server sent an `ERR` line, or another error if the response is invalid.
+    /// [`Error::Rejected`] if the server sent an `ERR` line, or another error if the response is invalid.
     pub fn of_pack(input: R) -> Result<Self, Error> {
         let mut lines = PktReader::new(input);
         loop {
             match lines.read()? {
                 Some(Pkt::Data(b"packfile")) => return Ok(Self { lines }),
                 // A section before the pack, such as `acknowledgments` or `shallow-info`.
-                Some(Pkt::Data(line)) => not_refused(line)?,
+                Some(Pkt::Data(line)) => check_err_line(line)?,
                 Some(Pkt::Delimiter) => {}
                 Some(other) => return Err(Error::UnexpectedLine(format!("{other:?}"))),
                 None => return Err(Error::Truncated),
@@ -73,7 +73,7 @@ impl PushReport {
         let mut is_first = true;
         loop {
             match lines.read()? {
-                Some(Pkt::Data(line)) => report.take_line(line, is_first)?,
+                Some(Pkt::Data(line)) => report.parse_line(line, is_first)?,
                 Some(Pkt::Flush) if !is_first => return Ok(report),
                 Some(other) => return Err(Error::UnexpectedLine(format!("{other:?}"))),
                 None => return Err(Error::Truncated),
@@ -82,18 +82,18 @@ impl PushReport {
         }
     }
 
-    fn take_line(&mut self, line: &[u8], is_first: bool) -> Result<(), Error> {
+    fn parse_line(&mut self, line: &[u8], is_first: bool) -> Result<(), Error> {
         let text = String::from_utf8_lossy(line);
         match text.split_once(' ') {
             Some(("unpack", "ok")) if is_first => {}
             Some(("unpack", reason)) if is_first => self.unpack = Err(reason.to_owned()),
             Some(("ok", name)) if !is_first => {
-                self.results.push(RefResult { name: name.to_owned(), refused: None });
+                self.results.push(RefResult { name: name.to_owned(), rejection: None });
             }
             Some(("ng", rest)) if !is_first => {
                 let (name, reason) = rest.split_once(' ').unwrap_or((rest, "no reason given"));
-                let refused = Some(reason.to_owned());
-                self.results.push(RefResult { name: name.to_owned(), refused });
+                let rejection = Some(reason.to_owned());
+                self.results.push(RefResult { name: name.to_owned(), rejection });
             }
             _ => return Err(Error::unexpected(line)),
         }
@@ -104,14 +104,14 @@ impl PushReport {
 /// Decodes an `ls-refs` response into full ref names and their targets.
 ///
 /// # Errors
-/// [`Error::Refused`] if the server sent an `ERR` line, or another error if the response is invalid.
+/// [`Error::Rejected`] if the server sent an `ERR` line, or another error if the response is invalid.
 pub fn read_refs(input: impl Read) -> Result<Vec<(String, Id)>, Error> {
     let mut lines = PktReader::new(input);
     let mut refs = Vec::new();
     loop {
         match lines.read()? {
             Some(Pkt::Data(line)) => {
-                not_refused(line)?;
+                check_err_line(line)?;
                 refs.push(reference(line)?);
             }
             Some(Pkt::Flush) => return Ok(refs),
@@ -121,9 +121,9 @@ pub fn read_refs(input: impl Read) -> Result<Vec<(String, Id)>, Error> {
     }
 }
 
-fn not_refused(line: &[u8]) -> Result<(), Error> {
+fn check_err_line(line: &[u8]) -> Result<(), Error> {
     match line.strip_prefix(b"ERR ") {
-        Some(reason) => Err(Error::Refused(String::from_utf8_lossy(reason).into_owned())),
+        Some(reason) => Err(Error::Rejected(String::from_utf8_lossy(reason).into_owned())),
         None => Ok(()),
     }
 }
@@ -176,10 +176,10 @@ mod tests {
     fn err_line_is_returned_as_an_error() {
         let mut body = Vec::new();
         pkt::line(&mut body, "ERR not our ref");
-        for refused in
+        for rejection in
             [SidebandReader::of_pack(&body[..]).map(|_| ()), read_refs(&body[..]).map(|_| ())]
         {
-            let Err(Error::Refused(reason)) = refused else { panic!("no reason") };
+            let Err(Error::Rejected(reason)) = rejection else { panic!("no reason") };
             assert_eq!(reason, "not our ref");
         }
     }
@@ -187,8 +187,8 @@ mod tests {
     #[test]
     fn status_report_round_trips() {
         let request = PushRequest { reporting: Reporting::Status, ..Default::default() };
-        let refused = Some("fetch first".to_owned());
-        let results = [RefResult { name: "refs/heads/boot".into(), refused }];
+        let rejection = Some("fetch first".to_owned());
+        let results = [RefResult { name: "refs/heads/boot".into(), rejection }];
         let body = report(&request, Ok(()), &results, "");
         let read = PushReport::parse(&body).unwrap();
         assert_eq!(read, PushReport { unpack: Ok(()), results: results.to_vec() });

@@ -79,7 +79,7 @@ impl Repairer {
     pub async fn check_suspects_loop(&self) {
         let mut checked: HashMap<SubclusterName, Instant> = HashMap::new();
         loop {
-            for name in self.machine.store.suspected_damage().wait().await {
+            for name in self.machine.store.suspected_corruption().wait().await {
                 checked.retain(|_, at| at.elapsed() < SUSPECT_INTERVAL);
                 if checked.insert(name.clone(), Instant::now()).is_none()
                     && !self.check_and_log(name.as_str()).await

@@ -35,10 +35,10 @@ impl StateMachine {
         let set = self.blocking(name, move |store, name| {
             repair::bring_online(store, name, &refs, &overrides)
         });
-        let RepairedRefs { lost, by_hand } = set.await?;
+        let RepairedRefs { lost, manual } = set.await?;
         repaired.damaged.extend(lost);
         repaired.damaged.dedup();
-        if !repaired.log(name) && !by_hand.is_empty() {
+        if !repaired.log(name) && !manual.is_empty() {
             log_manual_change(name);
         }
         Ok(())
@@ -79,7 +79,7 @@ impl StateMachine {
             // The disk may be rejecting writes, so keep serving what it has.
             return Ok(None);
         }
-        let damaged = self.blocking(name, repair::isolate_damaged_files).await?;
+        let damaged = self.blocking(name, repair::isolate_corrupt_files).await?;
         let fetched_from = self.fetch_missing(name, refs).await?;
         Ok(Some(RepairedFiles { damaged, fetched_from }))
     }

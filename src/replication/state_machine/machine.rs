@@ -119,7 +119,7 @@ impl StateMachine {
     fn install(&self, meta: SnapshotMeta<u64, MemberInfo>, state: State) -> io::Result<()> {
         for SubclusterState { name, refs, overrides } in &state.subcluster_states() {
             let restored = repair::restore(&self.store, name, refs, overrides).or_else(|_| {
-                repair::isolate_damaged_files(&self.store, name)?;
+                repair::isolate_corrupt_files(&self.store, name)?;
                 repair::bring_online(&self.store, name, refs, overrides).map(drop)
             });
             restored.map_err(io::Error::other)?;

@@ -43,7 +43,7 @@ impl StateMachine {
         let Some(pack) = change.pack().map(str::to_owned) else { return };
         let inbox = self.inbox.clone();
         // If this fails, the entry fails too, which is logged and retried.
-        let _ = task::spawn_blocking(move || inbox.remove_if_damaged(&pack)).await;
+        let _ = task::spawn_blocking(move || inbox.remove_if_corrupt(&pack)).await;
     }
 
     async fn has_pack(&self, change: &SubclusterChange) -> bool {

@@ -52,7 +52,7 @@ pub(crate) fn check_for_manual_changes(
     };
     let subcluster = local.machine.store.get(&change.subcluster)?;
     if local.machine.state.now().has_subcluster(&change.subcluster)
-        && !subcluster.is_changed_by_hand(updates)?
+        && !subcluster.is_changed_manually(updates)?
     {
         return Ok(());
     }
@@ -101,7 +101,7 @@ async fn check_adopted(local: &Member, change: &Command) {
     }
     let (store, name) = (local.machine.store.clone(), subcluster.clone());
     let checked =
-        task::spawn_blocking(move || ecconfigd_repository::check_made(&store, &name, old, new))
+        task::spawn_blocking(move || ecconfigd_repository::check_applied(&store, &name, old, new))
             .await;
     if let Ok(Ok(Findings { summary: found, .. })) = checked
         && !found.is_empty()

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::FetchRequest;
-use ecconfigd_repository::{Error, FetchAnswer, Inbox, PushedPack, Spool, Store};
+use ecconfigd_repository::{Error, FetchResponse, Inbox, PushedPack, Spool, Store};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
 use tokio::task;
@@ -63,7 +63,7 @@ pub async fn send_objects(
         let work = move || subcluster.fetch(&request, None, &dir, &|| true);
         match task::spawn_blocking(work).await.map_err(unavailable)? {
             Err(Error::InProgress(making)) => making.finished().await,
-            Ok(FetchAnswer { pack, .. }) => {
+            Ok(FetchResponse { pack, .. }) => {
                 let pack = pack.unwrap_or(Spool::Memory(Default::default()));
                 return Ok(Response::new(body::spool(pack)));
             }

@@ -17,7 +17,7 @@ pub(crate) fn author_name(commit: &Commit<'_>) -> String {
     name.chars().take(MAX_NAME).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-pub(crate) fn is_of_account(author: &str, account: &str) -> bool {
+pub(crate) fn matches_account(author: &str, account: &str) -> bool {
     author.eq_ignore_ascii_case(account)
 }
 
@@ -52,7 +52,7 @@ pub fn logged_pushers(subcluster: &Subcluster, count: usize) -> Result<Vec<(Id, 
             let Some((before, last)) = range.filter(|_| is_push) else { continue };
             for revision in before.max(oldest) + 1..=last {
                 let Some(id) = subcluster.revision_commit(revision) else { break };
-                if !is_of_account(&author_name(&repository.find_commit(id)?), account) {
+                if !matches_account(&author_name(&repository.find_commit(id)?), account) {
                     pushers.push((id.into(), account.to_owned()));
                 }
             }

@@ -21,11 +21,11 @@ pub fn history(
     path: &str,
     count: usize,
 ) -> Result<(Vec<u64>, u64), Error> {
-    let begun = Instant::now();
+    let started = Instant::now();
     subcluster.read(|repository| {
         let (mut found, mut revision) = (Vec::new(), newest);
         let mut object = object_at(subcluster, repository, revision, path)?;
-        while revision > 0 && found.len() < count && begun.elapsed() < TIME_LIMIT {
+        while revision > 0 && found.len() < count && started.elapsed() < TIME_LIMIT {
             let before = object_at(subcluster, repository, revision - 1, path)?;
             found.extend((before != object || path.is_empty()).then_some(revision));
             (object, revision) = (before, revision - 1);
@@ -39,12 +39,12 @@ pub fn history(
 /// # Errors
 /// [`Error::NotFound`] if the revision does not exist.
 pub fn blame(subcluster: &Subcluster, newest: u64, path: &str) -> Result<Vec<Option<u64>>, Error> {
-    let (begun, mut next) = (Instant::now(), newest);
+    let (started, mut next) = (Instant::now(), newest);
     let mut file = content(subcluster, newest, path)?;
     let mut blamed = vec![None; file.text().lines().count()];
     // Maps each line of the current version to its line in the newest version.
     let mut lines: Vec<Option<usize>> = (0..blamed.len()).map(Some).collect();
-    while blamed.contains(&None) && begun.elapsed() < TIME_LIMIT {
+    while blamed.contains(&None) && started.elapsed() < TIME_LIMIT {
         let Some(revision) = history(subcluster, next, path, 1)?.0.pop() else { break };
         let before = content(subcluster, revision - 1, path)?;
         lines = undo(before.text(), file.text(), &lines, |line| blamed[line] = Some(revision))?;

@@ -12,5 +12,5 @@ pub use files::{BrowsedPath, MAX_TEXT, content};
 pub use history::{blame, history};
 pub(crate) use revision::commit_of;
 pub(super) use revision::patch;
-pub use revision::{RevisionFacts, changed_files, facts, patch_between, signature};
+pub use revision::{RevisionInfo, changed_files, facts, patch_between, signature};
 pub use search::{SearchHit, search};

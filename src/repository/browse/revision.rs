@@ -13,7 +13,7 @@ const MAX_MESSAGE: usize = 8 << 10;
 
 /// The commit metadata of a revision.
 #[derive(Clone, Debug)]
-pub struct RevisionFacts {
+pub struct RevisionInfo {
     /// The revision number.
     pub number: u64,
     /// The commit ID.
@@ -26,7 +26,7 @@ pub struct RevisionFacts {
     pub message: String,
 }
 
-impl RevisionFacts {
+impl RevisionInfo {
     /// The first line of the message, truncated.
     pub fn subject(&self) -> String {
         self.message.lines().next().unwrap_or_default().chars().take(200).collect()
@@ -37,7 +37,7 @@ impl RevisionFacts {
 ///
 /// # Errors
 /// [`Error::NotFound`] if the revision does not exist.
-pub fn facts(subcluster: &Subcluster, number: u64) -> Result<RevisionFacts, Error> {
+pub fn facts(subcluster: &Subcluster, number: u64) -> Result<RevisionInfo, Error> {
     let id = commit_of(subcluster, number)?;
     subcluster.read(|repository| {
         let commit = repository.find_commit(id)?;
@@ -48,7 +48,7 @@ pub fn facts(subcluster: &Subcluster, number: u64) -> Result<RevisionFacts, Erro
         let message = commit.message_bytes();
         let message =
             encoding.decode(&message[..message.len().min(MAX_MESSAGE)]).0.trim().to_owned();
-        Ok(RevisionFacts {
+        Ok(RevisionInfo {
             number,
             commit: id.into(),
             author: author_name(&commit),
@@ -109,15 +109,15 @@ pub(crate) fn patch(
     let mut options = DiffOptions::new();
     options.max_size(MAX_PATCH as i64);
     let diff = repository.diff_tree_to_tree(before.as_ref(), Some(&after), Some(&mut options))?;
-    let (mut patch, mut is_whole) = (String::new(), true);
+    let (mut patch, mut is_complete) = (String::new(), true);
     let printed = diff.print(DiffFormat::Patch, |_, _, line| {
         patch.extend(Some(line.origin()).filter(|sign| "+- ".contains(*sign)));
         patch.push_str(&String::from_utf8_lossy(line.content()));
-        is_whole &= line.origin() != 'B';
+        is_complete &= line.origin() != 'B';
         patch.len() <= MAX_PATCH
     });
     match patch.len() > MAX_PATCH {
         true => Ok((patch, false)),
-        false => Ok(printed.map(|()| (patch, is_whole))?),
+        false => Ok(printed.map(|()| (patch, is_complete))?),
     }
 }

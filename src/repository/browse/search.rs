@@ -31,13 +31,13 @@ pub fn search(
     directory: &str,
     wanted: &str,
 ) -> Result<(Vec<SearchHit>, bool), Error> {
-    let (begun, wanted) = (Instant::now(), wanted.to_lowercase());
+    let (started, wanted) = (Instant::now(), wanted.to_lowercase());
     subcluster.read(|repository| {
         let top = object_at(subcluster, repository, revision, directory)?;
         let (mut hits, mut rest) =
             (Vec::new(), Vec::from_iter(top.map(|id| (directory.to_owned(), id))));
         while hits.len() <= MAX_HITS
-            && begun.elapsed() < TIME_LIMIT
+            && started.elapsed() < TIME_LIMIT
             && let Some((path, id)) = rest.pop()
         {
             match BrowsedPath::read(repository, id)? {
@@ -45,9 +45,9 @@ pub fn search(
                 file => hits.extend(hits_in(&path, file.text(), &wanted).take(MAX_HITS + 1)),
             }
         }
-        let is_whole = rest.is_empty() && hits.len() <= MAX_HITS;
+        let is_complete = rest.is_empty() && hits.len() <= MAX_HITS;
         hits.truncate(MAX_HITS);
-        Ok((hits, is_whole))
+        Ok((hits, is_complete))
     })
 }
 

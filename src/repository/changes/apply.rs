@@ -8,7 +8,7 @@ use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository, Transaction};
 use serde::{Deserialize, Serialize};
 
-use super::journal::{self, JournalEntry};
+use super::intent_record::{self, IntentRecord};
 use super::write_refs::{self, check_name_conflicts, commit_refs};
 use crate::refs::snapshot::ref_on_disk;
 use crate::subclusters::SubclusterWriter;
@@ -92,7 +92,7 @@ impl SubclusterWriter<'_> {
         let tips: Vec<Oid> = self.snapshot().commits().collect();
         self.segments.note_change(updates, &tips, quarantine);
         // Schedule this last: overdue maintenance may start immediately and would miss the change.
-        self.needs_upkeep();
+        self.schedule_maintenance();
         self.publish_updates(updates)
     }
 
@@ -130,8 +130,8 @@ impl SubclusterWriter<'_> {
         let reserve =
             several.then(|| DiskReserve::allocate(self.path(), updates.len())).transpose()?;
         if several {
-            let entry = JournalEntry { change: change.clone(), author: author.clone() };
-            journal::write(self.path(), &entry)?;
+            let entry = IntentRecord { change: change.clone(), author: author.clone() };
+            intent_record::write(self.path(), &entry)?;
         }
         let result = commit_refs(repository, transaction, updates, author);
         if result.is_err() {
@@ -141,7 +141,7 @@ impl SubclusterWriter<'_> {
                 self.publish_refs_on_disk(repository)?;
             }
         }
-        if several && let Err(error) = journal::clear(self.path()) {
+        if several && let Err(error) = intent_record::clear(self.path()) {
             tracing::error!(subcluster = %self.name(), "cannot remove the intent record of a completed ref update: {error}");
         }
         result
@@ -150,7 +150,7 @@ impl SubclusterWriter<'_> {
     /// Rolls back a failed update, and returns whether all refs have their old values again. libgit2 writes the refs of
     /// a transaction one by one and does not undo them on failure (`git_transaction_commit` in transaction.c).
     fn roll_back(&self, repository: &Repository, updates: &[RefUpdate], author: &Author) -> bool {
-        let mut all_back = true;
+        let mut all_restored = true;
         for update in updates.iter().map(RefUpdate::reversed) {
             let written = ref_on_disk(repository, &update.name).is_ok_and(|now| now == update.old);
             if !written || update.old == update.new {
@@ -160,7 +160,7 @@ impl SubclusterWriter<'_> {
             let undone = write_refs::lock_and_compare(repository, undo)
                 .and_then(|t| commit_refs(repository, t, undo, author));
             if let Err(error) = undone {
-                all_back = false;
+                all_restored = false;
                 let name = self.name();
                 tracing::error!(
                     subcluster = %name,
@@ -171,7 +171,7 @@ impl SubclusterWriter<'_> {
                 );
             }
         }
-        all_back
+        all_restored
     }
 }
 

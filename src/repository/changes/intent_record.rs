@@ -17,7 +17,7 @@ pub(crate) const FILE: &str = "ecconfigd-entry.json";
 
 /// The change that is being written.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct JournalEntry {
+pub(crate) struct IntentRecord {
     #[serde(flatten)]
     pub(crate) change: RefTransaction,
     #[serde(flatten)]
@@ -25,13 +25,13 @@ pub(crate) struct JournalEntry {
 }
 
 /// Writes the record durably.
-pub(crate) fn write(repository: &Path, entry: &JournalEntry) -> Result<(), Error> {
+pub(crate) fn write(repository: &Path, entry: &IntentRecord) -> Result<(), Error> {
     let content = serde_json::to_vec(entry).expect("an intent record always serializes");
     Ok(files::replace(&repository.join(FILE), &content, FILE_MODE, None)?)
 }
 
 /// Reads the record of an interrupted update, if there is one.
-pub(crate) fn read(repository: &Path) -> Result<Option<JournalEntry>, Error> {
+pub(crate) fn read(repository: &Path) -> Result<Option<IntentRecord>, Error> {
     match fs::read(repository.join(FILE)) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(e) => Err(e.into()),
@@ -49,7 +49,7 @@ pub(crate) fn complete_interrupted(
     subcluster: &Subcluster,
     repository: &Repository,
 ) -> Result<(), Error> {
-    let Some(JournalEntry { mut change, author }) = read(subcluster.path())? else {
+    let Some(IntentRecord { mut change, author }) = read(subcluster.path())? else {
         return Ok(());
     };
     // Skip the refs that were already written.

@@ -5,7 +5,7 @@
 
 mod apply;
 pub(super) mod early_visibility;
-pub(super) mod journal;
+pub(super) mod intent_record;
 mod operations;
 pub(super) mod overrides;
 pub(super) mod pack_batch;

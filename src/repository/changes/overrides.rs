@@ -12,11 +12,11 @@ use crate::{Applied, Error, FILE_MODE, Overrides};
 pub(crate) const FILE: &str = "ecconfigd-orders.json";
 
 pub(crate) fn read(repository: &Path) -> Result<Overrides, Error> {
-    let damaged = |error| io::Error::new(io::ErrorKind::InvalidData, format!("{FILE}: {error}"));
+    let corrupt = |error| io::Error::new(io::ErrorKind::InvalidData, format!("{FILE}: {error}"));
     match fs::read(repository.join(FILE)) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(Overrides::default()),
         Err(e) => Err(e.into()),
-        Ok(content) => Ok(serde_json::from_slice(&content).map_err(damaged)?),
+        Ok(content) => Ok(serde_json::from_slice(&content).map_err(corrupt)?),
     }
 }
 

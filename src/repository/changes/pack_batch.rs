@@ -35,9 +35,9 @@ impl Subcluster {
     /// If a pack is damaged, or the new one cannot be written.
     pub fn publish_batch(&self, packs: &[InlinePack]) -> Result<(), Error> {
         let packs: Vec<_> = packs.iter().map(InlinePack::indexed).collect();
-        let damaged = || Error::BadPack("a pack in the raft log is corrupt".into());
-        let merged = merge(&packs).ok_or_else(damaged)?;
-        let _one_at_a_time = self.writer();
+        let corrupt = || Error::BadPack("a pack in the raft log is corrupt".into());
+        let merged = merge(&packs).ok_or_else(corrupt)?;
+        let _guard = self.writer();
         merged.publish(&self.objects(), |_| Ok(()))?;
         self.note_pack(&merged.name());
         *self.batched_packs.names() = packs.iter().map(|pack| pack.name()).collect();

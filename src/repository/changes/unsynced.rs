@@ -44,7 +44,8 @@ impl UnsyncedFiles {
 
     pub(crate) fn note_pack(&self, pack: &str) {
         let directory = self.repository.join("objects/pack");
-        let files = ["pack", "idx"].map(|ending| directory.join(format!("pack-{pack}.{ending}")));
+        let files =
+            ["pack", "idx"].map(|extension| directory.join(format!("pack-{pack}.{extension}")));
         self.paths.lock().extend(files.into_iter().chain([directory]));
     }
 

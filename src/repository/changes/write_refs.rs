@@ -8,7 +8,7 @@ use git2::{ErrorCode, Repository, Transaction};
 
 use crate::changes::signature;
 use crate::refs::snapshot::ref_on_disk;
-use crate::refs::{lock_retry, ref_log};
+use crate::refs::{lock_retry, reflog};
 use crate::{Author, Error, RefUpdate, Snapshot};
 
 /// Rejects directory/file conflicts between ref names, such as `a` and `a/b`.
@@ -74,7 +74,7 @@ pub(crate) fn commit_refs(
         }
     }
     transaction.commit().map_err(|error| lock_error(error, "packed-refs"))?;
-    updates.iter().for_each(|update| ref_log::append_update(repository, update, &who));
+    updates.iter().for_each(|update| reflog::append_update(repository, update, &who));
     Ok(())
 }
 

@@ -12,7 +12,7 @@ const MAX_SHOWN: usize = 10;
 /// Maximum size of the rendered diagnostics, in bytes.
 pub const MAX_FINDINGS: usize = 8 << 10;
 /// Maximum length of a diagnostic's message in the summary, in characters.
-const MAX_SENTENCE: usize = 200;
+const MAX_SUMMARY_MESSAGE: usize = 200;
 
 /// The result of validating a change to the live configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,13 +33,13 @@ impl Findings {
         found.iter().for_each(|found| METRICS.validation.count(found.diagnostic.severity.into()));
         found.sort_by_key(|found| std::cmp::Reverse(found.diagnostic.severity));
         let Some(worst) = found.first() else { return Self::default() };
-        let mut summary = sentence(worst, files);
+        let mut summary = summarize(worst, files);
         if let more @ 1.. = found.len() - 1 {
             summary.push_str(&format!(" (and {more} more)"));
         }
         let shown =
             Report { diagnostics: found.iter().take(MAX_SHOWN).copied().cloned().collect() };
-        let mut text = cut(human(&shown, &|path| files.content(path)));
+        let mut text = truncate(human(&shown, &|path| files.content(path)));
         if let Some(more @ 1..) = found.len().checked_sub(MAX_SHOWN) {
             text.push_str(&format!("and {more} more\n"));
         }
@@ -56,12 +56,12 @@ impl Findings {
     }
 
     /// Adds the problems that the change causes in another subcluster. They do not reject the change.
-    pub(super) fn add_of(&mut self, subcluster: &str, other: Self) {
+    pub(super) fn add_from(&mut self, subcluster: &str, other: Self) {
         if other.summary.is_empty() {
             return;
         }
         let text = format!("{}In subcluster {subcluster}:\n{}", self.text, other.text);
-        self.text = cut(text);
+        self.text = truncate(text);
         if self.summary.is_empty() {
             self.summary = format!("in subcluster {subcluster}: {}", other.summary);
         }
@@ -73,7 +73,7 @@ impl Findings {
 }
 
 /// Truncates the text at a line boundary and replaces control characters.
-fn cut(text: String) -> String {
+fn truncate(text: String) -> String {
     let text = text.replace(|c: char| c.is_control() && c != '\n', " ");
     let mut end = 0;
     for line in text.split_inclusive('\n') {
@@ -86,10 +86,13 @@ fn cut(text: String) -> String {
 }
 
 /// Formats a diagnostic on one line: `default/ecelerity.conf, line 2: ...`.
-fn sentence(FileDiagnostic { file, diagnostic }: &FileDiagnostic, files: &SiteFiles<'_>) -> String {
+fn summarize(
+    FileDiagnostic { file, diagnostic }: &FileDiagnostic,
+    files: &SiteFiles<'_>,
+) -> String {
     let bytes = files.content(file).unwrap_or_default();
     let Position { line, .. } = Position::of(diagnostic.span.start, &decode(&bytes).0);
-    let message = diagnostic.message.chars().take(MAX_SENTENCE);
+    let message = diagnostic.message.chars().take(MAX_SUMMARY_MESSAGE);
     let message: String = message.map(|c| if c.is_control() { ' ' } else { c }).collect();
     format!("{file}, line {line}: {message}")
 }

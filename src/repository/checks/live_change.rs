@@ -16,7 +16,7 @@ use crate::{Error, Store, Subcluster};
 const MAX_EARLIER: usize = 1_000;
 
 /// Maximum number of changed files that are validated in isolation.
-const MAX_ALONE: usize = 20;
+const MAX_ISOLATED_FILES: usize = 20;
 
 pub(crate) struct LiveChange<'a> {
     pub(crate) store: &'a Store,
@@ -72,12 +72,12 @@ impl LiveChange<'_> {
         let old = RevisionTree::of(self.repository, self.old)?;
         let new = RevisionTree::of(self.repository, self.new)?;
         let is_global = self.subcluster.name().as_str() == GLOBAL;
-        if !self.concerns_checks(old, new, is_global)? {
+        if !self.needs_validation(old, new, is_global)? {
             return Ok(Findings::default());
         }
         let mut findings = match is_global {
             false => with_global(self.store, |global| self.check_subcluster(old, new, global))?,
-            true => self.judge_global(old, new)?,
+            true => self.check_global(old, new)?,
         };
         if findings.has_errors && self.is_rollback(new)? {
             findings.has_errors = false;
@@ -89,7 +89,7 @@ impl LiveChange<'_> {
     }
 
     /// Whether the change modifies a file that is validated, or deletes a file that others may refer to.
-    fn concerns_checks(
+    fn needs_validation(
         &self,
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
@@ -97,11 +97,10 @@ impl LiveChange<'_> {
     ) -> Result<bool, Error> {
         let dir = if is_global { format!("{GLOBAL}/") } else { String::new() };
         let tree = new.tree.map(|tree| self.repository.find_tree(tree)).transpose()?;
-        let is_there =
-            |path: &str| tree.as_ref().is_some_and(|t| t.get_path(path.as_ref()).is_ok());
+        let exists = |path: &str| tree.as_ref().is_some_and(|t| t.get_path(path.as_ref()).is_ok());
         let paths = changed_paths(self.repository, old.tree, new.tree)?;
         let concerns =
-            |path: &String| Format::of(&format!("{dir}{path}")).is_some() || !is_there(path);
+            |path: &String| Format::of(&format!("{dir}{path}")).is_some() || !exists(path);
         Ok(paths.iter().any(concerns))
     }
 
@@ -115,7 +114,7 @@ impl LiveChange<'_> {
         if policy.is_off() {
             return Ok(Findings::default());
         }
-        if let Some(findings) = self.judge_alone(old, new, policy)? {
+        if let Some(findings) = self.check_in_isolation(old, new, policy)? {
             return Ok(findings);
         }
         let list = |own| SiteFiles::list(Some(own), global, &self.store.checks.examined_files);
@@ -127,14 +126,14 @@ impl LiveChange<'_> {
 
     /// Validates only the changed files, if the change cannot affect any others. Most changes qualify, and there may be
     /// thousands of other files.
-    fn judge_alone(
+    fn check_in_isolation(
         &self,
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
         policy: &ValidationSettings,
     ) -> Result<Option<Findings>, Error> {
         let paths = changed_paths(self.repository, old.tree, new.tree)?;
-        if paths.len() > MAX_ALONE {
+        if paths.len() > MAX_ISOLATED_FILES {
             return Ok(None);
         }
         let analysis = &self.store.checks.examined_files;
@@ -153,7 +152,7 @@ impl LiveChange<'_> {
 
     /// Validates a change to `global` under the previous settings. Problems that it causes in other subclusters are
     /// only reported, because those may have different administrators.
-    fn judge_global(
+    fn check_global(
         &self,
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
@@ -176,7 +175,7 @@ impl LiveChange<'_> {
                 let (before, after) = (site(old)?, site(new)?);
                 let mut report = compare(&before, &after, policy)?;
                 report.diagnostics.retain(|found| !found.file.starts_with("global/"));
-                findings.add_of(name.as_str(), Findings::new(&report, &after));
+                findings.add_from(name.as_str(), Findings::new(&report, &after));
                 Ok(())
             })?;
         }

@@ -16,7 +16,7 @@ mod whole_subcluster;
 
 pub use findings::{Findings, MAX_FINDINGS};
 pub(super) use live_change::LiveChange;
-pub use whole_subcluster::{WholeReport, check_made, check_new};
+pub use whole_subcluster::{SubclusterReport, check_applied, check_new};
 
 use std::sync::Arc;
 
@@ -47,14 +47,14 @@ type FileKey = (Format, Oid);
 
 /// Caches per-file results by content. A change leaves most files untouched, and many subclusters share files.
 pub(crate) struct ExaminedFiles {
-    kept: BoundedCache<FileKey, Arc<FileAnalysis>>,
+    cache: BoundedCache<FileKey, Arc<FileAnalysis>>,
     /// Held while a file is parsed, to limit peak memory use.
-    one_at_a_time: Mutex<()>,
+    parse_lock: Mutex<()>,
 }
 
 impl Default for ExaminedFiles {
     fn default() -> Self {
-        Self { kept: BoundedCache::new(MAX_EXAMINED_BYTES), one_at_a_time: Mutex::default() }
+        Self { cache: BoundedCache::new(MAX_EXAMINED_BYTES), parse_lock: Mutex::default() }
     }
 }
 
@@ -65,19 +65,19 @@ impl ExaminedFiles {
         repository: &Repository,
         blob: Oid,
     ) -> Result<Arc<FileAnalysis>, Error> {
-        if let Some(analysis) = self.kept.get(&(format, blob)) {
+        if let Some(analysis) = self.cache.get(&(format, blob)) {
             return Ok(analysis);
         }
         let odb = repository.odb()?;
         let analysis = match analyze_oversized(format, odb.read_header(blob)?.0) {
             Some(too_large) => too_large,
             None => {
-                let _one_at_a_time = self.one_at_a_time.lock();
+                let _guard = self.parse_lock.lock();
                 analyze(format, odb.read(blob)?.data())
             }
         };
         let (bytes, analysis) = (OVERHEAD + analysis.size(), Arc::new(analysis));
-        self.kept.insert((format, blob), analysis.clone(), bytes);
+        self.cache.insert((format, blob), analysis.clone(), bytes);
         Ok(analysis)
     }
 }

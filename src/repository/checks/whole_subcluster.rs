@@ -18,7 +18,7 @@ use crate::{BOOT, Error, PreparedChange, Store, SubclusterName, active_settings}
 
 /// The diagnostics for an entire subcluster, with the content of the files that they refer to.
 #[derive(Debug, Default)]
-pub struct WholeReport {
+pub struct SubclusterReport {
     /// The diagnostics.
     pub report: Report,
     /// Why the latest settings could not be used.
@@ -26,7 +26,7 @@ pub struct WholeReport {
     contents: BTreeMap<String, Vec<u8>>,
 }
 
-impl WholeReport {
+impl SubclusterReport {
     /// The content of a file that a diagnostic refers to.
     pub fn content(&self, path: &str) -> Option<Vec<u8>> {
         self.contents.get(path).cloned()
@@ -94,7 +94,7 @@ pub fn check_new(
 ///
 /// # Errors
 /// If the subcluster or a file cannot be read.
-pub fn check_made(store: &Store, name: &str, old: Id, new: Id) -> Result<Findings, Error> {
+pub fn check_applied(store: &Store, name: &str, old: Id, new: Id) -> Result<Findings, Error> {
     let (subcluster, active) = (store.get(name)?, active_settings(store)?);
     subcluster.read(|repository| {
         // After a manual ref update, the old commit may have been pruned.

@@ -2,9 +2,9 @@
 //!
 //! Packs are assembled from `segments` where possible, and otherwise built from the selected objects.
 
-pub(super) mod answer;
 mod negotiator;
+pub(super) mod response;
 pub(super) mod selection;
 mod shallow;
 
-pub use answer::FetchAnswer;
+pub use response::FetchResponse;

@@ -46,7 +46,7 @@ impl ObjectLookup for Negotiator<'_> {
         self.odb.exists_ext(id.into(), OdbLookupFlags::NO_REFRESH)
     }
 
-    fn is_enough(&mut self, common: &[Id]) -> bool {
+    fn is_ready(&mut self, common: &[Id]) -> bool {
         if common.is_empty() || self.steps == 0 {
             return false;
         }

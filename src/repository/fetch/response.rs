@@ -4,18 +4,20 @@ use std::collections::HashSet;
 use std::io::Write;
 use std::path::Path;
 
-use ecconfigd_git::protocol::{BatchEnd, FetchRequest, Filter, Negotiated, answer_v0, answer_v2};
+use ecconfigd_git::protocol::{
+    BatchEnd, FetchRequest, Filter, Negotiated, negotiate_v0, negotiate_v2,
+};
 use git2::{Oid, Repository};
 
 use super::negotiator::Negotiator;
 use super::selection::{Selection, Wants, annotated_tags};
-use super::shallow::{self, Cut};
+use super::shallow::{self, ShallowBoundary};
 use crate::segments::SegmentQuery;
 use crate::spool::SpoolWriter;
 use crate::{Error, Snapshot, Spool, Subcluster};
 
 /// The response to a fetch request.
-pub struct FetchAnswer {
+pub struct FetchResponse {
     /// The pkt-lines that precede the pack.
     pub lines: Vec<u8>,
     /// The pack, if any, without side-band framing.
@@ -36,7 +38,7 @@ impl Subcluster {
         end: Option<BatchEnd>,
         spool_dir: &Path,
         should_continue: &dyn Fn() -> bool,
-    ) -> Result<FetchAnswer, Error> {
+    ) -> Result<FetchResponse, Error> {
         let snapshot = self.snapshot();
         self.read(|repository| {
             let fetch = Fetch {
@@ -60,11 +62,12 @@ struct Fetch<'a> {
 }
 
 impl Fetch<'_> {
-    fn respond(&self, end: Option<BatchEnd>, spool_dir: &Path) -> Result<FetchAnswer, Error> {
+    fn respond(&self, end: Option<BatchEnd>, spool_dir: &Path) -> Result<FetchResponse, Error> {
         let wants = self.request.wants.iter().map(|&id| Oid::from(id));
         let wants = Wants::sort(self.repository, wants)?;
-        let cut = shallow::cut(self.repository, self.request, &wants.commits, self.snapshot)?;
-        let negotiated = self.negotiate(&wants, cut.as_ref(), end)?;
+        let boundary =
+            shallow::boundary(self.repository, self.request, &wants.commits, self.snapshot)?;
+        let negotiated = self.negotiate(&wants, boundary.as_ref(), end)?;
         let FetchRequest { wants: wanted, haves, shallow, filter, .. } = self.request;
         tracing::trace!(
             subcluster = %self.subcluster.name(),
@@ -76,26 +79,26 @@ impl Fetch<'_> {
             if negotiated.pack_follows { "sending pack" } else { "negotiation continues" },
         );
         let pack = match negotiated.pack_follows {
-            true => Some(self.pack(&wants, cut.as_ref(), &negotiated, spool_dir)?),
+            true => Some(self.pack(&wants, boundary.as_ref(), &negotiated, spool_dir)?),
             false => None,
         };
-        Ok(FetchAnswer { lines: negotiated.lines, pack })
+        Ok(FetchResponse { lines: negotiated.lines, pack })
     }
 
     fn negotiate(
         &self,
         wants: &Wants,
-        cut: Option<&Cut>,
+        boundary: Option<&ShallowBoundary>,
         end: Option<BatchEnd>,
     ) -> Result<Negotiated, Error> {
         let mut known = Negotiator::new(self.repository, &wants.commits)?;
-        let update = cut.map(|cut| &cut.update);
+        let update = boundary.map(|boundary| &boundary.update);
         Ok(match end {
-            None => answer_v2(self.request, update, &mut known),
+            None => negotiate_v2(self.request, update, &mut known),
             Some(end) => {
                 // A v0 client expects `shallow` lines only if it requested `deepen`.
                 let update = update.filter(|_| self.request.deepen.is_some());
-                answer_v0(self.request, end, update, &mut known)
+                negotiate_v0(self.request, end, update, &mut known)
             }
         })
     }
@@ -103,20 +106,20 @@ impl Fetch<'_> {
     fn pack(
         &self,
         wants: &Wants,
-        cut: Option<&Cut>,
+        boundary: Option<&ShallowBoundary>,
         negotiated: &Negotiated,
         spool_dir: &Path,
     ) -> Result<Spool, Error> {
         let common: Vec<Oid> = negotiated.common.iter().map(|&id| id.into()).collect();
-        if cut.is_some() || self.request.filter != Filter::ALL || !wants.are_only_commits() {
-            return self.build(wants, cut, &common, spool_dir, self.should_continue);
+        if boundary.is_some() || self.request.filter != Filter::ALL || !wants.are_only_commits() {
+            return self.build(wants, boundary, &common, spool_dir, self.should_continue);
         }
-        let build = || self.build(wants, cut, &common, spool_dir, &|| true);
+        let build = || self.build(wants, boundary, &common, spool_dir, &|| true);
         let tags_of = match self.request.include_tag {
             true => annotated_tags(self.repository, self.snapshot),
             false => Vec::new(),
         };
-        let question = SegmentQuery {
+        let query = SegmentQuery {
             repository: self.repository,
             wants: &wants.commits,
             common: &common,
@@ -126,17 +129,17 @@ impl Fetch<'_> {
             spool_dir,
         };
         let segments = &self.subcluster.segments;
-        let answer = segments.get_pack(&question, build);
+        let response = segments.get_pack(&query, build);
         if segments.is_new_base_requested() {
-            self.subcluster.needs_upkeep();
+            self.subcluster.schedule_maintenance();
         }
-        answer
+        response
     }
 
     fn build(
         &self,
         wants: &Wants,
-        cut: Option<&Cut>,
+        boundary: Option<&ShallowBoundary>,
         common: &[Oid],
         spool_dir: &Path,
         should_continue: &dyn Fn() -> bool,
@@ -146,7 +149,7 @@ impl Fetch<'_> {
         let selection = Selection {
             wants,
             common,
-            cut,
+            boundary,
             client_shallow: &client_shallow,
             filter: self.request.filter,
             include_tag: self.request.include_tag,

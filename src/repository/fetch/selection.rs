@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use ecconfigd_git::protocol::Filter;
 use git2::{ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
-use super::shallow::{self, Cut};
+use super::shallow::{self, ShallowBoundary};
 use crate::objects::tree_walk::{self, TreeVisitor};
 use crate::{Error, Snapshot};
 
@@ -101,11 +101,11 @@ impl Commits {
         Ok(Self { send: walk.collect::<Result<_, _>>()?, available: None })
     }
 
-    fn with_cut_history(
+    fn with_shallow_history(
         repository: &Repository,
         wants: &[Oid],
         common: &[Oid],
-        cut: &Cut,
+        boundary: &ShallowBoundary,
         client_shallow: &HashSet<Oid>,
     ) -> Result<Self, Error> {
         let odb = repository.odb()?;
@@ -113,14 +113,14 @@ impl Commits {
         let common: Vec<Oid> = common.iter().copied().filter(is_commit).collect();
         let mut available = shallow::ancestors(repository, &common, client_shallow)?;
         let mut send = Vec::new();
-        let starts = wants.iter().chain(&cut.uncovered);
+        let starts = wants.iter().chain(&boundary.uncovered);
         let mut stack: Vec<Step> = starts.map(|&id| Step::ParentsFirst(id)).collect();
         while let Some(step) = stack.pop() {
             match step {
                 Step::Visit(id) => send.push(id),
                 Step::ParentsFirst(id) if available.insert(id) => {
                     stack.push(Step::Visit(id));
-                    if !cut.ends.contains(&id) {
+                    if !boundary.ends.contains(&id) {
                         stack.extend(
                             repository.find_commit(id)?.parent_ids().map(Step::ParentsFirst),
                         );
@@ -141,7 +141,7 @@ impl Commits {
 pub(crate) struct Selection<'a> {
     pub(crate) wants: &'a Wants,
     pub(crate) common: &'a [Oid],
-    pub(crate) cut: Option<&'a Cut>,
+    pub(crate) boundary: Option<&'a ShallowBoundary>,
     pub(crate) client_shallow: &'a HashSet<Oid>,
     pub(crate) filter: Filter,
     pub(crate) include_tag: bool,
@@ -157,11 +157,15 @@ impl Selection<'_> {
         add: &mut Add<'_>,
     ) -> Result<Vec<Oid>, Error> {
         let (wants, common) = (&self.wants.commits, self.common);
-        let commits = match self.cut {
+        let commits = match self.boundary {
             None => Commits::with_full_history(repository, wants, common)?,
-            Some(cut) => {
-                Commits::with_cut_history(repository, wants, common, cut, self.client_shallow)?
-            }
+            Some(boundary) => Commits::with_shallow_history(
+                repository,
+                wants,
+                common,
+                boundary,
+                self.client_shallow,
+            )?,
         };
         let tags = match self.include_tag {
             true => annotated_tags(repository, snapshot),
@@ -191,7 +195,7 @@ impl Selection<'_> {
         for &id in self.wants.tags.iter().chain(&self.wants.blobs) {
             add(id, None)?;
         }
-        let uncovered = self.cut.iter().flat_map(|cut| &cut.uncovered);
+        let uncovered = self.boundary.iter().flat_map(|boundary| &boundary.uncovered);
         let named: HashSet<&Oid> = self.wants.commits.iter().chain(uncovered).collect();
         for id in commits.send.iter().filter(|id| self.filter.commits || named.contains(id)) {
             add(*id, None)?;

@@ -11,7 +11,7 @@ use crate::{Error, RefValue, Snapshot};
 
 /// The client's shallow boundary after this fetch.
 #[derive(Debug, Default)]
-pub(crate) struct Cut {
+pub(crate) struct ShallowBoundary {
     /// The `shallow` and `unshallow` lines to send.
     pub(crate) update: ShallowUpdate,
     /// The shallow commits, whose parents are not sent.
@@ -21,12 +21,12 @@ pub(crate) struct Cut {
 }
 
 /// Returns `None` if the client is not shallow and does not ask to be. `wants` must be commits.
-pub(crate) fn cut(
+pub(crate) fn boundary(
     repository: &Repository,
     request: &FetchRequest,
     wants: &[Oid],
     snapshot: &Snapshot,
-) -> Result<Option<Cut>, Error> {
+) -> Result<Option<ShallowBoundary>, Error> {
     let odb = repository.odb()?;
     // Ignore shallow lines that do not name a commit in this repository.
     let is_commit = |&id: &Oid| matches!(odb.read_header(id), Ok((_, ObjectType::Commit)));
@@ -60,23 +60,27 @@ struct Range {
 }
 
 impl Range {
-    fn compare(self, repository: &Repository, client: &HashSet<Oid>) -> Result<Cut, Error> {
-        let mut cut = Cut::default();
+    fn compare(
+        self,
+        repository: &Repository,
+        client: &HashSet<Oid>,
+    ) -> Result<ShallowBoundary, Error> {
+        let mut boundary = ShallowBoundary::default();
         for &id in client {
             if self.inside.contains(&id) {
-                cut.update.unshallow.push(id.into());
-                cut.uncovered.extend(repository.find_commit(id)?.parent_ids());
+                boundary.update.unshallow.push(id.into());
+                boundary.uncovered.extend(repository.find_commit(id)?.parent_ids());
             } else {
-                cut.ends.insert(id);
+                boundary.ends.insert(id);
             }
         }
         for id in self.boundary {
             if !client.contains(&id) {
-                cut.update.shallow.push(id.into());
+                boundary.update.shallow.push(id.into());
             }
-            cut.ends.insert(id);
+            boundary.ends.insert(id);
         }
-        Ok(cut)
+        Ok(boundary)
     }
 }
 

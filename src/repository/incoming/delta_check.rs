@@ -50,12 +50,12 @@ pub(crate) fn check(
     pack: &File,
     entries: &[PackEntry],
     odb: &Odb<'_>,
-    intake: &ReceiveOptions<'_>,
+    options: &ReceiveOptions<'_>,
 ) -> Result<(), Error> {
     if entries.iter().all(|entry| matches!(entry.encoding, Encoding::Full(_))) {
         return Ok(());
     }
-    let mut deltas = Deltas::new(pack, entries, intake);
+    let mut deltas = Deltas::new(pack, entries, options);
     for (number, entry) in entries.iter().enumerate() {
         if let Encoding::Full(kind) = entry.encoding {
             deltas.full(number, kind)?;
@@ -67,7 +67,7 @@ pub(crate) fn check(
 struct Deltas<'a> {
     pack: &'a File,
     entries: &'a [PackEntry],
-    intake: &'a ReceiveOptions<'a>,
+    options: &'a ReceiveOptions<'a>,
     offset_deltas: HashMap<usize, Vec<usize>>,
     ref_deltas: HashMap<Oid, Vec<usize>>,
     ids: HashSet<Oid>,
@@ -75,7 +75,7 @@ struct Deltas<'a> {
 }
 
 impl<'a> Deltas<'a> {
-    fn new(pack: &'a File, entries: &'a [PackEntry], intake: &'a ReceiveOptions<'a>) -> Self {
+    fn new(pack: &'a File, entries: &'a [PackEntry], options: &'a ReceiveOptions<'a>) -> Self {
         let (mut offset_deltas, mut ref_deltas) = (HashMap::new(), HashMap::new());
         for (number, entry) in entries.iter().enumerate() {
             let dependents: &mut Vec<usize> = match entry.encoding {
@@ -88,7 +88,7 @@ impl<'a> Deltas<'a> {
         Self {
             pack,
             entries,
-            intake,
+            options,
             offset_deltas,
             ref_deltas,
             ids: HashSet::new(),
@@ -130,7 +130,7 @@ impl<'a> Deltas<'a> {
                 self.ref_deltas.insert(base, dependents);
                 continue;
             };
-            if length as u64 > self.intake.limits.object {
+            if length as u64 > self.options.limits.object {
                 return Err(Error::BadPack("delta base is too large".into()));
             }
             self.add_id(base)?;
@@ -155,7 +155,7 @@ impl<'a> Deltas<'a> {
             dependents.into_iter().map(|number| (base.clone(), number)).collect();
         drop(base);
         while let Some((base, number)) = left.pop() {
-            if !(self.intake.should_continue)() {
+            if !(self.options.should_continue)() {
                 return Err(Error::Cancelled);
             }
             let delta = self.content(&self.entries[number])?;
@@ -168,10 +168,10 @@ impl<'a> Deltas<'a> {
                 continue;
             }
             let resolved = Rc::new(HeldContent::new(content, &self.held));
-            if self.held.get() > self.intake.limits.held {
+            if self.held.get() > self.options.limits.held {
                 return Err(Error::BadPack(format!(
                     "resolving the deltas needs too much memory (limit {} bytes)",
-                    self.intake.limits.held
+                    self.options.limits.held
                 )));
             }
             left.extend(dependents.into_iter().map(|number| (resolved.clone(), number)));

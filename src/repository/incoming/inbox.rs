@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use ecconfigd_base::files::sync_dir;
 use parking_lot::Mutex;
 
-use crate::repair::damage::is_damaged;
+use crate::repair::corruption::is_corrupt;
 use crate::{Error, PushedPack, Quarantine};
 
 /// The inbox directory. It is next to the repositories so that packs can be hard-linked instead of copied.
@@ -47,9 +47,9 @@ impl Inbox {
     pub fn store(&self, quarantine: &Quarantine) -> Result<(), Error> {
         let Some(pushed) = quarantine.pushed() else { return Ok(()) };
         quarantine.sync()?;
-        for ending in ["idx", "pack"] {
-            let target = self.dir.join(format!("{}.{ending}", stem(pushed)));
-            match fs::hard_link(quarantine.file(ending), &target) {
+        for extension in ["idx", "pack"] {
+            let target = self.dir.join(format!("{}.{extension}", stem(pushed)));
+            match fs::hard_link(quarantine.file(extension), &target) {
                 Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
                     return Err(error.into());
                 }
@@ -116,11 +116,12 @@ impl Inbox {
     ///
     /// # Errors
     /// If a file cannot be read or removed.
-    pub fn remove_if_damaged(&self, pack: &str) -> io::Result<()> {
+    pub fn remove_if_corrupt(&self, pack: &str) -> io::Result<()> {
         let Some(found) = self.find(pack) else { return Ok(()) };
         let index = found.file("idx");
-        let is_lost = !index.exists() || is_damaged(&index)? || is_damaged(&found.file("pack"))?;
-        found.pushed().filter(|_| is_lost).map_or(Ok(()), |pushed| self.remove_pack(pushed))
+        let is_unusable =
+            !index.exists() || is_corrupt(&index)? || is_corrupt(&found.file("pack"))?;
+        found.pushed().filter(|_| is_unusable).map_or(Ok(()), |pushed| self.remove_pack(pushed))
     }
 
     /// Whether the inbox is empty. Returns false if it cannot be listed.
@@ -157,8 +158,8 @@ impl Inbox {
 
     fn remove_pack(&self, pushed: &PushedPack) -> io::Result<()> {
         self.known.lock().remove(&pushed.pack);
-        for ending in ["pack", "idx"] {
-            match fs::remove_file(self.dir.join(format!("{}.{ending}", stem(pushed)))) {
+        for extension in ["pack", "idx"] {
+            match fs::remove_file(self.dir.join(format!("{}.{extension}", stem(pushed)))) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
             }
@@ -245,7 +246,7 @@ mod tests {
         let objects = dir.path().join("objects");
         fs::create_dir_all(objects.join("pack")).unwrap();
         let files = ["pack", "idx"]
-            .map(|ending| objects.join(format!("pack/pack-{}.{ending}", pushed.pack)));
+            .map(|extension| objects.join(format!("pack/pack-{}.{extension}", pushed.pack)));
         inbox.store(&received).unwrap();
         let inline = Quarantine::from_inline(&small, &pushed.pack).unwrap();
         for quarantine in [inbox.find(&pushed.pack).unwrap(), inline] {

@@ -48,7 +48,7 @@ impl InlinePack {
         if !Self::can_inline(quarantine) {
             return Ok(None);
         }
-        let [pack, index] = ["pack", "idx"].map(|ending| fs::read(quarantine.file(ending)));
+        let [pack, index] = ["pack", "idx"].map(|extension| fs::read(quarantine.file(extension)));
         let small =
             Self { objects: *objects, length: *length, pack: pack?.into(), index: index?.into() };
         // A corrupt pack must not enter the log, where every member would read it.
@@ -61,7 +61,7 @@ impl InlinePack {
         if quarantine.inline().is_some() {
             return true;
         }
-        let files = ["pack", "idx"].map(|ending| fs::metadata(quarantine.file(ending)));
+        let files = ["pack", "idx"].map(|extension| fs::metadata(quarantine.file(extension)));
         files.iter().flatten().map(Metadata::len).sum::<u64>() <= MAX_BYTES
     }
 
@@ -166,14 +166,14 @@ mod tests {
         let small = small.unwrap();
         assert!(small.check(&"0".repeat(40)).is_err());
         for at in [0, 20, small.pack.len() - 1] {
-            let mut damaged = small.clone();
-            damaged.pack = flipped(&small.pack, at);
-            assert!(damaged.check(name).is_err(), "byte {at} of the pack");
+            let mut corrupt = small.clone();
+            corrupt.pack = flipped(&small.pack, at);
+            assert!(corrupt.check(name).is_err(), "byte {at} of the pack");
         }
         for at in [0, 1000, small.index.len() - 30, small.index.len() - 1] {
-            let mut damaged = small.clone();
-            damaged.index = flipped(&small.index, at);
-            assert!(damaged.check(name).is_err(), "byte {at} of the index");
+            let mut corrupt = small.clone();
+            corrupt.index = flipped(&small.index, at);
+            assert!(corrupt.check(name).is_err(), "byte {at} of the index");
         }
         assert!(InlinePack { pack: vec![1].into(), ..small }.check(name).is_err());
     }

@@ -18,7 +18,7 @@ pub struct PackLimits {
     /// Maximum total size of the delta bases held in memory, in bytes.
     pub held: u64,
     /// Maximum number of REF_DELTA entries. libgit2 can take quadratic time to resolve them.
-    pub named_bases: usize,
+    pub ref_deltas: usize,
 }
 
 impl PackLimits {
@@ -30,7 +30,7 @@ impl PackLimits {
         unpacked: 8 << 30,
         work: 1 << 40,
         held: 512 << 20,
-        named_bases: MAX_OBJECTS,
+        ref_deltas: MAX_OBJECTS,
     };
     /// The limits for node accounts, which push only their running configuration.
     pub const NODE: Self = Self {
@@ -40,7 +40,7 @@ impl PackLimits {
         unpacked: 256 << 20,
         work: 1 << 30,
         held: 16 << 20,
-        named_bases: 4_096,
+        ref_deltas: 4_096,
     };
     /// The limits for a pack that is indexed in memory. They are lower than the limits of any account.
     pub const IN_MEMORY: Self = Self {
@@ -50,7 +50,7 @@ impl PackLimits {
         unpacked: 128 << 10,
         work: 1 << 20,
         held: 96 << 10,
-        named_bases: 256,
+        ref_deltas: 256,
     };
 }
 

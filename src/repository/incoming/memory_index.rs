@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::io::{self, Read};
 
-use ecconfigd_git::pack_format::{PackWriter, verified, whole_entry};
+use ecconfigd_git::pack_format::{PackWriter, undeltified_entry, verified};
 use flate2::bufread::ZlibDecoder;
 use git2::{ObjectType, Odb, Oid};
 
@@ -40,7 +40,7 @@ pub(crate) fn index(pack: &[u8], odb: &Odb<'_>) -> Option<(InlinePack, Vec<Unpac
         writer.append(object.id, &pack[entry.start as usize..end as usize]);
     }
     for base in bases {
-        writer.append(base.id, &whole_entry(base.kind, &base.content).ok()?);
+        writer.append(base.id, &undeltified_entry(base.kind, &base.content).ok()?);
         objects.push(base);
     }
     let ids: HashSet<Oid> = objects.iter().map(|object| object.id).collect();
@@ -144,10 +144,10 @@ mod tests {
         let pack = pack_of(&[1, 2]);
         let mut indexed = by_libgit2(&pack).indexed();
         for at in 0..pack.len() {
-            let mut damaged = pack.clone();
-            damaged[at] ^= 1;
-            assert!(index(&damaged, &Odb::new().unwrap()).is_none(), "{at}");
-            indexed.pack = damaged.into();
+            let mut corrupt = pack.clone();
+            corrupt[at] ^= 1;
+            assert!(index(&corrupt, &Odb::new().unwrap()).is_none(), "{at}");
+            indexed.pack = corrupt.into();
             assert!(merge(std::slice::from_ref(&indexed)).is_none(), "{at}");
         }
     }

@@ -34,7 +34,7 @@ const TAG: u8 = 4;
 /// A pack that is checked while it is copied.
 pub(crate) struct CheckedPack<'a, R> {
     input: R,
-    intake: &'a ReceiveOptions<'a>,
+    options: &'a ReceiveOptions<'a>,
     /// The number of bytes read so far.
     offset: u64,
     objects: Vec<PackEntry>,
@@ -43,15 +43,15 @@ pub(crate) struct CheckedPack<'a, R> {
     unpacked: u64,
     work: u64,
     /// The worst-case work for REF_DELTA entries with a large base, which is when they all form one chain.
-    named_chain: u64,
-    named_bases: usize,
+    ref_delta_chain: u64,
+    ref_deltas: usize,
     entries: u32,
     header: [u8; 12],
 }
 
 impl<'a, R: BufRead> CheckedPack<'a, R> {
     /// Reads the header of the pack.
-    pub(crate) fn new(mut input: R, intake: &'a ReceiveOptions<'a>) -> Result<Self, Error> {
+    pub(crate) fn new(mut input: R, options: &'a ReceiveOptions<'a>) -> Result<Self, Error> {
         let mut header = [0; 12];
         input.read_exact(&mut header).map_err(|e| match e.kind() {
             ErrorKind::UnexpectedEof => Error::BadPack("missing pack".into()),
@@ -59,23 +59,23 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         })?;
         let [magic @ .., a, b, c, d] = header;
         if !matches!(&magic, b"PACK\0\0\0\x02" | b"PACK\0\0\0\x03") {
-            return Err(damaged("bad signature or unsupported version"));
+            return Err(corrupt("bad signature or unsupported version"));
         }
         let entries = u32::from_be_bytes([a, b, c, d]);
-        let most = intake.limits.objects;
-        if entries as usize > most {
-            return Err(too_much("has too many objects", most as u64, ""));
+        let limit = options.limits.objects;
+        if entries as usize > limit {
+            return Err(limit_exceeded("has too many objects", limit as u64, ""));
         }
         Ok(Self {
             input,
-            intake,
+            options,
             offset: header.len() as u64,
             objects: Vec::new(),
             work_per_entry: Vec::new(),
             unpacked: 0,
             work: 0,
-            named_chain: 0,
-            named_bases: 0,
+            ref_delta_chain: 0,
+            ref_deltas: 0,
             entries,
             header,
         })
@@ -99,18 +99,18 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         self.copy_bytes::<HASH_LEN>(output)?;
         match self.input.fill_buf().map_err(read_error)?.is_empty() {
             true => Ok((self.objects, end)),
-            false => Err(damaged("junk at the end")),
+            false => Err(corrupt("junk at the end")),
         }
     }
 
     fn copy_entry(&mut self, output: &mut impl Write) -> Result<(), Error> {
         let start = self.offset;
         let (kind, length) = self.read_entry_header(output)?;
-        let most = self.intake.limits.object;
+        let limit = self.options.limits.object;
         match kind {
-            COMMIT | TREE | TAG => check_limit(length, MAX_NON_BLOB.min(most))?,
-            BLOB | REF_DELTA | OFS_DELTA => check_limit(length, most)?,
-            _ => return Err(damaged("unknown object type")),
+            COMMIT | TREE | TAG => check_limit(length, MAX_NON_BLOB.min(limit))?,
+            BLOB | REF_DELTA | OFS_DELTA => check_limit(length, limit)?,
+            _ => return Err(corrupt("unknown object type")),
         }
         let mut name = Oid::ZERO_SHA1;
         let base = match kind {
@@ -128,21 +128,21 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         self.add_entry(start, length, base.map_or(Encoding::RefDelta(name), Encoding::OffsetDelta));
         let head = self.copy_content(length, output)?;
         let (base_length, result) = delta_lengths(&head)?;
-        check_limit(base_length.max(result), most)?;
+        check_limit(base_length.max(result), limit)?;
         self.add_unpacked(result)?;
         let base = match base {
             _ if base_length <= MAX_CACHED_OBJECT => base_length,
             Some(base) => self.work_per_entry[base],
             // The base may be any object of the pack, before or after this one.
             None => {
-                self.named_chain = self.named_chain.saturating_add(result.max(base_length));
-                self.named_chain
+                self.ref_delta_chain = self.ref_delta_chain.saturating_add(result.max(base_length));
+                self.ref_delta_chain
             }
         };
-        self.named_bases += usize::from(kind == REF_DELTA);
-        let most = self.intake.limits.named_bases;
-        if self.named_bases > most {
-            return Err(too_much("has too many ref deltas", most as u64, ""));
+        self.ref_deltas += usize::from(kind == REF_DELTA);
+        let limit = self.options.limits.ref_deltas;
+        if self.ref_deltas > limit {
+            return Err(limit_exceeded("has too many ref deltas", limit as u64, ""));
         }
         self.add_work(base.saturating_add(length).saturating_add(result))
     }
@@ -156,9 +156,9 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
     fn add_work(&mut self, bytes: u64) -> Result<(), Error> {
         self.work_per_entry.push(bytes);
         self.work = self.work.saturating_add(bytes);
-        let most = self.intake.limits.work;
-        match self.work > most {
-            true => Err(too_much("is too expensive to unpack", most, " bytes processed")),
+        let limit = self.options.limits.work;
+        match self.work > limit {
+            true => Err(limit_exceeded("is too expensive to unpack", limit, " bytes processed")),
             false => Ok(()),
         }
     }
@@ -172,7 +172,7 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         while byte & 0x80 != 0 {
             [byte] = self.copy_bytes(output)?;
             if shift > 53 {
-                return Err(damaged("object size is out of range"));
+                return Err(corrupt("object size is out of range"));
             }
             length |= u64::from(byte & 0x7f) << shift;
             shift += 7;
@@ -192,7 +192,7 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         let base = start.checked_sub(distance);
         let found =
             base.and_then(|base| self.objects.binary_search_by_key(&base, |it| it.start).ok());
-        found.ok_or_else(|| damaged("invalid delta base offset"))
+        found.ok_or_else(|| corrupt("invalid delta base offset"))
     }
 
     /// Copies compressed data, which must inflate to `length` bytes, and returns the first few inflated bytes.
@@ -202,14 +202,14 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         let mut unpacked = [0; 32 << 10];
         let mut zlib = Decompress::new(true);
         loop {
-            if !(self.intake.should_continue)() {
+            if !(self.options.should_continue)() {
                 return Err(Error::Cancelled);
             }
             let packed = self.input.fill_buf().map_err(read_error)?;
             let (before_in, before_out) = (zlib.total_in(), zlib.total_out());
             let ended = packed.is_empty();
             let status = zlib.decompress(packed, &mut unpacked, FlushDecompress::None);
-            let status = status.map_err(|_| damaged("cannot inflate object"))?;
+            let status = status.map_err(|_| corrupt("cannot inflate object"))?;
             let (consumed, produced) = (zlib.total_in() - before_in, zlib.total_out() - before_out);
             output.write_all(&packed[..consumed as usize]).map_err(write_error)?;
             self.input.consume(consumed as usize);
@@ -220,17 +220,17 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
             match status {
                 Status::StreamEnd if zlib.total_out() == length => return Ok(head),
                 Status::Ok | Status::BufError if zlib.total_out() <= length && !ended => {}
-                _ if ended => return Err(damaged("unexpected end of data")),
-                _ => return Err(damaged("object size does not match its header")),
+                _ if ended => return Err(corrupt("unexpected end of data")),
+                _ => return Err(corrupt("object size does not match its header")),
             }
         }
     }
 
     fn add_unpacked(&mut self, bytes: u64) -> Result<(), Error> {
         self.unpacked = self.unpacked.saturating_add(bytes);
-        let most = self.intake.limits.unpacked;
-        match self.unpacked > most {
-            true => Err(too_much("is too large when unpacked", most, " bytes")),
+        let limit = self.options.limits.unpacked;
+        match self.unpacked > limit {
+            true => Err(limit_exceeded("is too large when unpacked", limit, " bytes")),
             false => Ok(()),
         }
     }
@@ -239,11 +239,11 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
     /// content encoding it takes only a few bytes to send.
     fn check_packed(&self, packed: u64, length: u64) -> Result<(), Error> {
         if packed > length.saturating_add(length / 8).saturating_add(ZLIB_OVERHEAD) {
-            return Err(damaged("compressed object is larger than its content"));
+            return Err(corrupt("compressed object is larger than its content"));
         }
-        let most = self.intake.limits.packed;
-        match self.offset > most {
-            true => Err(too_much("is too large", most, " bytes")),
+        let limit = self.options.limits.packed;
+        match self.offset > limit {
+            true => Err(limit_exceeded("is too large", limit, " bytes")),
             false => Ok(()),
         }
     }
@@ -260,7 +260,7 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
 /// Parses a delta header into the sizes of the base and the result.
 fn delta_lengths(head: &[u8]) -> Result<(u64, u64), Error> {
     if head.len() < MIN_DELTA {
-        return Err(damaged("truncated delta"));
+        return Err(corrupt("truncated delta"));
     }
     let mut bytes = head.iter();
     Ok((delta_length(&mut bytes)?, delta_length(&mut bytes)?))
@@ -270,13 +270,13 @@ fn delta_lengths(head: &[u8]) -> Result<(u64, u64), Error> {
 fn delta_length<'a>(bytes: &mut impl Iterator<Item = &'a u8>) -> Result<u64, Error> {
     let mut length = 0u64;
     for shift in (0..63).step_by(7) {
-        let byte = bytes.next().ok_or_else(|| damaged("truncated delta"))?;
+        let byte = bytes.next().ok_or_else(|| corrupt("truncated delta"))?;
         length |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
             return Ok(length);
         }
     }
-    Err(damaged("object size is out of range"))
+    Err(corrupt("object size is out of range"))
 }
 
 fn object_type(kind: u8) -> ObjectType {
@@ -288,7 +288,7 @@ fn object_type(kind: u8) -> ObjectType {
     }
 }
 
-fn too_much(problem: &str, limit: u64, unit: &str) -> Error {
+fn limit_exceeded(problem: &str, limit: u64, unit: &str) -> Error {
     Error::BadPack(format!("pack {problem} (limit {limit}{unit})"))
 }
 
@@ -299,15 +299,15 @@ fn check_limit(length: u64, limit: u64) -> Result<(), Error> {
     }
 }
 
-fn damaged(reason: &str) -> Error {
+fn corrupt(reason: &str) -> Error {
     Error::BadPack(format!("corrupt pack: {reason}"))
 }
 
 /// Converts an input error. An error without an errno comes from the gzip decoder.
 pub(super) fn read_error(error: std::io::Error) -> Error {
     match error.kind() {
-        ErrorKind::UnexpectedEof => damaged("unexpected end of data"),
-        _ if error.raw_os_error().is_none() => damaged("invalid gzip encoding"),
+        ErrorKind::UnexpectedEof => corrupt("unexpected end of data"),
+        _ if error.raw_os_error().is_none() => corrupt("invalid gzip encoding"),
         _ => error.into(),
     }
 }
@@ -351,14 +351,14 @@ mod tests {
     const ALL: PackLimits = PackLimits::ADMINISTRATOR;
 
     fn copy(bytes: &[u8], limits: PackLimits) -> Result<Vec<u8>, Error> {
-        let intake = ReceiveOptions { limits, should_continue: &|| true };
-        let copy = CheckedPack::new(bytes, &intake)?;
+        let options = ReceiveOptions { limits, should_continue: &|| true };
+        let copy = CheckedPack::new(bytes, &options)?;
         let mut output = Vec::new();
         copy.copy_to(&mut output).map(|_| output)
     }
 
     #[track_caller]
-    fn refused(bytes: &[u8], limits: PackLimits, expected: &str) {
+    fn assert_rejected(bytes: &[u8], limits: PackLimits, expected: &str) {
         let error = copy(bytes, limits).unwrap_err();
         assert!(error.to_string().contains(expected), "{error}");
     }
@@ -378,10 +378,14 @@ mod tests {
     fn size_and_count_limits_are_enforced() {
         let bytes = pack(&[&blob(&[1; 100]), &blob(&[2; 100])]);
         assert!(copy(&bytes, PackLimits { unpacked: 200, ..ALL }).is_ok());
-        refused(&bytes, PackLimits { unpacked: 199, ..ALL }, "when unpacked (limit 199 bytes)");
-        refused(&bytes, PackLimits { object: 99, ..ALL }, "object is too large");
-        refused(&bytes, PackLimits { objects: 1, ..ALL }, "too many objects (limit 1)");
-        refused(&bytes, PackLimits { packed: 60, ..ALL }, "is too large (limit 60 bytes)");
+        assert_rejected(
+            &bytes,
+            PackLimits { unpacked: 199, ..ALL },
+            "when unpacked (limit 199 bytes)",
+        );
+        assert_rejected(&bytes, PackLimits { object: 99, ..ALL }, "object is too large");
+        assert_rejected(&bytes, PackLimits { objects: 1, ..ALL }, "too many objects (limit 1)");
+        assert_rejected(&bytes, PackLimits { packed: 60, ..ALL }, "is too large (limit 60 bytes)");
     }
 
     /// A delta with a base and a result of this length, at this distance from its base.
@@ -409,7 +413,7 @@ mod tests {
         // The chain costs one, two, three and four times the length, and a few bytes for the
         // deltas.
         assert!(copy(&bytes, PackLimits { work: 10 * length + 100, ..ALL }).is_ok());
-        refused(&bytes, PackLimits { work: 10 * length, ..ALL }, "too expensive to unpack");
+        assert_rejected(&bytes, PackLimits { work: 10 * length, ..ALL }, "too expensive to unpack");
     }
 
     #[test]
@@ -417,10 +421,10 @@ mod tests {
         // Empty stored blocks of deflate.
         let empty = [0, 0, 0, 0xff, 0xff].repeat(2000);
         let bytes = pack(&[&[BLOB << 4 | 1][..], &[0x78, 1], &empty, &[1, 1, 0, 0xfe, 0xff, b'x']]);
-        let intake = ReceiveOptions { limits: ALL, should_continue: &|| true };
+        let options = ReceiveOptions { limits: ALL, should_continue: &|| true };
         // The input arrives in several pieces.
         let input = BufReader::with_capacity(1000, &bytes[..]);
-        let copied = CheckedPack::new(input, &intake).unwrap().copy_to(&mut Vec::new());
+        let copied = CheckedPack::new(input, &options).unwrap().copy_to(&mut Vec::new());
         let error = copied.unwrap_err();
         assert!(error.to_string().contains("larger than its content"), "{error}");
     }
@@ -428,8 +432,8 @@ mod tests {
     #[test]
     fn copying_stops_when_the_client_disconnects() {
         let bytes = pack(&[&blob(&[1; 100])]);
-        let intake = ReceiveOptions { limits: ALL, should_continue: &|| false };
-        let copied = CheckedPack::new(&bytes[..], &intake).unwrap().copy_to(&mut Vec::new());
+        let options = ReceiveOptions { limits: ALL, should_continue: &|| false };
+        let copied = CheckedPack::new(&bytes[..], &options).unwrap().copy_to(&mut Vec::new());
         assert!(matches!(copied, Err(Error::Cancelled)));
     }
 

@@ -123,13 +123,13 @@ impl Quarantine {
     pub fn receive(
         subcluster: &Subcluster,
         mut input: impl BufRead,
-        intake: &ReceiveOptions<'_>,
+        options: &ReceiveOptions<'_>,
     ) -> Result<Self, Error> {
         let packs = subcluster.handles.lease();
-        let (mut head, most) = (Vec::new(), PackLimits::IN_MEMORY.packed);
-        let length = input.by_ref().take(most).read_to_end(&mut head).map_err(read_error)?;
-        if (length as u64) < most
-            && has_room(&subcluster.objects())
+        let (mut head, limit) = (Vec::new(), PackLimits::IN_MEMORY.packed);
+        let length = input.by_ref().take(limit).read_to_end(&mut head).map_err(read_error)?;
+        if (length as u64) < limit
+            && has_free_space(&subcluster.objects())
             && let Some((pack, objects)) =
                 subcluster.read(|it| Ok(memory_index::index(&head, &it.odb()?)))?
         {
@@ -137,7 +137,7 @@ impl Quarantine {
         }
         let dir = create_incoming_dir(&subcluster.objects())?;
         subcluster.read(|repository| {
-            Self::receive_in(dir, &repository.odb()?, head.chain(input), Some(packs), intake)
+            Self::receive_in(dir, &repository.odb()?, head.chain(input), Some(packs), options)
         })
     }
 
@@ -155,20 +155,20 @@ impl Quarantine {
         odb: &Odb<'_>,
         input: impl BufRead,
         packs: Option<ReadLease>,
-        intake: &ReceiveOptions<'_>,
+        options: &ReceiveOptions<'_>,
     ) -> Result<Self, Error> {
         let pack_dir = dir.path().join("pack");
         fs::create_dir(&pack_dir)?;
-        let pack = CheckedPack::new(input, intake)?;
+        let pack = CheckedPack::new(input, options)?;
         if pack.is_empty() {
             return Ok(Self { _packs: packs, ..Self::new(Location::Incoming(dir), None, None) });
         }
         let mut indexer = Indexer::new(Some(odb), &pack_dir, 0o440, false)?;
-        indexer.progress(|_| (intake.should_continue)());
+        indexer.progress(|_| (options.should_continue)());
         let pushed =
-            index_pack(indexer, pack, (&pack_dir, odb), intake).map_err(|error| match error {
-                Error::Git(_) if !(intake.should_continue)() => Error::Cancelled,
-                Error::Git(error) => damaged_pack(error),
+            index_pack(indexer, pack, (&pack_dir, odb), options).map_err(|error| match error {
+                Error::Git(_) if !(options.should_continue)() => Error::Cancelled,
+                Error::Git(error) => corrupt_pack(error),
                 other => other,
             })?;
         let stem = pack_dir.join(format!("pack-{}", pushed.pack));
@@ -258,7 +258,7 @@ impl Quarantine {
 }
 
 /// Whether a small pack could be written to this directory. If not, the push must fail before it is committed.
-fn has_room(objects: &Path) -> bool {
+fn has_free_space(objects: &Path) -> bool {
     /// Blocks and inodes for a pack, its index, a ref and its reflogs.
     const NEEDED: u64 = 64;
     [objects, &objects.join("pack")].iter().all(|dir| access(*dir, AccessFlags::W_OK).is_ok())
@@ -280,20 +280,20 @@ fn index_pack(
     indexer: Indexer<'_>,
     pack: CheckedPack<'_, impl BufRead>,
     (dir, odb): (&Path, &Odb<'_>),
-    intake: &ReceiveOptions<'_>,
+    options: &ReceiveOptions<'_>,
 ) -> Result<PushedPack, Error> {
     let mut writer = BufWriter::with_capacity(WRITE_BUFFER, indexer);
     let (objects, length) = pack.copy_to(&mut writer)?;
     let indexer = writer.into_inner().map_err(|error| write_error(error.into_error()))?;
     // Until the indexer has finished, the directory contains only the pack, under a temporary name.
     if let Some(file) = fs::read_dir(dir)?.next() {
-        delta_check::check(&File::open(file?.path())?, &objects, odb, intake)?;
+        delta_check::check(&File::open(file?.path())?, &objects, odb, options)?;
     }
     Ok(PushedPack { pack: indexer.commit()?, objects: objects.len() as u32, length })
 }
 
 /// Converts a libgit2 error about the pack, except if it contains a path, which clients must not see.
-fn damaged_pack(error: git2::Error) -> Error {
+fn corrupt_pack(error: git2::Error) -> Error {
     match error.class() {
         ErrorClass::Indexer
         | ErrorClass::Zlib

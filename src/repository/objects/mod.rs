@@ -2,10 +2,10 @@
 //!
 //! Small packs are combined in the background (`repack`).
 
-pub(super) mod consolidate;
 pub(super) mod pack_list;
 pub(super) mod pack_reuse;
 pub(super) mod reachable;
+pub(super) mod repack;
 mod revision_files;
 pub(super) mod tree_walk;
 

@@ -29,8 +29,8 @@ impl PackFile {
 
     /// Whether the pack and its index have the same pack checksum. A power loss can leave them empty.
     fn is_intact(&self) -> io::Result<bool> {
-        let hash = |ending: &str, from_end: u64| -> io::Result<[u8; 20]> {
-            let file = fs::File::open(self.stem.with_added_extension(ending))?;
+        let hash = |extension: &str, from_end: u64| -> io::Result<[u8; 20]> {
+            let file = fs::File::open(self.stem.with_added_extension(extension))?;
             let start = file.metadata()?.len().checked_sub(from_end);
             let mut hash = [0; 20];
             file.read_exact_at(&mut hash, start.ok_or(io::ErrorKind::UnexpectedEof)?)?;
@@ -66,13 +66,13 @@ impl PackFile {
     }
 
     pub(crate) fn exists(&self) -> bool {
-        ["pack", "idx"].iter().all(|ending| self.stem.with_added_extension(ending).is_file())
+        ["pack", "idx"].iter().all(|extension| self.stem.with_added_extension(extension).is_file())
     }
 
     /// Removes the pack, then its index. An orphaned index is cleaned up at startup.
     pub(crate) fn remove(&self) -> io::Result<()> {
-        for ending in ["pack", "rev", "bitmap", "idx"] {
-            match fs::remove_file(self.stem.with_added_extension(ending)) {
+        for extension in ["pack", "rev", "bitmap", "idx"] {
+            match fs::remove_file(self.stem.with_added_extension(extension)) {
                 Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
                 _ => {}
             }
@@ -91,9 +91,12 @@ pub(crate) fn list(objects: &Path) -> io::Result<Vec<PackFile>> {
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         let stem = path.with_extension("");
-        let is_excluded =
-            || EXCLUDED_EXTENSIONS.iter().any(|ending| stem.with_added_extension(ending).exists());
-        if path.extension().is_some_and(|ending| ending == "idx") && !is_excluded() {
+        let is_excluded = || {
+            EXCLUDED_EXTENSIONS
+                .iter()
+                .any(|extension| stem.with_added_extension(extension).exists())
+        };
+        if path.extension().is_some_and(|extension| extension == "idx") && !is_excluded() {
             let mut pack = PackFile { stem, objects: 0 };
             if pack.is_intact()? {
                 pack.objects = PackIndex::count(&path)?;
@@ -108,7 +111,7 @@ pub(crate) fn list(objects: &Path) -> io::Result<Vec<PackFile>> {
 pub(crate) fn are_all_intact(objects: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(objects.join("pack"))? {
         let path = entry?.path();
-        let is_pack = path.extension().is_some_and(|ending| ending == "pack");
+        let is_pack = path.extension().is_some_and(|extension| extension == "pack");
         let stem = path.with_extension("");
         if is_pack && !(PackFile { stem, objects: 0 }.is_intact()?) {
             return Ok(false);

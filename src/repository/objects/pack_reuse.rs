@@ -50,7 +50,7 @@ impl StoredEntries {
     /// The first pack with an object wins, so a delta base never comes from a later pack and there are no cycles.
     fn add(&mut self, pack: &PackFile, left: &mut HashSet<Oid>) -> io::Result<()> {
         let (file, index_bytes) = pack.open()?;
-        let index = verified(&index_bytes).and_then(PackIndex::parse).ok_or_else(damaged)?;
+        let index = verified(&index_bytes).and_then(PackIndex::parse).ok_or_else(corrupt)?;
         let mut objects = index.0.clone();
         objects.sort_unstable_by_key(|(_, offset)| *offset);
         let last_end = file.metadata()?.len().saturating_sub(HASH as u64);
@@ -61,8 +61,8 @@ impl StoredEntries {
             reader.seek_relative(start.wrapping_sub(position).cast_signed())?;
             reader.read_exact(head)?;
             position = start + head.len() as u64;
-            let header = EntryHeader::parse(head, start, &objects).ok_or_else(damaged)?;
-            let checksum = index.checksum(&index_bytes, id).ok_or_else(damaged)?;
+            let header = EntryHeader::parse(head, start, &objects).ok_or_else(corrupt)?;
+            let checksum = index.checksum(&index_bytes, id).ok_or_else(corrupt)?;
             self.entries.insert(
                 id,
                 StoredEntry { pack: self.packs.len(), bytes: start..end, checksum, header },
@@ -106,10 +106,10 @@ impl StoredEntry {
             checksum.update(chunk);
             write(&chunk[std::mem::take(&mut skipped)..])?;
         }
-        if checksum.sum() == self.checksum { Ok(()) } else { Err(damaged()) }
+        if checksum.sum() == self.checksum { Ok(()) } else { Err(corrupt()) }
     }
 }
 
-fn damaged() -> io::Error {
+fn corrupt() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "corrupt pack")
 }

@@ -26,7 +26,7 @@ const MAX_PACKS_WHEN_BUSY: usize = 40;
 const READER_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Consolidated {
+pub(crate) enum RepackOutcome {
     /// Nothing is left to do.
     Done,
     /// Run again when the repository is quiet.
@@ -34,11 +34,11 @@ pub(crate) enum Consolidated {
 }
 
 /// Reduces the number of packs. `is_quiet` means that the repository has not changed recently.
-pub(crate) fn consolidate(subcluster: &Subcluster, is_quiet: bool) -> Result<Consolidated, Error> {
+pub(crate) fn repack(subcluster: &Subcluster, is_quiet: bool) -> Result<RepackOutcome, Error> {
     let packs = pack_list::list(&subcluster.objects())?;
     let all = pack_list::choose(packs.clone());
     if all.is_empty() {
-        return Ok(Consolidated::Done);
+        return Ok(RepackOutcome::Done);
     }
     let small = mergeable(&all);
     let is_urgent = is_quiet || packs.len() - small.len() > MAX_PACKS_WHEN_BUSY;
@@ -49,14 +49,14 @@ pub(crate) fn consolidate(subcluster: &Subcluster, is_quiet: bool) -> Result<Con
         replace_packs(subcluster, &all, &merged(&all)?)
     } else if is_urgent {
         let new = subcluster
-            .read(|repository| write_joined_pack(repository, &subcluster.objects(), &all))?;
+            .read(|repository| write_deltified_pack(repository, &subcluster.objects(), &all))?;
         replace_packs(subcluster, &all, &new)
     } else {
         let old = pack_list::choose(small);
         if !old.is_empty() {
             replace_packs(subcluster, &old, &merged(&old)?)?;
         }
-        Ok(Consolidated::Later)
+        Ok(RepackOutcome::Later)
     }
 }
 
@@ -64,15 +64,15 @@ fn replace_packs(
     subcluster: &Subcluster,
     old: &[PackFile],
     new: &PackFile,
-) -> Result<Consolidated, Error> {
+) -> Result<RepackOutcome, Error> {
     if !subcluster.renew_handles().iter().all(|old| old.finish_within(READER_TIMEOUT))
         || !new.exists()
     {
-        return Ok(Consolidated::Later);
+        return Ok(RepackOutcome::Later);
     }
     old.iter().filter(|pack| *pack != new).try_for_each(PackFile::remove)?;
     tracing::debug!(subcluster = %subcluster.name(), "repacked {} packs into one", old.len());
-    Ok(Consolidated::Done)
+    Ok(RepackOutcome::Done)
 }
 
 /// As many of these packs as can be merged in memory.
@@ -101,7 +101,7 @@ fn write_merged_pack(objects: &Path, old: &[PackFile]) -> Result<PackFile, Error
 }
 
 /// Durably writes one pack with the objects of all these packs, computing new deltas.
-fn write_joined_pack(
+fn write_deltified_pack(
     repository: &Repository,
     objects: &Path,
     old: &[PackFile],
@@ -117,7 +117,7 @@ fn write_joined_pack(
     }
     // Readers must not see the pack before it is complete.
     let cache_dir = repository.path().join(segments::DIR);
-    segments::make_dir(&cache_dir)?;
+    segments::ensure_dir(&cache_dir)?;
     let dir = tempfile::Builder::new().prefix(segments::UNFINISHED_PREFIX).tempdir_in(cache_dir)?;
     builder.write(dir.path(), 0o440)?;
     let name = builder.name().ok().flatten().map(str::to_owned);

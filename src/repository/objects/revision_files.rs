@@ -104,7 +104,7 @@ impl Subcluster {
         })
     }
 
-    /// Reads `path` at revision `at`, unless it is a file larger than `most` bytes. The empty path is the root.
+    /// Reads `path` at revision `at`, unless it is a file larger than `limit` bytes. The empty path is the root.
     ///
     /// # Errors
     /// [`Error::NotFound`] if the path does not exist.
@@ -112,7 +112,7 @@ impl Subcluster {
         &self,
         at: &ResolvedRevision,
         path: &str,
-        most: usize,
+        limit: usize,
     ) -> Result<PathContent, Error> {
         self.read(|repository| {
             let root = repository.find_tree(at.tree)?;
@@ -133,7 +133,7 @@ impl Subcluster {
                 )?)),
                 _ => {
                     let (length, _) = repository.odb()?.read_header(entry.id())?;
-                    if length > most {
+                    if length > limit {
                         return Ok(PathContent::Large(entry.id().into(), length as u64));
                     }
                     let content = repository.find_blob(entry.id())?.content().to_owned();

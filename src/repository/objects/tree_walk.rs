@@ -13,7 +13,7 @@ pub(crate) trait TreeVisitor {
     /// the root.
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error>;
     /// Called for a tree that was already visited at another path. Its entries are skipped.
-    fn tree_again(&mut self) {}
+    fn repeated_tree(&mut self) {}
     /// Visits an entry that is not a tree, with its full path.
     fn file(&mut self, entry: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error>;
     /// Whether to visit a file even if its blob has been seen, because its name or mode matters.
@@ -50,7 +50,7 @@ pub(crate) fn walk_new(
 
 /// The entries of a tree, without the prefix and suffix that it shares with `other`. For one change among thousands of
 /// files, this avoids a lookup per name.
-pub(crate) fn entries_apart<'t>(
+pub(crate) fn differing_entries<'t>(
     tree: &'t Tree<'_>,
     other: Option<&Tree<'_>>,
 ) -> impl Iterator<Item = TreeEntry<'t>> + use<'t> {
@@ -83,14 +83,14 @@ impl<V: TreeVisitor> Walk<'_, V> {
             return Ok(());
         }
         if !self.is_new((id, true), depth) {
-            self.visit.tree_again();
+            self.visit.repeated_tree();
             return Ok(());
         }
         let tree = self.repository.find_tree(id)?;
         self.visit.tree(&tree, path)?;
         let bases: Vec<Tree<'_>> =
             bases.iter().map(|&base| self.repository.find_tree(base)).collect::<Result<_, _>>()?;
-        for entry in entries_apart(&tree, bases.first()) {
+        for entry in differing_entries(&tree, bases.first()) {
             self.entry(&entry, &bases, path, depth.saturating_add(1))?;
         }
         Ok(())

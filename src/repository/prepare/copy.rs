@@ -54,8 +54,8 @@ fn prepare_with_refs(
     let clone = FetchRequest { wants, done: true, ..FetchRequest::default() };
     let pack = loop {
         match source.fetch(&clone, None, spool_dir, &|| true) {
-            Err(Error::InProgress(making)) => making.wait(),
-            answer => break answer?.pack,
+            Err(Error::InProgress(in_progress)) => in_progress.wait(),
+            response => break response?.pack,
         }
     };
     let pack = pack.expect("a fetch with `done` always returns a pack");

@@ -16,7 +16,7 @@ pub enum NewFiles<'a> {
     /// Replaces the content of an existing file: its path and the new text.
     Edited(&'a str, &'a str),
     /// Restores the tree of this revision.
-    AsIn(u64),
+    FromRevision(u64),
 }
 
 /// Prepares a commit on top of revision `parent`. Blocks.
@@ -34,7 +34,7 @@ pub fn commit(
     let parent = repository.find_commit(browse::commit_of(subcluster, parent)?)?;
     let before = parent.tree()?;
     let tree = match files {
-        NewFiles::AsIn(revision) => {
+        NewFiles::FromRevision(revision) => {
             repository.find_commit(browse::commit_of(subcluster, revision)?)?.tree_id()
         }
         NewFiles::Edited(path, text) => {

@@ -69,9 +69,9 @@ fn merged_tree(
         return Err(outdated("the history"));
     }
     let proposed = proposal.commit.into();
-    let by_others = changed_between(repository, base, head)?;
+    let concurrent = changed_between(repository, base, head)?;
     let own = changed_between(repository, base, proposed)?;
-    if let Some(path) = own.iter().find(|path| by_others.binary_search(path).is_ok()) {
+    if let Some(path) = own.iter().find(|path| concurrent.binary_search(path).is_ok()) {
         return Err(outdated(&path.escape_debug().to_string()));
     }
     let [base, head, proposed] =

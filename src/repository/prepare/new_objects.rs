@@ -7,7 +7,7 @@ use std::path::Path;
 use ecconfigd_git::protocol::Filter;
 use git2::{FileMode, Oid, Repository};
 
-use crate::fetch::answer;
+use crate::fetch::response;
 use crate::fetch::selection::{Selection, Wants};
 use crate::{Error, Quarantine, Snapshot, Subcluster};
 
@@ -31,7 +31,7 @@ pub(super) fn quarantine(
     let selection = Selection {
         wants: &Wants::sort(repository, [commit].into_iter())?,
         common: &Vec::from_iter(parent),
-        cut: None,
+        boundary: None,
         client_shallow: &HashSet::new(),
         filter: Filter::ALL,
         include_tag: false,
@@ -40,7 +40,7 @@ pub(super) fn quarantine(
     selection.visit(repository, &Snapshot::default(), &mut |id, name| {
         Ok(builder.insert_object(id, name)?)
     })?;
-    let pack = answer::spool(&mut builder, spool_dir, &|| true)?;
+    let pack = response::spool(&mut builder, spool_dir, &|| true)?;
     Quarantine::receive_trusted(subcluster, BufReader::new(pack.reader()))
 }
 

@@ -62,13 +62,13 @@ fn rebased_tree(
     head: &Commit<'_>,
 ) -> Result<Option<Oid>, Error> {
     let own = changed_between(repository, commit.parent_id(0)?, commit.id())?;
-    let Some(of_others) = touched_since(repository, commit.parent_id(0)?, head.id())? else {
+    let Some(concurrent) = touched_since(repository, commit.parent_id(0)?, head.id())? else {
         return Ok(None);
     };
-    let all: BTreeSet<&Path> = own.iter().chain(&of_others).map(Path::new).collect();
+    let all: BTreeSet<&Path> = own.iter().chain(&concurrent).map(Path::new).collect();
     let replaces_directory =
         all.iter().any(|path| path.ancestors().skip(1).any(|above| all.contains(above)));
-    if replaces_directory || all.len() < own.len() + of_others.len() {
+    if replaces_directory || all.len() < own.len() + concurrent.len() {
         return Ok(None);
     }
     let (tree, mut update) = (commit.tree()?, TreeUpdateBuilder::new());

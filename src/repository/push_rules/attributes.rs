@@ -24,7 +24,7 @@ fn converting_attribute(line: &[u8]) -> Option<&[u8]> {
     let line = line.trim_ascii_start();
     let attributes = match line {
         [b'#', ..] => return None,
-        [b'"', quoted @ ..] => behind_quotes(quoted),
+        [b'"', quoted @ ..] => after_quotes(quoted),
         _ => &line[line.iter().position(u8::is_ascii_whitespace)?..],
     };
     let mut attributes = attributes.split(u8::is_ascii_whitespace);
@@ -36,7 +36,7 @@ fn converting_attribute(line: &[u8]) -> Option<&[u8]> {
 }
 
 /// The rest of the line after a quoted pattern.
-fn behind_quotes(quoted: &[u8]) -> &[u8] {
+fn after_quotes(quoted: &[u8]) -> &[u8] {
     let mut is_escaped = false;
     let end = quoted.iter().position(|&byte| {
         let is_end = byte == b'"' && !is_escaped;

@@ -3,7 +3,7 @@
 use git2::{ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::Error;
-use crate::objects::tree_walk::entries_apart;
+use crate::objects::tree_walk::differing_entries;
 
 /// The paths of all files that differ between two trees, sorted. `None` is an empty tree.
 ///
@@ -42,11 +42,11 @@ impl Comparison<'_> {
         }
         let read = |id: Option<Oid>| id.map(|id| self.repository.find_tree(id)).transpose();
         let (old, new) = (read(old)?, read(new)?);
-        for entry in new.iter().flat_map(|new| entries_apart(new, old.as_ref())) {
+        for entry in new.iter().flat_map(|new| differing_entries(new, old.as_ref())) {
             let before = old.as_ref().and_then(|old| old.get_name_bytes(entry.name_bytes()));
             self.entries(before.as_ref(), Some(&entry), dir)?;
         }
-        for entry in old.iter().flat_map(|old| entries_apart(old, new.as_ref())) {
+        for entry in old.iter().flat_map(|old| differing_entries(old, new.as_ref())) {
             let still_exists = |new: &Tree<'_>| new.get_name_bytes(entry.name_bytes()).is_some();
             if !new.as_ref().is_some_and(still_exists) {
                 self.entries(Some(&entry), None, dir)?;

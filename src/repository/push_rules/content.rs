@@ -9,7 +9,7 @@ use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_momentum::{GLOBAL, checkout_obstacle, is_subversion_metadata};
 use git2::{ObjectType, Odb, Oid, Repository, Tag, Tree, TreeEntry};
 
-use super::tree_rules::{LINK, TreeRules, refuse_path};
+use super::tree_rules::{LINK, TreeRules, reject_path};
 use super::{attributes, headers};
 use crate::objects::tree_walk::{self, TreeVisitor};
 use crate::{Error, Snapshot};
@@ -94,12 +94,12 @@ impl PushedContent<'_> {
         let mut metadata = changed.iter().filter(|path| is_subversion_metadata(path.as_bytes()));
         if let Some(path) = metadata.find(|path| tree.get_path(path.as_ref()).is_ok()) {
             let reason = "is Subversion metadata; remove .svn from the commit";
-            return Err(refuse_path(path.as_bytes(), reason));
+            return Err(reject_path(path.as_bytes(), reason));
         }
         for entry in tree.iter() {
             let name = entry.name_bytes();
             if let Some(reason) = checkout_obstacle(self.subcluster, name, None) {
-                return Err(refuse_path(name, reason));
+                return Err(reject_path(name, reason));
             }
         }
         Ok(())
@@ -172,26 +172,26 @@ impl NewObjects<'_> {
     fn check_file(&self, file: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {
         let length = match self.odb.read_header(file.id()) {
             Ok((length, ObjectType::Blob)) => length,
-            Ok(_) => return Err(refuse_path(path, "has a file mode but is not a blob")),
-            Err(_) => return Err(refuse_path(path, "is missing from the push")),
+            Ok(_) => return Err(reject_path(path, "has a file mode but is not a blob")),
+            Err(_) => return Err(reject_path(path, "is missing from the push")),
         };
         let is_link = file.filemode_raw() == LINK;
         if !self.is_special(file) {
             return Ok(());
         }
         if length > MAX_CHECKED_FILE {
-            return Err(refuse_path(
+            return Err(reject_path(
                 path,
                 "is larger than 1 MiB, the limit for symlinks and .gitattributes",
             ));
         }
         let object = self.odb.read(file.id())?;
         if !is_link {
-            return attributes::check(object.data()).map_err(|reason| refuse_path(path, &reason));
+            return attributes::check(object.data()).map_err(|reason| reject_path(path, &reason));
         }
         // The location matters only on the live branch: see `check_live`.
         match checkout_obstacle(GLOBAL, path, Some(object.data())) {
-            Some(reason) => Err(refuse_path(path, reason)),
+            Some(reason) => Err(reject_path(path, reason)),
             None => Ok(()),
         }
     }
@@ -209,7 +209,7 @@ impl TreeVisitor for NewObjects<'_> {
         file.filemode_raw() == LINK || file.name_bytes() == b".gitattributes"
     }
 
-    fn tree_again(&mut self) {
+    fn repeated_tree(&mut self) {
         self.rules.note_shared_tree();
     }
 

@@ -11,10 +11,10 @@ pub(super) fn check_commit(raw: &[u8]) -> Result<(), &'static str> {
         return Err("has a missing or invalid tree line");
     }
     let mut lines = lines.skip_while(|line| is_id(line, "parent "));
-    if !lines.next().is_some_and(|line| is_person(line, "author ")) {
+    if !lines.next().is_some_and(|line| is_ident(line, "author ")) {
         return Err("has a missing or invalid author line");
     }
-    if !lines.next().is_some_and(|line| is_person(line, "committer ")) {
+    if !lines.next().is_some_and(|line| is_ident(line, "committer ")) {
         return Err("has a missing or invalid committer line");
     }
     Ok(())
@@ -29,7 +29,7 @@ pub(super) fn check_tag(raw: &[u8]) -> Result<(), &'static str> {
     }
     // Very old versions of git wrote no tagger.
     match lines.find(|line| line.starts_with("tagger ")) {
-        Some(line) if !is_person(line, "tagger ") => Err("has an invalid tagger line"),
+        Some(line) if !is_ident(line, "tagger ") => Err("has an invalid tagger line"),
         _ => Ok(()),
     }
 }
@@ -55,7 +55,7 @@ fn is_id(line: &str, key: &str) -> bool {
 }
 
 /// `NAME <ADDRESS> SECONDS ZONE`
-fn is_person(line: &str, key: &str) -> bool {
+fn is_ident(line: &str, key: &str) -> bool {
     let parts = || {
         let (name, rest) = line.strip_prefix(key)?.split_once('<')?;
         let (address, rest) = rest.split_once("> ")?;
@@ -108,12 +108,12 @@ mod tests {
 
     #[test]
     fn commits_written_by_git_are_accepted() {
-        let person = format!("author {JANE}\ncommitter {JANE}\n");
+        let idents = format!("author {JANE}\ncommitter {JANE}\n");
         let parent = "parent 01158c236149fd004a54fcbfd51a6ba0797b7fc8\n";
         for commit in [
-            format!("{TREE}{person}\nMessage\n"),
-            format!("{TREE}{parent}{parent}{person}gpgsig -----\n x\n -----\n\nMessage"),
-            format!("{TREE}{person}"),
+            format!("{TREE}{idents}\nMessage\n"),
+            format!("{TREE}{parent}{parent}{idents}gpgsig -----\n x\n -----\n\nMessage"),
+            format!("{TREE}{idents}"),
             format!("{TREE}author  <> 0 -1200\ncommitter {JANE}\n\n"),
         ] {
             assert_eq!(check_commit(commit.as_bytes()), Ok(()), "{commit}");
@@ -137,12 +137,12 @@ mod tests {
 
     #[test]
     fn incomplete_headers_and_nul_bytes_are_rejected() {
-        let person = format!("author {JANE}\ncommitter {JANE}");
+        let idents = format!("author {JANE}\ncommitter {JANE}");
         for commit in [
-            format!("{TREE}{person}"),
-            format!("{TREE}{person}\n\nMess\0age\n"),
-            format!("{person}\n\nMessage\n"),
-            format!("tree 3ff7\n{person}\n\nMessage\n"),
+            format!("{TREE}{idents}"),
+            format!("{TREE}{idents}\n\nMess\0age\n"),
+            format!("{idents}\n\nMessage\n"),
+            format!("tree 3ff7\n{idents}\n\nMessage\n"),
             String::new(),
         ] {
             assert!(check_commit(commit.as_bytes()).is_err(), "{commit}");

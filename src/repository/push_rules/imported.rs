@@ -13,7 +13,7 @@ use crate::{Error, ImportedHistory, Snapshot};
 
 /// Returns why this entry cannot be committed, as a phrase that follows the path. `content` is used only for symlinks
 /// and `.gitattributes`.
-pub fn refuse_entry(
+pub fn entry_rejection_reason(
     subcluster: &str,
     path: &str,
     mode: FileMode,
@@ -36,7 +36,7 @@ pub fn is_ordinary_ref(name: &str) -> bool {
     let is_reserved =
         [APPROVALS, PROPOSALS].iter().any(|prefix| format!("{name}/").starts_with(prefix));
     ref_names::is_valid(name)
-        && !ref_names::is_misleading(name)
+        && !ref_names::is_ambiguous(name)
         && !ref_names::is_protected(name)
         && !is_reserved
 }

@@ -31,7 +31,7 @@ mod validate;
 
 pub(super) use changed_paths::{changed_between, changed_paths};
 pub(super) use imported::check_imported;
-pub use imported::{is_ordinary_ref, refuse_entry};
-pub use other_authors::OthersRevisions;
+pub use imported::{entry_rejection_reason, is_ordinary_ref};
+pub use other_authors::OtherAuthorRevisions;
 pub(super) use tree_rules::MAX_DEPTH;
-pub use validate::{Judgement, Pusher, Verdict, validate_push};
+pub use validate::{PushValidation, Pusher, Verdict, validate_push};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository};
 
-use crate::browse::authors::{author_name, is_of_account};
+use crate::browse::authors::{author_name, matches_account};
 use crate::{Error, Subcluster};
 
 /// Only this many of the newest revisions in a push are inspected.
@@ -13,14 +13,14 @@ const MAX_REVISIONS: usize = 1_000;
 
 /// The revisions in a push whose author is not the pushing account.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct OthersRevisions {
+pub struct OtherAuthorRevisions {
     /// Their commits, newest first.
     pub commits: Vec<Id>,
     /// The names of their authors.
     pub authors: BTreeSet<String>,
 }
 
-impl OthersRevisions {
+impl OtherAuthorRevisions {
     /// Searches the revisions that an update of `boot` from `old` to `tip` adds.
     pub(super) fn find(
         repository: &Repository,
@@ -35,7 +35,7 @@ impl OthersRevisions {
             let Some(id) = next.filter(is_new) else { break };
             let commit = repository.find_commit(id)?;
             let author = author_name(&commit);
-            if !is_of_account(&author, account) {
+            if !matches_account(&author, account) {
                 found.commits.push(id.into());
                 found.authors.insert(author);
             }

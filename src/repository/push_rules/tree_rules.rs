@@ -66,25 +66,25 @@ impl<'a> TreeRules<'a> {
         });
         match self.odb.read_header(tree.id())?.0 == sizes.sum::<usize>() {
             true => Ok(()),
-            false => Err(refuse_path(path, "contains zero-padded file modes")),
+            false => Err(reject_path(path, "contains zero-padded file modes")),
         }
     }
 
     /// Checks the directory `path`, which is empty for the root.
     pub(super) fn check(&self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
         if path.iter().filter(|&&byte| byte == b'/').count() >= MAX_DEPTH {
-            return Err(refuse_path(path, "is nested too deeply"));
+            return Err(reject_path(path, "is nested too deeply"));
         }
         let mut last = Vec::new();
         // A file and a directory with the same name need not be adjacent.
         let mut names = HashSet::new();
         for entry in tree.iter() {
             let (name, path) = (entry.name_bytes(), join(path, entry.name_bytes()));
-            file_names::check(name, &path).map_err(|reason| refuse_path(&path, reason))?;
+            file_names::check(name, &path).map_err(|reason| reject_path(&path, reason))?;
             check_mode(&entry, &path)?;
             let key = sort_key(&entry);
             if last >= key || !names.insert(name.to_owned()) {
-                return Err(refuse_path(&path, "is a duplicate or unsorted tree entry"));
+                return Err(reject_path(&path, "is a duplicate or unsorted tree entry"));
             }
             last = key;
         }
@@ -111,13 +111,13 @@ fn sort_key(entry: &TreeEntry<'_>) -> Vec<u8> {
 fn check_mode(entry: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {
     match entry.filemode_raw() {
         DIRECTORY | FILE | EXECUTABLE | LINK => Ok(()),
-        0o160000 => Err(refuse_path(path, "is a submodule, which is not supported")),
-        mode => Err(refuse_path(path, &format!("has invalid file mode {mode:o}"))),
+        0o160000 => Err(reject_path(path, "is a submodule, which is not supported")),
+        mode => Err(reject_path(path, &format!("has invalid file mode {mode:o}"))),
     }
 }
 
 /// `reason` is a phrase that follows the quoted path.
-pub(super) fn refuse_path(path: &[u8], reason: &str) -> Error {
+pub(super) fn reject_path(path: &[u8], reason: &str) -> Error {
     const MAX_SHOWN: usize = 120;
     let shown = &path[..path.len().min(MAX_SHOWN)];
     Error::BadPack(format!("\"{}\" {reason}", shown.escape_ascii()))

@@ -16,7 +16,7 @@ use super::changed_paths::changed_between;
 use super::commit_rules;
 use super::content::PushedContent;
 use super::fast_forward;
-use super::other_authors::OthersRevisions;
+use super::other_authors::OtherAuthorRevisions;
 use crate::checks::LiveChange;
 use crate::proposals::{APPROVALS, base_of, is_proposal_name};
 use crate::refs::ref_names;
@@ -40,7 +40,7 @@ pub struct Pusher<'a> {
 
 /// The result of [`validate_push`].
 #[derive(Debug, Default)]
-pub struct Judgement {
+pub struct PushValidation {
     /// One for each command, in order.
     pub verdicts: Vec<Verdict>,
     /// Diagnostics for the new files, if the live configuration changes.
@@ -59,7 +59,7 @@ pub enum Verdict {
         /// The number of changed paths that are not listed.
         more: usize,
         /// New revisions whose author is not the pushing account.
-        of_others: OthersRevisions,
+        other_authors: OtherAuthorRevisions,
     },
     /// The update is rejected. The reason is shown to the client.
     Rejected(Problem),
@@ -77,10 +77,13 @@ pub fn validate_push(
     commands: &[RefCommand],
     pusher: Pusher<'_>,
     should_continue: &dyn Fn() -> bool,
-) -> Result<Judgement, Error> {
+) -> Result<PushValidation, Error> {
     let snapshot = subcluster.snapshot();
-    let active =
-        &if commands.iter().any(is_for_live) { active_settings(store)? } else { Arc::default() };
+    let active = &if commands.iter().any(targets_live_config) {
+        active_settings(store)?
+    } else {
+        Arc::default()
+    };
     let validate_commands = |repository: &Repository| {
         let name = subcluster.name().as_str();
         let content =
@@ -89,16 +92,16 @@ pub fn validate_push(
             PushRights::All => content.check_together(commands),
             _ => HashSet::new(),
         };
-        let validator = Judge { repository, subcluster, content, checked, pusher, active };
+        let validator = PushValidator { repository, subcluster, content, checked, pusher, active };
         let mut names = HashSet::new();
         let verdicts = commands.iter().map(|command| match names.insert(&command.name) {
             true => validator.validate_command(command),
-            false => refused("duplicate ref in push"),
+            false => reject("duplicate ref in push"),
         });
-        let mut judgement =
-            Judgement { verdicts: verdicts.collect::<Result<_, _>>()?, ..Default::default() };
-        validator.check_files(store, commands, &mut judgement)?;
-        Ok(judgement)
+        let mut validation =
+            PushValidation { verdicts: verdicts.collect::<Result<_, _>>()?, ..Default::default() };
+        validator.check_files(store, commands, &mut validation)?;
+        Ok(validation)
     };
     match quarantine {
         Some(quarantine) => validate_commands(&quarantine.repository(subcluster)?),
@@ -107,7 +110,7 @@ pub fn validate_push(
 }
 
 /// Whether a command changes the live configuration or proposes a change to it.
-fn is_for_live(command: &RefCommand) -> bool {
+fn targets_live_config(command: &RefCommand) -> bool {
     !command.new.is_zero() && (command.name == BOOT || command.name.starts_with(PROPOSALS))
 }
 
@@ -117,7 +120,7 @@ fn is_unreadable(error: &git2::Error) -> bool {
     matches!(error.class(), Invalid | Object | Tag | Tree)
 }
 
-struct Judge<'a> {
+struct PushValidator<'a> {
     repository: &'a Repository,
     subcluster: &'a Subcluster,
     content: PushedContent<'a>,
@@ -128,60 +131,60 @@ struct Judge<'a> {
     pusher: Pusher<'a>,
 }
 
-fn refused(reason: impl Into<String>) -> Result<Verdict, Error> {
+fn reject(reason: impl Into<String>) -> Result<Verdict, Error> {
     Ok(Verdict::Rejected(Problem::new(ErrorCode::Rejected, reason)))
 }
 
-impl Judge<'_> {
+impl PushValidator<'_> {
     fn validate_command(&self, command: &RefCommand) -> Result<Verdict, Error> {
         let name = command.name.as_str();
         if !ref_names::is_allowed(name) {
-            return refused("only branches and tags can be pushed");
+            return reject("only branches and tags can be pushed");
         }
         if !ref_names::is_valid(name) {
-            return refused("invalid ref name");
+            return reject("invalid ref name");
         }
-        if let Err(rejection) = self.pusher.rights.check_reference(name) {
-            return refused(rejection.to_string());
+        if let Err(rejection) = self.pusher.rights.check_ref(name) {
+            return reject(rejection.to_string());
         }
         if name.starts_with(APPROVALS) {
-            return refused(
+            return reject(
                 "approvals/ is reserved for the server\nhint: to approve a proposal, run `eccfg approve NAME`",
             );
         }
         if command.new.is_zero() {
             return match ref_names::is_protected(name) {
-                true => refused("protected branch cannot be deleted"),
+                true => reject("protected branch cannot be deleted"),
                 false => Ok(Verdict::Allowed {
                     paths: Vec::new(),
                     more: 0,
-                    of_others: OthersRevisions::default(),
+                    other_authors: OtherAuthorRevisions::default(),
                 }),
             };
         }
         // Checked after deletions, so that an existing ref with such a name can still be deleted.
-        if ref_names::is_misleading(name) {
-            return refused("reserved or ambiguous ref name");
+        if ref_names::is_ambiguous(name) {
+            return reject("reserved or ambiguous ref name");
         }
         if name.strip_prefix(PROPOSALS).is_some_and(|name| !is_proposal_name(name)) {
-            return refused(
+            return reject(
                 "invalid proposal name\nhint: use only letters, digits, '.', '-' and '_'",
             );
         }
         if [APPROVALS, PROPOSALS].iter().any(|prefix| prefix.strip_suffix('/') == Some(name)) {
-            return refused("branch name is reserved for proposals");
+            return reject("branch name is reserved for proposals");
         }
         match self.validate_objects(command) {
             Err(Error::Git(e)) if e.code() == git2::ErrorCode::NotFound => {
-                refused("missing necessary objects")
+                reject("missing necessary objects")
             }
             // Compares text: libgit2 rejects such a tree while parsing it, and has no code for that.
             Err(Error::Git(e)) if e.message().contains("duplicate entries") => {
-                refused("tree has duplicate or unsorted entries")
+                reject("tree has duplicate or unsorted entries")
             }
             // Existing objects are readable, so the corrupt object must be in the push.
-            Err(Error::Git(e)) if is_unreadable(&e) => refused("push contains a corrupt object"),
-            Err(Error::BadPack(reason)) => refused(reason),
+            Err(Error::Git(e)) if is_unreadable(&e) => reject("push contains a corrupt object"),
+            Err(Error::BadPack(reason)) => reject(reason),
             other => other,
         }
     }
@@ -190,11 +193,11 @@ impl Judge<'_> {
         let target = self.repository.find_object(command.new.into(), None)?;
         self.content.check_tags(target.as_tag().cloned())?;
         if command.name.starts_with("refs/heads/") && target.kind() != Some(ObjectType::Commit) {
-            return refused("a branch must point to a commit");
+            return reject("a branch must point to a commit");
         }
         let tip = match target.peel_to_commit() {
             Ok(commit) => commit.id(),
-            Err(_) => return refused("a tag must point to a commit"),
+            Err(_) => return reject("a tag must point to a commit"),
         };
         if let Some(reason) = fast_forward::check(self.repository, command, tip)? {
             return Ok(Verdict::Rejected(Problem::new(ErrorCode::Stale, reason)));
@@ -202,31 +205,31 @@ impl Judge<'_> {
         if !self.checked.contains(&tip) {
             self.content.check(tip)?;
         }
-        let mut paths = match is_for_live(command) || command.name == RUNNING {
+        let mut paths = match targets_live_config(command) || command.name == RUNNING {
             true => changed_between(self.repository, self.before(command)?, tip)?,
             false => Vec::new(),
         };
-        if is_for_live(command) {
+        if targets_live_config(command) {
             self.content.check_live(tip, &paths)?;
             if let Some(rejection) = self.check_rules(command, &paths)? {
                 return Ok(Verdict::Rejected(rejection.into()));
             }
         }
         if let Err(rejection) = self.pusher.rights.check_paths(&paths) {
-            return refused(rejection.to_string());
+            return reject(rejection.to_string());
         }
         let more = paths.len().saturating_sub(MAX_PATHS);
         paths.truncate(MAX_PATHS);
-        let of_others = match command.name == BOOT {
-            true => OthersRevisions::find(
+        let other_authors = match command.name == BOOT {
+            true => OtherAuthorRevisions::find(
                 self.repository,
                 self.subcluster,
                 self.pusher.account,
                 (command.old.into(), tip),
             )?,
-            false => OthersRevisions::default(),
+            false => OtherAuthorRevisions::default(),
         };
-        Ok(Verdict::Allowed { paths, more, of_others })
+        Ok(Verdict::Allowed { paths, more, other_authors })
     }
 
     /// Validates the new configuration files, and rejects the ref if they have errors.
@@ -234,11 +237,11 @@ impl Judge<'_> {
         &self,
         store: &Store,
         commands: &[RefCommand],
-        judgement: &mut Judgement,
+        validation: &mut PushValidation,
     ) -> Result<(), Error> {
-        let decisions = commands.iter().zip(&mut judgement.verdicts);
+        let decisions = commands.iter().zip(&mut validation.verdicts);
         let live = decisions.filter(|(command, verdict)| {
-            is_for_live(command) && matches!(verdict, Verdict::Allowed { .. })
+            targets_live_config(command) && matches!(verdict, Verdict::Allowed { .. })
         });
         // Validating one ref is enough, because each proposal is validated when it is approved.
         let Some((command, verdict)) = live.max_by_key(|(command, _)| command.name == BOOT) else {
@@ -258,7 +261,7 @@ impl Judge<'_> {
             findings.text.push_str(&format!("warning: {problem}\n"));
         }
         match self.pusher.force_invalid.filter(|_| !findings.is_fatal) {
-            Some(reason) if findings.has_errors => judgement.forced = Some(reason.to_owned()),
+            Some(reason) if findings.has_errors => validation.forced = Some(reason.to_owned()),
             None if findings.has_errors => {
                 *verdict = Verdict::Rejected(Problem::new(
                     ErrorCode::InvalidConfiguration,
@@ -267,7 +270,7 @@ impl Judge<'_> {
             }
             _ => {}
         }
-        judgement.findings = findings;
+        validation.findings = findings;
         Ok(())
     }
 

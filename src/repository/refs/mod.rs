@@ -3,8 +3,8 @@
 //! Readers see a [`Snapshot`] of all refs, which is replaced atomically after each change.
 
 pub(super) mod lock_retry;
-pub(super) mod ref_log;
 pub(super) mod ref_names;
+pub(super) mod reflog;
 mod revision_file;
 pub(super) mod revisions;
 pub(super) mod snapshot;

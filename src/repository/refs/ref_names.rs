@@ -26,36 +26,37 @@ pub(crate) fn is_valid(name: &str) -> bool {
 /// Whether the name is reserved or would be ambiguous. git resolves a short name to a tag first, then a branch, then a
 /// remote-tracking branch (gitrevisions(7)). With a tag named `boot`, `git log boot` would show the tag's history
 /// instead of the live configuration's.
-pub(crate) fn is_misleading(name: &str) -> bool {
+pub(crate) fn is_ambiguous(name: &str) -> bool {
     let (is_tag, short) = match (name.strip_prefix("refs/tags/"), name.strip_prefix("refs/heads/"))
     {
         (Some(short), _) => (true, short),
         (_, Some(short)) => (false, short),
         _ => return true,
     };
-    let (first, is_alone) = match short.split_once('/') {
+    let (first, is_single_component) = match short.split_once('/') {
         Some((first, _)) => (first, false),
         None => (short, true),
     };
     let is = |word: &str| first.eq_ignore_ascii_case(word);
-    let is_kept = is("boot") || is("running");
+    let is_protected_name = is("boot") || is("running");
     let hides_branch = match is_tag {
-        true => is_kept && is_alone,
+        true => is_protected_name && is_single_component,
         // A branch under `running/` would conflict with `running`, which is created only when the first node saves its
         // configuration. `boot` always exists.
         false => {
-            is_kept && is_alone && !matches!(name, BOOT | RUNNING) || is("running") && !is_alone
+            is_protected_name && is_single_component && !matches!(name, BOOT | RUNNING)
+                || is("running") && !is_single_component
         }
     };
     // Clones use this prefix for remote-tracking branches.
     let hides_remote = is("origin");
-    let is_place = is("refs") || is("heads") || is("tags") || is("remotes");
-    let is_head = is_alone && (is("HEAD") || first.ends_with("_HEAD") || first == "@");
+    let is_namespace = is("refs") || is("heads") || is("tags") || is("remotes");
+    let is_head = is_single_component && (is("HEAD") || first.ends_with("_HEAD") || first == "@");
     let is_option = short.starts_with('-');
-    let is_id = is_alone
+    let is_id = is_single_component
         && matches!(short.len(), 40 | 64)
         && short.bytes().all(|digit| digit.is_ascii_hexdigit());
-    hides_branch || hides_remote || is_place || is_head || is_option || is_id
+    hides_branch || hides_remote || is_namespace || is_head || is_option || is_id
 }
 
 #[cfg(test)]
@@ -86,7 +87,7 @@ mod tests {
             "refs/heads/origin/boot",
             "refs/heads/--all",
         ] {
-            assert!(is_misleading(bad), "{bad}");
+            assert!(is_ambiguous(bad), "{bad}");
         }
     }
 
@@ -104,7 +105,7 @@ mod tests {
             "refs/tags/20261129",
             "refs/tags/release/HEAD",
         ] {
-            assert!(!is_misleading(good), "{good}");
+            assert!(!is_ambiguous(good), "{good}");
         }
     }
 }

@@ -26,10 +26,10 @@ pub(crate) fn append_update(repository: &Repository, update: &RefUpdate, who: &S
     }
     // A corrupt ref may have pointed to a missing object, which `git fsck` would report in the reflog. Values that
     // are already in the reflog need no lookup.
-    let is_there = update.old.is_zero()
+    let exists = update.old.is_zero()
         || newest_value(&repository.path().join("logs").join(&update.name)) == Some(update.old)
         || repository.odb().is_ok_and(|odb| odb.exists(update.old.into()));
-    let update = &RefUpdate { old: if is_there { update.old } else { Id::ZERO }, ..update.clone() };
+    let update = &RefUpdate { old: if exists { update.old } else { Id::ZERO }, ..update.clone() };
     let head = repository.find_reference("HEAD").ok();
     let is_head = head.is_some_and(|head| head.symbolic_target().ok() == Some(Some(&update.name)));
     for name in [Some(update.name.as_str()), is_head.then_some("HEAD")].into_iter().flatten() {
@@ -76,8 +76,8 @@ pub(crate) fn remove_missing(repository: &Repository, name: &str) -> Result<(), 
 }
 
 /// The reflog entries whose objects all exist.
-pub(crate) fn filtered(log: &[u8], is_there: impl Fn(Oid) -> bool) -> Vec<u8> {
-    let is_known = |id: &Option<Oid>| id.is_some_and(|id| id.is_zero() || is_there(id));
+pub(crate) fn filtered(log: &[u8], exists: impl Fn(Oid) -> bool) -> Vec<u8> {
+    let is_known = |id: &Option<Oid>| id.is_some_and(|id| id.is_zero() || exists(id));
     let lines = log.split_inclusive(|&byte| byte == b'\n');
     lines.filter(|line| ids(line).iter().all(is_known)).collect::<Vec<_>>().concat()
 }

@@ -75,7 +75,7 @@ impl RevisionFile {
         let file = match open() {
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
                 let dir = self.path.parent().expect("a file has a parent directory");
-                segments::make_dir(dir)?;
+                segments::ensure_dir(dir)?;
                 open()?
             }
             other => other?,

@@ -15,7 +15,7 @@ use crate::{BOOT, Error, RUNNING, Subcluster};
 pub fn check(subcluster: &Subcluster) -> Result<(), Error> {
     // A pooled handle may have cached objects that no longer exist.
     let check = Check { repository: &Repository::open_bare(subcluster.path())? };
-    check.kept_branches(subcluster)?;
+    check.protected_branches(subcluster)?;
     let tips = check.tips()?;
     check.history(&tips)?;
     check.trees(&tips)?;
@@ -55,7 +55,7 @@ struct Tip<'a> {
 
 impl<'a> Check<'a> {
     /// Checks that the published protected branches still exist on disk.
-    fn kept_branches(&self, subcluster: &Subcluster) -> Result<(), Error> {
+    fn protected_branches(&self, subcluster: &Subcluster) -> Result<(), Error> {
         let snapshot = subcluster.snapshot();
         for name in [BOOT, RUNNING] {
             let on_disk = ref_on_disk(self.repository, name)

@@ -12,11 +12,11 @@ use git2::{Config, Odb, Oid};
 use sha1::{Digest, Sha1};
 
 use crate::BOOT;
-use crate::changes::journal;
+use crate::changes::intent_record;
 use crate::changes::overrides;
 
 /// The directory in the repository that corrupt files are moved to. A newer file replaces one with the same name.
-const DAMAGED_DIR: &str = "ecconfigd-damaged";
+const CORRUPT_DIR: &str = "ecconfigd-damaged";
 /// Maximum size of a loose ref, in bytes.
 const MAX_REF_FILE: u64 = 4096;
 /// The length of the trailing checksum of a pack, an index or a related file, in bytes.
@@ -24,8 +24,8 @@ const HASH_LEN: u64 = 20;
 const EXTENSIONS_WITH_HASH: [&str; 5] = ["pack", "idx", "rev", "bitmap", "mtimes"];
 
 /// The boolean and numeric settings that this server writes to a repository's `config`.
-const CONFIG_WORDS: [&str; 2] = ["core.filemode", "core.logallrefupdates"];
-const CONFIG_NUMBERS: [&str; 2] = ["core.bigfilethreshold", "pack.deltacachesize"];
+const BOOLEAN_SETTINGS: [&str; 2] = ["core.filemode", "core.logallrefupdates"];
+const NUMERIC_SETTINGS: [&str; 2] = ["core.bigfilethreshold", "pack.deltacachesize"];
 
 /// Returns whether a file is intact.
 type FileCheck = fn(&Path) -> bool;
@@ -36,46 +36,46 @@ pub(crate) fn files(repository: &Path) -> io::Result<Vec<PathBuf>> {
         ("HEAD", is_head),
         ("config", is_config),
         ("packed-refs", is_packed_refs),
-        (journal::FILE, |path| journal::read(parent_of(path)).is_ok()),
+        (intent_record::FILE, |path| intent_record::read(parent_of(path)).is_ok()),
         (overrides::FILE, |path| overrides::read(parent_of(path)).is_ok()),
     ];
     let checks = checks.map(|(name, is_intact)| (repository.join(name), is_intact));
-    let damaged = checks.into_iter().filter(|(path, is_intact)| path.exists() && !is_intact(path));
-    let mut damaged: Vec<PathBuf> = damaged.map(|(path, _)| path).collect();
-    check_references(&repository.join("refs"), &mut damaged)?;
-    Ok(damaged)
+    let corrupt = checks.into_iter().filter(|(path, is_intact)| path.exists() && !is_intact(path));
+    let mut corrupt: Vec<PathBuf> = corrupt.map(|(path, _)| path).collect();
+    check_references(&repository.join("refs"), &mut corrupt)?;
+    Ok(corrupt)
 }
 
 /// Finds corrupt packs and loose objects by reading all of them.
 pub(crate) fn objects(repository: &Path) -> io::Result<Vec<PathBuf>> {
     let objects = repository.join("objects");
-    let mut damaged = Vec::new();
+    let mut corrupt = Vec::new();
     for dir in [objects.join("pack"), objects.join("info")] {
         for path in entries(&dir, |kind| !kind.is_dir())? {
-            if is_damaged(&path)? {
-                damaged.push(path);
+            if is_corrupt(&path)? {
+                corrupt.push(path);
             }
         }
     }
-    check_loose(&objects, &mut damaged)?;
-    Ok(damaged)
+    check_loose(&objects, &mut corrupt)?;
+    Ok(corrupt)
 }
 
 /// Moves these files aside, and returns their paths relative to the repository.
-pub(super) fn move_all_away(repository: &Path, damaged: &[PathBuf]) -> io::Result<Vec<String>> {
-    for path in damaged {
+pub(super) fn move_all_away(repository: &Path, corrupt: &[PathBuf]) -> io::Result<Vec<String>> {
+    for path in corrupt {
         move_away(repository, path)?;
-        if path.extension().is_some_and(|ending| ending == "pack" || ending == "idx") {
+        if path.extension().is_some_and(|extension| extension == "pack" || extension == "idx") {
             // A pack and its index are useless without each other.
             ["pack", "idx", "rev", "bitmap"]
                 .iter()
-                .try_for_each(|ending| move_away(repository, &path.with_extension(ending)))?;
+                .try_for_each(|extension| move_away(repository, &path.with_extension(extension)))?;
             // It may refer to the pack.
-            remove_if_there(&repository.join("objects/pack/multi-pack-index"))?;
+            remove_if_exists(&repository.join("objects/pack/multi-pack-index"))?;
         }
     }
     let name = |path: &PathBuf| path.strip_prefix(repository).unwrap_or(path).to_owned();
-    Ok(damaged.iter().map(|path| name(path).to_string_lossy().into_owned()).collect())
+    Ok(corrupt.iter().map(|path| name(path).to_string_lossy().into_owned()).collect())
 }
 
 fn parent_of(path: &Path) -> &Path {
@@ -93,8 +93,8 @@ fn is_config(path: &Path) -> bool {
     let version = config.get_i32("core.repositoryformatversion");
     config.get_bool("core.bare").is_ok()
         && version.is_ok_and(|version| (0..=1).contains(&version))
-        && CONFIG_WORDS.iter().all(|name| is_readable_or_absent(config.get_bool(name)))
-        && CONFIG_NUMBERS.iter().all(|name| is_readable_or_absent(config.get_i64(name)))
+        && BOOLEAN_SETTINGS.iter().all(|name| is_readable_or_absent(config.get_bool(name)))
+        && NUMERIC_SETTINGS.iter().all(|name| is_readable_or_absent(config.get_i64(name)))
 }
 
 fn is_readable_or_absent<T>(value: Result<T, git2::Error>) -> bool {
@@ -113,17 +113,17 @@ fn is_packed_refs(path: &Path) -> bool {
     text.lines().skip(header).all(is_line) && (text.is_empty() || text.ends_with('\n'))
 }
 
-fn check_references(dir: &Path, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
+fn check_references(dir: &Path, corrupt: &mut Vec<PathBuf>) -> io::Result<()> {
     for below in entries(dir, |kind| kind.is_dir())? {
-        check_references(&below, damaged)?;
+        check_references(&below, corrupt)?;
     }
     // Ref names cannot end in `.lock`.
-    let is_lock = |path: &PathBuf| path.extension().is_some_and(|ending| ending == "lock");
+    let is_lock = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "lock");
     let is_ref = |text: &String| is_id(text) || text.starts_with("ref: refs/");
     let files = entries(dir, |kind| !kind.is_dir())?.into_iter();
     // A file that was removed concurrently is not corrupt.
     let wrong = |path: &PathBuf| path.exists() && read_ref(path).filter(is_ref).is_none();
-    damaged.extend(files.filter(|path| !is_lock(path) && wrong(path)));
+    corrupt.extend(files.filter(|path| !is_lock(path) && wrong(path)));
     Ok(())
 }
 
@@ -139,16 +139,16 @@ fn is_id(text: &str) -> bool {
 
 /// Whether the file should end with a checksum of its content but does not. A file that was removed concurrently, for
 /// example by a repack, is not corrupt.
-pub(crate) fn is_damaged(path: &Path) -> io::Result<bool> {
+pub(crate) fn is_corrupt(path: &Path) -> io::Result<bool> {
     let name = path.file_name().unwrap_or_default();
-    let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
-    if !EXTENSIONS_WITH_HASH.contains(&ending)
+    let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
+    if !EXTENSIONS_WITH_HASH.contains(&extension)
         && name != "multi-pack-index"
         && name != "commit-graph"
     {
         return Ok(false);
     }
-    if ending == "idx" && !path.with_extension("pack").exists() {
+    if extension == "idx" && !path.with_extension("pack").exists() {
         return Ok(path.exists());
     }
     match is_trailing_hash_correct(path) {
@@ -184,7 +184,7 @@ impl io::Write for HashWriter<'_> {
     }
 }
 
-fn check_loose(objects: &Path, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
+fn check_loose(objects: &Path, corrupt: &mut Vec<PathBuf>) -> io::Result<()> {
     let mut odb = None;
     let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let dirs = entries(objects, |kind| kind.is_dir())?;
@@ -197,7 +197,7 @@ fn check_loose(objects: &Path, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
             };
             // libgit2 verifies the content against the ID.
             if odb.read(id).is_err() && path.exists() {
-                damaged.push(path);
+                corrupt.push(path);
             }
         }
     }
@@ -230,7 +230,7 @@ fn entries(dir: &Path, include: fn(&fs::FileType) -> bool) -> io::Result<Vec<Pat
 
 fn move_away(repository: &Path, path: &Path) -> io::Result<()> {
     let name = path.strip_prefix(repository).unwrap_or(path).to_string_lossy();
-    let dir = repository.join(DAMAGED_DIR);
+    let dir = repository.join(CORRUPT_DIR);
     match fs::create_dir(&dir) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
         _ => {}
@@ -245,7 +245,7 @@ fn move_away(repository: &Path, path: &Path) -> io::Result<()> {
     }
 }
 
-pub(super) fn remove_if_there(path: &Path) -> io::Result<()> {
+pub(super) fn remove_if_exists(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         _ => Ok(()),

@@ -3,19 +3,19 @@
 //! Backups read the files of a repository through [`RepositoryFiles`].
 
 mod check;
-pub(super) mod damage;
+pub(super) mod corruption;
 pub(super) mod newest_intact;
 mod offline;
 mod repository_files;
 mod restore;
 pub(super) mod startup_cleanup;
-mod suspected_damage;
+mod suspected_corruption;
 
 pub use check::check;
 pub use offline::{
     RepairedRefs, bring_online, find_missing_history, import_pack_offline, is_intact,
-    isolate_damaged_files, take_offline,
+    isolate_corrupt_files, take_offline,
 };
 pub use repository_files::{FileKind, RepositoryFiles, RepositoryState, file_kind, pack_ids};
 pub use restore::{Ref, has_objects_for, haves_and_missing, import_pack, restore};
-pub use suspected_damage::SuspectedDamage;
+pub use suspected_corruption::SuspectedCorruption;

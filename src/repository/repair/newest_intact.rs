@@ -10,7 +10,7 @@ use crate::changes::write_refs;
 use crate::objects::pack_list;
 use crate::objects::reachable::{self, BlobCheck};
 use crate::refs::revisions::Revisions;
-use crate::refs::{ref_log, ref_names};
+use crate::refs::{ref_names, reflog};
 use crate::server_author;
 use crate::{BOOT, Error, RefUpdate, Subcluster, segments};
 
@@ -42,7 +42,7 @@ pub(crate) fn restore_dangling_refs(
             [RefUpdate { name: restored.name.clone(), old: now.into(), new: restored.to.into() }];
         let transaction = write_refs::lock_and_compare(repository, &update)?;
         write_refs::commit_refs(repository, transaction, &update, &server_author())?;
-        ref_log::remove_missing(repository, &update[0].name)?;
+        reflog::remove_missing(repository, &update[0].name)?;
         all.push(restored);
     }
     Ok(all)
@@ -89,7 +89,7 @@ fn newest_intact(
     name: String,
     now: Oid,
 ) -> Result<Option<RestoredRef>, Error> {
-    let logged = ref_log::past_values(repository, &name);
+    let logged = reflog::past_values(repository, &name);
     let numbered = match name == BOOT {
         true => Revisions::load(&subcluster.path().join(segments::DIR)).into_commits(),
         false => Vec::new(),

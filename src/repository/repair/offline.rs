@@ -11,7 +11,7 @@ use ecconfigd_base::files::{sync_dir, sync_tree};
 use ecconfigd_git::libgit2;
 use git2::Repository;
 
-use super::{check, damage, restore};
+use super::{check, corruption, restore};
 use crate::changes::{overrides, write_refs};
 use crate::refs::ref_names;
 use crate::refs::snapshot::ref_on_disk;
@@ -25,7 +25,7 @@ pub struct RepairedRefs {
     /// Refs whose objects were missing.
     pub lost: Vec<String>,
     /// Refs that had been updated manually.
-    pub by_hand: Vec<String>,
+    pub manual: Vec<String>,
 }
 
 /// Whether a repository is intact and has exactly these refs and overrides. Reads all of it and changes nothing.
@@ -40,10 +40,10 @@ pub fn is_intact(
 ) -> Result<bool, Error> {
     let path = path_of(store, name)?;
     Ok(missing_files(&path).is_empty()
-        && damage::files(&path)?.is_empty()
+        && corruption::files(&path)?.is_empty()
         && refs_on_disk(&Repository::open_bare(&path)?, &[])? == refs
         && overrides::read(&path)? == *overrides
-        && damage::objects(&path)?.is_empty()
+        && corruption::objects(&path)?.is_empty()
         && find_missing_history(store, name, refs)?.is_none())
 }
 
@@ -63,9 +63,9 @@ pub fn take_offline(store: &Store, name: &str) -> Result<(), Error> {
 ///
 /// # Errors
 /// If a file cannot be read, moved or created.
-pub fn isolate_damaged_files(store: &Store, name: &str) -> Result<Vec<String>, Error> {
+pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, Error> {
     let path = path_of(store, name)?;
-    let mut damaged = match fs::symlink_metadata(&path) {
+    let mut corrupt = match fs::symlink_metadata(&path) {
         // A dangling symlink may point to an unmounted disk.
         Ok(_) if !path.is_dir() => {
             return Err(io::Error::from(io::ErrorKind::NotADirectory).into());
@@ -77,10 +77,10 @@ pub fn isolate_damaged_files(store: &Store, name: &str) -> Result<Vec<String>, E
         }
         Err(error) => return Err(error.into()),
     };
-    let found = [damage::files(&path)?, damage::objects(&path)?].concat();
-    damaged.extend(damage::move_all_away(&path, &found)?);
-    damaged.extend(create_missing_files(&path)?);
-    Ok(damaged)
+    let found = [corruption::files(&path)?, corruption::objects(&path)?].concat();
+    corrupt.extend(corruption::move_all_away(&path, &found)?);
+    corrupt.extend(create_missing_files(&path)?);
+    Ok(corrupt)
 }
 
 /// Walks the entire history of these refs and describes the first missing object, if any.
@@ -127,7 +127,7 @@ pub fn bring_online(
     if let Some(known) = &known {
         // These refs were reset at startup because their objects were missing.
         let restored_refs = known.take_restored_refs();
-        moved.lost.extend(moved.by_hand.extract_if(.., |name| restored_refs.contains(name)));
+        moved.lost.extend(moved.manual.extract_if(.., |name| restored_refs.contains(name)));
     }
     let subcluster = match known {
         Some(known) => known.reread().map(|()| known)?,
@@ -185,9 +185,9 @@ fn set_refs(repository: &Repository, refs: &[Ref]) -> Result<RepairedRefs, Error
     let updates = restore::differences(&refs_on_disk(repository, refs)?, refs);
     let transaction = write_refs::lock_and_compare(repository, &updates)?;
     let is_lost = |update: &RefUpdate| update.old.is_zero() || !odb.exists(update.old.into());
-    let (lost, by_hand): (Vec<_>, Vec<_>) = updates.iter().partition(|update| is_lost(update));
+    let (lost, manual): (Vec<_>, Vec<_>) = updates.iter().partition(|update| is_lost(update));
     let names = |updates: &[&RefUpdate]| updates.iter().map(|u| u.name.clone()).collect();
-    let moved = RepairedRefs { lost: names(&lost), by_hand: names(&by_hand) };
+    let moved = RepairedRefs { lost: names(&lost), manual: names(&manual) };
     write_refs::commit_refs(repository, transaction, &updates, &crate::server_author())?;
     write_refs::sync_deletions(repository, &updates)?;
     Ok(moved)

@@ -12,16 +12,16 @@ use ecconfigd_momentum::is_subversion_repository;
 use git2::{Oid, Repository};
 
 use super::restore::Ref;
-use crate::changes::{journal, overrides};
+use crate::changes::{intent_record, overrides};
 use crate::objects::reachable::{self, BlobCheck};
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::ref_on_disk;
-use crate::refs::{ref_log, ref_names};
+use crate::refs::{ref_names, reflog};
 use crate::{BOOT, Error, Head, RUNNING, SubclusterName};
 
 /// Maximum number of attempts to read the same refs twice in a row with no multi-ref update in progress.
-const MAX_READINGS: u32 = 50;
-const READING_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_READ_ATTEMPTS: u32 = 50;
+const READ_INTERVAL: Duration = Duration::from_millis(5);
 /// The files that are neither objects nor refs.
 const PLAIN_FILES: [&str; 4] = ["HEAD", "config", "description", overrides::FILE];
 /// The extensions of a pack and the files that belong to it.
@@ -43,7 +43,10 @@ pub enum FileKind {
 pub fn file_kind(file: &str) -> Option<FileKind> {
     let parts: Vec<&str> = file.split('/').collect();
     match parts[..] {
-        [name] if PLAIN_FILES.contains(&name) || [journal::FILE, "packed-refs"].contains(&name) => {
+        [name]
+            if PLAIN_FILES.contains(&name)
+                || [intent_record::FILE, "packed-refs"].contains(&name) =>
+        {
             Some(FileKind::Other)
         }
         ["logs", "HEAD"] => Some(FileKind::Other),
@@ -52,8 +55,8 @@ pub fn file_kind(file: &str) -> Option<FileKind> {
             (ref_names::is_allowed(&name) && ref_names::is_valid(&name)).then_some(FileKind::Other)
         }
         ["objects", "pack", name] => {
-            let (stem, ending) = name.strip_prefix("pack-")?.split_once('.')?;
-            (is_hex(stem, 40) && PACK_EXTENSIONS.contains(&ending)).then_some(match ending {
+            let (stem, extension) = name.strip_prefix("pack-")?.split_once('.')?;
+            (is_hex(stem, 40) && PACK_EXTENSIONS.contains(&extension)).then_some(match extension {
                 "pack" => FileKind::Pack,
                 _ => FileKind::Object,
             })
@@ -84,7 +87,7 @@ pub struct RepositoryState {
     /// The refs whose targets are missing. The server does not advertise them either.
     pub dangling: Vec<Ref>,
     /// The name and content of the intent record, if a crash interrupted a multi-ref update. Startup completes it.
-    pub journal: Option<(&'static str, Vec<u8>)>,
+    pub intent_record: Option<(&'static str, Vec<u8>)>,
 }
 
 impl RepositoryFiles {
@@ -132,25 +135,25 @@ impl RepositoryFiles {
     /// [`Error::Corrupt`] if `boot` or `running` is corrupt, or another error if a ref cannot be read.
     pub fn read_state(&self) -> Result<RepositoryState, Error> {
         let mut last = None;
-        for _ in 0..MAX_READINGS {
-            let before = self.journal()?;
+        for _ in 0..MAX_READ_ATTEMPTS {
+            let before = self.intent_record()?;
             let refs = self.refs()?;
-            if before.is_none() && self.journal()?.is_none() && last.as_ref() == Some(&refs) {
+            if before.is_none() && self.intent_record()?.is_none() && last.as_ref() == Some(&refs) {
                 return self.state_of(refs, None);
             }
             last = Some(refs);
-            thread::sleep(READING_INTERVAL);
+            thread::sleep(READ_INTERVAL);
         }
         // An intent record that persists this long was left by a crash.
-        let journal = self.journal()?;
+        let intent_record = self.intent_record()?;
         let refs = self.refs()?;
-        self.state_of(refs, journal.map(|content| (journal::FILE, content)))
+        self.state_of(refs, intent_record.map(|content| (intent_record::FILE, content)))
     }
 
     fn state_of(
         &self,
         refs: Vec<Ref>,
-        journal: Option<(&'static str, Vec<u8>)>,
+        intent_record: Option<(&'static str, Vec<u8>)>,
     ) -> Result<RepositoryState, Error> {
         let repository = self.handle()?;
         let odb = repository.odb()?;
@@ -160,7 +163,7 @@ impl RepositoryFiles {
             Some((name, id)) => {
                 Err(Error::Corrupt(format!("{name} points to missing object {id}")))
             }
-            None => Ok(RepositoryState { refs, dangling, journal }),
+            None => Ok(RepositoryState { refs, dangling, intent_record }),
         }
     }
 
@@ -185,8 +188,8 @@ impl RepositoryFiles {
         Ok(refs)
     }
 
-    fn journal(&self) -> Result<Option<Vec<u8>>, Error> {
-        Ok(read(&self.path.join(journal::FILE))?)
+    fn intent_record(&self) -> Result<Option<Vec<u8>>, Error> {
+        Ok(read(&self.path.join(intent_record::FILE))?)
     }
 
     /// The names and contents of the files that are neither objects nor refs.
@@ -220,11 +223,11 @@ impl RepositoryFiles {
         Ok(files)
     }
 
-    /// The reflogs, without the entries that refer to an object for which `is_there` returns false.
+    /// The reflogs, without the entries that refer to an object for which `exists` returns false.
     ///
     /// # Errors
     /// If a log cannot be read.
-    pub fn logs(&self, is_there: impl Fn(Id) -> bool) -> io::Result<Vec<(String, Vec<u8>)>> {
+    pub fn logs(&self, exists: impl Fn(Id) -> bool) -> io::Result<Vec<(String, Vec<u8>)>> {
         let mut logs = Vec::new();
         let mut todo = vec!["logs".to_owned()];
         while let Some(path) = todo.pop() {
@@ -234,7 +237,7 @@ impl RepositoryFiles {
                 }
                 file if file_kind(&path).is_some() => {
                     let log = read(&file)?.unwrap_or_default();
-                    logs.push((path, ref_log::filtered(&log, |id| is_there(id.into()))));
+                    logs.push((path, reflog::filtered(&log, |id| exists(id.into()))));
                 }
                 _ => {}
             }
@@ -242,17 +245,17 @@ impl RepositoryFiles {
         Ok(logs)
     }
 
-    /// Reads all objects reachable from `refs` and returns their count. `is_there` checks that the caller's copy also
+    /// Reads all objects reachable from `refs` and returns their count. `exists` checks that the caller's copy also
     /// has each object.
     ///
     /// # Errors
     /// [`Error::Corrupt`] at the first object that is missing or damaged.
-    pub fn check(&self, refs: &[Ref], is_there: impl Fn(Id) -> bool) -> Result<usize, Error> {
+    pub fn check(&self, refs: &[Ref], exists: impl Fn(Id) -> bool) -> Result<usize, Error> {
         let mut count = 0;
         let tips = refs.iter().map(|(_, id)| Oid::from(*id));
         reachable::walk(&self.handle()?, tips, BlobCheck::Read, |id| {
             count += 1;
-            match is_there(id.into()) {
+            match exists(id.into()) {
                 true => Ok(()),
                 false => {
                     Err(Error::Corrupt(format!("object {id} is stored outside the repository")))

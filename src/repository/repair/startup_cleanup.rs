@@ -6,8 +6,8 @@ use std::{fs, io};
 
 use ecconfigd_git::pack_intake::{INCOMING_PREFIX, remove_abandoned};
 
-use super::damage::remove_if_there;
-use crate::changes::{journal, overrides};
+use super::corruption::remove_if_exists;
+use crate::changes::{intent_record, overrides};
 use crate::segments;
 
 /// Removes quarantines, lock files and temporary files. Only the server that owns the repository may call this, and
@@ -19,24 +19,24 @@ pub(crate) fn clean_up(repository: &Path) -> io::Result<()> {
     if cache.exists() {
         remove_abandoned(&cache, segments::UNFINISHED_PREFIX, &objects, Duration::ZERO)?;
     }
-    remove_lone_indexes(&objects.join("pack"))?;
+    remove_orphaned_indexes(&objects.join("pack"))?;
     for file in ["HEAD", "packed-refs", "config"] {
-        remove_if_there(&repository.join(format!("{file}.lock")))?;
+        remove_if_exists(&repository.join(format!("{file}.lock")))?;
     }
-    for file in [journal::FILE, overrides::FILE] {
-        remove_if_there(&repository.join(format!("{file}.new")))?;
+    for file in [intent_record::FILE, overrides::FILE] {
+        remove_if_exists(&repository.join(format!("{file}.new")))?;
     }
     remove_locks(&repository.join("refs"))
 }
 
 /// A repack removes each pack before its index, so a crash can orphan the index.
-fn remove_lone_indexes(packs: &Path) -> io::Result<()> {
+fn remove_orphaned_indexes(packs: &Path) -> io::Result<()> {
     for entry in fs::read_dir(packs)? {
         let path = entry?.path();
-        if path.extension().is_some_and(|ending| ending == "idx")
+        if path.extension().is_some_and(|extension| extension == "idx")
             && !path.with_extension("pack").exists()
         {
-            remove_if_there(&path)?;
+            remove_if_exists(&path)?;
         }
     }
     Ok(())
@@ -48,9 +48,9 @@ fn remove_locks(dir: &Path) -> io::Result<()> {
         let path = entry.path();
         if entry.file_type()?.is_dir() {
             remove_locks(&path)?;
-        } else if path.extension().is_some_and(|ending| ending == "lock") {
+        } else if path.extension().is_some_and(|extension| extension == "lock") {
             // Ref names cannot end in `.lock`.
-            remove_if_there(&path)?;
+            remove_if_exists(&path)?;
         }
     }
     Ok(())

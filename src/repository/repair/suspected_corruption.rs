@@ -12,14 +12,14 @@ use crate::{Error, SubclusterName};
 
 /// The subclusters that should be checked for corruption.
 #[derive(Default)]
-pub struct SuspectedDamage {
+pub struct SuspectedCorruption {
     names: Mutex<BTreeSet<SubclusterName>>,
     reported: Notify,
     /// Whether a task checks and repairs reported subclusters.
     can_repair: AtomicBool,
 }
 
-impl SuspectedDamage {
+impl SuspectedCorruption {
     /// Declares that a task now checks and repairs reported subclusters.
     pub fn enable_repair(&self) {
         self.can_repair.store(true, Ordering::Relaxed);

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 
-use ecconfigd_git::pack_format::whole_entry;
+use ecconfigd_git::pack_format::undeltified_entry;
 use git2::{ObjectType, Oid, Repository};
 use sha1::{Digest, Sha1};
 
@@ -27,7 +27,7 @@ impl Segments {
         let (mut parts, mut sent) = (Vec::new(), HashSet::new());
         let mut rest = Vec::new();
         for segment in &plan.segments {
-            let ids = segment.ids().map_err(|_| self.damaged(segment))?;
+            let ids = segment.ids().map_err(|_| self.corrupt(segment))?;
             let new: Vec<Oid> = ids.iter().filter(|id| sent.insert(**id)).copied().collect();
             // A pack must not contain an object twice.
             match new.len() == ids.len() {
@@ -49,22 +49,22 @@ impl Segments {
         let mut out = SpoolWriter::new(query.spool_dir);
         match join(&parts, sent.len() + tags.len(), &mut out) {
             Ok(()) => Ok(out.finish()?),
-            Err(Failed::Io(error)) => Err(error.into()),
-            Err(Failed::Damaged(index)) => match parts[index] {
-                PackPart::Segment(segment) => Err(self.damaged(segment)),
+            Err(JoinFailure::Io(error)) => Err(error.into()),
+            Err(JoinFailure::Corrupt(index)) => match parts[index] {
+                PackPart::Segment(segment) => Err(self.corrupt(segment)),
                 _ => Err(io::Error::other("the generated pack is corrupt").into()),
             },
         }
     }
 
-    fn damaged(&self, segment: &Segment) -> Error {
+    fn corrupt(&self, segment: &Segment) -> Error {
         self.store.remove(segment);
         Error::Io(io::ErrorKind::InvalidData.into())
     }
 }
 
 fn tag_entry(repository: &Repository, tag: Oid) -> Result<Vec<u8>, Error> {
-    Ok(whole_entry(ObjectType::Tag, repository.odb()?.read(tag)?.data())?)
+    Ok(undeltified_entry(ObjectType::Tag, repository.odb()?.read(tag)?.data())?)
 }
 
 const HEAD: usize = 12;
@@ -84,13 +84,13 @@ pub(super) enum PackPart<'a> {
 }
 
 /// Why packs could not be joined.
-pub(super) enum Failed {
+pub(super) enum JoinFailure {
     /// The part at this index is corrupt or missing.
-    Damaged(usize),
+    Corrupt(usize),
     Io(io::Error),
 }
 
-impl From<io::Error> for Failed {
+impl From<io::Error> for JoinFailure {
     fn from(error: io::Error) -> Self {
         Self::Io(error)
     }
@@ -101,7 +101,7 @@ pub(super) fn join(
     parts: &[PackPart<'_>],
     objects: usize,
     out: &mut impl Write,
-) -> Result<(), Failed> {
+) -> Result<(), JoinFailure> {
     // Stored entries come in pieces of a few bytes.
     let out = &mut BufWriter::new(out);
     let mut out = HashingWriter { out, hash: Sha1::new() };
@@ -112,7 +112,7 @@ pub(super) fn join(
             PackPart::Stored(entries) => entries.copy(|bytes| out.write(bytes))?,
             PackPart::Built(spool) => copy(spool.reader(), spool.len(), index, &mut out)?,
             PackPart::Segment(segment) => {
-                let file = File::open(&segment.path).map_err(|_| Failed::Damaged(index))?;
+                let file = File::open(&segment.path).map_err(|_| JoinFailure::Corrupt(index))?;
                 copy(BufReader::with_capacity(CHUNK, file), segment.pack, index, &mut out)?;
             }
         }
@@ -135,26 +135,26 @@ fn copy<W: Write>(
     length: u64,
     index: usize,
     out: &mut HashingWriter<'_, W>,
-) -> Result<(), Failed> {
-    let damaged = |_| Failed::Damaged(index);
+) -> Result<(), JoinFailure> {
+    let corrupt = |_| JoinFailure::Corrupt(index);
     let mut hash = Sha1::new();
     let mut head = [0; HEAD];
-    pack.read_exact(&mut head).map_err(damaged)?;
+    pack.read_exact(&mut head).map_err(corrupt)?;
     hash.update(head);
-    let mut left = length.checked_sub((HEAD + HASH) as u64).ok_or(Failed::Damaged(index))?;
+    let mut left = length.checked_sub((HEAD + HASH) as u64).ok_or(JoinFailure::Corrupt(index))?;
     let mut buffer = vec![0; CHUNK];
     while left > 0 {
         let chunk = &mut buffer[..CHUNK.min(usize::try_from(left).unwrap_or(CHUNK))];
-        pack.read_exact(chunk).map_err(damaged)?;
+        pack.read_exact(chunk).map_err(corrupt)?;
         hash.update(&*chunk);
         out.write(chunk)?;
         left -= chunk.len() as u64;
     }
     let mut end = [0; HASH];
-    pack.read_exact(&mut end).map_err(damaged)?;
+    pack.read_exact(&mut end).map_err(corrupt)?;
     match hash.finalize()[..] == end {
         true => Ok(()),
-        false => Err(Failed::Damaged(index)),
+        false => Err(JoinFailure::Corrupt(index)),
     }
 }
 

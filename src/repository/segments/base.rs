@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use git2::{Oid, Repository};
 
-use super::answer_cache::key;
 use super::objects::Objects;
+use super::pack_cache::key;
 use super::plan::{CommitRange, SegmentPlan};
 use super::segment_file::Segment;
 use super::{MAX_SEGMENTS_PER_CLONE, SegmentQuery, Segments};
@@ -18,13 +18,13 @@ const MAX_JOINED_SEGMENTS: u32 = 500;
 
 impl Segments {
     /// Serves a clone that has no suitable base by building and storing a new one.
-    pub(super) fn answer_with_new_base<N>(
+    pub(super) fn pack_with_new_base<N>(
         &self,
         query: &SegmentQuery<'_, N>,
         tips: &[Oid],
     ) -> Result<Spool, Error> {
         let key = key(&[tips, query.tags, &query.tag_ids()], "base");
-        self.answers.get(key, || {
+        self.cache.get(key, || {
             let base = self.build_base(query.repository, tips, Objects::copy, query.spool_dir)?;
             self.assemble(query, &SegmentPlan { segments: vec![base] })
         })

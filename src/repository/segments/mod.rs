@@ -10,10 +10,10 @@
 //! way, clients with the same request share it (`pack_cache`). Segments are only a cache (`segment_store`). They are
 //! never synced, are verified on use, and are rebuilt if they are missing or corrupt.
 
-mod answer_cache;
 mod assemble;
 mod base;
 mod objects;
+mod pack_cache;
 mod pending;
 mod plan;
 mod pushed;
@@ -29,12 +29,12 @@ use std::{io, mem};
 use git2::Oid;
 use sha1::{Digest, Sha1};
 
-pub use self::answer_cache::AnswerInProgress;
-use self::answer_cache::{AnswerCache, key};
+pub use self::pack_cache::PackInProgress;
+use self::pack_cache::{PackCache, key};
 pub(super) use self::plan::SegmentQuery;
 use self::plan::{CommitRange, SegmentPlan};
 pub use self::pushed::PushedPack;
-pub(super) use self::segment_file::{UNFINISHED_PREFIX, make_dir};
+pub(super) use self::segment_file::{UNFINISHED_PREFIX, ensure_dir};
 use self::segment_store::SegmentStore;
 use super::{Error, Spool};
 
@@ -48,12 +48,12 @@ const MAX_TRIES: usize = 8;
 /// The segments of one repository, and the packs that were assembled from them.
 pub(super) struct Segments {
     store: SegmentStore,
-    answers: AnswerCache,
+    cache: PackCache,
 }
 
 impl Segments {
     pub(super) fn new(repository: &Path) -> Self {
-        Self { store: SegmentStore::new(repository.join(DIR)), answers: AnswerCache::default() }
+        Self { store: SegmentStore::new(repository.join(DIR)), cache: PackCache::default() }
     }
 
     /// Rescans the directory, which may have been changed manually.
@@ -86,21 +86,21 @@ impl Segments {
                 self.build_pending_now(query.repository, query.spool_dir)?;
                 continue;
             };
-            match self.answer_with_plan(query, &plan) {
+            match self.pack_from_plan(query, &plan) {
                 Err(Error::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {}
-                answer => return answer,
+                response => return response,
             }
         }
         let common = range.useful_common();
         if common.is_empty() {
-            match self.answer_with_new_base(query, &range.tips()) {
+            match self.pack_with_new_base(query, &range.tips()) {
                 // Even if the disk is too full for a new base, the response may still fit.
                 Err(error) if !matches!(error, Error::InProgress(_)) => {}
-                answer => return answer,
+                response => return response,
             }
         }
         let key = key(&[query.wants, &common, query.tags, &query.tag_ids()], "built");
-        self.answers.get(key, build)
+        self.cache.get(key, build)
     }
 
     fn plan<N: Fn(Oid) -> Option<u64>>(&self, range: &CommitRange<'_, N>) -> Option<SegmentPlan> {
@@ -115,7 +115,7 @@ impl Segments {
         Some(plan)
     }
 
-    fn answer_with_plan<N>(
+    fn pack_from_plan<N>(
         &self,
         query: &SegmentQuery<'_, N>,
         plan: &SegmentPlan,
@@ -125,6 +125,6 @@ impl Segments {
             hash.update(segment.path.as_os_str().as_encoded_bytes());
         }
         hash.update(key(&[query.tags, &query.tag_ids()], "tags"));
-        self.answers.get(hash.finalize().into(), || self.assemble(query, plan))
+        self.cache.get(hash.finalize().into(), || self.assemble(query, plan))
     }
 }

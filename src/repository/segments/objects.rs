@@ -8,7 +8,7 @@ use git2::{Oid, Repository};
 
 use super::assemble::{PackPart, join};
 use super::table::Table;
-use crate::fetch::answer;
+use crate::fetch::response;
 use crate::fetch::selection::{Selection, Wants};
 use crate::objects::pack_reuse::StoredEntries;
 use crate::{Error, Snapshot, Spool, SpoolWriter};
@@ -33,7 +33,7 @@ impl Objects {
         let selection = Selection {
             wants: &wants,
             common: bases,
-            cut: None,
+            boundary: None,
             client_shallow: &HashSet::new(),
             filter: Filter::ALL,
             include_tag: false,
@@ -83,7 +83,7 @@ impl Objects {
         for (id, name) in &self.list {
             builder.insert_object(*id, name.as_deref())?;
         }
-        answer::spool(&mut builder, spool_dir, &|| true)
+        response::spool(&mut builder, spool_dir, &|| true)
     }
 
     /// Builds a pack that reuses the stored deltas. This is faster, but the pack may be larger.

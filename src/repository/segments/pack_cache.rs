@@ -12,7 +12,7 @@ use super::objects::sorted;
 use crate::{Error, Spool};
 
 /// The limits on the number of cached packs and their total size. Large packs are held in unnamed files.
-const MAX_ANSWERS: usize = 24;
+const MAX_PACKS: usize = 24;
 const MAX_BYTES: u64 = 64 << 20;
 
 /// Identical requests have the same key.
@@ -31,41 +31,41 @@ pub(super) fn key(lists: &[&[Oid]], kind: &str) -> Key {
 
 /// A repository's cached packs. Objects are immutable, so entries never need invalidation.
 #[derive(Default)]
-pub(super) struct AnswerCache {
+pub(super) struct PackCache {
     entries: Mutex<Entries>,
 }
 
 #[derive(Default)]
 struct Entries {
-    slots: HashMap<Key, CachedAnswer>,
+    slots: HashMap<Key, CachedPack>,
     clock: u64,
 }
 
 #[derive(Clone, Default)]
-struct CachedAnswer {
+struct CachedPack {
     /// Locked for writing while a request builds the pack.
-    answer: Arc<RwLock<Option<Spool>>>,
+    response: Arc<RwLock<Option<Spool>>>,
     used: u64,
     length: u64,
 }
 
 /// A pack that another request is building.
 #[derive(Debug)]
-pub struct AnswerInProgress(Arc<RwLock<Option<Spool>>>);
+pub struct PackInProgress(Arc<RwLock<Option<Spool>>>);
 
-impl AnswerInProgress {
+impl PackInProgress {
     /// Waits until the build succeeds or fails.
     pub async fn finished(self) {
         drop(self.0.read().await);
     }
 
-    /// Like [`AnswerInProgress::finished`], for threads that may block.
+    /// Like [`PackInProgress::finished`], for threads that may block.
     pub(crate) fn wait(self) {
         drop(self.0.blocking_read());
     }
 }
 
-impl AnswerCache {
+impl PackCache {
     /// Returns the cached pack, or builds it. Failures are not cached.
     ///
     /// # Errors
@@ -74,25 +74,25 @@ impl AnswerCache {
     pub(super) fn get(
         &self,
         key: Key,
-        make: impl FnOnce() -> Result<Spool, Error>,
+        build: impl FnOnce() -> Result<Spool, Error>,
     ) -> Result<Spool, Error> {
         let slot = self.entries.lock().slot(key);
-        if let Ok(answer) = slot.try_read()
-            && let Some(spool) = &*answer
+        if let Ok(response) = slot.try_read()
+            && let Some(spool) = &*response
         {
             return Ok(spool.clone());
         }
-        let Ok(mut answer) = slot.try_write() else {
-            return Err(Error::InProgress(AnswerInProgress(slot)));
+        let Ok(mut response) = slot.try_write() else {
+            return Err(Error::InProgress(PackInProgress(slot)));
         };
-        if let Some(spool) = &*answer {
+        if let Some(spool) = &*response {
             return Ok(spool.clone());
         }
-        let made = make();
+        let built = build();
         let mut entries = self.entries.lock();
-        match made {
+        match built {
             Ok(spool) => {
-                *answer = Some(spool.clone());
+                *response = Some(spool.clone());
                 entries.finish(key, spool.len());
                 Ok(spool)
             }
@@ -109,7 +109,7 @@ impl Entries {
         self.clock += 1;
         let slot = self.slots.entry(key).or_default();
         slot.used = self.clock;
-        slot.answer.clone()
+        slot.response.clone()
     }
 
     /// Records the size of a finished pack and evicts the least recently used. Transfers in progress are unaffected.
@@ -117,10 +117,9 @@ impl Entries {
         if let Some(slot) = self.slots.get_mut(&key) {
             slot.length = length;
         }
-        let bytes = |slots: &HashMap<Key, CachedAnswer>| {
-            slots.values().map(|slot| slot.length).sum::<u64>()
-        };
-        while self.slots.len() > MAX_ANSWERS || bytes(&self.slots) > MAX_BYTES {
+        let bytes =
+            |slots: &HashMap<Key, CachedPack>| slots.values().map(|slot| slot.length).sum::<u64>();
+        while self.slots.len() > MAX_PACKS || bytes(&self.slots) > MAX_BYTES {
             let others = self.slots.iter().filter(|(other, _)| **other != key);
             let Some((&oldest, _)) = others.min_by_key(|(_, slot)| slot.used) else { break };
             self.slots.remove(&oldest);
@@ -142,38 +141,38 @@ mod tests {
 
     #[test]
     fn concurrent_requests_build_the_pack_once() {
-        let (answers, made, start) = (AnswerCache::default(), AtomicUsize::new(0), Barrier::new(8));
+        let (cache, built, start) = (PackCache::default(), AtomicUsize::new(0), Barrier::new(8));
         thread::scope(|scope| {
             for _ in 0..8 {
                 scope.spawn(|| {
                     start.wait();
-                    let make = || {
-                        made.fetch_add(1, Ordering::Relaxed);
+                    let build = || {
+                        built.fetch_add(1, Ordering::Relaxed);
                         Ok(spool(1))
                     };
-                    let answer = loop {
-                        match answers.get([0; 20], make) {
-                            Err(Error::InProgress(making)) => making.wait(),
-                            answer => break answer.unwrap(),
+                    let response = loop {
+                        match cache.get([0; 20], build) {
+                            Err(Error::InProgress(in_progress)) => in_progress.wait(),
+                            response => break response.unwrap(),
                         }
                     };
-                    assert_eq!(answer.len(), 1);
+                    assert_eq!(response.len(), 1);
                 });
             }
         });
-        assert_eq!(made.into_inner(), 1);
+        assert_eq!(built.into_inner(), 1);
     }
 
     #[test]
     fn failures_are_not_cached_and_old_entries_are_evicted() {
-        let answers = AnswerCache::default();
-        let failed = answers.get([0; 20], || Err(Error::NotFound("gone".into())));
+        let cache = PackCache::default();
+        let failed = cache.get([0; 20], || Err(Error::NotFound("gone".into())));
         assert!(failed.is_err());
-        for number in 0..=MAX_ANSWERS as u8 {
-            answers.get([number; 20], || Ok(spool(number))).unwrap();
+        for number in 0..=MAX_PACKS as u8 {
+            cache.get([number; 20], || Ok(spool(number))).unwrap();
         }
-        answers.get([0; 20], || Ok(spool(99))).unwrap();
-        let evicted = answers.get([1; 20], || Err(Error::NotFound("evicted".into())));
+        cache.get([0; 20], || Ok(spool(99))).unwrap();
+        let evicted = cache.get([1; 20], || Err(Error::NotFound("evicted".into())));
         assert!(evicted.is_err(), "the least recently used pack was not evicted");
     }
 }

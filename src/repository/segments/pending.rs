@@ -5,8 +5,8 @@ use std::path::Path;
 use git2::{Oid, Repository};
 
 use super::Segments;
-use super::answer_cache::key;
 use super::objects::Objects;
+use super::pack_cache::key;
 use super::segment_file::Segment;
 use super::segment_store::Pending;
 use crate::{Error, Quarantine, RefUpdate, Spool};
@@ -64,10 +64,10 @@ impl Segments {
         loop {
             let pending = self.store.pending.lock().keys().next().copied();
             let Some(tip) = pending else { return };
-            if let Err(Error::InProgress(making)) =
+            if let Err(Error::InProgress(in_progress)) =
                 self.build_pending_segment(repository, tip, spool_dir)
             {
-                making.wait();
+                in_progress.wait();
             }
         }
     }
@@ -100,7 +100,7 @@ impl Segments {
         let Some(pending) = self.store.pending.lock().get(&tip).cloned() else { return Ok(()) };
         // The cache ensures that only one request builds the segment while the others wait.
         let key = key(&[&[tip]], "pending");
-        let made = self.answers.get(key, || {
+        let built = self.cache.get(key, || {
             if self.store.pending.lock().contains_key(&tip)
                 && let Some(segment) = self.build(repository, tip, &pending, spool_dir)?
             {
@@ -108,11 +108,11 @@ impl Segments {
             }
             Ok(Spool::Memory(Default::default()))
         });
-        if let Err(Error::InProgress(_)) = made {
-            return made.map(drop);
+        if let Err(Error::InProgress(_)) = built {
+            return built.map(drop);
         }
         self.store.pending.lock().remove(&tip);
-        if let Err(error) = made {
+        if let Err(error) = built {
             tracing::debug!("cannot build the segment for {tip}: {error}");
         }
         Ok(())

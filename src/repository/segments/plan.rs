@@ -102,7 +102,7 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
     ) -> Option<(Vec<Arc<Segment>>, HashSet<Oid>)> {
         let newest = self.newest(haves);
         let haves: HashSet<Oid> = haves.iter().copied().collect();
-        let is_there = |id: Oid| {
+        let client_has = |id: Oid| {
             haves.contains(&id) || (self.number)(id).is_some_and(|number| number <= newest)
         };
         let (mut segments, mut reached) = (Vec::new(), HashSet::new());
@@ -111,7 +111,7 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
             match step {
                 Step::Take(segment) => segments.push(segment),
                 Step::To(commit) => {
-                    if !reached.insert(commit) || is_there(commit) {
+                    if !reached.insert(commit) || client_has(commit) {
                         continue;
                     }
                     let segment = state.update_to(commit)?;

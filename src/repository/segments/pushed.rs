@@ -54,7 +54,7 @@ impl PushedPack {
         let is_exact =
             pushed.len() == objects.len() && pushed.iter().all(|(id, _)| objects.contains(id));
         let added = added.into_iter().map(|(id, _)| id).collect();
-        if !is_exact || !do_commits_hold(repository, bases, added)? {
+        if !is_exact || !commits_contain(repository, bases, added)? {
             return Ok(None);
         }
         Ok(Some(self.entries(pack)?))
@@ -75,7 +75,7 @@ impl PushedPack {
 }
 
 /// Whether the trees of these commits contain all these objects.
-fn do_commits_hold(
+fn commits_contain(
     repository: &Repository,
     commits: &[Oid],
     objects: HashSet<Oid>,

@@ -50,7 +50,7 @@ impl Segment {
 
     /// Writes a segment to `dir` without syncing it. After a crash, its checksums reveal corruption and it is rebuilt.
     pub(super) fn write(dir: &Path, mut pack: impl Read, table: &Table) -> io::Result<Self> {
-        make_dir(dir)?;
+        ensure_dir(dir)?;
         let mut file = tempfile::Builder::new().prefix(UNFINISHED_PREFIX).tempfile_in(dir)?;
         let length = io::copy(&mut pack, &mut file)?;
         let end = table.encode(length);
@@ -70,7 +70,7 @@ impl Segment {
     }
 }
 
-pub(crate) fn make_dir(dir: &Path) -> io::Result<()> {
+pub(crate) fn ensure_dir(dir: &Path) -> io::Result<()> {
     match std::fs::create_dir(dir) {
         Err(e) if e.kind() != io::ErrorKind::AlreadyExists => Err(e),
         _ => Ok(()),

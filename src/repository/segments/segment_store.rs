@@ -164,7 +164,7 @@ fn load(dir: &Path) -> Vec<Arc<Segment>> {
     for entry in entries.flatten() {
         let path = entry.path();
         let written = entry.metadata().and_then(|data| data.modified());
-        if path.extension().is_none_or(|ending| ending != EXTENSION) {
+        if path.extension().is_none_or(|extension| extension != EXTENSION) {
             continue;
         }
         match Segment::open(path.clone()) {

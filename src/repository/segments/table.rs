@@ -58,9 +58,9 @@ impl Table {
 
     /// `footer` is the decoded end of `bytes`.
     pub(super) fn decode(bytes: &[u8], footer: &Footer) -> io::Result<Self> {
-        let (content, hash) = bytes.split_last_chunk::<HASH>().ok_or_else(damaged)?;
+        let (content, hash) = bytes.split_last_chunk::<HASH>().ok_or_else(corrupt)?;
         if Sha1::digest(content)[..] != hash[..] {
-            return Err(damaged());
+            return Err(corrupt());
         }
         let mut ids = content
             .chunks_exact(HASH)
@@ -78,7 +78,7 @@ impl Footer {
             u32::from_be_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"))
         };
         if !bytes.starts_with(MAGIC) {
-            return Err(damaged());
+            return Err(corrupt());
         }
         let pack = u64::from(number(8)) << 32 | u64::from(number(12));
         let [ids, bases, tips, inner] = [16, 20, 24, 28].map(|at| number(at) as usize);
@@ -91,7 +91,7 @@ impl Footer {
     }
 }
 
-fn damaged() -> io::Error {
+fn corrupt() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "corrupt segment")
 }
 

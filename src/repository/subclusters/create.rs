@@ -26,7 +26,7 @@ impl Store {
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
         let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
-        let _one_at_a_time = self.lock_list();
+        let _guard = self.lock_list();
         if self.is_taken(&name) {
             return match self.slots().get(&name) {
                 Some(Slot::Open(subcluster)) if subcluster.has_values(&change.updates) => {

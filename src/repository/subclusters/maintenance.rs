@@ -9,7 +9,7 @@ use std::{io, thread};
 use ecconfigd_base::supervisor;
 use parking_lot::{Condvar, Mutex};
 
-use crate::objects::consolidate::{self, Consolidated};
+use crate::objects::repack::{self, RepackOutcome};
 use crate::{Error, Store, Subcluster, SubclusterName};
 
 /// The delay after a change, which gives its push and the resulting fetches priority and batches nearby changes.
@@ -24,7 +24,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The subclusters with pending work.
 #[derive(Default)]
-pub(crate) struct Upkeep {
+pub(crate) struct MaintenanceQueue {
     due: Mutex<BTreeMap<SubclusterName, Due>>,
     woken: Condvar,
 }
@@ -37,7 +37,7 @@ struct Due {
     new_packs: usize,
 }
 
-impl Upkeep {
+impl MaintenanceQueue {
     /// Schedules maintenance for a subcluster that has gained `packs` packs.
     pub(super) fn schedule(&self, name: &SubclusterName, packs: usize) {
         let mut all = self.due.lock();
@@ -88,17 +88,17 @@ impl Store {
     ///
     /// # Errors
     /// If the thread cannot be started.
-    pub fn start_upkeep(self: &Arc<Self>, spool_dir: PathBuf) -> io::Result<()> {
-        self.names().iter().for_each(|name| self.upkeep.schedule(name, 0));
+    pub fn start_maintenance(self: &Arc<Self>, spool_dir: PathBuf) -> io::Result<()> {
+        self.names().iter().for_each(|name| self.maintenance.schedule(name, 0));
         let store = self.clone();
         thread::Builder::new().name("maintenance".into()).spawn(supervisor::thread(
             "maintenance",
             move || {
                 loop {
                     store.delete_expired();
-                    let Some((name, is_quiet)) = store.upkeep.next() else { continue };
+                    let Some((name, is_quiet)) = store.maintenance.next() else { continue };
                     if let Some(Ok(subcluster)) = store.get_if_open(name.as_str()) {
-                        run_upkeep(&store, &subcluster, is_quiet, &spool_dir);
+                        run_maintenance(&store, &subcluster, is_quiet, &spool_dir);
                     }
                 }
             },
@@ -107,12 +107,12 @@ impl Store {
     }
 }
 
-fn run_upkeep(store: &Store, subcluster: &Subcluster, is_quiet: bool, spool_dir: &Path) {
-    let done = build_and_consolidate(subcluster, is_quiet, spool_dir);
+fn run_maintenance(store: &Store, subcluster: &Subcluster, is_quiet: bool, spool_dir: &Path) {
+    let done = build_and_repack(subcluster, is_quiet, spool_dir);
     let name = subcluster.name();
     match done {
-        Ok(Consolidated::Done) => {}
-        Ok(Consolidated::Later) => store.upkeep.schedule_when_quiet(name.clone()),
+        Ok(RepackOutcome::Done) => {}
+        Ok(RepackOutcome::Later) => store.maintenance.schedule_when_quiet(name.clone()),
         // Readers and writers hit the same error and report it in more detail.
         Err(error) => {
             tracing::debug!(subcluster = %name, "cannot repack: {error}")
@@ -120,11 +120,11 @@ fn run_upkeep(store: &Store, subcluster: &Subcluster, is_quiet: bool, spool_dir:
     }
 }
 
-fn build_and_consolidate(
+fn build_and_repack(
     subcluster: &Subcluster,
     is_quiet: bool,
     spool_dir: &Path,
-) -> Result<Consolidated, Error> {
+) -> Result<RepackOutcome, Error> {
     let bases = subcluster.read(|repository| {
         if !is_quiet && subcluster.segments.has_backlog() {
             return Ok(false);
@@ -133,9 +133,9 @@ fn build_and_consolidate(
         let number = |commit| subcluster.revision_number(commit);
         subcluster.segments.renew_base(repository, number, is_quiet, spool_dir)
     })?;
-    Ok(match consolidate::consolidate(subcluster, is_quiet)? {
-        Consolidated::Done if bases => Consolidated::Done,
-        _ => Consolidated::Later,
+    Ok(match repack::repack(subcluster, is_quiet)? {
+        RepackOutcome::Done if bases => RepackOutcome::Done,
+        _ => RepackOutcome::Later,
     })
 }
 
@@ -153,16 +153,16 @@ mod tests {
     fn change_is_recorded_before_maintenance_is_scheduled() {
         let dir = tempfile::tempdir().unwrap();
         git2::Repository::init_bare(dir.path()).unwrap();
-        let upkeep = Arc::new(Upkeep::default());
+        let maintenance = Arc::new(MaintenanceQueue::default());
         let name = SubclusterName::new("default").unwrap();
         let path = dir.path().to_owned();
-        let subcluster = Subcluster::open(name, path, upkeep.clone(), Arc::default()).unwrap();
+        let subcluster = Subcluster::open(name, path, maintenance.clone(), Arc::default()).unwrap();
         let new = Oid::from_bytes(&[1; 20]).unwrap().into();
         let update = RefUpdate { name: "refs/heads/topic".into(), old: Id::ZERO, new };
 
         thread::scope(|scope| {
             // Block the publishing thread at the point where it schedules maintenance.
-            let schedule = upkeep.due.lock();
+            let schedule = maintenance.due.lock();
             scope.spawn(|| subcluster.writer().publish_change(&[update], None).is_ok());
             let deadline = Instant::now() + Duration::from_secs(30);
             while subcluster.segments.pending_count() == 0 {
@@ -171,6 +171,6 @@ mod tests {
             }
             assert!(schedule.is_empty());
         });
-        assert_eq!(upkeep.due.lock().len(), 1);
+        assert_eq!(maintenance.due.lock().len(), 1);
     }
 }

@@ -5,13 +5,13 @@
 
 pub(super) mod create;
 pub(super) mod handles;
+mod maintenance;
 mod removed;
 pub(super) mod store;
 mod subcluster;
 mod subcluster_name;
-mod upkeep;
 
-pub use removed::DAYS_KEPT;
+pub use removed::RETENTION_DAYS;
 pub use store::Store;
 pub use subcluster::Subcluster;
 pub(crate) use subcluster::SubclusterWriter;

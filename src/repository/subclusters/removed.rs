@@ -12,22 +12,22 @@ use ecconfigd_base::time::{format_utc, unix_now};
 use crate::{Error, Store, Subcluster, SubclusterName};
 
 /// How many days the repository of a deleted subcluster is retained.
-pub const DAYS_KEPT: u64 = 30;
+pub const RETENTION_DAYS: u64 = 30;
 
 /// The directory for deleted repositories ([`ecconfigd_base::layout::Layout::removed`]), a sibling of the repositories
 /// directory. Each deletion gets a subdirectory named after its time.
 const DIR: &str = "removed";
 /// Used instead, inside the repositories directory, if that is a separate file system.
-const DIR_ON_THE_SAME_DISK: &str = ".removed";
+const SAME_DISK_DIR: &str = ".removed";
 
 impl Store {
-    /// Stops serving a subcluster and retains its repository for [`DAYS_KEPT`] days. Does nothing if it does not exist.
+    /// Stops serving a subcluster and retains its repository for [`RETENTION_DAYS`] days. Does nothing if it does not exist.
     ///
     /// # Errors
     /// If the repository cannot be moved.
     pub fn remove(&self, name: &str) -> Result<(), Error> {
         let Some(name) = SubclusterName::new(name) else { return Ok(()) };
-        let _one_at_a_time = self.lock_list();
+        let _guard = self.lock_list();
         // Any other file with this name is not ours to move.
         if !self.slots().contains_key(&name) {
             return Ok(());
@@ -59,7 +59,7 @@ impl Store {
 
     /// Deletes the repositories whose retention period has expired.
     pub(super) fn delete_expired(&self) {
-        const LIMIT: Duration = Duration::from_secs(DAYS_KEPT * 24 * 60 * 60);
+        const LIMIT: Duration = Duration::from_secs(RETENTION_DAYS * 24 * 60 * 60);
         let is_expired = |removal: &PathBuf| {
             let removed = removal.metadata().and_then(|metadata| metadata.modified());
             removed.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > LIMIT))
@@ -67,7 +67,7 @@ impl Store {
         for removal in removals(self).into_iter().filter(is_expired) {
             if let Err(error) = fs::remove_dir_all(&removal) {
                 tracing::warn!(
-                    "cannot remove {}, which contains a subcluster deleted over {DAYS_KEPT} days ago: {error}",
+                    "cannot remove {}, which contains a subcluster deleted over {RETENTION_DAYS} days ago: {error}",
                     removal.display(),
                 );
             }
@@ -77,10 +77,10 @@ impl Store {
 
 fn move_away(store: &Store, name: &SubclusterName) -> io::Result<()> {
     let time = format_utc("%F-%H%M%S", unix_now());
-    let [beside, on_the_same_disk] = places(store).map(|place| new_directory(&place, &time));
-    match move_into(&store.path(name), &beside) {
+    let [sibling, same_disk] = retention_dirs(store).map(|parent| new_directory(&parent, &time));
+    match move_into(&store.path(name), &sibling) {
         Err(error) if error.kind() == ErrorKind::CrossesDevices => {
-            move_into(&store.path(name), &on_the_same_disk)?;
+            move_into(&store.path(name), &same_disk)?;
         }
         // Do not fail, or later changes would be blocked until it is unmounted.
         Err(error) if error.kind() == ErrorKind::ResourceBusy => {
@@ -97,21 +97,21 @@ fn move_away(store: &Store, name: &SubclusterName) -> io::Result<()> {
 
 /// The directories of deleted repositories, one per deletion.
 fn removals(store: &Store) -> Vec<PathBuf> {
-    let entries = places(store).into_iter().filter_map(|place| fs::read_dir(place).ok());
+    let entries = retention_dirs(store).into_iter().filter_map(|parent| fs::read_dir(parent).ok());
     entries.flatten().flatten().map(|entry| entry.path()).collect()
 }
 
-fn places(store: &Store) -> [PathBuf; 2] {
-    [store.dir().with_file_name(DIR), store.dir().join(DIR_ON_THE_SAME_DISK)]
+fn retention_dirs(store: &Store) -> [PathBuf; 2] {
+    [store.dir().with_file_name(DIR), store.dir().join(SAME_DISK_DIR)]
 }
 
 /// Returns an unused path in this directory. Several subclusters may be deleted within one second.
-fn new_directory(place: &Path, time: &str) -> PathBuf {
-    let mut directory = place.join(time);
+fn new_directory(parent: &Path, time: &str) -> PathBuf {
+    let mut directory = parent.join(time);
     let mut number = 1;
     while directory.exists() {
         number += 1;
-        directory = place.join(format!("{time}-{number}"));
+        directory = parent.join(format!("{time}-{number}"));
     }
     directory
 }
@@ -169,7 +169,7 @@ mod tests {
         store.delete_expired();
         assert!(store.open_removed(&west).is_ok());
         let removal = &removals(&store)[0];
-        let long_ago = SystemTime::now() - Duration::from_secs((DAYS_KEPT * 24 + 1) * 60 * 60);
+        let long_ago = SystemTime::now() - Duration::from_secs((RETENTION_DAYS * 24 + 1) * 60 * 60);
         File::open(removal).unwrap().set_modified(long_ago).unwrap();
         store.delete_expired();
         assert!(matches!(store.open_removed(&west), Err(Error::NotFound(_))));

@@ -10,9 +10,9 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
-use super::upkeep::Upkeep;
+use super::maintenance::MaintenanceQueue;
 use crate::checks::CheckCaches;
-use crate::{Error, Snapshot, Subcluster, SubclusterName, SuspectedDamage};
+use crate::{Error, Snapshot, Subcluster, SubclusterName, SuspectedCorruption};
 
 /// The name prefix of temporary directories, which are removed at startup.
 pub(crate) const UNFINISHED_PREFIX: &str = ".new-";
@@ -25,8 +25,8 @@ pub struct Store {
     listing: Mutex<()>,
     subclusters: RwLock<BTreeMap<SubclusterName, Slot>>,
     listed: Arc<Notify>,
-    pub(super) upkeep: Arc<Upkeep>,
-    suspected_damage: Arc<SuspectedDamage>,
+    pub(super) maintenance: Arc<MaintenanceQueue>,
+    suspected_corruption: Arc<SuspectedCorruption>,
     pub(crate) checks: CheckCaches,
     /// Whether other members can repair the repositories of this server.
     is_repaired_by_members: bool,
@@ -83,8 +83,8 @@ impl Store {
             listing: Mutex::default(),
             subclusters: RwLock::default(),
             listed: Arc::default(),
-            upkeep: Arc::default(),
-            suspected_damage: Arc::default(),
+            maintenance: Arc::default(),
+            suspected_corruption: Arc::default(),
             checks: CheckCaches::default(),
         };
         store.remove_unfinished()?;
@@ -97,7 +97,7 @@ impl Store {
     /// # Errors
     /// If the directory cannot be read.
     pub fn rescan(&self) -> Result<(), Error> {
-        let _one_at_a_time = self.lock_list();
+        let _guard = self.lock_list();
         let mut found = BTreeMap::new();
         for name in self.names_on_disk()? {
             let slot = match self.last_opened(name.as_str()) {
@@ -126,7 +126,7 @@ impl Store {
         if let Some(opened) = self.get_if_open(name) {
             return opened;
         }
-        let _one_at_a_time = self.lock_list();
+        let _guard = self.lock_list();
         if let Some(opened) = self.get_if_open(name) {
             return opened;
         }
@@ -174,7 +174,7 @@ impl Store {
 
     /// Reopens a repository unchanged after a failed repair. Blocks.
     pub fn reopen(&self, name: &str) {
-        let _one_at_a_time = self.lock_list();
+        let _guard = self.lock_list();
         if let Some(name) = SubclusterName::new(name) {
             let slot = self.open_slot(&name);
             self.slots_mut().insert(name, slot);
@@ -201,8 +201,9 @@ impl Store {
         name: &SubclusterName,
         path: PathBuf,
     ) -> Result<Subcluster, Error> {
-        let (upkeep, suspected_damage) = (self.upkeep.clone(), self.suspected_damage.clone());
-        Subcluster::open(name.clone(), path, upkeep, suspected_damage)
+        let (maintenance, suspected_corruption) =
+            (self.maintenance.clone(), self.suspected_corruption.clone());
+        Subcluster::open(name.clone(), path, maintenance, suspected_corruption)
     }
 
     fn reread_slot(&self, name: &SubclusterName, known: Arc<Subcluster>) -> Slot {
@@ -258,8 +259,8 @@ impl Store {
     }
 
     /// The subclusters that should be checked for corruption.
-    pub fn suspected_damage(&self) -> &SuspectedDamage {
-        &self.suspected_damage
+    pub fn suspected_corruption(&self) -> &SuspectedCorruption {
+        &self.suspected_corruption
     }
 
     pub(super) fn lock_list(&self) -> MutexGuard<'_, ()> {

@@ -15,17 +15,17 @@ use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
 use super::handles::{Handles, OldReaders};
-use super::upkeep::Upkeep;
+use super::maintenance::MaintenanceQueue;
 use crate::changes::early_visibility::{EarlyChange, apply_updates};
 use crate::changes::pack_batch::BatchedPacks;
 use crate::changes::unsynced::UnsyncedFiles;
-use crate::changes::{journal, overrides};
+use crate::changes::{intent_record, overrides};
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::ref_on_disk;
 use crate::repair::{newest_intact, startup_cleanup};
 use crate::segments::{self, Segments};
 use crate::{
-    Applied, Author, BOOT, Error, Head, RefUpdate, Snapshot, SubclusterName, SuspectedDamage,
+    Applied, Author, BOOT, Error, Head, RefUpdate, Snapshot, SubclusterName, SuspectedCorruption,
 };
 
 /// A repository with the snapshot that its readers see.
@@ -39,8 +39,8 @@ pub struct Subcluster {
     published: Arc<Notify>,
     revisions: RwLock<Revisions>,
     pub(crate) segments: Segments,
-    upkeep: Arc<Upkeep>,
-    suspected_damage: Arc<SuspectedDamage>,
+    maintenance: Arc<MaintenanceQueue>,
+    suspected_corruption: Arc<SuspectedCorruption>,
     writer: Mutex<()>,
     pub(crate) unsynced_files: UnsyncedFiles,
     pub(crate) batched_packs: BatchedPacks,
@@ -54,16 +54,16 @@ impl Subcluster {
     pub(crate) fn open(
         name: SubclusterName,
         path: PathBuf,
-        upkeep: Arc<Upkeep>,
-        suspected_damage: Arc<SuspectedDamage>,
+        maintenance: Arc<MaintenanceQueue>,
+        suspected_corruption: Arc<SuspectedCorruption>,
     ) -> Result<Self, Error> {
         let subcluster = Self {
             handles: Handles::new(path.clone(), libgit2::open),
             ref_handles: Handles::new(path.clone(), libgit2::open_without_sync),
             segments: Segments::new(&path),
             unsynced_files: UnsyncedFiles::new(path.clone()),
-            upkeep,
-            suspected_damage,
+            maintenance,
+            suspected_corruption,
             name,
             path,
             snapshot: ArcSwap::default(),
@@ -90,7 +90,7 @@ impl Subcluster {
             return Err(Error::Subversion);
         }
         startup_cleanup::clean_up(&self.path)?;
-        self.read(|repository| journal::complete_interrupted(self, repository))?;
+        self.read(|repository| intent_record::complete_interrupted(self, repository))?;
         let restored_refs =
             self.read(|repository| newest_intact::restore_dangling_refs(self, repository))?;
         // The subcluster is not shared yet, so its handle cannot be stale.
@@ -171,7 +171,7 @@ impl Subcluster {
     ///
     /// # Errors
     /// If the refs cannot be read.
-    pub fn is_changed_by_hand(&self, updates: &[RefUpdate]) -> Result<bool, Error> {
+    pub fn is_changed_manually(&self, updates: &[RefUpdate]) -> Result<bool, Error> {
         let writer = self.writer();
         let snapshot = self.snapshot();
         writer.write_refs(|repository| {
@@ -199,14 +199,14 @@ impl Subcluster {
         self.revisions.read().number(commit)
     }
 
-    pub(crate) fn needs_upkeep(&self) {
-        self.upkeep.schedule(&self.name, 0);
+    pub(crate) fn schedule_maintenance(&self) {
+        self.maintenance.schedule(&self.name, 0);
     }
 
     /// Records a pack that was published without syncing.
     pub(crate) fn note_pack(&self, name: &str) {
         self.unsynced_files.note_pack(name);
-        self.upkeep.schedule(&self.name, 1);
+        self.maintenance.schedule(&self.name, 1);
     }
 
     /// Calls `work` with a pooled handle. Blocks. Errors that suggest corruption are reported for repair.
@@ -214,7 +214,7 @@ impl Subcluster {
         &self,
         work: impl FnOnce(&Repository) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        self.handles.with(work).map_err(|error| self.suspected_damage.report(&self.name, error))
+        self.handles.with(work).map_err(|error| self.suspected_corruption.report(&self.name, error))
     }
 
     /// Closes all handles. A handle keeps every pack that it has read open, even after the pack is deleted.
@@ -329,6 +329,8 @@ impl SubclusterWriter<'_> {
         &self,
         work: impl FnOnce(&Repository) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        self.ref_handles.with(work).map_err(|error| self.suspected_damage.report(&self.name, error))
+        self.ref_handles
+            .with(work)
+            .map_err(|error| self.suspected_corruption.report(&self.name, error))
     }
 }

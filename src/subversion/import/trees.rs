@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use ecconfigd_momentum::is_subversion_metadata;
-use ecconfigd_repository::refuse_entry;
+use ecconfigd_repository::entry_rejection_reason;
 use git2::{FileMode, ObjectType, Oid};
 
 use super::Error;
@@ -62,7 +62,7 @@ impl Trees {
         if content.len() > MAX_TEXT {
             return Ok(Some("has more than 128 MiB with its line endings converted".into()));
         }
-        Ok(refuse_entry(&self.subcluster, path, mode, &content))
+        Ok(entry_rejection_reason(&self.subcluster, path, mode, &content))
     }
 
     fn convert(

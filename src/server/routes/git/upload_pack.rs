@@ -12,7 +12,7 @@ use ecconfigd_git::protocol::{
 };
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::{Body, full};
-use ecconfigd_repository::{self as repository, BOOT, FetchAnswer, Subcluster};
+use ecconfigd_repository::{self as repository, BOOT, FetchResponse, Subcluster};
 use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 
@@ -104,8 +104,8 @@ async fn fetch(
         }
     };
     match answer {
-        Ok(FetchAnswer { lines, pack: None }) => Ok(full(lines)),
-        Ok(FetchAnswer { lines, pack: Some(pack) }) => {
+        Ok(FetchResponse { lines, pack: None }) => Ok(full(lines)),
+        Ok(FetchResponse { lines, pack: Some(pack) }) => {
             METRICS.upload_pack_bytes.inc_by(pack.len());
             Ok(pack_body::pack_body(lines, pack, request.sideband))
         }

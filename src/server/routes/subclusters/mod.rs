@@ -16,7 +16,7 @@ use ecconfigd_control::subclusters::{self, Administrator};
 use ecconfigd_control::{App, Caller, Error, approval};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
-use ecconfigd_repository::{DAYS_KEPT, Operation};
+use ecconfigd_repository::{Operation, RETENTION_DAYS};
 use hyper::{Method, Request, Response, StatusCode};
 
 use self::route::SubclusterResource;
@@ -64,7 +64,7 @@ async fn answer_for_one(
             }
             Method::DELETE => {
                 subclusters::delete(administrator()?, name).await?;
-                Ok(json::respond(StatusCode::OK, &SubclusterDeletion { days_kept: DAYS_KEPT }))
+                Ok(json::respond(StatusCode::OK, &SubclusterDeletion { days_kept: RETENTION_DAYS }))
             }
             _ => Err(Error::BadMethod("GET, HEAD, PUT, DELETE")),
         },
