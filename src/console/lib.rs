@@ -1,11 +1,11 @@
-//! The console: pages for browsers, at `/` and below `/console/`. They are complete without their script.
+//! The web console, at `/` and below `/console/`. Every page works without JavaScript.
 //!
-//! | file | what it knows |
+//! | module | purpose |
 //! |---|---|
-//! | `state`, `login` | sessions, the token of forms, and who asks |
-//! | `visit`, `parameters` | what a page knows of its request, and the addresses of pages |
-//! | `html` | all markup: templates that escape whatever they are given |
-//! | `pages` | what each page says. A new one is a function there, and a line in `pages::find` |
+//! | `state`, `login` | sessions, CSRF tokens and authentication |
+//! | `visit`, `parameters` | the request as a page sees it, and page URLs |
+//! | `html` | all markup: templates that escape their input |
+//! | `pages` | the content of each page. To add a page, write a function and register it in `pages::find` |
 //!
 //! Invariant: the console changes nothing except through the functions of `control` that the API uses, and all text
 //! reaches a page through a template that escapes it.
@@ -34,12 +34,14 @@ use self::parameters::{Parameters, address};
 use self::state::ConsoleState;
 use self::visit::Visit;
 
-/// The beginning of the addresses of all pages but the first.
+/// The URL prefix of every page except the overview.
 const PREFIX: &str = "/console/";
-/// Maximum number of bytes of a form: a file that can be edited, with each byte encoded.
+/// Maximum size of a form, in bytes: enough for the largest editable file with every byte percent-encoded.
 const MAX_FORM: usize = 1 << 20;
 
-const SESSION_ENDED: &str = "nothing was changed, because your session has ended: log in in another tab and load this page again, which then shows what you have typed";
+const SESSION_ENDED: &str = "your session has expired\n\
+     note: nothing was changed\n\
+     hint: to recover your text, log in from another tab and then reload this page";
 
 /// Responds with server-sent events for the changes of all subclusters.
 pub type EventStream = fn(&Arc<App>, &Caller, &HeaderMap) -> Result<Response<Body>, Error>;
@@ -58,15 +60,15 @@ impl Console {
     }
 }
 
-/// Whether an address is one of the console.
+/// Whether a path belongs to the console.
 pub fn is_page(path: &str) -> bool {
     path == "/" || path.starts_with(PREFIX)
 }
 
-/// Answers a request for the console. `admitted` is called once it is known who asks.
+/// Handles a console request. `admitted` is called after authentication.
 ///
 /// # Errors
-/// [`Error::Unauthorized`] for programs without a password, and failures of the server. Whatever else is wrong is a page.
+/// [`Error::Unauthorized`] for non-browser clients without a password, and server errors. Other errors become pages.
 pub async fn answer(
     console: &Console,
     client: IpAddr,
@@ -83,11 +85,11 @@ pub async fn answer(
         _ => {}
     }
     let visitor = match Visitor::of(console, client, &request, name != "events").await {
-        // A browser would ask for a password in the middle of a page. With this status it stops asking for events.
+        // A 401 would make the browser prompt for a password. A 403 makes it stop reconnecting.
         Err(Error::Unauthorized) if name == "events" => {
-            return Err(Error::Forbidden("the session has ended".into()));
+            return Err(Error::Forbidden("the session has expired".into()));
         }
-        // The browser keeps what was typed for as long as it stays at this address.
+        // Do not redirect: the browser only preserves the submitted text while it stays at this URL.
         Err(Error::Unauthorized)
             if name == "edit" && request.method() == Method::POST && is_of_person(&request) =>
         {
@@ -146,14 +148,14 @@ async fn change(
     let app = &console.app;
     let _share = app.quotas.bodies.take_for(&visitor.caller, 2 * MAX_FORM)?;
     let form = Parameters::of_form(&mut request, MAX_FORM).await?;
-    // The account may have been changed while the form was on its way.
+    // The account may have changed while the form was being received.
     let visitor = Visitor::of(console, visitor.caller.client, &request, true).await?;
     let typed = form.get("content").to_owned();
     let visit = Visit { parameters: form, ..Visit::new(app, visitor.clone(), &request) };
     match act(console, name, visit).await {
         Err(error) if !typed.is_empty() && !error.is_ours() => {
             let mut page = Page::of_error(&error);
-            page.section("What you have typed", Preformatted { text: typed.into() });
+            page.section("Your text", Preformatted { text: typed.into() });
             Ok(page.respond(Some(&visitor)))
         }
         answer => answer,
@@ -168,11 +170,11 @@ async fn act(console: &Console, name: &str, visit: Visit) -> Result<Response<Bod
     }
     let (action, caller) =
         (pages::find_action(name).ok_or(Error::NoRoute)?, visitor.caller.clone());
-    caller.require_administrator("only administrators may change anything")?;
+    caller.require_administrator("only administrators may make changes")?;
     console.app.pools.pushes.run_for(&caller, move || action(&visit)).await?
 }
 
-/// Whether a browser asks that has no password to send.
+/// Whether the request comes from a browser that sent no password.
 fn is_of_person(request: &Request<RequestBody>) -> bool {
     let accepted = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
     accepted.is_some_and(|it| it.contains("text/html"))

@@ -1,4 +1,4 @@
-//! Who asks for a page: by HTTP Basic, or by the cookie that the form gives. Both are counted and slowed alike.
+//! Console authentication, by HTTP Basic or by the session cookie from the login form. Both are throttled alike.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -16,28 +16,28 @@ use crate::html::{HtmlForm, Page, see_other};
 use crate::parameters::{Parameters, address};
 use crate::{Console, is_page};
 
-/// With this prefix browsers take the cookie from this host only (RFC 6265bis, section 4.1.3.2).
+/// The prefix makes browsers accept the cookie from this host only (RFC 6265bis, section 4.1.3.2).
 const COOKIE: &str = "__Host-ecconfigd";
-/// The header with which the script asks for a page again.
+/// Marks the script's automatic refreshes.
 const REFRESH: &str = "ecconfigd-refresh";
-/// Maximum number of bytes of the form.
+/// Maximum size of the login form, in bytes.
 const MAX_FORM: usize = 8 << 10;
 
-/// Somebody who may see pages.
+/// An authenticated console user.
 #[derive(Clone)]
 pub(crate) struct Visitor {
     pub(crate) caller: Caller,
-    /// What each form must bring back: a page of another site cannot know it.
+    /// The CSRF token that every form must include.
     pub(crate) token: String,
-    /// That of the session, unless the request has brought a password.
+    /// The session cookie; `None` with HTTP Basic.
     pub(crate) cookie: Option<String>,
 }
 
 impl Visitor {
-    /// The key of a node opens no page.
+    /// Authenticates a request. Node keys are not accepted.
     ///
     /// # Errors
-    /// Those of [`login::log_in`].
+    /// As [`login::log_in`].
     pub(crate) async fn of(
         Console { app, state, .. }: &Console,
         client: IpAddr,
@@ -68,12 +68,14 @@ impl Visitor {
     }
 
     /// # Errors
-    /// [`Error::Forbidden`] if this is not the token of the visitor's forms.
+    /// [`Error::Forbidden`] if `token` is not the visitor's CSRF token.
     pub(crate) fn check_token(&self, token: &str) -> Result<(), Error> {
         match self.token.as_bytes().ct_eq(token.as_bytes()).into() {
             true => Ok(()),
             false => Err(Error::Forbidden(
-                "nothing was changed, because the form is not of this login: load its page again"
+                "this form belongs to another session\n\
+                 note: nothing was changed\n\
+                 hint: reload the form and try again"
                     .into(),
             )),
         }
@@ -85,10 +87,10 @@ impl Visitor {
     }
 }
 
-/// Shows the form, or takes it.
+/// Shows or processes the login form.
 ///
 /// # Errors
-/// If the form does not come in time, or is too large.
+/// If the form times out or is too large.
 pub(crate) async fn answer(
     console: &Console,
     client: IpAddr,
@@ -102,7 +104,7 @@ pub(crate) async fn answer(
     Ok(match begin_session(console, client, &form).await {
         Ok(cookie) => with_cookie(see_other(&next_page(form.get("next"))), &cookie),
         Err(Error::Unauthorized) => {
-            page(&form, Some((StatusCode::FORBIDDEN, "The name or the password is wrong.".into())))
+            page(&form, Some((StatusCode::FORBIDDEN, "Incorrect username or password.".into())))
         }
         Err(error) => page(&form, Some((error.status(), error.public()))),
     })
@@ -117,7 +119,7 @@ async fn begin_session(
     login::log_in(app, (&name, &password), client, || 0).await?;
     let worker = app.clone();
     let stamp = move || {
-        // The accounts may be others by now, as after the first login with a password of the original.
+        // The accounts may just have changed, for example if this login migrated an htdigest password.
         let accounts = worker.accounts.fresh();
         accounts.recall(&name, &password).or_else(|| Some(accounts.verify(&name, &password)?.0))?;
         Some(accounts.with_stamp(&name)?.1.to_owned())
@@ -126,7 +128,7 @@ async fn begin_session(
     Ok(state.begin(form.get("account"), &stamp, Instant::now()))
 }
 
-/// A link to the form must not lead to another site afterwards.
+/// The page to show after login. Only console pages are allowed, to prevent open redirects.
 fn next_page(wanted: &str) -> String {
     let wanted =
         wanted.parse::<Uri>().ok().filter(|it| it.authority().is_none() && is_page(it.path()));

@@ -1,12 +1,12 @@
-//! Texts, tables and lists.
+//! Text, tables and lists.
 
 use std::fmt::Display;
 
 use askama::Template;
 use ecconfigd_base::print::printable_char;
 
-/// A text within a line. It may be a link, and have a bar before it. The widths of that are attributes, because the
-/// policy allows no styles in the page.
+/// Inline text, optionally a link or preceded by a bar chart. The bar's widths are attributes, because the content
+/// security policy forbids inline styles.
 #[derive(Template, Clone, Default)]
 #[template(
     ext = "html",
@@ -21,7 +21,7 @@ pub(crate) struct Phrase {
     text: String,
     href: Option<String>,
     class: &'static str,
-    /// Classes with the percentage at which each ends, the widest first.
+    /// The class of each segment and the percentage at which it ends, widest first.
     bar: Vec<(&'static str, usize)>,
 }
 
@@ -46,7 +46,7 @@ impl Phrase {
         Self { class, ..text.into() }
     }
 
-    /// Adds a bar of these classes and numbers. One of thousands is still seen.
+    /// Adds a bar with a segment per class and count. Segments have a minimum width, so that tiny shares stay visible.
     pub(crate) fn with_bar(self, parts: &[(&'static str, usize)]) -> Self {
         let all = parts.iter().map(|(_, count)| count).sum::<usize>().max(1);
         let ends = parts.iter().scan(0, |end, (class, count)| {
@@ -59,7 +59,7 @@ impl Phrase {
     }
 }
 
-/// Characters that reverse the direction of a text would make it look like another.
+/// Replaces control characters, including bidirectional ones that could disguise the text.
 pub(super) fn shown(text: &str) -> String {
     text.chars().map(|c| if matches!(c, '\t' | '\n') { c } else { printable_char(c) }).collect()
 }
@@ -136,7 +136,7 @@ pub(crate) struct FactList {
 }
 
 impl FactList {
-    /// Those without a text are left out.
+    /// Omits empty values.
     pub(crate) fn new(facts: impl IntoIterator<Item = (&'static str, Phrase)>) -> Self {
         Self { facts: facts.into_iter().filter(|(_, value)| !value.text.is_empty()).collect() }
     }

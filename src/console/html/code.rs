@@ -1,4 +1,4 @@
-//! The lines of a file, in the colours of its syntax, with what the checks say of each.
+//! Source lines with syntax highlighting and diagnostics.
 
 use std::ops::Range;
 
@@ -9,14 +9,14 @@ use ecconfigd_validation::{Format, analyze};
 use super::Phrase;
 use super::blocks::shown;
 
-/// Maximum number of bytes of a file that gets colours and diagnostics: parsing takes many times its memory.
+/// Larger files get no highlighting or diagnostics, because parsing needs many times the file's size in memory.
 const MAX_PARSED: usize = 256 << 10;
-/// Maximum number of bytes of a line that are shown.
+/// Maximum number of bytes shown per line.
 const MAX_LINE: usize = 2_000;
-/// Maximum number of diagnostics of one line that are shown.
+/// Maximum number of diagnostics shown per line.
 const MAX_NOTES: usize = 3;
 
-/// A text, ready to give its lines.
+/// A text that has been split into lines and tokens.
 pub(crate) struct SourceFile<'a> {
     pub(super) text: &'a str,
     /// Where each line begins.
@@ -26,7 +26,6 @@ pub(crate) struct SourceFile<'a> {
     diagnostics: Vec<Diagnostic>,
 }
 
-/// One line.
 #[derive(Template)]
 #[template(
     ext = "html",
@@ -40,7 +39,7 @@ pub(crate) struct SourceLine {
     notes: Vec<String>,
 }
 
-/// Lines, of which some have a heading.
+/// A sequence of lines, each with an optional heading.
 #[derive(Template)]
 #[template(
     ext = "html",
@@ -54,7 +53,7 @@ pub(crate) struct SourceLines {
 }
 
 impl<'a> SourceFile<'a> {
-    /// `path` has the name of the subcluster in front.
+    /// `path` starts with the subcluster's name.
     pub(crate) fn new(path: &str, text: &'a str) -> Self {
         let starts = text
             .split_inclusive('\n')
@@ -76,7 +75,7 @@ impl<'a> SourceFile<'a> {
         self.starts.len()
     }
 
-    /// The indexes of the lines of which the checks say something.
+    /// The indexes of the lines that have diagnostics.
     pub(crate) fn noted_lines(&self) -> impl Iterator<Item = usize> {
         self.diagnostics.iter().filter_map(|it| self.index_of(it))
     }
@@ -89,7 +88,7 @@ impl<'a> SourceFile<'a> {
         self.text[self.starts[index]..].lines().next().unwrap_or_default()
     }
 
-    /// The line with this index, in which these bytes are marked.
+    /// Renders a line, highlighting the bytes in `marked`.
     pub(crate) fn line(&self, index: usize, marked: Range<usize>) -> SourceLine {
         let (start, whole) = (self.starts[index], self.text_of(index));
         let text = &whole[..whole.floor_char_boundary(MAX_LINE)];
@@ -106,7 +105,7 @@ impl<'a> SourceFile<'a> {
         }
         let own = self.diagnostics.iter().filter(|it| self.index_of(it) == Some(index));
         let rest = (text.len() < whole.len())
-            .then(|| format!("{} more bytes are left out", whole.len() - text.len()));
+            .then(|| format!("{} more bytes omitted", whole.len() - text.len()));
         SourceLine {
             number: index + 1,
             pieces,

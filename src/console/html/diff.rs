@@ -1,4 +1,4 @@
-//! Two versions of a file: side by side where the screen is wide, and one below the other elsewhere.
+//! A diff of two versions of a file: side by side on wide screens, and unified on narrow ones.
 
 use std::ops::Range;
 
@@ -8,13 +8,13 @@ use git2::{DiffOptions, Patch};
 
 use super::code::{SourceFile, SourceLine};
 
-/// The rows of a difference, before any of them is made.
+/// The rows of a diff, which are rendered on demand.
 pub(crate) struct DiffRows<'a> {
     files: [SourceFile<'a>; 2],
     rows: Vec<RowIndexes>,
 }
 
-/// The indexes of an old and a new line. A row with neither stands for lines that are left out.
+/// The indexes of an old and a new line. A row with neither represents omitted lines.
 #[derive(Clone, Copy, Default)]
 struct RowIndexes {
     is_changed: bool,
@@ -39,7 +39,7 @@ struct DiffTable {
 
 impl<'a> DiffRows<'a> {
     /// # Errors
-    /// If libgit2 has no memory.
+    /// If libgit2 runs out of memory.
     pub(crate) fn new(path: &str, old: &'a str, new: &'a str) -> Result<Self, Error> {
         let patch = Patch::from_buffers(
             old.as_bytes(),
@@ -51,7 +51,7 @@ impl<'a> DiffRows<'a> {
         let mut rows = Vec::new();
         for hunk in 0..patch.num_hunks() {
             rows.extend((hunk > 0).then(RowIndexes::default));
-            // The row of the first removed line that has no new one beside it yet.
+            // The first removed line that has not been paired with an added line yet.
             let mut unpaired = rows.len();
             for number in 0..patch.num_lines_in_hunk(hunk)? {
                 let line = patch.line_in_hunk(hunk, number)?;
@@ -77,7 +77,7 @@ impl<'a> DiffRows<'a> {
         self.rows.len()
     }
 
-    /// These of the rows.
+    /// Renders a range of rows.
     pub(crate) fn block(&self, range: Range<usize>) -> impl Template + use<> {
         let [old, new] = &self.files;
         let row = |&RowIndexes { is_changed, lines: [before, after] }: &RowIndexes| {
@@ -95,7 +95,7 @@ impl<'a> DiffRows<'a> {
     }
 }
 
-/// The bytes of two lines between the words with which both begin and end.
+/// The byte ranges of two lines that remain after removing their common leading and trailing words.
 fn differing(old: &str, new: &str) -> [Range<usize>; 2] {
     fn words(line: &str) -> impl DoubleEndedIterator<Item = &str> {
         line.split_inclusive(|c: char| !c.is_alphanumeric())

@@ -1,4 +1,4 @@
-//! Forms. The button that was pressed is the value `do`.
+//! Forms. The `do` parameter identifies the button that was pressed.
 
 use std::fmt::Display;
 
@@ -6,7 +6,7 @@ use askama::Template;
 
 use crate::parameters::address;
 
-/// Browsers drop the line feed behind the tag of a text area, so one at the beginning of a file stays.
+/// Browsers drop a newline right after `<textarea>`, so the template adds one to preserve a file's leading newline.
 #[derive(Template)]
 #[template(
     ext = "html",
@@ -45,12 +45,12 @@ impl Field {
 }
 
 impl HtmlForm {
-    /// One that leads to a page.
+    /// A form that navigates to a page.
     pub(crate) fn get(page: &str) -> Self {
         Self { method: "get", action: address(page, &[]), fields: Vec::new(), buttons: Vec::new() }
     }
 
-    /// One that changes something.
+    /// A form that changes something.
     pub(crate) fn post(page: &str, token: &str) -> Self {
         Self { method: "post", ..Self::get(page) }.hidden("token", token)
     }

@@ -1,4 +1,4 @@
-// Keeps a page up to date: at each event of the server, and every five seconds for what nodes report.
+// Refreshes the page on every server event, and every five seconds to pick up node reports.
 "use strict";
 const main = document.getElementById("main");
 const stale = document.getElementById("stale");
@@ -7,7 +7,7 @@ let shown = main.innerHTML;
 let since = new Date();
 let isBusy = false;
 
-// Nothing is taken away from somebody who fills in a form or copies a text.
+// Do not replace the content while the user is filling in a form or selecting text.
 function isInUse() {
   return main.querySelector("form:focus-within") || !getSelection().isCollapsed;
 }
@@ -24,21 +24,21 @@ function show(fresh) {
 async function refresh() {
   if (isBusy || document.hidden || !live.control.checked) return;
   isBusy = true;
-  let reason = "the server does not answer";
+  let reason = "the server is not responding";
   try {
     const headers = { Accept: "text/html", "Ecconfigd-Refresh": "1" };
     const answer = await fetch(location.href, { headers, signal: AbortSignal.timeout(10000) });
-    reason = answer.redirected ? "your session has ended; load the page again" : `the server answers ${answer.status}`;
+    reason = answer.redirected ? "your session has expired; reload the page" : `the server returned ${answer.status}`;
     if (!answer.ok || answer.redirected) throw new Error(reason);
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");
     const fresh = page.getElementById("main");
-    reason = "it is not updated while text is selected or a form is in use";
+    reason = "updates are paused while text is selected or a form is in use";
     if (fresh.innerHTML !== shown && isInUse()) throw new Error(reason);
     if (fresh.innerHTML !== shown) show(fresh);
     since = new Date();
     stale.textContent = "";
   } catch {
-    const sentence = `This is as it was at ${since.toLocaleTimeString()}: ${reason}.`;
+    const sentence = `Last updated at ${since.toLocaleTimeString()}: ${reason}.`;
     if (stale.textContent !== sentence) stale.textContent = sentence;
   }
   setTimeout(() => (isBusy = false), 500);

@@ -1,5 +1,5 @@
-//! All markup. A page is a list of blocks, and each block is a template that escapes its texts. Only the output of one
-//! template is ever put into another unescaped.
+//! All markup. A page is a list of blocks, and each block is a template that escapes its text. Only the output of
+//! another template is ever inserted unescaped.
 
 mod blocks;
 mod code;

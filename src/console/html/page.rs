@@ -1,4 +1,4 @@
-//! The frame of each page, and its headers.
+//! The layout and HTTP headers of every page.
 
 use askama::Template;
 use ecconfigd_base::message::Message;
@@ -13,7 +13,7 @@ use crate::login::Visitor;
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-/// A page that is being made.
+/// A page under construction.
 pub(crate) struct Page {
     title: String,
     status: StatusCode,
@@ -52,7 +52,7 @@ impl Page {
         Self { title: title.into(), status: StatusCode::OK, is_live: false, blocks: String::new() }
     }
 
-    /// One that updates itself.
+    /// A page that refreshes itself.
     pub(crate) fn live(title: impl Into<String>) -> Self {
         Self { is_live: true, ..Self::new(title) }
     }
@@ -80,7 +80,7 @@ impl Page {
         self.add(Paragraph::marked("alert", &Message::new(message).to_string()));
     }
 
-    /// The bytes of markup so far.
+    /// The size of the markup so far.
     pub(crate) fn bytes(&self) -> usize {
         self.blocks.len()
     }
@@ -94,7 +94,7 @@ impl Page {
     }
 }
 
-/// Has the browser get another page.
+/// A 303 redirect.
 pub(crate) fn see_other(address: &str) -> Response<Body> {
     let mut response = redirect(address);
     *response.status_mut() = StatusCode::SEE_OTHER;

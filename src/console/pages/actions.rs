@@ -1,4 +1,4 @@
-//! What administrators change here. It takes the way of a push, with all rules and checks.
+//! Changes by administrators. They go through the same rules and validation as a push.
 
 use ecconfigd_api::{ErrorCode, RolloutAction, RolloutPhase, RolloutRequest};
 use ecconfigd_control::Error;
@@ -19,7 +19,7 @@ use crate::html::{HtmlForm, Page, Paragraph, see_other};
 use crate::parameters::address;
 use crate::visit::{Location, Visit};
 
-/// How many of the revisions that a rollback undoes are listed.
+/// Maximum number of undone revisions that are listed for a rollback.
 const LISTED: usize = 50;
 
 /// Adds the buttons for a revision.
@@ -29,12 +29,12 @@ pub(super) fn add_buttons(visit: &Visit, at: &Location<'_>, page: &mut Page) {
         let form = visit.form("rollout", at);
         page.add(match status.state {
             RolloutPhase::Running => {
-                form.button("pause", "Pause the rollout").button("abort", "Stop the rollout")
+                form.button("pause", "Pause rollout").button("abort", "Abort rollout")
             }
             RolloutPhase::Paused => {
-                form.button("resume", "Go on").button("abort", "Stop the rollout")
+                form.button("resume", "Resume rollout").button("abort", "Abort rollout")
             }
-            _ => form.button("retry", "Begin again with the first wave"),
+            _ => form.button("retry", "Retry rollout"),
         });
     }
     if at.revision > 1 {
@@ -55,13 +55,13 @@ pub(super) fn rollout(visit: &Visit) -> Result<Response<Body>, Error> {
         "resume" => RolloutAction::Resume,
         "abort" => RolloutAction::Abort,
         "retry" => RolloutAction::Retry,
-        _ => return Err(Error::BadRequest("there is no such order".into())),
+        _ => return Err(Error::BadRequest("unknown rollout command".into())),
     };
     give_order((&visit.app, caller), &at.subcluster, RolloutRequest { command, node: None })?;
     Ok(see_other(&at.address("revision", "")))
 }
 
-/// Shows what a rollback to a revision undoes, and asks.
+/// Shows what a rollback would undo, and asks for confirmation.
 pub(super) fn confirm_rollback(visit: &Visit) -> Result<Page, Error> {
     visit.visitor.caller.require_administrator("only administrators may roll back")?;
     let at = visit.location()?;
@@ -76,7 +76,7 @@ pub(super) fn confirm_rollback(visit: &Visit) -> Result<Page, Error> {
         visit
             .form("rollback", &at)
             .hidden("newest", at.newest)
-            .field("text", "message", "Why", title)
+            .field("text", "message", "Message", title)
             .button("rollback", "Roll back"),
     );
     add_changes(visit, &at, at.newest, &mut page)?;
@@ -89,8 +89,8 @@ pub(super) fn rollback(visit: &Visit) -> Result<Response<Body>, Error> {
     commit(visit, &at, shown, NewFiles::FromRevision(at.revision))
 }
 
-/// Commits upon the revision `parent` with the message of the form, and leads to the new revision. What needs approval
-/// becomes a proposal.
+/// Commits on top of revision `parent` with the form's message, and redirects to the new revision. A change that needs
+/// approval becomes a proposal.
 pub(super) fn commit(
     visit: &Visit,
     at: &Location<'_>,
@@ -100,7 +100,7 @@ pub(super) fn commit(
     let (app, caller) = (&*visit.app, &visit.visitor.caller);
     let message = visit.parameters.get("message").replace(char::is_control, " ");
     if message.trim().is_empty() {
-        return Err(Error::BadRequest("say why: it is kept with the revision".into()));
+        return Err(Error::BadRequest("a commit message is required".into()));
     }
     let (boot, quarantine) = prepare::commit(
         &at.subcluster,
@@ -110,7 +110,7 @@ pub(super) fn commit(
         &app.spool_dir,
     )?;
     let push = Push { app, subcluster: &at.subcluster, caller };
-    // As a push: a password alone must not be enough where signatures are required.
+    // Treated as a push, so that a password alone is not enough where signatures are required.
     let push = |command| {
         push.commit_commands(
             &[command],
@@ -129,9 +129,9 @@ pub(super) fn commit(
                 old: Id::ZERO,
                 ..boot
             })?;
-            let mut page = Page::new("The change waits for approval");
+            let mut page = Page::new("Approval required");
             page.add(Paragraph::of(&format!(
-                "It is not live until another administrator says: eccfg approve {name}"
+                "Created proposal {name}. To approve it, another administrator must run: eccfg approve {name}"
             )));
             Ok(page.respond(Some(&visit.visitor)))
         }
@@ -141,7 +141,7 @@ pub(super) fn commit(
 
 fn overtaken() -> Error {
     repository::Error::BadRef(
-        "nothing was changed, because somebody has just committed: look at it again".into(),
+        "a newer revision has just been committed\nnote: nothing was changed\nhint: reload the page to review it".into(),
     )
     .into()
 }

@@ -1,4 +1,4 @@
-//! What differs between two revisions.
+//! The diff between two revisions.
 
 use std::time::{Duration, Instant};
 
@@ -10,16 +10,16 @@ use ecconfigd_validation::counted;
 use crate::html::{DiffRows, Heading, HtmlForm, Page, Paragraph, Phrase};
 use crate::visit::{Location, Visit};
 
-/// How many files a page compares.
+/// Files per page.
 const FILES: usize = 20;
-/// How many rows of one file it shows.
+/// Diff rows per file.
 pub(super) const ROWS: usize = 400;
-/// Once a page has so many bytes, further files are only links.
+/// Once a page reaches this size, the remaining files are only linked.
 const MAX_BYTES: usize = 1 << 20;
-/// The same once it has taken so long.
+/// Once rendering has taken this long, the remaining files are only linked.
 const TIME_LIMIT: Duration = Duration::from_secs(1);
 
-/// The page for any two revisions, `from` and `r`; with `path`, for all rows of one file.
+/// Compares revisions `from` and `r`. With `path`, shows the full diff of one file.
 pub(super) fn compare(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
     let from = visit.parameters.number("from")?.unwrap_or(at.revision.saturating_sub(1));
@@ -37,7 +37,7 @@ pub(super) fn compare(visit: &Visit) -> Result<Page, Error> {
     Ok(page)
 }
 
-/// Adds the files that have changed from the revision `from` to that of the location.
+/// Adds the files that changed between revision `from` and the location's revision.
 pub(super) fn add_changes(
     visit: &Visit,
     at: &Location<'_>,
@@ -51,7 +51,7 @@ pub(super) fn add_changes(
     for path in &paths[shown] {
         let alone = format!("{}&from={from}", at.address("compare", path));
         if page.bytes() > MAX_BYTES || begun.elapsed() > TIME_LIMIT {
-            page.add(Paragraph::links([Phrase::link(format_args!("The change of {path}"), alone)]));
+            page.add(Paragraph::links([Phrase::link(format_args!("Changes to {path}"), alone)]));
             continue;
         }
         let all = |count| Phrase::link(format_args!("All {count} lines"), alone.clone());
@@ -63,7 +63,7 @@ pub(super) fn add_changes(
     Ok(())
 }
 
-/// `choose` says which of so many rows are shown, and what leads to the others.
+/// Given the number of rows, `choose` returns the range to show and the links to the rest.
 fn add_file(
     at: &Location<'_>,
     from: u64,
@@ -90,14 +90,16 @@ fn add_file(
             if let BrowsedPath::Opaque(_, size) = file { *size } else { file.text().len() }
         });
         page.add(Paragraph::of(&format!(
-            "It is binary or too large to be compared: {before} bytes before, {after} after."
+            "Binary or too large to compare: {before} bytes before, {after} bytes after."
         )));
         return Ok(());
     }
     let rows = DiffRows::new(&format!("{}/{path}", at.name), old.text(), new.text())?;
     let (shown, links) = choose(rows.count());
     match rows.count() {
-        0 => page.add(Paragraph::of("No line differs. Its mode may, or bytes that are not UTF-8.")),
+        0 => page.add(Paragraph::of(
+            "No lines changed. The file mode or bytes that are not UTF-8 may differ.",
+        )),
         _ => page.add(rows.block(shown)),
     }
     page.add(links);

@@ -1,4 +1,4 @@
-//! The pages about the servers themselves: members, accounts, records, notifications, and what to type.
+//! The pages about the servers: members, accounts, the audit trail, notifications and help.
 
 use ecconfigd_api::{MemberRole, MemberStatus};
 use ecconfigd_base::audit::AuditRecord;
@@ -10,7 +10,7 @@ use super::phrases::ago;
 use crate::html::{HtmlTable, Page, Paragraph, Phrase, Preformatted};
 use crate::visit::Visit;
 
-/// How many rows a page has.
+/// Rows per page.
 const ROWS: usize = 100;
 
 pub(super) fn members(visit: &Visit) -> Result<Page, Error> {
@@ -34,16 +34,16 @@ pub(super) fn member_table(visit: &Visit) -> HtmlTable {
     if visit.members.is_empty() {
         let row = [
             log.members().own_name().into(),
-            "stands alone".into(),
+            "standalone".into(),
             state(log.impairment().map(|it| it.to_string())),
         ];
         return HtmlTable::new(["Server", "Role", "State"], [row]);
     }
     let row = |member: &MemberStatus| {
         let role = match member.role {
-            MemberRole::Leader => "MASTER",
-            MemberRole::Follower => "SLAVE",
-            _ => "SLAVE, no vote",
+            MemberRole::Leader => "leader",
+            MemberRole::Follower => "follower",
+            _ => "non-voting follower",
         };
         let behind = member.behind.map(|entries| entries.to_string()).unwrap_or_default();
         [
@@ -77,15 +77,15 @@ pub(super) fn accounts(visit: &Visit) -> Result<Page, Error> {
     });
     let mut page = Page::new("Accounts");
     page.add(Paragraph::of(
-        "They are changed on a server, with ecconfigd users and ecconfigd passwd.",
+        "To change accounts, run ecconfigd users or ecconfigd passwd on a server.",
     ));
-    page.add(HtmlTable::new(["Account", "Role", "Used here", "From"], rows));
+    page.add(HtmlTable::new(["Account", "Role", "Last login", "From"], rows));
     page.add(links);
     Ok(page)
 }
 
 pub(super) fn audit(visit: &Visit) -> Result<Page, Error> {
-    visit.visitor.caller.require_administrator("only administrators may see the records")?;
+    visit.visitor.caller.require_administrator("only administrators may see the audit trail")?;
     let mut records = visit.app.log.state().audit.records();
     records.extend(visit.app.logins.refused());
     records.sort_by_key(|record| record.when);
@@ -107,15 +107,15 @@ pub(super) fn notifications(visit: &Visit) -> Result<Page, Error> {
     let row = |Notification { receiver, event, failure, is_over }: &Notification| {
         let state = match (failure, is_over) {
             (None, true) => Phrase::marked("ok", "sent"),
-            (None, false) => Phrase::marked("pending", "waits"),
-            (Some(why), true) => Phrase::marked("failed", &format!("given up: {why}")),
-            (Some(why), false) => Phrase::marked("behind", &format!("tried again: {why}")),
+            (None, false) => Phrase::marked("pending", "pending"),
+            (Some(why), true) => Phrase::marked("failed", &format!("failed: {why}")),
+            (Some(why), false) => Phrase::marked("behind", &format!("retrying: {why}")),
         };
         [utc(event.time).into(), receiver.as_str().into(), event.text.as_str().into(), state]
     };
     let mut page = Page::live("Notifications");
     page.add(Paragraph::of(
-        "The stanzas webhook and mail in global/ecconfigd.conf say who is told of what.",
+        "Notifications are configured in the webhook and mail stanzas of global/ecconfigd.conf.",
     ));
     page.add(HtmlTable::new(["When", "To", "Event", "State"], all.drain(shown).map(row)));
     page.add(links);

@@ -1,4 +1,4 @@
-//! Small changes of a file. Whatever goes wrong, the form comes back with what was typed.
+//! The editor for small files. After any error, the form is shown again with the submitted text.
 
 use std::collections::BTreeSet;
 
@@ -14,10 +14,10 @@ use crate::html::{DiffRows, HtmlForm, Page, Paragraph, Phrase, SourceFile, Sourc
 use crate::parameters::address;
 use crate::visit::{Location, Visit};
 
-/// Maximum number of bytes of a file that can be edited.
+/// Maximum size of an editable file, in bytes.
 const MAX_FILE: usize = 128 << 10;
 
-/// Whether a browser would give the file back as it is: it knows UTF-8 only, and one kind of line ends.
+/// Whether the file survives a round trip through a browser, which requires UTF-8 and consistent line endings.
 pub(super) fn is_editable(file: &BrowsedPath) -> bool {
     let BrowsedPath::Text(text) = file else { return false };
     text.len() <= MAX_FILE
@@ -33,7 +33,9 @@ fn with_line_ends_of(original: &str, typed: &str) -> String {
 fn original(at: &Location<'_>) -> Result<BrowsedPath, Error> {
     let file = Some(browse::content(&at.subcluster, at.revision, at.path)?).filter(is_editable);
     file.ok_or_else(|| {
-        Error::BadRequest("only small files in UTF-8 can be edited here: use git, or a node".into())
+        Error::BadRequest(
+            "only small UTF-8 files can be edited here\nhint: use git or eccfg instead".into(),
+        )
     })
 }
 
@@ -45,10 +47,10 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     Ok(page)
 }
 
-/// The key Enter presses the first button, which commits nothing.
+/// The Enter key activates the first button, so that one must not commit.
 fn form(visit: &Visit, at: &Location<'_>, text: &str) -> HtmlForm {
     let form = visit.form("edit", at).field("area", "content", "Content", text);
-    form.field("text", "message", "Why", visit.parameters.get("message"))
+    form.field("text", "message", "Message", visit.parameters.get("message"))
         .button("check", "Check")
         .button("commit", "Commit")
 }
@@ -60,21 +62,19 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let text = with_line_ends_of(original.text(), visit.parameters.get("content"));
     let mut page = Page::new(format!("Edit {}", at.title()));
     let result = match visit.parameters.get("do") {
-        _ if present != original => Err(repository::Error::BadRef("somebody has changed this file meanwhile: copy your change, and edit the newest version".into()).into()),
+        _ if present != original => Err(repository::Error::BadRef("this file has changed since you opened it\nhint: copy your change, then edit the newest version".into()).into()),
         "commit" => commit(visit, &at, at.newest, NewFiles::Edited(at.path, &text)).map(Some),
         _ => Ok(None),
     };
     match result {
         Ok(Some(response)) => return Ok(response),
         Ok(None) => {}
-        // Its sentence says whether the outcome is known.
+        // Not "rejected": the outcome may be unknown, and the message says so.
         Err(error) if error.status().is_server_error() => {
-            tracing::error!("an edit of {} in the console has failed: {error}", at.title());
+            tracing::error!("cannot commit a console edit of {}: {}", at.title(), error.chain());
             page.fail(error.status(), &error.public());
         }
-        Err(error) => {
-            page.fail(error.status(), &format!("The change is not accepted: {}", error.public()))
-        }
+        Err(error) => page.fail(error.status(), &format!("Change rejected: {}", error.public())),
     }
     if present != original {
         page.add(Paragraph::links([Phrase::link(
@@ -97,10 +97,10 @@ fn add_findings(at: &Location<'_>, text: &str, page: &mut Page) {
     let noted: BTreeSet<usize> = file.noted_lines().take(ROWS).collect();
     match noted.is_empty() {
         true => page.add(Paragraph::of(
-            "The check finds nothing in this file by itself. A commit checks it with all others.",
+            "No problems found in this file. Committing validates it together with the other files.",
         )),
         false => page.section(
-            "What the check finds",
+            "Problems",
             SourceLines {
                 lines: noted.into_iter().map(|it| (None, file.line(it, 0..0))).collect(),
             },

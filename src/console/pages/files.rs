@@ -1,4 +1,4 @@
-//! Directories and files of a revision, the search in them, and the revisions that have changed them.
+//! Browsing, searching, history and blame for the files of a revision.
 
 use ecconfigd_base::time::utc;
 use ecconfigd_control::Error;
@@ -12,9 +12,9 @@ use crate::html::{
 use crate::parameters::address;
 use crate::visit::{Location, Visit};
 
-/// How many entries of a directory a page has.
+/// Directory entries per page.
 const ENTRIES: usize = 200;
-/// How many lines of a file.
+/// Lines per page.
 const LINES: usize = 1_000;
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
@@ -49,7 +49,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     Ok(page)
 }
 
-/// Adds one page of the lines of a file. `heading` tells what stands above the line with an index.
+/// Adds one page of a file's lines. `heading` returns the heading above the line with a given index, if any.
 fn add_lines(
     visit: &Visit,
     at: &Location<'_>,
@@ -107,7 +107,7 @@ pub(super) fn search(visit: &Visit) -> Result<Page, Error> {
     Ok(page)
 }
 
-/// How many revisions a page lists.
+/// Revisions per page.
 const REVISIONS: usize = 50;
 
 pub(super) fn history(visit: &Visit) -> Result<Page, Error> {
@@ -129,7 +129,7 @@ pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
         browse::content(&at.subcluster, at.revision, at.path)?,
         browse::blame(&at.subcluster, at.revision, at.path)?,
     );
-    let mut page = Page::new(format!("Who changed the lines of {}", at.title()));
+    let mut page = Page::new(format!("Blame of {}", at.title()));
     let mut above = None;
     add_lines(visit, &at, file.text(), &mut page, |index| {
         let revision = *blamed.get(index)?;
@@ -138,7 +138,7 @@ pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
         }
         let Some(facts) = revision.and_then(|number| browse::facts(&at.subcluster, number).ok())
         else {
-            return Some("Too far back for this page: eccfg blame tells".into());
+            return Some("Too old to show here: run eccfg blame".into());
         };
         let text = format!(
             "r{} {}, {}: {}",

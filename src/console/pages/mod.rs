@@ -1,4 +1,4 @@
-//! What each page says. All of them block.
+//! The content of each page. All of these functions block.
 
 mod actions;
 mod changes;
@@ -21,7 +21,7 @@ use crate::visit::{Need, Visit};
 type PageFunction = fn(&Visit) -> Result<Page, Error>;
 type ActionFunction = fn(&Visit) -> Result<Response<Body>, Error>;
 
-/// The page with this name, and what it needs of the other members.
+/// The page with this name, and the data that it needs from the other members.
 pub(crate) fn find(name: &str) -> Option<(PageFunction, &'static [Need])> {
     Some(match name {
         "" => (overview::page, &[Need::Members, Need::Nodes]),
@@ -44,7 +44,7 @@ pub(crate) fn find(name: &str) -> Option<(PageFunction, &'static [Need])> {
     })
 }
 
-/// What takes the form of an administrator with this name.
+/// The handler for the administrator's form with this name.
 pub(crate) fn find_action(name: &str) -> Option<ActionFunction> {
     Some(match name {
         "edit" => edit::submit,

@@ -1,4 +1,4 @@
-//! One node: what it runs, why it has failed, and its drift.
+//! One node: its revisions, its failure and its drift.
 
 use ecconfigd_api::NodeState;
 use ecconfigd_control::Error;
@@ -12,11 +12,11 @@ use super::phrases::{self, ago, revision_of};
 use crate::html::{FactList, HtmlTable, Page, Paragraph, Phrase, Preformatted};
 use crate::visit::Visit;
 
-/// How many machines with one name are shown.
+/// Maximum number of machines shown for one name.
 const MACHINES: usize = 4;
-/// How many options that differ are shown.
+/// Maximum number of drifted options shown.
 const OPTIONS: usize = 500;
-/// Maximum number of bytes of a saved file that is shown or compared.
+/// Maximum size of a saved file that is shown or compared, in bytes.
 const MAX_SAVED: usize = MAX_TEXT / 8;
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
@@ -47,7 +47,7 @@ fn add_machine(visit: &Visit, rows: &[FleetRow<'_>], page: &mut Page) {
         ("Seen", ago(own.received.seen.seconds().cast_signed())),
         ("From", text(&own.received.from.map(|from| from.to_string()))),
         (
-            "Known by",
+            "Authenticates with",
             if visit.app.log.state().node_keys.is_registered(&report.node) {
                 "its key"
             } else {
@@ -58,7 +58,7 @@ fn add_machine(visit: &Visit, rows: &[FleetRow<'_>], page: &mut Page) {
         ("Version", text(&report.version)),
         ("Restart needed", text(&report.restart)),
         ("Uncommitted changes", text(&report.edited)),
-        ("Running options differ", text(&report.differs)),
+        ("Drift", text(&report.differs)),
     ]));
     let row = |row: &FleetRow<'_>| {
         [
@@ -81,13 +81,16 @@ fn add_machine(visit: &Visit, rows: &[FleetRow<'_>], page: &mut Page) {
             },
         );
         page.section("Error", Preformatted { text: error.into() });
-        page.add(Paragraph::of("Correct the revision or roll it back. If the cause was on the node, run eccfg pull --retry there."));
+        page.add(Paragraph::of("Fix the revision or roll it back. If the cause was on the node, run eccfg pull --retry there."));
     }
-    let elsewhere = || format!("eccfg drift {} shows them.", report.node);
+    let elsewhere = || format!("To see the differences, run eccfg drift {}.", report.node);
     if report.edited.is_some() {
         let patch =
             saved(visit, own, EDITS_FILE).map(|patch| String::from_utf8_lossy(&patch).into());
-        page.section("Edited lines", Preformatted { text: patch.unwrap_or_else(elsewhere).into() });
+        page.section(
+            "Uncommitted changes",
+            Preformatted { text: patch.unwrap_or_else(elsewhere).into() },
+        );
     }
     if report.differs.is_some() {
         let lines = options(visit, own, rows).unwrap_or_else(elsewhere);

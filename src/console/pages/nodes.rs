@@ -9,9 +9,9 @@ use super::phrases::{self, ago, node_link, revision_of};
 use crate::html::{HtmlForm, HtmlTable, Page};
 use crate::visit::Visit;
 
-/// How many nodes a page lists.
+/// Nodes per page.
 const NODES: usize = 100;
-/// The choice that leaves nothing out. No subcluster can be called so.
+/// The filter value that matches everything. It is not a valid subcluster name.
 const ANY: &str = "(any)";
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
@@ -29,7 +29,10 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let mut page = Page::live("Nodes");
     page.add(form(visit));
     phrases::warn_of_silent_members(visit, &mut page);
-    page.add(HtmlTable::new(["Node", "State", "Runs", "Seen", "Why"], rows[shown].iter().map(row)));
+    page.add(HtmlTable::new(
+        ["Node", "State", "Runs", "Seen", "Details"],
+        rows[shown].iter().map(row),
+    ));
     page.add(links);
     Ok(page)
 }
@@ -40,7 +43,7 @@ fn chosen(visit: &Visit) -> Result<Vec<FleetRow<'_>>, Error> {
         (visit.parameters.get("q").to_lowercase(), visit.parameters.number("r")?);
     let mut rows = visit.fleet();
     rows.retain(|row| {
-        // The row for `global` mostly repeats the other one of the node.
+        // The `global` row usually repeats the node's other row.
         let is_news = row.part.subcluster != GLOBAL
             || row.state() == NodeState::Behind
             || row.assessment.has_rejected && row.received.report.error.is_none()
