@@ -1,4 +1,4 @@
-//! The values of a query or a form, and addresses with such values.
+//! Query and form parameters, and URLs that contain them.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -12,10 +12,9 @@ use tokio::time::timeout;
 
 use crate::PREFIX;
 
-/// No page has more values.
+/// No page needs more parameters than this.
 const MAX_VALUES: usize = 16;
 
-/// Values by their names.
 #[derive(Clone)]
 pub(crate) struct Parameters(BTreeMap<String, String>);
 
@@ -25,7 +24,7 @@ impl Parameters {
     }
 
     /// # Errors
-    /// If the body has more than `limit` bytes, or does not come in time.
+    /// If the body exceeds `limit` or times out.
     pub(crate) async fn of_form(
         request: &mut Request<RequestBody>,
         limit: usize,
@@ -40,20 +39,20 @@ impl Parameters {
         Self(form_urlencoded::parse(encoded).into_owned().take(MAX_VALUES).collect())
     }
 
-    /// A value; empty if there is none.
+    /// The value of a parameter, or an empty string if it is missing.
     pub(crate) fn get(&self, name: &str) -> &str {
         self.0.get(name).map_or("", String::as_str)
     }
 
     /// # Errors
-    /// [`Error::BadRequest`] if there is a value that is no number.
+    /// [`Error::BadRequest`] if the value is not a number.
     pub(crate) fn number(&self, name: &str) -> Result<Option<u64>, Error> {
         let text = Some(self.get(name)).filter(|text| !text.is_empty());
         let number = text.map(|text| text.parse::<u32>().map(u64::from)).transpose();
         number.map_err(|_| Error::BadRequest(format!("{name} must be a number")))
     }
 
-    /// The address of the same page with one other value.
+    /// The URL of the same page with one parameter changed.
     pub(crate) fn with(&self, name: &str, value: impl Display) -> String {
         let mut values = self.0.clone();
         values.insert(name.to_owned(), value.to_string());
@@ -64,7 +63,7 @@ impl Parameters {
     }
 }
 
-/// The address of a page.
+/// The URL of a page. Empty parameters are omitted.
 pub(crate) fn address(page: &str, values: &[(&str, &dyn Display)]) -> String {
     let values = values
         .iter()

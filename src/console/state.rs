@@ -1,4 +1,4 @@
-//! What the console keeps in the memory of one server: sessions and the key of the tokens of forms.
+//! The console's in-memory state on one server: sessions, and the key for CSRF tokens.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -9,24 +9,23 @@ use hmac::{Hmac, KeyInit, Mac};
 use parking_lot::Mutex;
 use sha2::Sha256;
 
-/// A session ends when nobody has opened a page for so long.
+/// A session expires after this long without a page view.
 const IDLE_LIMIT: Duration = Duration::from_secs(30 * 60);
-/// It ends so long after the login in any case.
+/// A session always expires this long after login.
 const ABSOLUTE_LIMIT: Duration = Duration::from_secs(12 * 60 * 60);
-/// Maximum number of sessions of one account. The one that was used least recently goes first.
+/// Maximum number of sessions per account. The least recently used session is evicted first.
 const MAX_SESSIONS: usize = 32;
 
-/// The state of the console.
 pub(crate) struct ConsoleState {
     mac: Hmac<Sha256>,
-    /// By the tags of their cookies, so that the time of a look-up tells nothing of a cookie.
+    /// Keyed by the MAC of the cookie, so that lookup timing reveals nothing about cookies.
     sessions: Mutex<HashMap<String, ConsoleSession>>,
 }
 
 #[derive(Clone)]
 pub(crate) struct ConsoleSession {
     pub(crate) account: String,
-    /// Stands for the password with which it began.
+    /// Identifies the password that the session was created with.
     pub(crate) stamp: String,
     begun: Instant,
     used: Instant,
@@ -34,18 +33,18 @@ pub(crate) struct ConsoleSession {
 
 impl ConsoleState {
     pub(crate) fn new() -> Self {
-        let mac = Hmac::new_from_slice(&random()).expect("any length is a key");
+        let mac = Hmac::new_from_slice(&random()).expect("HMAC accepts keys of any length");
         Self { mac, sessions: Mutex::default() }
     }
 
-    /// Something that only this process can make of a text, and that is another for each purpose.
+    /// A MAC of `text` under this process's key, with `purpose` for domain separation.
     pub(crate) fn tag(&self, purpose: &str, text: &str) -> String {
         URL_SAFE_NO_PAD.encode(
             self.mac.clone().chain_update(format!("{purpose}\0{text}")).finalize().into_bytes(),
         )
     }
 
-    /// Begins a session, and returns its cookie.
+    /// Creates a session and returns its cookie.
     pub(crate) fn begin(&self, account: &str, stamp: &str, now: Instant) -> String {
         let mut sessions = self.sessions.lock();
         sessions.retain(|_, session| session.is_valid(now));
@@ -65,7 +64,7 @@ impl ConsoleState {
         cookie
     }
 
-    /// The session of a cookie. What a page asks for by itself is no use that keeps it.
+    /// Looks up a session. Automatic refreshes pass `is_use = false`, so that they do not keep it alive.
     pub(crate) fn session(
         &self,
         cookie: &str,
@@ -94,7 +93,8 @@ impl ConsoleSession {
 
 fn random() -> [u8; 32] {
     let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes).expect("a system that has given random numbers for TLS gives more");
+    getrandom::fill(&mut bytes)
+        .expect("the system's random number generator has already worked for TLS");
     bytes
 }
 
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_ends_after_half_an_hour_without_use_and_after_twelve_hours() {
+    fn session_expires_after_30_idle_minutes_or_12_hours() {
         let (state, now) = (ConsoleState::new(), Instant::now());
         let minutes = |is_use| {
             let cookie = state.begin("admin", "", now);
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn many_logins_end_only_sessions_of_the_same_account() {
+    fn many_logins_evict_only_sessions_of_the_same_account() {
         let (state, now) = (ConsoleState::new(), Instant::now());
         let cookie = state.begin("admin", "", now);
         (0..100).for_each(|_| drop(state.begin("reader", "", now)));

@@ -1,4 +1,4 @@
-//! What a page knows of its request. `s` is the subcluster, `r` the revision and `path` a path in it.
+//! The request as a page sees it. Parameter `s` is the subcluster, `r` the revision, and `path` a path within it.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::html::{HtmlForm, Paragraph, Phrase};
 use crate::login::Visitor;
 use crate::parameters::{Parameters, address};
 
-/// What a page needs of the other members.
+/// Data that a page needs from the other members.
 #[derive(PartialEq, Eq)]
 pub(crate) enum Need {
     Nodes,
@@ -28,7 +28,7 @@ pub(crate) struct Visit {
     pub(crate) app: Arc<App>,
     pub(crate) visitor: Visitor,
     pub(crate) parameters: Parameters,
-    /// By which name and port the browser has reached this server.
+    /// The host name and port that the browser used to reach this server.
     pub(crate) host: String,
     pub(crate) reports: Option<Arc<AllReports>>,
     pub(crate) members: Vec<MemberStatus>,
@@ -81,10 +81,10 @@ impl Visit {
         self.reports.as_ref().map(|reports| fleet::rows(&self.app, reports)).unwrap_or_default()
     }
 
-    /// Without `r`, the newest revision is meant. Blocks.
+    /// The location in the parameters. `r` defaults to the newest revision. Blocks.
     ///
     /// # Errors
-    /// If there is no such subcluster.
+    /// If the subcluster does not exist, or a parameter is malformed.
     pub(crate) fn location(&self) -> Result<Location<'_>, Error> {
         let (name, path) =
             (self.parameters.get("s"), self.parameters.get("path").trim_matches('/'));
@@ -112,7 +112,7 @@ impl Visit {
         at.in_form(HtmlForm::post(action, &self.visitor.token))
     }
 
-    /// Which of so many things the parameter `page` shows, and the links to the others.
+    /// The range of `count` items that the `page` parameter selects, and the links to the other pages.
     pub(crate) fn paged(&self, count: usize, size: usize) -> (Range<usize>, Paragraph) {
         let last = count.div_ceil(size).max(1);
         let page = self.parameters.get("page").parse().unwrap_or(1).clamp(1, last);
@@ -130,7 +130,7 @@ impl Visit {
 }
 
 impl Location<'_> {
-    /// The address of a page about a path in this revision.
+    /// The URL of a page about a path in this revision.
     pub(crate) fn address(&self, page: &str, path: &str) -> String {
         address(page, &[("s", &self.name), ("r", &self.revision), ("path", &path)])
     }
@@ -139,7 +139,7 @@ impl Location<'_> {
         form.hidden("s", self.name).hidden("r", self.revision).hidden("path", self.path)
     }
 
-    /// The name of the subcluster, and the path behind it.
+    /// The subcluster's name, followed by the path.
     pub(crate) fn title(&self) -> String {
         format!("{}/{}", self.name, self.path).trim_end_matches('/').to_owned()
     }

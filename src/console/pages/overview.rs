@@ -1,4 +1,4 @@
-//! The first screen: is everything as it should be, and if not, why and where.
+//! The overview: whether anything needs attention, and if so, what and where.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,14 +19,14 @@ use crate::html::{HtmlTable, Page, Paragraph, Phrase};
 use crate::parameters::address;
 use crate::visit::Visit;
 
-/// How many failed nodes are named, and how many proposals of a subcluster.
+/// Maximum number of failed nodes listed, and of proposals per subcluster.
 const NAMED: usize = 5;
-/// How many of the last changes are listed.
+/// How many recent changes are listed.
 const LAST_CHANGES: usize = 8;
-/// When a certificate needs attention, in days before its end. The server renews its own ones earlier.
+/// A certificate needs attention this many days before it expires. The server renews its own certificates earlier.
 const CERTIFICATE_DAYS: i64 = 28;
 
-/// Where, what, and what to do.
+/// Where the problem is, what it is, and what to do.
 type Trouble = [Phrase; 3];
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
@@ -72,7 +72,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     }
     let mut page = Page::live("Overview");
     match troubles.is_empty() {
-        true => page.add(Paragraph::marked("fine", "Everything is as it should be.")),
+        true => page.add(Paragraph::marked("fine", "No problems found.")),
         false => {
             page.section("Needs attention", HtmlTable::new(["Where", "What", "Next"], troubles))
         }
@@ -82,7 +82,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
         "Subclusters",
         HtmlTable::new(["Subcluster", "Revision", "Author", "When", "Rollout", "Nodes"], lines),
     );
-    page.section("Last changes", phrases::revisions(visit, last_changes(visit, newest)));
+    page.section("Recent changes", phrases::revisions(visit, last_changes(visit, newest)));
     page.section("Members", member_table(visit));
     Ok(page)
 }
@@ -98,11 +98,11 @@ fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
         .map(|(name, what)| [name.into(), what.into(), typed("systemctl status ecconfigd")])
         .collect();
     if pair.days_left(SystemTime::now()) <= CERTIFICATE_DAYS {
-        let what = format!("The certificate ends on {}.", pair.expiry_date());
+        let what = format!("The certificate expires on {}.", pair.expiry_date());
         troubles.push([
             log.members().own_name().into(),
             what.into(),
-            "Put a new one into /var/ecconfigd/apache.".into(),
+            "Install a new one in /var/ecconfigd/apache.".into(),
         ]);
     }
     let outbox = log.state().outbox.clone();
@@ -117,13 +117,13 @@ fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
         ]);
     }
     let receivers = &active.settings.receivers;
-    for failed in
-        receivers.iter().filter_map(|it| last.get(&it.name)).filter(|it| it.failure.is_some())
-    {
-        let next = Phrase::link("See why", address("notifications", &[]));
+    let failures =
+        receivers.iter().filter_map(|it| Some((&it.name, last.get(&it.name)?.failure.as_ref()?)));
+    for (receiver, reason) in failures {
+        let next = Phrase::link("Show notifications", address("notifications", &[]));
         troubles.push([
-            failed.receiver.clone().into(),
-            "It does not take notifications.".into(),
+            receiver.clone().into(),
+            format!("Delivery is failing ({reason}).").into(),
             next,
         ]);
     }
@@ -135,7 +135,7 @@ fn troubles_of_subcluster(name: &str, snapshot: &Snapshot, counts: StateCounts) 
     let mut add = |what: String, next| troubles.push([name.into(), what.into(), next]);
     if let Some(author) = &snapshot.overrides.conflict {
         add(
-            format!("{} has put it into CONFLICT.", author.who),
+            format!("{} put this subcluster into CONFLICT.", author.who),
             typed(&format!("eccfg subcluster resolve {name}")),
         );
     }
@@ -152,7 +152,7 @@ fn troubles_of_subcluster(name: &str, snapshot: &Snapshot, counts: StateCounts) 
         );
     }
     for (state, count) in present(counts).filter(|(it, _)| *it < NodeState::Held) {
-        // Each node is in `global`, too.
+        // Every node is also in `global`.
         if name != GLOBAL || state == NodeState::Behind {
             let list = address("nodes", &[("s", &name), ("state", &state.word())]);
             add(
@@ -183,7 +183,7 @@ fn bar(name: &str, counts: StateCounts) -> Phrase {
     }
 }
 
-/// Merges the histories from their newest revisions, so that only those are read that are shown.
+/// Merges the histories newest first, so that only the revisions shown are read.
 fn last_changes<'a>(
     visit: &Visit,
     mut next: Vec<(&'a str, RevisionInfo)>,

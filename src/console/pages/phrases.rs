@@ -1,4 +1,4 @@
-//! What several pages say in the same words.
+//! Phrases that several pages share.
 
 use ecconfigd_api::{NodeState, RolloutPhase};
 use ecconfigd_base::time::{unix_now, utc};
@@ -25,12 +25,12 @@ pub(super) fn state(row: &FleetRow<'_>) -> Phrase {
     Phrase::marked(row.state().word(), row.state().word())
 }
 
-/// The number of the revision that a node has.
+/// The number of the revision that a node runs.
 pub(super) fn revision_of(visit: &Visit, row: &FleetRow<'_>) -> Option<u64> {
     visit.app.store.get_if_open(&row.part.subcluster)?.ok()?.revision_of(row.part.commit?)
 }
 
-/// The same as a link.
+/// A link to the revision that a node runs.
 pub(super) fn runs(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
     let name = &row.part.subcluster;
     revision_of(visit, row).map_or_else(
@@ -39,7 +39,7 @@ pub(super) fn runs(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
     )
 }
 
-/// The revision with which a node has failed, and its author.
+/// The revision that caused a node's failure, and its author.
 pub(super) fn culprit(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
     let Some((name, facts)) = row.culprit(&visit.app).filter(|_| row.state() == NodeState::Failed)
     else {
@@ -54,7 +54,7 @@ pub(super) fn culprit(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
     Phrase::link(text, address("revision", &[("s", &name), ("r", &facts.number)]))
 }
 
-/// A time in seconds since 1970, from now.
+/// Formats a Unix timestamp relative to now.
 pub(super) fn ago(time: i64) -> Phrase {
     Phrase::from(match unix_now().saturating_sub(time) {
         -60..60 => "just now".to_owned(),
@@ -64,7 +64,7 @@ pub(super) fn ago(time: i64) -> Phrase {
     })
 }
 
-/// How far the newest revision is.
+/// The rollout status of the newest revision.
 pub(super) fn rollout(snapshot: &Snapshot) -> Phrase {
     let status = rollouts::status(snapshot);
     match (status.state, status.wave.zip(status.waves)) {
@@ -72,12 +72,12 @@ pub(super) fn rollout(snapshot: &Snapshot) -> Phrase {
             if state == RolloutPhase::Stopped { "failed" } else { "pending" },
             &format!("{} in wave {wave} of {waves}", <&str>::from(state)),
         ),
-        (RolloutPhase::Running, None) => Phrase::marked("pending", "about to go out"),
-        _ => "for all nodes".into(),
+        (RolloutPhase::Running, None) => Phrase::marked("pending", "starting"),
+        _ => "complete".into(),
     }
 }
 
-/// Revisions, each with the name of its subcluster.
+/// A table of revisions, each given with the name of its subcluster.
 pub(super) fn revisions<'a>(
     visit: &Visit,
     all: impl IntoIterator<Item = (&'a str, RevisionInfo)>,
@@ -93,12 +93,12 @@ pub(super) fn revisions<'a>(
     HtmlTable::new(["Revision", "Message", "Author", "When"], all.into_iter().map(row))
 }
 
-/// Says that a list of nodes may lack some.
+/// Warns that the list of nodes may be incomplete.
 pub(super) fn warn_of_silent_members(visit: &Visit, page: &mut Page) {
     for member in visit.reports.iter().flat_map(|reports| &reports.silent) {
         page.add(Paragraph::marked(
             "failed",
-            &format!("{member} did not answer: what nodes have told only there is missing."),
+            &format!("Member {member} did not respond, so nodes that only poll it may be missing."),
         ));
     }
 }

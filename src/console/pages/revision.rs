@@ -1,4 +1,4 @@
-//! One revision: who and why, where it runs, and what it changes.
+//! One revision: its author and message, the nodes that run it, and its diff.
 
 use ecconfigd_base::time::utc;
 use ecconfigd_control::Error;
@@ -54,7 +54,7 @@ fn origin(
         ("When", utc(facts.time).into()),
         ("Commit", Phrase::marked("typed", &facts.commit.to_string())),
         ("Signature", signature.as_deref().unwrap_or("none").into()),
-        ("Live although invalid", Phrase::marked("failed", &forced.unwrap_or_default())),
+        ("Forced despite errors", Phrase::marked("failed", &forced.unwrap_or_default())),
     ])
 }
 
@@ -69,7 +69,7 @@ fn spread(visit: &Visit, at: &Location<'_>, facts: &RevisionInfo) -> Vec<(&'stat
         vec![("Runs on", Phrase::link(counted(running, "node"), at.address("nodes", "")))];
     if refusing > 0 {
         spread.push((
-            "Refused by",
+            "Rejected by",
             Phrase::link(counted(refusing, "node"), address("nodes", &[("state", &"failed")])),
         ));
     }
@@ -85,7 +85,7 @@ fn spread(visit: &Visit, at: &Location<'_>, facts: &RevisionInfo) -> Vec<(&'stat
     if at.revision == at.newest {
         let snapshot = at.subcluster.snapshot();
         spread.push(("Rollout", phrases::rollout(&snapshot)));
-        spread.push(("Because", rollouts::status(&snapshot).reason.unwrap_or_default().into()));
+        spread.push(("Reason", rollouts::status(&snapshot).reason.unwrap_or_default().into()));
     }
     spread
 }
