@@ -1,4 +1,4 @@
-//! CONFLICT: updates and commits of one subcluster are refused until an administrator ends it.
+//! CONFLICT: a subcluster rejects updates and commits until an administrator resolves it.
 
 use std::fs;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ const SENTENCE: &str = "subcluster default is in CONFLICT: updates and commits a
                         administrator runs eccfg subcluster resolve default";
 
 #[test]
-fn updates_and_commits_are_refused_with_a_sentence_that_git_shows() {
+fn updates_and_commits_are_rejected_with_a_message_that_git_shows() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.write("default/a.conf", "a\n");
@@ -36,16 +36,16 @@ fn updates_and_commits_are_refused_with_a_sentence_that_git_shows() {
         }
     }
     assert_eq!(server.revision("default"), 1);
-    // Other subclusters go on.
+    // Other subclusters are unaffected.
     server.git().clone_of("global").push_file("a.conf", "a\n");
     assert!(end(&server, "default").status == 200);
     succeeds(clone.git(&["push", "--quiet"]));
     assert_eq!(server.git().clone_of("default").read("default/a.conf"), "a\n");
 }
 
-/// A client that has read the references before the CONFLICT is refused, too.
+/// These clients read the references before the CONFLICT began.
 #[test]
-fn those_who_are_under_way_are_refused_too() {
+fn pushes_and_fetches_in_progress_are_rejected() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
     begin(&server, "default");
@@ -72,7 +72,7 @@ fn those_who_are_under_way_are_refused_too() {
 }
 
 #[test]
-fn single_files_can_be_looked_at() {
+fn files_can_still_be_read() {
     let server = Server::start();
     begin(&server, "default");
     for path in ["", "boot/", "boot/default/ecelerity.conf", "boot/default/ecelerity.conf?r=1"] {
@@ -81,7 +81,7 @@ fn single_files_can_be_looked_at() {
 }
 
 #[test]
-fn it_is_told_and_survives_restarts() {
+fn conflict_is_reported_and_survives_restarts() {
     let server = Server::start();
     let etag = ask(&server).header("etag").unwrap().to_owned();
     begin(&server, "default");
@@ -113,7 +113,7 @@ fn it_is_told_and_survives_restarts() {
 }
 
 #[test]
-fn beginning_and_ending_it_twice_changes_nothing() {
+fn entering_and_resolving_are_idempotent() {
     let server = Server::with(Options { level: Some(5), ..Options::default() });
     assert_eq!(end(&server, "default").json()["conflict"], json!(false));
     for _ in 0..2 {
@@ -124,8 +124,11 @@ fn beginning_and_ending_it_twice_changes_nothing() {
     }
     let log = server.log();
     for (level, line) in [
-        ("WARN", "admin put subcluster default into CONFLICT from 127.0.0.1: updates and commits"),
-        ("INFO", "admin ended the CONFLICT of subcluster default from 127.0.0.1 "),
+        (
+            "WARN",
+            "admin put subcluster default into CONFLICT (client 127.0.0.1), so updates and commits",
+        ),
+        ("INFO", "admin resolved the CONFLICT of subcluster default (client 127.0.0.1) "),
     ] {
         let lines: Vec<&str> = log.lines().filter(|entry| entry.contains(line)).collect();
         assert_eq!(lines.len(), 1, "{log}");
@@ -138,7 +141,7 @@ fn beginning_and_ending_it_twice_changes_nothing() {
 }
 
 #[test]
-fn it_does_not_end_before_the_repository_is_whole() {
+fn conflict_cannot_be_resolved_while_the_repository_is_damaged() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.write("dir/file.conf", "content\n");
@@ -167,9 +170,12 @@ fn it_does_not_end_before_the_repository_is_whole() {
         let reply = end(&server, "default");
         assert_eq!(reply.status, 409, "{told}: {reply:?}");
         let text = reply.text();
-        assert!(text.starts_with("subcluster default stays in CONFLICT: "), "{text}");
+        assert!(text.starts_with("subcluster default is still in CONFLICT: "), "{text}");
         assert!(text.contains(told), "{told}: {text}");
-        assert!(text.ends_with("; fix its repository on the server and try again\n"), "{text}");
+        assert!(
+            text.ends_with("on the server, then run `eccfg subcluster resolve default` again\n"),
+            "{text}"
+        );
         undo();
     }
     assert_eq!(end(&server, "default").json()["conflict"], json!(false));
@@ -177,9 +183,8 @@ fn it_does_not_end_before_the_repository_is_whole() {
     assert_eq!(server.git().clone_of("default").rev("HEAD"), commit);
 }
 
-/// Changes that were made by hand during the CONFLICT are what everybody sees afterwards.
 #[test]
-fn a_branch_that_was_set_back_by_hand_is_shown_when_it_ends() {
+fn manual_branch_reset_is_visible_after_resolving() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let first = clone.rev("HEAD");
@@ -192,7 +197,7 @@ fn a_branch_that_was_set_back_by_hand_is_shown_when_it_ends() {
 }
 
 #[test]
-fn no_push_that_is_on_its_way_comes_after_it_has_begun() {
+fn no_concurrent_push_is_applied_after_the_conflict_begins() {
     let server = Server::start();
     let pushers = 4;
     for round in 0..5 {
@@ -220,7 +225,7 @@ fn no_push_that_is_on_its_way_comes_after_it_has_begun() {
                 })
                 .collect();
             ready.wait();
-            eventually("somebody has pushed", || {
+            eventually("a push has arrived", || {
                 refs(&server).contains(&format!("refs/heads/r{round}"))
             });
             assert_eq!(begin(&server, "default").status, 200);
@@ -231,14 +236,14 @@ fn no_push_that_is_on_its_way_comes_after_it_has_begun() {
         });
         assert_eq!(self::refs(&server), refs);
         for (branch, commit) in acknowledged {
-            assert!(refs.contains(&commit), "{branch} was acknowledged and is not there: {refs}");
+            assert!(refs.contains(&commit), "{branch} was acknowledged but is missing: {refs}");
         }
         assert_eq!(end(&server, "default").status, 200);
     }
 }
 
 #[test]
-fn nothing_is_copied_from_one_or_over_one() {
+fn subcluster_in_conflict_cannot_be_a_copy_source_or_destination() {
     let server = Server::start();
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
     server.git().clone_of("west").push_file("default/a.conf", "a\n");
@@ -254,7 +259,7 @@ fn nothing_is_copied_from_one_or_over_one() {
 }
 
 #[test]
-fn only_administrators_may_begin_and_end_it() {
+fn only_administrators_may_enter_and_resolve_a_conflict() {
     let server = Server::start();
     succeeds(
         server
@@ -276,11 +281,11 @@ fn only_administrators_may_begin_and_end_it() {
 }
 
 #[test]
-fn orders_that_cannot_be_read_keep_the_subcluster_from_being_served() {
+fn subcluster_with_unreadable_overrides_is_not_served() {
     let mut server = Server::start();
     begin(&server, "default");
     let file = server.repository("default").join("ecconfigd-orders.json");
-    // What an orderly stop has not recorded yet would be made again from the log.
+    // Stop cleanly, or the server would recreate the file by replaying the log.
     server.stop();
     fs::write(&file, "{\"conflict\":").unwrap();
     let server = server.start_again(Options::default());
@@ -290,9 +295,8 @@ fn orders_that_cannot_be_read_keep_the_subcluster_from_being_served() {
     assert_eq!(server.curl("/config/default/boot/").send().status, 200);
 }
 
-/// An acknowledged change is still there after a kill at a random moment.
 #[test]
-fn a_server_that_is_killed_keeps_what_it_acknowledged() {
+fn acknowledged_change_survives_a_kill() {
     let mut random = Random::new();
     let mut server = Server::start();
     for _ in 0..rounds(5, 10) {
@@ -316,17 +320,17 @@ fn a_server_that_is_killed_keeps_what_it_acknowledged() {
                     }
                     let _ = sent.send(());
                 }
-                panic!("all were answered")
+                panic!("all requests succeeded before the kill")
             });
             first.recv().unwrap();
-            // A random moment for the kill, so there is no event to wait for.
+            // The kill must come at a random moment, so there is no event to wait for.
             thread::sleep(std::time::Duration::from_millis(200).mul_f64(random.fraction()));
             server.kill();
             changing.join().unwrap()
         });
         server = server.start_again(Options::default());
         let is_in_conflict = ask(&server).json()[0]["conflict"] == json!(true);
-        // The last one may have been made before its answer was lost.
+        // The last change may have been applied even though its response was lost.
         let (acknowledged, lost) = last;
         assert!(Some(is_in_conflict) == acknowledged || is_in_conflict == lost);
         end(&server, "default");
@@ -340,7 +344,7 @@ enum Damage {
 }
 
 impl Damage {
-    /// Does the damage, and returns how it is repaired.
+    /// Damages the repository, and returns a function that repairs it.
     fn make(self) -> impl FnOnce() {
         let (Self::Remove(path) | Self::Write(path, _)) = &self;
         let (path, content) = (path.clone(), fs::read(path).unwrap());

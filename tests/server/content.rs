@@ -1,4 +1,4 @@
-//! The content that a push may have. A refused push leaves nothing on the server.
+//! The rules for pushed content. A rejected push leaves nothing on the server.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,9 +10,9 @@ const FILE: &str = "100644";
 const DIRECTORY: &str = "40000";
 
 #[test]
-fn names_that_no_file_may_have_are_refused() {
+fn reserved_file_names_are_rejected() {
     let repository = Refusing::start();
-    // Some file systems take each of these names for `.git`, so git refuses to write them.
+    // Some file systems treat each of these names as `.git`, so git refuses to write them.
     let dot_gits = [".git", ".GIT", ".git. .", "GIT~1", ".g\u{200c}it", ".git:x", "x\\.git"];
     for name in dot_gits.iter().chain(&[".", ".."]) {
         for mode in [FILE, DIRECTORY] {
@@ -22,7 +22,7 @@ fn names_that_no_file_may_have_are_refused() {
 }
 
 #[test]
-fn names_that_cannot_be_shown_or_stored_are_refused() {
+fn unprintable_and_overlong_names_are_rejected() {
     let repository = Refusing::start();
     repository.refuses(&[(FILE, b"caf\xe9.conf")], "has a name that is not UTF-8");
     repository.refuses(&[(DIRECTORY, b"\xff")], "has a name that is not UTF-8");
@@ -34,7 +34,7 @@ fn names_that_cannot_be_shown_or_stored_are_refused() {
 }
 
 #[test]
-fn trees_that_git_would_not_write_are_refused() {
+fn unsorted_and_duplicate_tree_entries_are_rejected() {
     let repository = Refusing::start();
     let what = "is out of order or there twice";
     repository.refuses(&[(FILE, b"b"), (FILE, b"a")], what);
@@ -45,7 +45,7 @@ fn trees_that_git_would_not_write_are_refused() {
 }
 
 #[test]
-fn modes_that_git_does_not_use_are_refused() {
+fn unsupported_modes_are_rejected() {
     let repository = Refusing::start();
     for mode in ["100600", "100664", "100777", "40755", "140000", "20000", "0"] {
         repository
@@ -57,7 +57,7 @@ fn modes_that_git_does_not_use_are_refused() {
 }
 
 #[test]
-fn trees_that_are_too_deep_or_too_long_are_refused() {
+fn paths_that_are_too_deep_or_too_long_are_rejected() {
     let repository = Refusing::start();
     let (empty, long) = (repository.tree(&[(FILE, b"a")]), "a".repeat(200));
     repository.refuses_tree(&repository.below(70, "a", &empty), "lies too deep");
@@ -67,7 +67,7 @@ fn trees_that_are_too_deep_or_too_long_are_refused() {
 }
 
 #[test]
-fn trees_that_are_too_deep_or_too_long_because_they_share_are_refused() {
+fn path_limits_apply_to_shared_subtrees() {
     let repository = Refusing::start();
     let (empty, long) = (repository.tree(&[(FILE, b"a")]), "a".repeat(200));
     let cases = [(40, "a", "more than 64 directories"), (3, long.as_str(), "more than 1024 bytes")];
@@ -114,7 +114,7 @@ fn everything_that_a_node_can_check_out_is_accepted() {
 }
 
 #[test]
-fn what_no_node_can_check_out_is_refused() {
+fn content_that_nodes_cannot_check_out_is_rejected() {
     let repository = Refusing::start();
     let entry = [b"120000 link\0", &bytes(&repository.object("blob", b""))[..]].concat();
     repository
@@ -125,7 +125,7 @@ fn what_no_node_can_check_out_is_refused() {
     let said = fails(clone.git(&["push", "origin", &format!("{global}:boot")]));
     assert!(said.contains("\"global\" stands where every node has the files of"), "{said}");
     repository.assert_unchanged();
-    // Nor can it come by way of another branch, where it does no harm.
+    // It is harmless on another branch, but cannot reach `boot` from there either.
     succeeds(clone.git(&["push", "origin", &format!("{global}:refs/heads/topic")]));
     let said = fails(clone.git(&["push", "origin", &format!("{global}:boot")]));
     assert!(said.contains("commit it there"), "{said}");
@@ -134,7 +134,7 @@ fn what_no_node_can_check_out_is_refused() {
 }
 
 #[test]
-fn attributes_by_which_git_converts_files_are_refused() {
+fn attributes_that_convert_files_are_rejected() {
     let repository = Refusing::start();
     let clone = &repository.clone;
     clone.write("default/.gitattributes", "*.bat text eol=crlf\n");
@@ -150,7 +150,7 @@ fn attributes_by_which_git_converts_files_are_refused() {
 }
 
 #[test]
-fn commits_and_tags_that_git_would_not_write_are_refused() {
+fn malformed_commits_and_tags_are_rejected() {
     let repository = Refusing::start();
     let head = format!(
         "tree {}\nparent {}\n",
@@ -179,7 +179,7 @@ fn commits_and_tags_that_git_would_not_write_are_refused() {
 }
 
 #[test]
-fn what_is_refused_in_the_middle_of_a_history_is_refused() {
+fn invalid_commit_in_the_middle_of_a_history_is_rejected() {
     let repository = Refusing::start();
     let clone = &repository.clone;
     let bad = repository.tree(&[(FILE, b".git")]);
@@ -201,7 +201,7 @@ fn what_is_refused_in_the_middle_of_a_history_is_refused() {
 }
 
 #[test]
-fn a_directory_does_not_become_a_file_by_its_mode_alone() {
+fn tree_with_a_file_mode_is_rejected() {
     let pushed = Refusing::start();
     let directory = pushed.clone.rev("HEAD:default");
     let entry = [b"100644 default\0", &bytes(&directory)[..]].concat();
@@ -213,7 +213,7 @@ fn a_directory_does_not_become_a_file_by_its_mode_alone() {
 }
 
 #[test]
-fn a_commit_without_its_files_is_refused() {
+fn commit_with_missing_objects_is_rejected() {
     let repository = Refusing::start();
     let clone = &repository.clone;
     clone.write("default/deep/new.conf", "new\n");
@@ -232,7 +232,7 @@ fn a_commit_without_its_files_is_refused() {
 }
 
 #[test]
-fn what_is_missing_below_a_tree_that_comes_again_is_found() {
+fn missing_object_below_a_recurring_tree_is_detected() {
     let repository = Refusing::start();
     let clone = &repository.clone;
     for state in ["a", "b", "a"] {
@@ -253,7 +253,7 @@ fn what_is_missing_below_a_tree_that_comes_again_is_found() {
 }
 
 #[test]
-fn objects_that_cannot_be_read_are_refused() {
+fn corrupt_objects_are_rejected() {
     let repository = Refusing::start();
     let blob = repository.object("blob", b"");
     let nameless = [b"100644 \0".as_slice(), &bytes(&blob)].concat();
@@ -267,7 +267,7 @@ fn objects_that_cannot_be_read_are_refused() {
 }
 
 #[test]
-fn a_commit_without_its_parent_is_refused() {
+fn commit_with_a_missing_parent_is_rejected() {
     let repository = Refusing::start();
     let clone = &repository.clone;
     clone.write("default/new.conf", "new\n");
@@ -282,7 +282,7 @@ fn a_commit_without_its_parent_is_refused() {
 }
 
 #[test]
-fn a_history_that_was_cut_elsewhere_is_refused() {
+fn unrelated_shallow_history_is_rejected() {
     let repository = Refusing::start();
     let server = &repository.server;
     let other = server.git().clone_of("global");
@@ -296,7 +296,7 @@ fn a_history_that_was_cut_elsewhere_is_refused() {
     }
 }
 
-/// A server and a clone from which to push content that must be refused.
+/// A server, and a clone from which to push invalid content.
 struct Refusing {
     server: Server,
     clone: Clone,
@@ -337,13 +337,13 @@ impl Refusing {
         succeeds(self.clone.git(&["push", "--force", "origin", &refspec]));
     }
 
-    /// Checks that nothing of the refused push is left.
+    /// Asserts that the rejected push left nothing behind.
     #[track_caller]
     fn assert_unchanged(&self) {
         assert_eq!(kept(&self.server), self.before);
     }
 
-    /// Writes a tree without git's checks. Its files are empty, and its links lead to nothing.
+    /// Writes a tree, bypassing git's checks. Its files are empty and its symbolic links dangle.
     #[track_caller]
     fn tree(&self, entries: &[(&str, &[u8])]) -> String {
         let (file, directory) = (self.object("blob", b""), self.object("tree", b""));
@@ -360,7 +360,7 @@ impl Refusing {
         self.object("tree", &entries.iter().flat_map(entry).collect::<Vec<u8>>())
     }
 
-    /// A tree below this number of nested directories.
+    /// Nests a tree in `depth` directories.
     fn below(&self, depth: usize, name: &str, tree: &str) -> String {
         (0..depth).fold(tree.to_owned(), |tree, _| self.directories(&[(name, &tree)]))
     }
@@ -387,8 +387,7 @@ impl Refusing {
         succeeds(self.clone.git(&commit)).trim().to_owned()
     }
 
-    /// Pushes to `boot` exactly these objects, and returns what the server reports. git itself
-    /// refuses to send less than all.
+    /// Pushes exactly these objects to `boot`, which git itself would refuse to do, and returns the server's report.
     #[track_caller]
     fn push_objects(&self, objects: &[String], new: &str) -> String {
         let old = self.clone.rev("origin/boot");
@@ -416,7 +415,7 @@ fn bytes(id: &str) -> Vec<u8> {
     (0..id.len()).step_by(2).map(|at| u8::from_str_radix(&id[at..at + 2], 16).unwrap()).collect()
 }
 
-/// All files of the repository and the spool directory, with their lengths.
+/// All files in the repository and the spool directory, with their sizes.
 fn kept(server: &Server) -> BTreeMap<PathBuf, u64> {
     let mut found = files(&server.repository("default"));
     found.extend(files(&server.state("tmp")));

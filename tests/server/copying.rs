@@ -1,4 +1,4 @@
-//! `POST /subclusters/NAME/copy`: with history to a new subcluster, and without over another one.
+//! `POST /subclusters/NAME/copy`: to a new subcluster with history, or into an existing one without.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::fixture::{Options, Reply, Server, succeeds};
 
 #[test]
-fn with_history_the_new_one_has_all_but_the_running_configurations() {
+fn copy_with_history_includes_everything_but_running_configurations() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.push_file("default/a.conf", "a\n");
@@ -44,7 +44,7 @@ fn with_history_the_new_one_has_all_but_the_running_configurations() {
 }
 
 #[test]
-fn without_history_files_of_the_source_win_and_others_stay() {
+fn copy_without_history_overwrites_common_files_and_preserves_others() {
     let server = Server::start();
     let west = prepared(&server, "west");
     west.write("default/both.conf", "of west\n");
@@ -93,7 +93,7 @@ fn without_history_files_of_the_source_win_and_others_stay() {
 }
 
 #[test]
-fn where_nothing_changes_there_is_no_commit() {
+fn copy_that_changes_nothing_creates_no_commit() {
     let server = Server::start();
     prepared(&server, "west").push_file("default/a.conf", "a\n");
     prepared(&server, "east").push_file("default/b.conf", "b\n");
@@ -106,7 +106,7 @@ fn where_nothing_changes_there_is_no_commit() {
 }
 
 #[test]
-fn an_empty_one_can_be_filled_and_not_copied() {
+fn empty_subcluster_can_be_a_destination_but_not_a_source() {
     let mut server = Server::start();
     let path = server.repository("empty");
     succeeds(server.git().run(&["init", "--quiet", "--bare", path.to_str().unwrap()]));
@@ -125,7 +125,7 @@ fn an_empty_one_can_be_filled_and_not_copied() {
 }
 
 #[test]
-fn copies_over_the_same_one_at_once_all_arrive() {
+fn concurrent_copies_to_the_same_destination_all_succeed() {
     let server = Server::start();
     let sources = ["north", "south", "west"];
     for name in sources {
@@ -146,14 +146,14 @@ fn copies_over_the_same_one_at_once_all_arrive() {
 }
 
 #[test]
-fn source_and_destination_must_be_as_they_are_meant() {
+fn invalid_source_or_destination_is_rejected() {
     let server = Server::start();
     for (from, to, history, status, told) in [
         ("default", "global", true, 409, "there is a subcluster \"global\" already"),
         ("default", "default", true, 409, "there is a subcluster \"default\" already"),
-        ("default", "West", true, 400, "\"West\" cannot be a subcluster's name"),
-        ("default", "../x", true, 400, "\"../x\" cannot be a subcluster's name"),
-        ("default", "two\nlines", true, 400, "\"two\\nlines\" cannot be a subcluster's name"),
+        ("default", "West", true, 400, "invalid subcluster name \"West\""),
+        ("default", "../x", true, 400, "invalid subcluster name \"../x\""),
+        ("default", "two\nlines", true, 400, "invalid subcluster name \"two\\nlines\""),
         ("default", "west", false, 404, "there is no subcluster \"west\""),
         ("west", "default", false, 404, "there is no subcluster \"west\""),
         ("west", "east", true, 404, "there is no subcluster \"west\""),
@@ -167,7 +167,7 @@ fn source_and_destination_must_be_as_they_are_meant() {
 }
 
 #[test]
-fn what_is_no_request_is_refused() {
+fn malformed_request_is_rejected() {
     let server = Server::start();
     let long = format!(r#"{{"to":"{}","history":true}}"#, "a".repeat(4096));
     let deep = "[".repeat(4000);
@@ -191,7 +191,7 @@ fn what_is_no_request_is_refused() {
         assert!(!reply.text().contains('\u{1b}'));
     }
     let body = json!({"to": "west", "history": true}).to_string();
-    // A form on another site's page could send this with the administrator's password.
+    // A form on another site could send these types with the administrator's password.
     for kind in ["text/plain", "application/x-www-form-urlencoded", "application/jsonx"] {
         let curl = server.curl("/subclusters/default/copy");
         let reply = curl.header(&format!("Content-Type: {kind}")).args(["--data", &body]).send();
@@ -224,7 +224,7 @@ fn only_administrators_may_copy() {
 }
 
 #[test]
-fn copies_are_logged_with_who_and_whence() {
+fn copies_are_logged_with_account_and_client() {
     let server = Server::with(Options { level: Some(5), ..Options::default() });
     copy(&server, "default", "west", true);
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
@@ -232,9 +232,9 @@ fn copies_are_logged_with_who_and_whence() {
     copy(&server, "default", "west", false);
     let log = server.log();
     for line in [
-        "admin created subcluster west from 127.0.0.1, with the history of default",
+        "admin created subcluster west with the history of default (client 127.0.0.1)",
         "admin committed revision 2 of west from 127.0.0.1: default/a.conf",
-        "admin laid the files of subcluster default over those of west from 127.0.0.1",
+        "admin copied the files of subcluster default into west (client 127.0.0.1)",
     ] {
         assert_eq!(log.matches(line).count(), 1, "{line}: {log}");
     }

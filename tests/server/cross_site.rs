@@ -1,4 +1,4 @@
-//! Requests of other sites' pages, sent by a browser that knows a password for this server.
+//! Cross-site requests from a browser that has cached a password for this server.
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ const WORD: &str = "/subclusters?name=default&node=mta1&reload=failed&error=forg
 const CROSS_SITE: &str = "Sec-Fetch-Site: cross-site";
 
 #[test]
-fn no_page_says_anything_for_a_node() {
+fn browser_cannot_forge_a_node_report() {
     let server = Server::start();
     for header in [
         CROSS_SITE,
@@ -29,13 +29,13 @@ fn no_page_says_anything_for_a_node() {
         let reply = server.curl(WORD).header(header).method("POST");
         assert_eq!(reply.status, 403, "{header}: {reply:?}");
     }
-    // Without a report of a node, the request only reads.
+    // HEAD ignores the report, so the request is read-only.
     assert_eq!(server.curl(WORD).args(["--head"]).send().status, 200);
     assert_eq!(told(&server), json!([]));
 }
 
 #[test]
-fn a_node_says_it_by_post_and_an_older_one_by_get() {
+fn nodes_report_with_post_and_old_nodes_with_get() {
     let server = Server::start();
     let asked = server.curl_as("ecuser", "/subclusters?name=default&node=mta1").method("POST");
     assert_eq!(asked.json(), server.curl("/subclusters?name=default").send().json());
@@ -51,7 +51,7 @@ fn a_node_says_it_by_post_and_an_older_one_by_get() {
 }
 
 #[test]
-fn no_page_changes_anything() {
+fn cross_site_changes_are_rejected() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
     let copy = r#"{"to": "east", "history": true}"#;
@@ -70,21 +70,21 @@ fn no_page_changes_anything() {
     for header in [CROSS_SITE, "Origin: https://evil.example"] {
         for reply in requests(&|curl| curl.header(header)) {
             assert_eq!(reply.status, 403, "{header}: {reply:?}");
-            assert!(reply.text().contains("a page of another site"), "{reply:?}");
+            assert!(reply.text().contains("cross-site requests are not allowed"), "{reply:?}");
         }
     }
     assert_eq!(server.curl("/subclusters/west").send().status, 404);
     assert_eq!(server.curl("/subclusters/east").send().status, 404);
     let standing = server.curl("/subclusters/default").send().json();
     assert_eq!(standing["conflict"], json!(false));
-    // From a page of this server, or without a page, it works.
+    // A same-origin request succeeds.
     let own = format!("Origin: https://{}", server.address);
     let reply = server.curl("/subclusters/west").header(&own).method("PUT");
     assert_eq!(reply.status, 201, "{reply:?}");
 }
 
 #[test]
-fn a_page_may_lead_here_and_show_nothing_of_it() {
+fn other_sites_may_link_to_files_but_not_embed_them() {
     let server = Server::start();
     let path = "/config/default/boot/default/ecelerity.conf";
     let asked = |mode: &str| {

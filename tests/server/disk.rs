@@ -1,5 +1,4 @@
-//! Disks that are full or cannot be written. Only root can mount a disk for a test, and where that
-//! cannot be done these tests are skipped.
+//! Full and read-only disks. These tests mount a file system, so they are skipped unless they run as root.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -16,11 +15,11 @@ use crate::fixture::{
 };
 
 const KB: u64 = 1 << 10;
-/// The size of a disk.
+/// The size of the test disk.
 const SIZE: usize = 16 << 20;
 
-/// How much is left on the disk, and how large the file is that is pushed. There is no room for the
-/// bytes on their way in, for the pack and its index, for the reference, or only just enough.
+/// Pairs of free space and pushed file size. The disk fills up while spooling the body, while writing the pack and its
+/// index, or while writing the reference, or it has just enough space.
 const PUSHES: [(u64, usize); 12] = [
     (0, 10),
     (4 * KB, 10),
@@ -37,7 +36,7 @@ const PUSHES: [(u64, usize); 12] = [
 ];
 
 #[test]
-fn a_push_to_a_full_disk_is_refused_in_words_and_works_when_there_is_room() {
+fn push_to_a_full_disk_fails_with_a_message_and_succeeds_after_freeing_space() {
     on_a_small_disk(|server| {
         let server = &server;
         let clone = server.git().clone_of("default");
@@ -60,7 +59,7 @@ fn a_push_to_a_full_disk_is_refused_in_words_and_works_when_there_is_room() {
             } else {
                 refused += 1;
                 assert!(
-                    said.contains("the server's disk is full: nothing was changed"),
+                    said.contains("the server's disk is full (nothing was changed)"),
                     "{what}: {said}"
                 );
                 assert_eq!(head(server), before, "{what}");
@@ -73,13 +72,13 @@ fn a_push_to_a_full_disk_is_refused_in_words_and_works_when_there_is_room() {
             succeeds(clone.git(&["push", "--quiet"]));
             assert_eq!(head(server), commit, "{what}");
         }
-        assert!((4..PUSHES.len()).contains(&refused), "{refused} were refused");
+        assert!((4..PUSHES.len()).contains(&refused), "{refused} pushes were rejected");
         succeeds(server.git().clone_of("default").git(&["fsck", "--full", "--strict"]));
     });
 }
 
 #[test]
-fn a_client_that_wants_no_report_is_told_of_a_full_disk_by_the_status() {
+fn client_without_report_status_gets_507_for_a_full_disk() {
     on_a_small_disk(|server| {
         let command = format!("{} {} refs/heads/x", "0".repeat(40), "1".repeat(40));
         let without_report = [lines([command], "0000"), noise(400_000)].concat();
@@ -126,8 +125,8 @@ fn an_atomic_push_to_a_full_disk_changes_all_or_nothing() {
             make_room(&server);
             assert_no_leftovers(&server, &format!("{pages} pages"));
         }
-        assert!((1..17).contains(&refused), "{refused} were refused");
-        // Readers see the state that is on the disk.
+        assert!((1..17).contains(&refused), "{refused} pushes were rejected");
+        // What clients see matches what is on disk.
         let all = refs(&server);
         assert_eq!(refs(&server.restart()), all);
     });
@@ -159,7 +158,7 @@ fn a_server_recovers_from_a_crash_on_a_full_disk() {
 }
 
 #[test]
-fn a_start_on_a_disk_without_room_or_that_cannot_be_written_says_what_to_mend() {
+fn start_on_a_full_or_read_only_disk_explains_the_fix() {
     const EX_CANTCREAT: i32 = 73;
     on_a_small_disk(|mut server| {
         let start = |root: &Path| {
@@ -184,7 +183,7 @@ fn a_start_on_a_disk_without_room_or_that_cannot_be_written_says_what_to_mend() 
 }
 
 #[test]
-fn a_disk_that_cannot_be_written_is_told_of_and_what_is_there_is_served() {
+fn read_only_disk_is_reported_and_reads_still_work() {
     on_a_small_disk(|server| {
         let server = &server;
         let (clone, other) = (server.git().clone_of("default"), server.git().clone_of("default"));
@@ -199,14 +198,14 @@ fn a_disk_that_cannot_be_written_is_told_of_and_what_is_there_is_served() {
             clone.commit("Noise");
             let logged = server.log().len();
             let said = fails(clone.git(&["push"]));
-            assert!(said.contains("the server's disk cannot be written"), "{size}: {said}");
+            assert!(said.contains("the server's disk is read-only"), "{size}: {said}");
             assert_no_server_path(&server.root, said.as_bytes());
             let errors = errors(&server.log()[logged..]);
             assert!(errors.contains("it is mounted read-only"), "{size}: {errors}");
             assert_eq!(errors.lines().count(), 1, "{size}: {errors}");
         }
         let said = fails(other.git(&["push", "origin", "boot:topic"]));
-        assert!(said.contains("the server's disk cannot be written"), "{said}");
+        assert!(said.contains("the server's disk is read-only"), "{said}");
         assert_eq!(head(server), before);
         assert_eq!(server.git().clone_of("default").rev("HEAD"), before);
         for dir in &dirs {
@@ -219,7 +218,7 @@ fn a_disk_that_cannot_be_written_is_told_of_and_what_is_there_is_served() {
 }
 
 #[test]
-fn a_backup_that_does_not_fit_leaves_the_one_before_and_a_full_disk_can_be_backed_up() {
+fn failed_backup_preserves_the_previous_one_and_a_full_disk_can_be_backed_up() {
     const EX_CANTCREAT: i32 = 73;
     on_a_small_disk(|server| {
         server.git().clone_of("default").push_file("noise", noise(400_000));
@@ -246,7 +245,7 @@ fn a_backup_that_does_not_fit_leaves_the_one_before_and_a_full_disk_can_be_backe
 }
 
 #[test]
-fn a_backup_is_not_restored_by_halves_onto_a_disk_without_room() {
+fn restore_to_a_full_disk_leaves_no_partial_state() {
     const EX_CANTCREAT: i32 = 73;
     on_a_small_disk(|mut server| {
         let commit = server.git().clone_of("default").push_file("noise", noise(400_000));
@@ -272,8 +271,7 @@ fn a_backup_is_not_restored_by_halves_onto_a_disk_without_room() {
     });
 }
 
-/// A server whose root is a disk that is gone with the test, whatever happens to it: nobody else
-/// sees it.
+/// Runs a test with a server whose root is a small tmpfs. The mount is private, so it always vanishes with the test.
 fn on_a_small_disk(test: fn(Server)) {
     if !nix::unistd::geteuid().is_root() {
         eprintln!("skipped: only root can mount a disk");
@@ -281,7 +279,7 @@ fn on_a_small_disk(test: fn(Server)) {
     }
     let alone = thread::spawn(move || {
         if unshare(CloneFlags::CLONE_NEWNS).is_err() {
-            eprintln!("skipped: there are no private mounts here");
+            eprintln!("skipped: private mount namespaces are not available");
             return;
         }
         run("mount", &["--make-rprivate", "/"]);
@@ -305,8 +303,7 @@ fn path(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
-/// Leaves so many bytes on the disk. The server may look after its packs meanwhile, so what is free
-/// at one moment says nothing about the next.
+/// Fills the disk except for `left` bytes. Background pack maintenance may change the free space at any time.
 fn fill(server: &Server, left: u64) {
     let mut filler = File::create(server.root.join("filler")).unwrap();
     let full = filler.write_all(&vec![1; SIZE]).unwrap_err();
@@ -314,14 +311,13 @@ fn fill(server: &Server, left: u64) {
     filler.set_len(filler.metadata().unwrap().len() - left).unwrap();
 }
 
-/// A child of another test that has not become its program yet may hold the file open, so it may
-/// take a moment.
+/// Deletes the filler and waits for the space, because another test's forked child may briefly hold the file open.
 fn make_room(server: &Server) {
     let filler = server.root.join("filler");
     let half = fs::metadata(&filler).unwrap().len() / 2;
     let before = free(server);
     fs::remove_file(&filler).unwrap();
-    eventually("there is room", || free(server) > before + half);
+    eventually("the space is free", || free(server) > before + half);
 }
 
 fn free(server: &Server) -> u64 {
@@ -349,8 +345,8 @@ fn errors(log: &str) -> String {
     log.lines().filter(|line| line.contains("ERROR")).collect::<Vec<_>>().join("\n")
 }
 
-/// The repository is whole, and nothing of what failed has been left. Directories of a push that
-/// succeeded are cleared away after its answer.
+/// Asserts that the repository is intact and has no leftovers. A successful push's directories are removed after its
+/// response, so this waits.
 #[track_caller]
 fn assert_no_leftovers(server: &Server, what: &str) {
     server.fsck("default");
