@@ -1,4 +1,4 @@
-//! Files by their address: at any revision, whole or in part, and in types that no browser runs.
+//! Fetching files by URL: revisions, conditional and range requests, and safe content types.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -9,7 +9,7 @@ use crate::fixture::{Clone, Curl, Reply, Server, succeeds};
 const BOOT: &str = "/config/default/boot/";
 
 #[test]
-fn a_file_is_had_at_its_newest_and_at_every_earlier_revision() {
+fn file_is_served_at_the_newest_and_every_earlier_revision() {
     let site = Site::new();
     let commits = ["two\n", "three\n"].map(|text| site.publish("a.conf", text));
     for (revision, text, number, commit) in [
@@ -26,12 +26,12 @@ fn a_file_is_had_at_its_newest_and_at_every_earlier_revision() {
         assert_eq!(reply.header("x-config-revision"), Some(number), "{revision}");
         assert_eq!(reply.header("x-config-commit"), Some(commit.as_str()), "{revision}");
     }
-    assert_eq!(site.get("a.conf?r=1").status, 404, "it was not there yet");
+    assert_eq!(site.get("a.conf?r=1").status, 404, "the file did not exist yet");
     assert_eq!(site.get("default/ecelerity.conf?r=1").status, 200);
 }
 
 #[test]
-fn revisions_that_are_not_there_are_404() {
+fn unknown_revisions_return_404() {
     let site = Site::new();
     let commit = site.publish("a.conf", "a\n");
     let (tree, blob) = (site.clone.rev("HEAD^{tree}"), site.clone.rev("HEAD:a.conf"));
@@ -66,7 +66,7 @@ fn revisions_that_are_not_there_are_404() {
 }
 
 #[test]
-fn every_answer_of_a_subcluster_tells_its_revision() {
+fn every_subcluster_response_has_the_revision_header() {
     let site = Site::new();
     site.publish("dir/a.conf", "a\n");
     let etag = site.get("dir/a.conf").header("etag").unwrap().to_owned();
@@ -97,7 +97,7 @@ fn every_answer_of_a_subcluster_tells_its_revision() {
 }
 
 #[test]
-fn a_copy_that_is_current_is_not_sent_again() {
+fn matching_etag_returns_304() {
     let site = Site::new();
     site.publish("a.conf", "a\n");
     let first = site.get("a.conf");
@@ -125,7 +125,7 @@ fn a_copy_that_is_current_is_not_sent_again() {
 }
 
 #[test]
-fn times_are_compared_where_there_is_no_etag() {
+fn if_modified_since_applies_only_without_an_etag() {
     let site = Site::new();
     let clone = &site.clone;
     clone.write("a.conf", "a\n");
@@ -149,7 +149,7 @@ fn times_are_compared_where_there_is_no_etag() {
 }
 
 #[test]
-fn a_part_of_a_file_is_had() {
+fn range_request_returns_part_of_a_file() {
     let site = Site::new();
     site.publish("digits", "0123456789");
     for (range, status, content, content_range) in [
@@ -177,14 +177,14 @@ fn a_part_of_a_file_is_had() {
 }
 
 #[test]
-fn a_part_is_sent_only_of_what_the_client_has_the_rest_of() {
+fn if_range_requires_a_matching_strong_etag() {
     let site = Site::new();
     site.publish("digits", "0123456789");
     let first = site.get("digits");
     let (etag, time) = (first.header("etag").unwrap(), first.header("last-modified").unwrap());
     for (known, status) in [
         (etag, 206),
-        // Two commits may have one date.
+        // Two commits may have the same date.
         (time, 200),
         ("\"other\"", 200),
         (&format!("W/{etag}"), 200),
@@ -197,7 +197,7 @@ fn a_part_is_sent_only_of_what_the_client_has_the_rest_of() {
 }
 
 #[test]
-fn no_browser_runs_a_file_or_guesses_what_it_is() {
+fn content_types_prevent_execution_and_sniffing() {
     let site = Site::new();
     let page = b"<html><script>alert(1)</script></html>".as_slice();
     const TEXT: &str = "text/plain; charset=utf-8";
@@ -232,7 +232,7 @@ fn no_browser_runs_a_file_or_guesses_what_it_is() {
 }
 
 #[test]
-fn bytes_come_as_they_went() {
+fn content_is_served_byte_for_byte() {
     let site = Site::new();
     let every_byte: Vec<u8> = (0..=255).cycle().take(70_000).collect();
     let mut large = vec![0; 20 << 20];
@@ -252,7 +252,7 @@ fn bytes_come_as_they_went() {
         for version in ["--http1.1", "--http2"] {
             let reply = site.curl(name).args([version]).send();
             assert!(reply.status == 200 && reply.body == *content, "{name} {version}");
-            // With HTTP/2, an empty answer may have no length.
+            // With HTTP/2, an empty response may have no length.
             let length = reply.header("content-length").unwrap_or("0");
             assert_eq!(length, content.len().to_string());
         }
@@ -262,7 +262,7 @@ fn bytes_come_as_they_went() {
 }
 
 #[test]
-fn any_name_can_be_asked_for() {
+fn file_names_with_special_characters_can_be_requested() {
     let site = Site::new();
     let names = [
         "two words.conf",
@@ -300,7 +300,7 @@ fn any_name_can_be_asked_for() {
 }
 
 #[test]
-fn branches_with_slashes_and_the_running_one_are_read_too() {
+fn running_branch_and_branches_with_slashes_are_served() {
     let site = Site::new();
     for branch in ["running", "topic/jane/mx", "topic/jane/mx2"] {
         let here = format!("HEAD:refs/heads/{branch}");
@@ -327,7 +327,7 @@ fn branches_with_slashes_and_the_running_one_are_read_too() {
 }
 
 #[test]
-fn links_tell_where_they_lead_and_programs_what_is_in_them() {
+fn symlinks_serve_their_target_and_executables_their_content() {
     let site = Site::new();
     std::os::unix::fs::symlink("../../etc/passwd", site.clone.path.join("link")).unwrap();
     site.clone.write("program", "#!/bin/sh\n");
@@ -341,7 +341,7 @@ fn links_tell_where_they_lead_and_programs_what_is_in_them() {
 }
 
 #[test]
-fn head_tells_what_get_would() {
+fn head_returns_the_same_headers_as_get() {
     let site = Site::new();
     site.publish("a.conf", "a\n");
     for version in ["--http1.1", "--http2"] {
@@ -361,7 +361,7 @@ fn head_tells_what_get_would() {
 }
 
 #[test]
-fn nothing_is_written_this_way() {
+fn write_methods_are_rejected() {
     let site = Site::new();
     site.publish("a.conf", "a\n");
     for method in ["PUT", "POST", "DELETE", "PATCH", "PROPFIND", "MKCOL"] {
@@ -372,7 +372,7 @@ fn nothing_is_written_this_way() {
     assert_eq!(site.get("a.conf").text(), "a\n");
 }
 
-/// A subcluster that is filled and read.
+/// A server, and a clone for publishing files to it.
 struct Site {
     server: Server,
     clone: Clone,

@@ -1,4 +1,4 @@
-//! Clients that guess passwords are slowed down, and no others.
+//! Login throttling slows down clients that guess passwords, without affecting other clients.
 
 use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,15 +9,14 @@ use headers::authorization::Credentials;
 
 use crate::fixture::{Raw, Reply, Server, eventually, frame};
 
-/// Number of failed logins that are not slowed down.
+/// The number of failed logins that are not delayed.
 const FREE: usize = 5;
-/// Maximum number of logins of one address that are delayed at once.
+/// Maximum number of concurrently delayed logins per address.
 const MAX_DELAYED: usize = 16;
-/// The longest delay of an answer.
 const MAX_DELAY: Duration = Duration::from_secs(8);
 
 #[test]
-fn each_failure_after_the_first_few_is_answered_later_than_the_one_before() {
+fn delay_doubles_after_the_first_few_failures() {
     let server = Server::start_with_real_accounts();
     for _ in 0..=FREE {
         assert_eq!(guess(&server).status, 401);
@@ -30,7 +29,7 @@ fn each_failure_after_the_first_few_is_answered_later_than_the_one_before() {
 }
 
 #[test]
-fn a_right_password_that_is_not_known_yet_waits_too() {
+fn correct_but_uncached_password_is_delayed_too() {
     let server = Server::start_with_real_accounts();
     provoke(&server);
     let begun = Instant::now();
@@ -39,7 +38,7 @@ fn a_right_password_that_is_not_known_yet_waits_too() {
 }
 
 #[test]
-fn other_addresses_are_answered_at_once() {
+fn other_addresses_are_not_delayed() {
     let server = Server::start_with_real_accounts();
     provoke(&server);
     for user in ["admin:wrong", &format!("admin:{}", server.password("admin"))] {
@@ -50,7 +49,7 @@ fn other_addresses_are_answered_at_once() {
 }
 
 #[test]
-fn a_hundred_guesses_at_once_keep_no_other_address_waiting() {
+fn parallel_guesses_do_not_delay_other_addresses() {
     let server = Server::start_with_real_accounts();
     let guesses: Vec<Child> = (0..100).map(|_| guess_in_background(&server)).collect();
     server.wait_for_log("refused: unknown name or wrong password");
@@ -64,29 +63,29 @@ fn a_hundred_guesses_at_once_keep_no_other_address_waiting() {
         statuses.push(guess.wait().unwrap());
     }
     let unslowed = server.log().matches("refused: unknown name or wrong password").count();
-    assert!(unslowed <= 5, "{unslowed} of {} guesses were told at once", statuses.len());
+    assert!(unslowed <= 5, "{unslowed} of {} guesses were not throttled", statuses.len());
 }
 
 #[test]
-fn who_was_let_in_from_there_before_is_answered_at_once() {
+fn account_that_logged_in_from_the_address_before_is_not_delayed() {
     let server = Server::start_with_real_accounts();
     assert_eq!(server.curl("/config/").send().status, 200);
     provoke(&server);
     let reply = server.curl("/config/").args(["--max-time", "4"]).send();
     assert_eq!(reply.status, 200, "{reply:?}");
-    // Others from there are not, and a success has not bought new guesses.
+    // Other accounts at that address are still delayed, and the success did not reset the failure count.
     let reply = server.curl_as("ecuser", "/config/").args(["--max-time", "4"]).send();
     assert_eq!(reply.status, 0, "{reply:?}");
 }
 
 #[test]
-fn only_so_many_wait_and_more_are_told_when_to_come_again() {
+fn excess_delayed_logins_get_429_with_retry_after() {
     let server = Server::start_with_real_accounts();
     provoke(&server);
     let mut clients: Vec<Child> =
         (0..MAX_DELAYED + 8).map(|_| guess_in_background(&server)).collect();
     let mut first = None;
-    eventually("somebody is answered", || {
+    eventually("a client gets a response", || {
         first = clients.iter_mut().position(|client| client.try_wait().unwrap().is_some());
         first.is_some()
     });
@@ -101,11 +100,11 @@ fn only_so_many_wait_and_more_are_told_when_to_come_again() {
     }
 }
 
-/// As many as [`provoke`] makes, of which only the first few are free.
+/// The number of guesses that [`provoke`] makes.
 const GUESSES: u32 = 14;
 
 #[test]
-fn guesses_over_http2_whose_streams_are_reset_count_like_others() {
+fn guesses_on_reset_http2_streams_are_counted() {
     let server = Server::start_with_real_accounts();
     let mut raw = Raw::connect_http2(&server);
     let streams: Vec<u32> = (0..GUESSES).map(|number| 2 * number + 1).collect();
@@ -114,14 +113,14 @@ fn guesses_over_http2_whose_streams_are_reset_count_like_others() {
         frame::headers(*stream, &frame::get("/config/", &password))
     };
     raw.send([frame::preface(), streams.iter().flat_map(guess).collect()].concat());
-    // The others are waiting for their turn by then.
+    // By then, the other guesses are queued.
     server.wait_for_log("refused: unknown name or wrong password");
     raw.send(streams.iter().flat_map(|stream| frame::reset(*stream)).collect::<Vec<u8>>());
     assert_all_count(&server);
 }
 
 #[test]
-fn guesses_whose_connections_are_closed_count_like_others() {
+fn guesses_on_closed_connections_are_counted() {
     let server = Server::start_with_real_accounts();
     let mut connections: Vec<Raw> = (0..GUESSES).map(|_| Raw::connect(&server)).collect();
     for (number, raw) in connections.iter_mut().enumerate() {
@@ -142,7 +141,7 @@ fn assert_all_count(server: &Server) {
 }
 
 #[test]
-fn many_who_bring_one_old_password_at_once_make_one_guess() {
+fn concurrent_logins_with_the_same_wrong_password_count_once() {
     let server = Server::start_with_real_accounts();
     provoke(&server);
     let old: Vec<Child> = (0..MAX_DELAYED + 8).map(|_| in_background(&server, "old")).collect();
@@ -156,26 +155,26 @@ fn many_who_bring_one_old_password_at_once_make_one_guess() {
 }
 
 #[test]
-fn nodes_that_go_on_with_an_old_password_lock_nobody_of_their_address_out() {
+fn nodes_with_an_outdated_password_do_not_lock_out_their_address() {
     let server = Server::start_with_real_accounts();
     for _ in 0..40 {
         let reply = server.curl_anonymous("/config/").args(["--user", "ecuser:old"]).send();
         assert_eq!(reply.status, 401);
     }
     assert_eq!(server.curl_as("ecuser", "/config/").send().status, 200);
-    // It would have waited after six.
+    // Throttling would have started after six counted failures.
     assert_eq!(server.log().matches("refused: unknown name or wrong password").count(), 1);
 }
 
 #[test]
-fn health_is_told_to_anybody_at_any_time() {
+fn health_checks_are_not_throttled() {
     let server = Server::start_with_real_accounts();
     provoke(&server);
     let reply = server.curl_anonymous("/readyz").args(["--max-time", "4"]).send();
     assert_eq!(reply.status, 200, "{reply:?}");
 }
 
-/// Shows another wrong password each time.
+/// Sends a different wrong password each time.
 fn guess(server: &Server) -> Reply {
     Reply::parse(&guess_in_background(server).wait_with_output().unwrap().stdout)
 }
@@ -197,7 +196,7 @@ fn authorization(password: &str) -> String {
     basic.encode().to_str().unwrap().to_owned()
 }
 
-/// Guesses so often at once that the longest delay is reached.
+/// Makes enough parallel guesses to reach the maximum delay.
 fn provoke(server: &Server) {
     let clients: Vec<Child> = (0..14).map(|_| guess_in_background(server)).collect();
     for mut client in clients {

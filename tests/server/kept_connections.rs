@@ -1,5 +1,4 @@
-//! Connections that clients keep, when the server ends: nobody is left without an answer, and
-//! nobody holds the end up.
+//! Keep-alive connections during shutdown: every request gets a response, and no client delays the shutdown.
 
 use std::net::TcpStream;
 use std::sync::Barrier;
@@ -13,12 +12,12 @@ use nix::sys::socket::sockopt::RcvBuf;
 
 use crate::fixture::{Http2Response, Raw, Server, authorization, frame};
 
-/// More bytes than the buffers between client and server can take.
+/// More than the buffers between client and server can hold.
 const LARGE: usize = 8 << 20;
 const GET_LIVEZ: &str = "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
 
 #[test]
-fn a_busy_client_is_told_that_its_connection_ends() {
+fn busy_client_gets_connection_close() {
     let server = Server::start();
     let busy = Barrier::new(9);
     thread::scope(|scope| {
@@ -37,10 +36,10 @@ fn a_busy_client_is_told_that_its_connection_ends() {
 }
 
 #[test]
-fn a_client_may_ask_once_more_after_a_long_answer() {
+fn client_may_send_one_more_request_after_a_long_response() {
     let mut server = Server::start();
     server.git().clone_of("default").push_file("large", vec![b'x'; LARGE]);
-    // The server cannot tell bytes in the system's buffers from bytes that the client has read.
+    // The server cannot distinguish bytes in kernel buffers from bytes that the client has read.
     let socket = TcpStream::connect(server.address).unwrap();
     setsockopt(&socket, RcvBuf, &(16 << 10)).unwrap();
     let mut client = Raw::over(&server, socket, b"http/1.1").unwrap();
@@ -52,7 +51,7 @@ fn a_client_may_ask_once_more_after_a_long_answer() {
     server.signal(Signal::SIGTERM);
     server.wait_for("STOPPING=1");
     outlast_the_wait_for_a_last_request();
-    // Before reading on: afterwards, the test would race against that timeout.
+    // Send before reading on, or the test would race against that timeout.
     client.send(GET_LIVEZ);
     client.take(LARGE).unwrap();
     assert_eq!(client.reply().unwrap().header("connection"), Some("close"));
@@ -60,7 +59,7 @@ fn a_client_may_ask_once_more_after_a_long_answer() {
 }
 
 #[test]
-fn a_client_of_http2_that_does_not_listen_does_not_hold_the_end_up() {
+fn http2_client_that_ignores_goaway_does_not_delay_shutdown() {
     let mut server = Server::start();
     let mut client = Raw::connect_http2(&server);
     client.send([frame::preface(), get_livez()].concat());
@@ -71,7 +70,7 @@ fn a_client_of_http2_that_does_not_listen_does_not_hold_the_end_up() {
 }
 
 #[test]
-fn a_client_of_http2_gets_the_end_of_an_answer_that_it_takes_slowly() {
+fn slow_http2_client_receives_the_complete_response() {
     let mut server = Server::start();
     let mut client = Raw::connect_http2(&server);
     client.send([frame::preface_with_narrow_window(), get_livez()].concat());
@@ -88,14 +87,14 @@ fn a_client_of_http2_gets_the_end_of_an_answer_that_it_takes_slowly() {
 #[track_caller]
 fn ask(client: &mut Raw) -> crate::fixture::Reply {
     client.send(GET_LIVEZ);
-    client.reply().expect("the connection ended under a request")
+    client.reply().expect("connection closed during a request")
 }
 
 fn get_livez() -> Vec<u8> {
     frame::headers(1, &frame::get("/livez", "nobody"))
 }
 
-/// How long the tests wait to see that the server does nothing.
+/// Sleeps long enough that the server would have closed an idle connection.
 fn outlast_the_wait_for_a_last_request() {
     thread::sleep(LAST_REQUEST_TIMEOUT + Duration::from_millis(500));
 }

@@ -1,11 +1,11 @@
-//! MASTER, SLAVES and the override, as a cluster of one answers.
+//! The leader, the followers and the leader override on a standalone server.
 
 use serde_json::{Value, json};
 
 use crate::fixture::{Options, Reply, Server, succeeds};
 
 #[test]
-fn this_server_is_the_master_and_has_no_slaves() {
+fn standalone_server_is_the_leader_and_has_no_followers() {
     let server = Server::start();
     assert_eq!(master(&server), json!({"leader": host(), "override": false}));
     let slaves = server.curl("/subclusters/default/followers").send();
@@ -20,7 +20,7 @@ fn this_server_is_the_master_and_has_no_slaves() {
 }
 
 #[test]
-fn an_override_to_this_server_is_kept_until_it_is_resumed() {
+fn override_persists_until_resume() {
     let server = Server::with(Options { level: Some(5), ..Options::default() });
     let pinned = json!({"leader": host(), "override": true});
     for node in [host(), format!("{}.", host().to_uppercase())] {
@@ -40,8 +40,11 @@ fn an_override_to_this_server_is_kept_until_it_is_resumed() {
     server.assert_no_leftovers("default");
     let log = server.log();
     for line in [
-        format!("admin made {} the MASTER of subcluster default from 127.0.0.1", host()),
-        format!("admin ended the override of subcluster default from 127.0.0.1; {} is", host()),
+        format!("admin pinned the leader of subcluster default to {} (client 127.0.0.1)", host()),
+        format!(
+            "admin unpinned the leader of subcluster default (client 127.0.0.1); the current leader is {}",
+            host()
+        ),
     ] {
         assert_eq!(log.matches(&line).count(), 1, "{line}: {log}");
     }
@@ -49,7 +52,7 @@ fn an_override_to_this_server_is_kept_until_it_is_resumed() {
 }
 
 #[test]
-fn this_server_may_be_named_without_its_domain_or_with_it() {
+fn server_may_be_named_with_or_without_its_domain() {
     let server = Server::start();
     let other_form = match host().split_once('.') {
         Some((short, _)) => short.to_owned(),
@@ -59,13 +62,13 @@ fn this_server_may_be_named_without_its_domain_or_with_it() {
 }
 
 #[test]
-fn another_node_is_no_member() {
+fn override_to_a_non_member_is_rejected() {
     let server = Server::start();
     for node in ["elsewhere", "", "elsewhere.example.com", "two\nlines", "<b>"] {
         for method in ["PUT", "DELETE"] {
             let reply = change(&server, method, node);
             let told = format!(
-                "{} is no member of the cluster: the members are {}\n",
+                "{} is not a member of the cluster (members: {})\n",
                 node.escape_default(),
                 host()
             );
@@ -76,7 +79,7 @@ fn another_node_is_no_member() {
 }
 
 #[test]
-fn an_override_and_a_conflict_leave_each_other_alone() {
+fn override_and_conflict_are_independent() {
     let server = Server::start();
     change(&server, "PUT", &host());
     assert_eq!(server.curl("/subclusters/default/conflict").method("PUT").status, 200);
@@ -93,7 +96,7 @@ fn an_override_and_a_conflict_leave_each_other_alone() {
 }
 
 #[test]
-fn only_administrators_may_override_and_only_with_a_node() {
+fn override_requires_an_administrator_and_a_node() {
     let server = Server::start();
     succeeds(
         server

@@ -1,5 +1,4 @@
-//! The server's own memory while much is pushed and cloned. Pages of files do not count: the system
-//! takes them back when it needs them.
+//! The server's anonymous memory during large pushes and clones. File pages are reclaimable, so they do not count.
 
 use std::fs;
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -8,7 +7,7 @@ use std::time::Duration;
 
 use crate::fixture::{Clone, Server, succeeds};
 
-/// Maximum memory of a push in kB, as the kernel counts them.
+/// Maximum memory for a push, in the kernel's kB.
 const LIMIT: u64 = 100_000_000 / 1024;
 const LARGE_FILE: usize = 60_000_000;
 const SMALL_FILES: usize = 20_000;
@@ -17,7 +16,7 @@ const FILES_IN_A_DIRECTORY: usize = 100;
 #[test]
 fn one_large_file_is_pushed_and_cloned_in_little_memory() {
     let server = Server::start();
-    // git would search for compression that is not there.
+    // Compressing random data would only waste time.
     let clone = server.git().option("core.compression=0").clone_of("default");
     clone.write("default/large", incompressible(LARGE_FILE));
     push_and_clone(&server, &clone, "a file of 60 MB");
@@ -46,7 +45,7 @@ fn push_and_clone(server: &Server, clone: &Clone, what: &str) {
     assert!(push < LIMIT, "the push of {what} took {push} kB");
 }
 
-/// The largest RssAnon in kB while some work is done.
+/// The peak RssAnon while `work` runs, in kB.
 pub fn peak_while(server: &Server, work: impl FnOnce()) -> u64 {
     let (done, is_done) = channel::<()>();
     thread::scope(|scope| {
@@ -63,14 +62,14 @@ pub fn peak_while(server: &Server, work: impl FnOnce()) -> u64 {
     })
 }
 
-/// The present RssAnon in kB.
+/// The current RssAnon, in kB.
 pub fn anonymous_memory(server: &Server) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
     line.trim().strip_suffix(" kB").unwrap().parse().unwrap()
 }
 
-/// Bytes in which no compression finds anything: xorshift64.
+/// Pseudo-random bytes from xorshift64.
 fn incompressible(length: usize) -> Vec<u8> {
     let mut state: u64 = 0x2545_f491_4f6c_dd1d;
     let mut bytes = Vec::with_capacity(length + 8);

@@ -1,5 +1,5 @@
-//! Clients that are not git: the scripts in `tests/clients`. They need python3 or node and the
-//! packages below, which are installed below `target` once. So these tests run only when asked:
+//! Other git implementations, driven by the scripts in `tests/clients`. They need python3 or node and the packages
+//! below, which are installed once under `target`. These tests therefore only run on request:
 //! `cargo test --test server other_clients -- --ignored`.
 
 use std::path::{Path, PathBuf};
@@ -56,7 +56,7 @@ fn run(program: &Path, script: &str, url: &str, certificate: &Path) -> Output {
         .unwrap()
 }
 
-/// The python of an environment that has the packages.
+/// The Python interpreter of a virtual environment with the packages.
 fn python() -> PathBuf {
     let _one_at_a_time = INSTALLING.lock().unwrap();
     let environment = installed("python");
@@ -79,7 +79,7 @@ fn node() -> PathBuf {
     "node".into()
 }
 
-/// Kept between runs: installing again what is there takes a second and no network.
+/// Cached between runs, so that reinstalling takes a second and needs no network.
 fn installed(path: &str) -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join("clients").join(path)
 }

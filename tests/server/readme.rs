@@ -24,7 +24,7 @@ fn the_tour_works_as_printed() {
 fn the_tutorial_works_as_printed() {
     let screen = follow(TUTORIAL);
     assert!(screen.contains(r#""name":"ecelerity.conf","kind":"file""#), "{screen}");
-    // The server starts the first wave a moment after the commit, and `rollout` may ask before or after that.
+    // The first wave starts shortly after the commit, and `rollout` may run before or after that.
     let states = ["Revision 7 is about to go out.", "Revision 7 is in wave "];
     assert!(states.iter().any(|state| screen.contains(state)), "{screen}");
 }
@@ -116,7 +116,7 @@ impl Terminal {
         let shown = self.read_to_prompt();
         let (shown, code) = shown.rsplit_once('\n').unwrap();
         let (_echo, output) = shown.split_once('\n').unwrap();
-        // A failed history expansion leaves the exit code as it was.
+        // A failed history expansion does not change the exit code.
         assert!(!output.contains("bash: "), "{line}\n{output}");
         let is_expected = code == "more" || (code != "0") == line.ends_with("# fails");
         assert!(is_expected, "exit code {code}: {line}\n{output}");

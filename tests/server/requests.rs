@@ -2,8 +2,8 @@
 
 use crate::fixture::{Raw, Reply, Server, authorization, frame};
 
-/// Whole heads that are not HTTP, or that two readers could read in two ways. In front of each
-/// header block stands what the test adds: host and password.
+/// Request heads that are invalid or ambiguous, as a request line and headers. The test inserts `Host` and
+/// `Authorization` between the two.
 const BAD_HEADS: &[(&str, &str)] = &[
     ("POST / HTTP/1.1", "Content-Length: 4\r\nContent-Length: 5\r\n"),
     ("POST / HTTP/1.1", "Content-Length: 4, 5\r\n"),
@@ -31,13 +31,13 @@ const BAD_HEADS: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn heads_that_are_not_http_are_refused_and_end_the_connection() {
+fn invalid_heads_are_rejected_and_close_the_connection() {
     let server = Server::start();
     let auth = authorization(&server, "admin");
     for (line, headers) in BAD_HEADS {
         let mut raw = Raw::connect(&server);
         raw.send(format!("{line}\r\nHost: x\r\n{auth}{headers}\r\n"));
-        // The second request must not be answered.
+        // The second request must not get a response.
         let _ = raw.try_send("GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
         if let Some(reply) = raw.reply() {
             assert!(matches!(reply.status, 400 | 505), "{line} {headers}: {reply:?}");
@@ -49,7 +49,7 @@ fn heads_that_are_not_http_are_refused_and_end_the_connection() {
 }
 
 #[test]
-fn a_body_with_two_lengths_is_read_in_one_way_only() {
+fn chunked_encoding_takes_precedence_over_content_length() {
     let server = Server::start();
     let auth = authorization(&server, "admin");
     let head = "POST /config/default/git-upload-pack HTTP/1.1\r\nHost: x\r\n\
@@ -60,8 +60,7 @@ fn a_body_with_two_lengths_is_read_in_one_way_only() {
     ] {
         let mut raw = Raw::connect(&server);
         raw.send(format!("{head}{auth}{lengths}\r\n4\r\n0000\r\n0\r\n\r\n"));
-        // The chunks decide the length (RFC 9112, section 6.3), so no rest can be taken for a
-        // request.
+        // The chunks determine the length (RFC 9112, section 6.3), so no remainder can be smuggled as a request.
         let reply = raw.reply().unwrap();
         assert!(matches!(reply.status, 200 | 400), "{lengths}: {reply:?}");
         let _ = raw.try_send("GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
@@ -71,7 +70,7 @@ fn a_body_with_two_lengths_is_read_in_one_way_only() {
 }
 
 #[test]
-fn malformed_chunks_end_the_connection() {
+fn malformed_chunks_close_the_connection() {
     let server = Server::start();
     let auth = authorization(&server, "admin");
     for chunks in [
@@ -95,14 +94,14 @@ fn malformed_chunks_end_the_connection() {
 }
 
 #[test]
-fn heads_that_are_too_large_are_refused() {
+fn oversized_heads_are_rejected() {
     let server = Server::start();
     let many = "X-Header: value\r\n".repeat(1000);
     let long = format!("X-Header: {}\r\n", "a".repeat(200 << 10));
     for headers in [many, long] {
         let mut raw = Raw::connect(&server);
         let _ = raw.try_send(format!("GET /livez HTTP/1.1\r\nHost: x\r\n{headers}\r\n"));
-        // If the server closes while the client still sends, the system may discard the answer.
+        // If the server closes while the client is still sending, the kernel may discard the response.
         let status = raw.reply().map(|reply| reply.status);
         assert!(matches!(status, None | Some(431)), "{status:?}");
         let file = tempfile::NamedTempFile::new().unwrap();
@@ -115,7 +114,7 @@ fn heads_that_are_too_large_are_refused() {
 }
 
 #[test]
-fn hosts_are_not_believed() {
+fn host_header_does_not_affect_redirects() {
     let server = Server::start();
     let auth = authorization(&server, "admin");
     for host in ["", "other.example", "x\"><script>", "../../etc", &"a".repeat(1000)] {
@@ -127,7 +126,7 @@ fn hosts_are_not_believed() {
 }
 
 #[test]
-fn old_clients_are_answered_and_let_go() {
+fn http_1_0_connection_closes_after_the_response() {
     let server = Server::start();
     let mut raw = Raw::connect(&server);
     raw.send("GET /livez HTTP/1.0\r\n\r\n");
@@ -136,7 +135,7 @@ fn old_clients_are_answered_and_let_go() {
 }
 
 #[test]
-fn requests_sent_all_at_once_are_answered_in_order() {
+fn pipelined_requests_get_responses_in_order() {
     let server = Server::start();
     let auth = authorization(&server, "admin");
     let path = |number: usize| match number % 3 {
@@ -159,7 +158,7 @@ fn requests_sent_all_at_once_are_answered_in_order() {
 }
 
 #[test]
-fn no_method_but_the_known_ones_does_anything() {
+fn unsupported_methods_have_no_effect() {
     let server = Server::start();
     let auth = authorization(&server, "admin");
     for method in ["PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "PROPFIND", "X"] {
@@ -180,7 +179,7 @@ fn no_method_but_the_known_ones_does_anything() {
 }
 
 #[test]
-fn a_method_in_small_letters_is_none() {
+fn lower_case_methods_return_501() {
     let server = Server::start();
     let auth = authorization(&server, "admin");
     for (method, path) in [
@@ -193,13 +192,13 @@ fn a_method_in_small_letters_is_none() {
         raw.send(format!("{method} {path} HTTP/1.1\r\nHost: x\r\n{auth}\r\n"));
         let reply = raw.reply().unwrap();
         assert_eq!(reply.status, 501, "{method} {path}");
-        assert!(reply.text().contains("capital letters"), "{reply:?}");
+        assert!(reply.text().contains("method names are upper case"), "{reply:?}");
     }
     assert_eq!(server.curl("/subclusters/west").send().status, 404);
 }
 
 #[test]
-fn a_request_is_for_one_host() {
+fn request_must_have_exactly_one_host() {
     let server = Server::start();
     let auth = authorization(&server, "admin");
     for path in ["/livez", "/config/", "https://x/config/"] {
@@ -218,7 +217,7 @@ fn a_request_is_for_one_host() {
 }
 
 #[test]
-fn what_is_no_password_is_refused() {
+fn malformed_credentials_are_rejected() {
     let server = Server::start();
     for value in [
         "",
@@ -243,7 +242,7 @@ fn what_is_no_password_is_refused() {
 }
 
 #[test]
-fn absurd_ranges_get_a_clear_answer() {
+fn invalid_ranges_get_the_right_status() {
     let server = Server::start();
     let path = "/config/default/boot/default/ecelerity.conf";
     let whole = server.curl(path).send().body;
@@ -262,14 +261,14 @@ fn absurd_ranges_get_a_clear_answer() {
         assert_eq!(reply.status, status, "{range}");
         assert!(status == 416 || reply.body == whole, "{range}");
     }
-    // A request for many parts, or for one part many times, gets the whole content once.
+    // A request for many ranges, or for one range many times, gets the entire content once.
     let many = format!("Range: bytes={}", "0-,".repeat(2000));
     let reply = server.curl(path).header(&many).send();
     assert_eq!((reply.status, reply.body.len()), (200, whole.len()));
 }
 
 #[test]
-fn what_is_not_tls_ends_there() {
+fn non_tls_input_gets_no_http_response() {
     use std::io::{Read, Write};
     let server = Server::start();
     for bytes in [b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n".to_vec(), vec![0xff; 100 << 10]] {
@@ -284,7 +283,7 @@ fn what_is_not_tls_ends_there() {
 }
 
 #[test]
-fn one_http2_connection_may_ask_for_much_at_once() {
+fn one_http2_connection_can_multiplex_many_requests() {
     let server = Server::start();
     let urls = "/config/default/boot/default/ecelerity.conf?x=[1-500]";
     let reply = server
@@ -296,7 +295,7 @@ fn one_http2_connection_may_ask_for_much_at_once() {
 }
 
 #[test]
-fn http2_clients_that_misbehave_hurt_nobody_else() {
+fn http2_floods_do_not_affect_other_clients() {
     let server = Server::start();
     let auth = authorization(&server, "admin");
     let auth = auth.trim_end().split_once(": ").unwrap().1;
@@ -309,14 +308,14 @@ fn http2_clients_that_misbehave_hurt_nobody_else() {
         ("streams opened and reset", (0..20_000).flat_map(open_and_reset).collect()),
         ("pings", frame::ping().repeat(100_000)),
         ("settings", frame::settings().repeat(100_000)),
-        ("a head without end", frame::endless_headers(&head, 20_000)),
+        ("endless headers", frame::endless_headers(&head, 20_000)),
         ("empty data", [frame::open(1, &head), frame::data(1, b"").repeat(100_000)].concat()),
         ("a window that overflows", frame::window(0, 0x7fff_ffff).repeat(3)),
     ];
     for (what, flood) in floods {
         let mut raw = Raw::connect_http2(&server);
         raw.send(frame::preface());
-        // The server may close before all has been sent.
+        // The server may close the connection before everything has been sent.
         let _ = raw.try_send(&flood);
         assert_alive(&server);
         drop(raw);

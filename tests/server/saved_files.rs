@@ -1,4 +1,4 @@
-//! Nodes save files of their own by HTTP, and the server commits them: `PUT /config/NAME/running/NODE/FILE`.
+//! Nodes save their files with `PUT /config/NAME/running/NODE/FILE`, and the server commits them.
 
 use std::thread;
 
@@ -24,12 +24,12 @@ fn a_file_is_committed_if_it_differs() {
     }
     let log = server.bare("default", &["log", "--format=%an %ae %s", "running"]);
     assert_eq!(log, "ecuser ecuser@mta1 Running configuration of mta1\n".repeat(2));
-    assert_eq!(server.revision("default"), 1, "the live configuration has nothing to do with it");
+    assert_eq!(server.revision("default"), 1, "the live configuration is unaffected");
     server.fsck("default");
 }
 
 #[test]
-fn all_who_save_at_the_same_moment_are_in_at_the_first_try() {
+fn concurrent_saves_all_succeed_without_retrying() {
     const NODES: usize = 60;
     let server = Server::start();
     put(&server, "ecuser", "running/first/running.conf", "first\n");
@@ -53,15 +53,15 @@ fn all_who_save_at_the_same_moment_are_in_at_the_first_try() {
 }
 
 #[test]
-fn what_is_no_file_of_a_node_is_refused() {
+fn invalid_paths_and_read_only_accounts_are_rejected() {
     let server = Server::start();
     succeeds(server.ecconfigd(
         &["passwd", "--create", "--force", "--role", "reader", "jane"],
         "a word that nobody knows\n",
     ));
     for (path, status, why) in [
-        ("boot/default/common.conf", 405, "only GET, HEAD"),
-        ("running/running.conf", 400, "begins with the name of its node"),
+        ("boot/default/common.conf", 405, "supports GET, HEAD"),
+        ("running/running.conf", 400, "must start with the node's name"),
         ("running/../boot/x", 400, ""),
         ("running/mta1/.git/config", 409, ".git"),
     ] {
@@ -80,7 +80,7 @@ fn what_is_no_file_of_a_node_is_refused() {
 }
 
 #[test]
-fn one_that_is_too_large_is_refused() {
+fn oversized_file_is_rejected() {
     let server = Server::start();
     let file = tempfile::NamedTempFile::new().unwrap();
     file.as_file().set_len((8 << 20) + 1).unwrap();

@@ -1,4 +1,4 @@
-//! Clients of HTTP/2 that ask for much, take nothing of it, and answer all pings.
+//! HTTP/2 clients that send many requests and acknowledge pings, but never read the responses.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ const MEDIUM: usize = 1_000_000;
 const PATH: &str = "/config/default/boot/large";
 
 #[test]
-fn a_large_file_is_not_held_for_each_who_asks_for_it() {
+fn large_file_is_not_buffered_per_client() {
     let (server, _) = server_with("large", vec![0; LARGE]);
     let mut readers = Vec::new();
     let peak = peak_while(&server, || {
@@ -21,13 +21,13 @@ fn a_large_file_is_not_held_for_each_who_asks_for_it() {
         }
         server.wait_for_log_times("GET /config/default/boot/large of 127.0.0.1: 200", 60);
     });
-    // Two are read at once, from a pack that has them as a whole.
+    // Two copies are loaded concurrently, from a pack that stores the file undeltified.
     assert!(peak < 250_000, "{peak} kB");
     assert_eq!(server.curl(PATH).send().body.len(), LARGE);
 }
 
 #[test]
-fn two_hundred_nodes_behind_one_address_get_large_answers_at_once() {
+fn two_hundred_nodes_at_one_address_get_large_responses_concurrently() {
     let (server, _) = server_with("large", vec![0; 2 * MEDIUM]);
     let mut readers = Vec::new();
     for connections in 1..=10 {
@@ -37,7 +37,7 @@ fn two_hundred_nodes_behind_one_address_get_large_answers_at_once() {
 }
 
 #[test]
-fn a_large_file_comes_whole_in_parts_and_not_again() {
+fn large_file_supports_range_and_conditional_requests() {
     let content: Vec<u8> = (0..3_000_000u32).map(|n| (n.wrapping_mul(7919) >> 8) as u8).collect();
     let (server, clone) = server_with("large", content.clone());
     for http in ["--http1.1", "--http2"] {
@@ -65,35 +65,35 @@ fn a_large_file_comes_whole_in_parts_and_not_again() {
 }
 
 #[test]
-fn what_answers_hold_is_bounded_and_others_are_told_to_come_again() {
+fn response_memory_is_bounded_and_excess_requests_get_503() {
     let (server, _) = server_with("large", vec![b'#'; MEDIUM]);
     let peak = peak_while(&server, || {
         let readers: Vec<Raw> = (0..4).map(|_| ask(&server, PATH, 60)).collect();
-        eventually("it is too much", || server.curl(PATH).send().status == 503);
+        eventually("the quota is exhausted", || server.curl(PATH).send().status == 503);
         let reply = server.curl(PATH).send();
         assert_eq!((reply.status, reply.header("retry-after")), (503, Some("5")));
-        // Small ones are still to be had.
+        // Small responses still work.
         assert_eq!(server.curl("/subclusters").send().status, 200);
         drop(readers);
     });
     assert!(peak < 250_000, "{peak} kB");
-    eventually("there is room again", || server.curl(PATH).send().status == 200);
+    eventually("the quota is available again", || server.curl(PATH).send().status == 200);
 }
 
 #[test]
-fn who_takes_nothing_is_given_up_also_if_pings_are_answered() {
+fn client_that_reads_nothing_is_disconnected_even_if_it_acknowledges_pings() {
     let (server, _) = server_with_short_write_timeout();
     let mut raw = ask(&server, PATH, 1);
     assert_eq!(next_frame(&mut raw, |_, _| false), None);
-    server.wait_for_log("does not take its answers");
+    server.wait_for_log("is not reading its responses");
 }
 
 #[test]
-fn a_stream_that_nobody_takes_is_reset_and_others_of_its_connection_go_on() {
+fn stalled_stream_is_reset_without_affecting_other_streams() {
     let (server, clone) = server_with_short_write_timeout();
     let known = server.curl("/subclusters").send().header("etag").unwrap().to_owned();
     let mut raw = ask(&server, PATH, 1);
-    // As a reverse proxy sends the question of somebody else.
+    // Another user's poll, as a reverse proxy would multiplex it.
     let question = frame::get("/subclusters?wait=300", &credentials(&server, "ecuser"));
     let question = frame::with_fields(question, &[("if-none-match", &known)]);
     raw.send([frame::headers(3, &question), frame::window(3, 1_000_000)].concat());
@@ -102,11 +102,11 @@ fn a_stream_that_nobody_takes_is_reset_and_others_of_its_connection_go_on() {
     assert!(reset.is_some(), "the connection was closed");
     clone.push_file("a.conf", "a\n");
     let answer = next_frame(&mut raw, |kind, stream| kind == DATA && stream == 3);
-    assert!(answer.is_some(), "the other request was not answered");
+    assert!(answer.is_some(), "the other request got no response");
 }
 
 #[test]
-fn small_answers_that_nobody_takes_are_limited_too() {
+fn unread_small_responses_are_limited_too() {
     const STREAMS: u32 = 60;
     let server = Server::start();
     let before = anonymous_memory(&server);
@@ -115,14 +115,14 @@ fn small_answers_that_nobody_takes_are_limited_too() {
     let each = (anonymous_memory(&server) - before) * 1024 / u64::from(8 * STREAMS);
     println!("{each} bytes for each stream");
     assert!(each < STREAM_BYTES as u64 + 2048, "{each} bytes for each stream");
-    // All of them take more than one address gets.
+    // Together, these exceed the per-address quota.
     held.extend(ask_often(&server, 14, STREAMS));
-    server.wait_for_log("GET /subclusters of 127.0.0.1 refused: the server is busy");
+    server.wait_for_log("GET /subclusters from 127.0.0.1 was rejected: the server is busy");
     assert_eq!(server.curl("/subclusters").send().status, 200, "administrators have a reserve");
     drop(held);
 }
 
-/// Asks for a small answer on so many connections.
+/// Requests a small response `times` times on each of several connections.
 fn ask_often(server: &Server, connections: u32, times: u32) -> Vec<Raw> {
     (0..connections).map(|_| ask_as(server, "ecuser", "/subclusters", times)).collect()
 }
@@ -131,7 +131,7 @@ const DATA: u8 = 0;
 const RST_STREAM: u8 = 3;
 const PING: u8 = 6;
 
-/// The content of the next such frame; none if the connection ends. Answers pings meanwhile.
+/// The payload of the next matching frame, or `None` if the connection closes. Acknowledges pings while waiting.
 fn next_frame(raw: &mut Raw, is_wanted: impl Fn(u8, u32) -> bool) -> Option<Vec<u8>> {
     let start = Instant::now();
     while start.elapsed() < Duration::from_secs(100) {
@@ -145,7 +145,7 @@ fn next_frame(raw: &mut Raw, is_wanted: impl Fn(u8, u32) -> bool) -> Option<Vec<
             return Some(content);
         }
     }
-    panic!("no such frame has come");
+    panic!("timed out waiting for the frame");
 }
 
 fn server_with_short_write_timeout() -> (Server, Clone) {
@@ -163,7 +163,7 @@ fn server_with(name: &str, content: Vec<u8>) -> (Server, Clone) {
     (server, clone)
 }
 
-/// Asks so many times on one connection, with a window of one byte for each answer.
+/// Sends `times` requests on one connection, each with a flow-control window of one byte.
 fn ask(server: &Server, path: &str, times: u32) -> Raw {
     ask_as(server, "admin", path, times)
 }
@@ -178,7 +178,7 @@ fn ask_as(server: &Server, account: &str, path: &str, times: u32) -> Raw {
     raw
 }
 
-/// The value of the header Authorization.
+/// The value of the `Authorization` header.
 fn credentials(server: &Server, account: &str) -> String {
     let header = authorization(server, account);
     header.trim_end().split_once(": ").unwrap().1.to_owned()
