@@ -1,4 +1,4 @@
-//! Unauthenticated clients: whatever they occupy, others are served.
+//! Unauthenticated clients cannot exhaust the resources that other clients need.
 
 use std::fs;
 use std::net::TcpStream;
@@ -9,13 +9,13 @@ use headers::authorization::Credentials;
 
 use crate::fixture::{Options, Raw, Server, authorization, connect_from, frame};
 
-/// The server's limit of descriptors, and the part of it that connections may use.
+/// The server's file descriptor limit, and the number of connection slots that it allows.
 const DESCRIPTORS: usize = 400;
 const PLACES: usize = DESCRIPTORS - 256;
-/// The last part of the attacker's address.
+/// The last octet of the attacker's address.
 const ATTACKER: u8 = 66;
 
-/// A server with few places for connections.
+/// A server with few connection slots.
 fn narrow_server() -> Server {
     let script = format!("ulimit -n {DESCRIPTORS}; exec \"$@\"");
     let wrapper = ["sh", "-c", &script, "sh"].map(str::to_owned).to_vec();
@@ -31,20 +31,20 @@ fn assert_others_are_served(server: &Server) {
 }
 
 #[test]
-fn one_address_that_takes_all_connections_keeps_nobody_else_out() {
+fn address_that_takes_all_connections_does_not_lock_out_others() {
     let server = narrow_server();
     let mut held: Vec<Raw> = (0..PLACES + 6)
-        .map(|_| Raw::from(&server, ATTACKER).expect("there was place when this was opened"))
+        .map(|_| Raw::from(&server, ATTACKER).expect("a slot was available for this connection"))
         .collect();
     for raw in &mut held {
         let _ = raw.try_send("GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
     }
     assert_others_are_served(&server);
-    assert!(server.log().contains("no place is left for another connection"));
+    assert!(server.log().contains("connection limit reached"));
 }
 
 #[test]
-fn nor_does_one_whose_heads_do_not_end() {
+fn endless_heads_do_not_lock_out_others() {
     let server = narrow_server();
     let mut held = Vec::new();
     for _ in 0..PLACES {
@@ -56,7 +56,7 @@ fn nor_does_one_whose_heads_do_not_end() {
 }
 
 #[test]
-fn nor_does_one_that_begins_no_handshake() {
+fn connections_without_a_handshake_do_not_lock_out_others() {
     let server = narrow_server();
     let held: Vec<TcpStream> =
         (0..2 * PLACES).map(|_| connect_from(&server, ATTACKER).unwrap()).collect();
@@ -65,7 +65,7 @@ fn nor_does_one_that_begins_no_handshake() {
 }
 
 #[test]
-fn whoever_has_shown_a_password_stays_even_at_the_same_address() {
+fn authenticated_connection_is_not_evicted_even_at_the_attackers_address() {
     let server = narrow_server();
     let mut node = Raw::from(&server, ATTACKER).unwrap();
     let authorization = authorization(&server, "ecuser");
@@ -80,7 +80,7 @@ fn whoever_has_shown_a_password_stays_even_at_the_same_address() {
 }
 
 #[test]
-fn one_account_at_one_address_leaves_places_to_others() {
+fn one_account_at_one_address_leaves_slots_for_others() {
     let server = narrow_server();
     let ask =
         format!("GET /config/ HTTP/1.1\r\nHost: x\r\n{}\r\n", authorization(&server, "ecuser"));
@@ -98,13 +98,13 @@ fn one_account_at_one_address_leaves_places_to_others() {
 /// Maximum memory in kB of a connection whose password has not been checked yet.
 const UNAUTHENTICATED_LIMIT: u64 = 384;
 
-/// The memory in kB that each of many connections takes while it waits for its password to be checked.
+/// The average memory per connection while it waits for a password check, in kB.
 fn memory_of_each(server: &Server, connect: impl Fn(&str) -> Raw) -> u64 {
     const CONNECTIONS: u32 = 60;
     let before = memory(server);
     let held: Vec<Raw> =
         (0..CONNECTIONS).map(|connection| connect(&format!("ghost{connection}"))).collect();
-    // Hashing a password takes 19 MiB for a moment, so the smallest of several values counts.
+    // Hashing a password briefly uses 19 MiB, so take the smallest of several samples.
     let samples = (0..30).map(|_| {
         std::thread::sleep(Duration::from_millis(100));
         memory(server)
@@ -122,7 +122,7 @@ fn guess(account: &str, number: u32) -> String {
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
-fn heads_that_wait_for_their_password_take_little_memory() {
+fn unauthenticated_heads_use_little_memory() {
     let server = Server::with(Options { level: Some(4), ..Options::real_accounts() });
     let value = "x".repeat(1900);
     let names: Vec<String> = (0..15).map(|number| format!("x-{number}")).collect();
@@ -134,12 +134,12 @@ fn heads_that_wait_for_their_password_take_little_memory() {
             frame::long_headers(2 * number + 1, &frame::with_fields(head, &fields))
         };
         raw.send([frame::preface(), (0..60).flat_map(request).collect()].concat());
-        // One head waits, and the next is refused. Most others are not read before a password was checked.
+        // One head waits and the next is rejected. Most of the others are not read until a password is checked.
         let mut is_refused = false;
         while !is_refused {
-            let head = raw.take(9).expect("the connection ended");
+            let head = raw.take(9).expect("connection closed");
             let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
-            raw.take(length).expect("the connection ended");
+            raw.take(length).expect("connection closed");
             is_refused = head[3] == 1;
         }
         raw
@@ -148,16 +148,16 @@ fn heads_that_wait_for_their_password_take_little_memory() {
 }
 
 #[test]
-fn bodies_that_wait_for_their_password_take_little_memory() {
+fn unauthenticated_bodies_use_little_memory() {
     let server = Server::with(Options { level: Some(4), ..Options::real_accounts() });
     let piece = frame::data(1, &[0; 16 << 10]);
     let each = memory_of_each(&server, |account| {
         let mut raw = Raw::connect_http2(&server);
         let head = frame::post("/config/default/git-receive-pack", &guess(account, 0), &[]);
         raw.send(frame::preface());
-        // The server's settings have come before.
-        raw.take_until(&frame::settings_ack()).expect("the connection ended");
-        // As much as the window of HTTP/2 allows.
+        // The server's own SETTINGS frame precedes this acknowledgment.
+        raw.take_until(&frame::settings_ack()).expect("connection closed");
+        // As much as the flow-control window allows.
         raw.send([frame::settings_ack(), frame::open(1, &head), piece.repeat(63)].concat());
         raw
     });
@@ -165,7 +165,7 @@ fn bodies_that_wait_for_their_password_take_little_memory() {
 }
 
 #[test]
-fn a_head_that_does_not_end_is_refused_before_it_takes_much() {
+fn endless_head_is_rejected_early() {
     let server = Server::start_with_real_accounts();
     let mut raw = Raw::connect(&server);
     let _ = raw.try_send(format!("GET /livez HTTP/1.1\r\nX: {}", "x".repeat(40_000)));
@@ -174,7 +174,7 @@ fn a_head_that_does_not_end_is_refused_before_it_takes_much() {
 }
 
 #[test]
-fn many_who_come_at_once_from_one_address_are_all_let_in() {
+fn burst_of_logins_from_one_address_succeeds() {
     let server = narrow_server();
     let user = format!("ecuser:{}", server.password("ecuser"));
     let clients: Vec<_> = (0..80)

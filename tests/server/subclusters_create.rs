@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::fixture::{Options, Random, Reply, Server, rounds, succeeds};
 
 #[test]
-fn a_new_one_has_the_templates_as_at_installation() {
+fn new_subcluster_has_the_packaged_templates() {
     let server = Server::start();
     let reply = create(&server, "west");
     let west = server.git().clone_of("west");
@@ -30,7 +30,7 @@ fn a_new_one_has_the_templates_as_at_installation() {
 }
 
 #[test]
-fn what_exists_stays_as_it_is() {
+fn existing_subcluster_or_directory_is_not_overwritten() {
     let mut server = Server::start();
     fs::write(server.state("repo/file"), "").unwrap();
     fs::create_dir(server.state("repo/directory")).unwrap();
@@ -49,7 +49,7 @@ fn what_exists_stays_as_it_is() {
 }
 
 #[test]
-fn of_many_who_make_the_same_one_wins() {
+fn exactly_one_concurrent_creation_succeeds() {
     let server = Server::start();
     let replies: Vec<u16> = thread::scope(|scope| {
         let put = || scope.spawn(|| create(&server, "west").status);
@@ -63,9 +63,9 @@ fn of_many_who_make_the_same_one_wins() {
 }
 
 #[test]
-fn one_that_is_made_while_the_server_reloads_is_not_forgotten() {
+fn subcluster_created_during_a_reload_is_not_lost() {
     let mut server = Server::start();
-    // With this many branches, reading them takes a while.
+    // This many branches make the reload slow.
     let heads = server.repository("default").join("refs/heads");
     for number in 0..3000 {
         fs::copy(heads.join("boot"), heads.join(number.to_string())).unwrap();
@@ -93,7 +93,7 @@ fn names_are_one_lower_case_word() {
     {
         let reply = create(&server, name);
         assert_eq!(reply.status, 400, "{name}: {reply:?}");
-        assert!(reply.text().contains("cannot be a subcluster's name"), "{reply:?}");
+        assert!(reply.text().contains("invalid subcluster name"), "{reply:?}");
     }
     for name in ["", "a%2Fb", "..%2Fwest", "a/b"] {
         assert_eq!(create(&server, name).status, 404, "{name}");
@@ -104,11 +104,11 @@ fn names_are_one_lower_case_word() {
 }
 
 #[test]
-fn only_administrators_may() {
+fn only_administrators_may_create_subclusters() {
     let server = Server::start();
     let jane = ["passwd", "--create", "--force", "--role", "reader", "jane"];
     succeeds(server.ecconfigd(&jane, "secret\n"));
-    let told = "only administrators may change subclusters, and ecuser has the role service\n";
+    let told = "only administrators may change subclusters (ecuser has the service role)\n";
     let reply = server.curl_as("ecuser", "/subclusters/west").method("PUT");
     assert_eq!((reply.status, reply.text().as_str()), (403, told));
     let jane = server.curl_anonymous("/subclusters/west").args(["--user", "jane:secret"]);
@@ -122,13 +122,13 @@ fn only_administrators_may() {
 }
 
 #[test]
-fn it_is_logged_who_made_it() {
+fn creation_is_logged_with_account_and_client() {
     let server = Server::with(Options { level: Some(5), ..Options::default() });
     create(&server, "west");
     let log = server.log();
     let line = log.lines().find(|line| line.contains("created")).unwrap();
     for part in [
-        "admin created subcluster west from 127.0.0.1, from the templates",
+        "admin created subcluster west from the templates (client 127.0.0.1)",
         "account=\"admin\"",
         "client=127.0.0.1",
         "subcluster=west",
@@ -138,7 +138,7 @@ fn it_is_logged_who_made_it() {
 }
 
 #[test]
-fn a_server_that_is_killed_leaves_all_of_it_or_nothing() {
+fn creation_is_atomic_if_the_server_is_killed() {
     let mut random = Random::new();
     let mut server = Server::start();
     let large = server.git().clone_of("default");
@@ -154,11 +154,10 @@ fn a_server_that_is_killed_leaves_all_of_it_or_nothing() {
         check(&server, &names, &acknowledged);
         made.extend(acknowledged);
     }
-    println!("{} were made, {lost} directories were left unfinished", made.len());
+    println!("{} were created, {lost} directories were left unfinished", made.len());
 }
 
-/// Makes subclusters, each second one as a copy, and kills the server under way. Returns those that
-/// were acknowledged.
+/// Creates subclusters, every other one as a copy, and kills the server midway. Returns the acknowledged names.
 fn make_until_it_fails(server: &mut Server, names: &[String], moment: f64) -> Vec<String> {
     let (sent, first) = std::sync::mpsc::channel();
     let url = |path: &str| server.curl(path);
@@ -186,7 +185,7 @@ fn make_until_it_fails(server: &mut Server, names: &[String], moment: f64) -> Ve
             acknowledged
         });
         first.recv().unwrap();
-        // A random moment for the kill, so there is no event to wait for.
+        // The kill must come at a random moment, so there is no event to wait for.
         thread::sleep(std::time::Duration::from_millis(300).mul_f64(moment));
         server.kill();
         making.join().unwrap()
@@ -209,7 +208,7 @@ fn check(server: &Server, names: &[String], acknowledged: &[String]) {
     }
 }
 
-/// The directories of subclusters that are being created, or were.
+/// The temporary directories of subclusters whose creation has not finished.
 fn unfinished(server: &Server) -> Vec<String> {
     let entries = fs::read_dir(server.state("repo")).unwrap();
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());

@@ -1,4 +1,4 @@
-//! `GET /subclusters`, which every node asks each minute.
+//! `GET /subclusters`, which every node polls.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::fixture::{Clone, Reply, Server, eventually, succeeds};
 
 #[test]
-fn each_subcluster_is_told_with_where_it_stands() {
+fn all_subclusters_are_listed_with_their_status() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let commit = clone.push_file("default/a.conf", "a\n");
@@ -26,7 +26,7 @@ fn each_subcluster_is_told_with_where_it_stands() {
 }
 
 #[test]
-fn those_that_are_named_are_told_sorted_and_once() {
+fn named_subclusters_are_sorted_and_deduplicated() {
     let server = Server::start();
     let names = |query: &str| {
         let told = ask(&server, query).json();
@@ -39,7 +39,7 @@ fn those_that_are_named_are_told_sorted_and_once() {
 }
 
 #[test]
-fn a_name_that_does_not_exist_is_named_in_the_answer() {
+fn error_names_the_missing_subcluster() {
     let server = Server::start();
     for (query, name) in [
         ("?name=default&name=west", "west"),
@@ -58,7 +58,7 @@ fn a_name_that_does_not_exist_is_named_in_the_answer() {
 }
 
 #[test]
-fn an_answer_that_is_known_is_not_sent_again() {
+fn unchanged_status_returns_304() {
     let server = Server::start();
     let etag = |query: &str| ask(&server, query).header("etag").unwrap().to_owned();
     let is_known = |query: &str, etag: &str| {
@@ -82,11 +82,11 @@ fn an_answer_that_is_known_is_not_sent_again() {
     assert!(!is_known("", &all), "a saved running configuration");
     let all = etag("");
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:topic"]));
-    assert!(is_known("", &all), "a branch that nobody is told of");
+    assert!(is_known("", &all), "a branch that is not part of the status");
 }
 
 #[test]
-fn any_account_may_ask_and_nobody_else() {
+fn any_account_may_poll_but_anonymous_clients_may_not() {
     let server = Server::start();
     succeeds(
         server
@@ -112,14 +112,13 @@ fn an_empty_repository_has_no_revision() {
 }
 
 #[test]
-fn one_that_is_broken_is_told_as_such_beside_the_others_until_it_is_mended() {
+fn unreadable_subcluster_is_listed_with_an_error_until_it_is_repaired() {
     let mut server = Server::start();
     let head = server.repository("default").join("HEAD");
     let content = fs::read(&head).unwrap();
     fs::remove_file(&head).unwrap();
     reload(&mut server);
-    let told = "subcluster default cannot be read at the moment; the server's log tells its \
-                administrator why";
+    let told = "the server cannot read the repository of subcluster default";
     let all = ask(&server, "").json();
     assert_eq!(
         (&all[0]["name"], &all[0]["error"], &all[0]["revision"]),
@@ -128,15 +127,15 @@ fn one_that_is_broken_is_told_as_such_beside_the_others_until_it_is_mended() {
     assert_eq!((&all[1]["revision"], &all[1]["error"]), (&json!(1), &Value::Null));
     assert_eq!(ask(&server, "?name=default").json(), json!([all[0]]));
     fs::write(&head, content).unwrap();
-    // A request has the repository opened again, and the next request gets the result.
-    eventually("the fixed one is told", || {
+    // One request triggers the reopening, and a later one sees the result.
+    eventually("the repaired subcluster is listed", || {
         ask(&server, "?name=default").json()[0]["revision"] == 1
     });
     assert_eq!(server.log().matches("can be read again").count(), 1);
 }
 
 #[test]
-fn other_methods_and_addresses_are_refused() {
+fn other_methods_and_urls_are_rejected() {
     let server = Server::start();
     for method in ["PUT", "DELETE", "PATCH"] {
         let reply = server.curl("/subclusters").method(method);

@@ -1,8 +1,8 @@
-//! Addresses that try to reach files outside the repositories.
+//! URLs that try to reach files outside the repositories.
 
 use crate::fixture::{Raw, Reply, Server, authorization};
 
-/// Addresses, and the status that an administrator must get for each.
+/// URLs, and the status that an administrator must get for each.
 const URLS: &[(&str, u16)] = &[
     // Parent directories.
     ("/../etc/passwd", 404),
@@ -23,7 +23,7 @@ const URLS: &[(&str, u16)] = &[
     ("/config/default/boot/..%5c..%5cetc%5cpasswd", 404),
     ("/config/default/boot/..\\..\\etc\\passwd", 404),
     ("/config/default/boot/.../default", 404),
-    // Addresses are decoded once, and not twice.
+    // URLs are decoded only once.
     ("/config/default/boot/%252e%252e/x", 404),
     ("/config/default/boot/%252e%252e%252fx", 404),
     ("/config/%2564efault/", 404),
@@ -99,14 +99,14 @@ const URLS: &[(&str, u16)] = &[
     ("/config/default/info/refs?service=git-upload-pack%00", 400),
     ("/config/default/info/refs?service=../git-upload-pack", 400),
     ("/config/default/info/refs", 404),
-    // Other top-level addresses.
+    // Other forms of request target.
     ("*", 404),
     ("https://other.example/config/default/boot/default/ecelerity.conf", 200),
     ("https://other.example/../etc/passwd", 404),
 ];
 
 #[test]
-fn hostile_addresses_lead_nowhere() {
+fn malicious_urls_cannot_escape_the_repository() {
     let server = Server::start();
     let mut wrong = Vec::new();
     for &(url, status) in URLS {
@@ -114,14 +114,14 @@ fn hostile_addresses_lead_nowhere() {
         if reply.status != status {
             wrong.push(format!("{url}: {} instead of {status}: {}", reply.status, reply.text()));
         }
-        assert!(!reply.text().contains("root:x:0:0"), "{url} leads to a file of the system");
+        assert!(!reply.text().contains("root:x:0:0"), "{url} exposes a system file");
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(!server.log().contains("ERROR"), "{}", server.log());
 }
 
 #[test]
-fn nobody_without_a_password_learns_which_addresses_there_are() {
+fn anonymous_clients_cannot_probe_which_urls_exist() {
     let server = Server::start();
     for &(url, _) in URLS {
         let mut raw = Raw::connect(&server);
@@ -131,7 +131,7 @@ fn nobody_without_a_password_learns_which_addresses_there_are() {
 }
 
 #[test]
-fn bytes_that_no_address_may_have_are_refused() {
+fn invalid_bytes_in_urls_are_rejected() {
     let server = Server::start();
     let targets: [&[u8]; 8] = [
         b"/config/default/boot/\xff\xfe",
@@ -155,7 +155,7 @@ fn bytes_that_no_address_may_have_are_refused() {
 }
 
 #[test]
-fn long_addresses_are_refused() {
+fn long_urls_are_rejected() {
     let server = Server::start();
     for length in [8 << 10, 20 << 10] {
         let reply = get(&server, &format!("/config/default/boot/{}", "a".repeat(length)));
@@ -168,18 +168,18 @@ fn long_addresses_are_refused() {
 }
 
 #[test]
-fn endless_addresses_end_the_connection() {
+fn endless_url_closes_the_connection() {
     let server = Server::start();
     let mut raw = Raw::connect(&server);
     let _ = raw.try_send(format!("GET /{}", "a".repeat(1 << 20)));
-    // If the server closes while the client still sends, the system may discard the answer.
+    // If the server closes while the client is still sending, the kernel may discard the response.
     let status = raw.reply().map(|reply| reply.status);
     assert!(matches!(status, None | Some(414 | 431)), "{status:?}");
     assert_eq!(get(&server, "/livez").status, 200);
 }
 
 #[test]
-fn names_in_a_repository_cannot_lead_a_browser_elsewhere() {
+fn file_names_cannot_cause_an_open_redirect() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.push_file("javascript:alert(1)/x", "x\n");
@@ -194,7 +194,7 @@ fn names_in_a_repository_cannot_lead_a_browser_elsewhere() {
     }
 }
 
-/// Sends a request as the administrator, without normalising the address.
+/// Sends a request as the administrator, without normalizing the URL.
 #[track_caller]
 fn get(server: &Server, url: &str) -> Reply {
     let mut raw = Raw::connect(server);

@@ -1,4 +1,4 @@
-//! The question that waits for its answer: `GET /subclusters?wait=SECONDS`.
+//! Long polls: `GET /subclusters?wait=SECONDS`.
 
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use crate::fixture::{Raw, Reply, Server, TIMEOUT, authorization, eventually, suc
 const GET_LIVEZ: &str = "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
 
 #[test]
-fn it_is_answered_when_a_commit_comes() {
+fn long_poll_returns_when_a_commit_arrives() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let mut waiting = Waiting::for_news_of(&server, "?name=default");
@@ -22,13 +22,13 @@ fn it_is_answered_when_a_commit_comes() {
 }
 
 #[test]
-fn what_changes_elsewhere_does_not_wake_it() {
+fn long_poll_ignores_unrelated_changes() {
     let server = Server::start();
     let (global, default) = (server.git().clone_of("global"), server.git().clone_of("default"));
     let mut waiting = Waiting::for_news_of(&server, "?name=default");
     global.push_file("a.conf", "a\n");
     succeeds(default.git(&["push", "--quiet", "origin", "boot:topic"]));
-    // The request wakes up for the other branch, and not for the other subcluster.
+    // The poll wakes up for the other branch, but not for the other subcluster.
     server.wait_for_log_times("waits for news", 2);
     assert_eq!(server.log().matches("waits for news").count(), 2);
     assert!(!waiting.is_answered());
@@ -37,7 +37,7 @@ fn what_changes_elsewhere_does_not_wake_it() {
 }
 
 #[test]
-fn it_waits_for_each_of_those_that_are_named_and_for_all_without_names() {
+fn long_poll_watches_the_named_subclusters_or_all_by_default() {
     let server = Server::start();
     for (query, subcluster) in [
         ("?name=default&name=global", "default"),
@@ -52,7 +52,7 @@ fn it_waits_for_each_of_those_that_are_named_and_for_all_without_names() {
 }
 
 #[test]
-fn a_subcluster_that_is_made_is_news_for_those_who_ask_for_all() {
+fn long_poll_for_all_subclusters_returns_when_one_is_created() {
     let server = Server::start();
     let mut waiting = Waiting::for_news_of(&server, "");
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
@@ -60,7 +60,7 @@ fn a_subcluster_that_is_made_is_news_for_those_who_ask_for_all() {
 }
 
 #[test]
-fn a_subcluster_that_is_taken_away_ends_the_waiting_for_it() {
+fn long_poll_fails_when_its_subcluster_is_removed() {
     let server = Server::start();
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
     let mut waiting = Waiting::for_news_of(&server, "?name=west");
@@ -71,16 +71,16 @@ fn a_subcluster_that_is_taken_away_ends_the_waiting_for_it() {
 }
 
 #[test]
-fn an_order_of_an_administrator_is_news() {
+fn long_poll_returns_when_a_conflict_begins() {
     let server = Server::start();
     let mut waiting = Waiting::for_news_of(&server, "?name=default");
     assert_eq!(server.curl("/subclusters/default/conflict").method("PUT").status, 200);
     assert_eq!(waiting.answer().json()[0]["conflict"], true);
 }
 
-/// A question may name many tags. The server keeps the one that matched while the question waits.
+/// A poll may list several tags, but the server waits only on the one that matched.
 #[test]
-fn of_the_tags_that_it_names_the_present_one_counts() {
+fn long_poll_waits_only_on_the_matching_tag() {
     let server = Server::start();
     let conflict = |method| {
         assert_eq!(server.curl("/subclusters/default/conflict").method(method).status, 200);
@@ -95,7 +95,7 @@ fn of_the_tags_that_it_names_the_present_one_counts() {
 }
 
 #[test]
-fn when_the_time_is_over_nothing_was_new() {
+fn long_poll_returns_304_on_timeout() {
     let server = Server::start();
     let known = etag(&server, "");
     let asked = Instant::now();
@@ -105,7 +105,7 @@ fn when_the_time_is_over_nothing_was_new() {
 }
 
 #[test]
-fn nobody_waits_who_does_not_ask_to_or_knows_something_else() {
+fn poll_returns_immediately_without_wait_or_with_a_stale_tag() {
     let server = Server::start();
     let known = etag(&server, "");
     let asked = Instant::now();
@@ -119,17 +119,17 @@ fn nobody_waits_who_does_not_ask_to_or_knows_something_else() {
 }
 
 #[test]
-fn a_time_that_is_none_is_refused() {
+fn invalid_wait_is_rejected() {
     let server = Server::start();
     for wait in ["", "x", "-1", "1.5", "99999999999", "1s"] {
         let reply = ask(&server, &format!("?wait={wait}"), "\"old\"");
         assert_eq!(reply.status, 400, "{wait}");
-        assert!(reply.text().contains("wait= takes a number of seconds"), "{}", reply.text());
+        assert!(reply.text().contains("invalid wait= parameter"), "{}", reply.text());
     }
 }
 
 #[test]
-fn those_who_wait_are_answered_when_the_server_stops() {
+fn long_polls_return_at_shutdown() {
     for version in ["--http1.1", "--http2"] {
         let mut server = Server::start();
         let known = etag(&server, "");
@@ -141,12 +141,12 @@ fn those_who_wait_are_answered_when_the_server_stops() {
         assert!(server.stop().success());
         assert!(told.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", told.elapsed());
         assert_eq!(reply_of(child).status, 304, "{version}");
-        assert!(!server.log().contains("were cut"), "{}", server.log());
+        assert!(!server.log().contains("that were still open"), "{}", server.log());
     }
 }
 
 #[test]
-fn a_connection_is_told_that_it_ends_with_the_answer() {
+fn response_at_shutdown_has_connection_close() {
     let server = Server::start();
     let mut waiting = Waiting::for_news_of(&server, "");
     server.signal(Signal::SIGTERM);
@@ -155,7 +155,7 @@ fn a_connection_is_told_that_it_ends_with_the_answer() {
 }
 
 #[test]
-fn a_connection_waits_again_and_again() {
+fn connection_can_long_poll_repeatedly() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let mut waiting = Waiting::for_news_of(&server, "?name=default");
@@ -168,7 +168,7 @@ fn a_connection_waits_again_and_again() {
 }
 
 #[test]
-fn a_request_that_is_sent_during_the_wait_is_answered_after_it() {
+fn request_sent_during_a_long_poll_is_served_afterwards() {
     let server = Server::start();
     let mut waiting = Waiting::for_news_of(&server, "?name=default");
     waiting.client.send(GET_LIVEZ);
@@ -178,7 +178,7 @@ fn a_request_that_is_sent_during_the_wait_is_answered_after_it() {
 }
 
 #[test]
-fn a_request_that_is_sent_together_with_the_question_is_not_left_without_a_word() {
+fn request_pipelined_with_a_long_poll_closes_the_connection() {
     let server = Server::start();
     let mut client = Raw::connect(&server);
     client.send(short_question(&server, "HTTP/1.1", "") + GET_LIVEZ);
@@ -188,7 +188,7 @@ fn a_request_that_is_sent_together_with_the_question_is_not_left_without_a_word(
 }
 
 #[test]
-fn a_connection_that_is_for_one_request_ends_after_the_wait() {
+fn single_request_connection_closes_after_the_long_poll() {
     let server = Server::start();
     for (version, header) in [("HTTP/1.0", ""), ("HTTP/1.1", "connection: te, close\r\n")] {
         let (mut client, asked) = (Raw::connect(&server), Instant::now());
@@ -199,7 +199,7 @@ fn a_connection_that_is_for_one_request_ends_after_the_wait() {
 }
 
 #[test]
-fn the_body_of_a_question_is_not_taken_for_the_next_request() {
+fn long_poll_body_is_not_parsed_as_the_next_request() {
     let server = Server::start();
     let mut client = Raw::connect(&server);
     let length = format!("content-length: {}\r\n", GET_LIVEZ.len());
@@ -211,7 +211,7 @@ fn the_body_of_a_question_is_not_taken_for_the_next_request() {
 }
 
 #[test]
-fn an_idle_connection_that_has_waited_does_not_hold_the_end_up() {
+fn idle_parked_connection_does_not_delay_shutdown() {
     let mut server = Server::start();
     let mut client = Raw::connect(&server);
     client.send(short_question(&server, "HTTP/1.1", ""));
@@ -222,7 +222,7 @@ fn an_idle_connection_that_has_waited_does_not_hold_the_end_up() {
 }
 
 #[test]
-fn a_client_that_goes_away_is_not_waited_for() {
+fn long_poll_is_canceled_when_the_client_disconnects() {
     let server = Server::start();
     let waiting = Waiting::for_news_of(&server, "");
     let is_counted = |count: usize| {
@@ -231,10 +231,10 @@ fn a_client_that_goes_away_is_not_waited_for() {
     };
     assert!(is_counted(1));
     drop(waiting);
-    eventually("nobody waits", || is_counted(0));
+    eventually("no long poll is open", || is_counted(0));
 }
 
-/// A question that waits for a second.
+/// A long poll with a timeout of one second.
 fn short_question(server: &Server, version: &str, headers: &str) -> String {
     format!(
         "GET /subclusters?wait=1 {version}\r\nhost: localhost\r\n{}{headers}if-none-match: {}\r\n\r\n",
@@ -243,7 +243,7 @@ fn short_question(server: &Server, version: &str, headers: &str) -> String {
     )
 }
 
-/// A question that the server has not answered yet.
+/// A long poll in progress.
 struct Waiting<'a> {
     server: &'a Server,
     client: Raw,
@@ -260,7 +260,7 @@ impl<'a> Waiting<'a> {
         waiting
     }
 
-    /// Returns when the server waits.
+    /// Sends a long poll, and returns once the server is waiting on it.
     #[track_caller]
     fn ask_again(&mut self, known: &str) {
         let before = self.server.log().matches("waits for news").count();
@@ -280,7 +280,7 @@ impl<'a> Waiting<'a> {
 
     #[track_caller]
     fn answer(&mut self) -> Reply {
-        self.client.reply().expect("the connection ended")
+        self.client.reply().expect("connection closed")
     }
 }
 
@@ -300,7 +300,7 @@ fn reply_of(child: Child) -> Reply {
 }
 
 #[test]
-fn a_name_that_is_repeated_counts_once_and_too_many_are_refused() {
+fn repeated_names_count_once_and_too_many_are_rejected() {
     let server = Server::start();
     let repeated = server.curl(&format!("/subclusters?{}", "name=default&".repeat(600))).send();
     assert_eq!(repeated.json().as_array().unwrap().len(), 1);
@@ -309,6 +309,9 @@ fn a_name_that_is_repeated_counts_once_and_too_many_are_refused() {
     for accepted in ["application/json", "text/event-stream"] {
         let reply = server.curl(&many).header(&format!("Accept: {accepted}")).send();
         assert_eq!(reply.status, 400, "{reply:?}");
-        assert!(reply.text().contains("may name 64 subclusters at the most"), "{reply:?}");
+        assert!(
+            reply.text().contains("too many subclusters in one request (the limit is 64)"),
+            "{reply:?}"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! A thousand nodes that wait: what they cost, and how soon all of them are told.
+//! The memory cost and notification latency of a thousand long polls.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -7,18 +7,18 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 use crate::fixture::{Herd, Options, Raw, Server, authorization, eventually, setting};
 
-/// Nodes, unless somebody sets another number.
+/// The default number of nodes.
 const NODES: u64 = 1000;
-/// Ten times what is aimed at.
+/// Ten times the target latency.
 const TOLD_WITHIN: Duration = Duration::from_secs(1);
 
 #[test]
-fn a_thousand_waiting_nodes_are_cheap_and_all_told_at_once() {
+fn thousand_long_polls_use_little_memory_and_return_promptly() {
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, most, most).unwrap();
     let nodes = setting("NODES").unwrap_or(NODES);
-    // 250 MB for ten thousand, of which 20 for the program itself, whose pages are not counted here:
-    // they are the system's to take back, and larger in a build for tests.
+    // The target is 250 MB for 10,000 nodes, including 20 MB for the executable. Its pages are not counted here,
+    // because they are reclaimable and larger in a test build.
     let limit = (5_000_000 + nodes * 20_000) / 1024;
     let server = Server::with(Options { level: Some(4), ..Options::default() });
     let mut herd = Herd::connect(&server, nodes as usize);
@@ -27,7 +27,7 @@ fn a_thousand_waiting_nodes_are_cheap_and_all_told_at_once() {
         let known = etag(&server);
         herd.poll(&server, "?name=default&name=global&wait=300", &known);
         settle(&server);
-        // Free memory goes back to the system every few seconds.
+        // Freed memory is returned to the system every few seconds.
         eventually(&format!("{nodes} waiting nodes take less than {limit} kB"), || {
             memory(&server) < limit
         });
@@ -39,23 +39,23 @@ fn a_thousand_waiting_nodes_are_cheap_and_all_told_at_once() {
         });
         let most = late(&told, acknowledged);
         println!(
-            "round {round}: {nodes} nodes, {idle} kB while they wait, {} kB after; 99 % told \
-             {:?} after the change was sent, {most:?} after it was acknowledged",
+            "round {round}: {nodes} nodes, {idle} kB while waiting, {} kB after; 99 % notified {:?} after \
+             the change was sent, {most:?} after it was acknowledged",
             memory(&server),
             late(&told, sent),
         );
-        assert!(most < TOLD_WITHIN, "told after {most:?}");
+        assert!(most < TOLD_WITHIN, "notified after {most:?}");
     }
 }
 
-/// When 99 of 100 had been told.
+/// The 99th percentile of the latencies.
 fn late(told: &[Instant], since: Instant) -> Duration {
     let mut times: Vec<_> = told.iter().map(|at| at.saturating_duration_since(since)).collect();
     times.sort();
     times[times.len() * 99 / 100]
 }
 
-/// Changes where the subcluster default stands.
+/// Toggles the CONFLICT state of subcluster `default`.
 struct Orders {
     client: Raw,
     authorization: String,
@@ -68,7 +68,7 @@ impl Orders {
         Self { client, authorization, is_conflict: false }
     }
 
-    /// Returns when the change was acknowledged.
+    /// Returns the time at which the change was acknowledged.
     fn change(&mut self) -> Instant {
         self.is_conflict ^= true;
         let method = if self.is_conflict { "PUT" } else { "DELETE" };
@@ -81,17 +81,17 @@ impl Orders {
     }
 }
 
-/// Returns when the server has nothing to do any more.
+/// Waits until the server is idle.
 fn settle(server: &Server) {
     let mut before = busy(server);
-    eventually("the server has nothing to do", || {
+    eventually("the server is idle", || {
         std::thread::sleep(Duration::from_millis(100));
         let now = busy(server);
         std::mem::replace(&mut before, now) == now
     });
 }
 
-/// How long it has worked, in ticks.
+/// The server's CPU time, in ticks.
 fn busy(server: &Server) -> u64 {
     let stat = fs::read_to_string(format!("/proc/{}/stat", server.pid())).unwrap();
     let fields: Vec<&str> = stat.rsplit_once(") ").unwrap().1.split(' ').collect();

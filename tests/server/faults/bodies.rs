@@ -1,4 +1,4 @@
-//! Fault 3: encodings of request bodies.
+//! Pitfall 3: encodings of request bodies.
 
 use std::process::Output;
 
@@ -6,7 +6,7 @@ use crate::fixture::post::{fetch_v2, lines, push_body};
 use crate::fixture::{Clone, Raw, Server, authorization, pack, run_with_input, succeeds, text};
 
 #[test]
-fn fault_3_git_gzips_long_fetches() {
+fn pitfall_3_git_gzips_long_fetches() {
     let server = Server::start();
     for git in server.gits(&["0", "2"]) {
         let (one, other) = (git.clone_of("default"), git.clone_of("default"));
@@ -18,8 +18,7 @@ fn fault_3_git_gzips_long_fetches() {
     }
 }
 
-/// A hundred commits that only this clone has, made by one process. They are newer than what both
-/// have, so that git names them first.
+/// Creates a hundred local commits with one process. They are newer than the shared ones, so git lists them first.
 fn commit_often(clone: &Clone) {
     let commit = |number: usize| {
         let from = if number == 0 { "from refs/heads/boot^0\n" } else { "" };
@@ -32,7 +31,7 @@ fn commit_often(clone: &Clone) {
 }
 
 #[test]
-fn fault_3_git_sends_large_pushes_without_a_length_after_a_probe() {
+fn pitfall_3_git_sends_large_pushes_chunked_after_a_probe() {
     let server = Server::start();
     for git in server.gits(&["2"]) {
         let clone = git.option("http.version=HTTP/1.1").clone_of("default");
@@ -41,14 +40,14 @@ fn fault_3_git_sends_large_pushes_without_a_length_after_a_probe() {
         clone.write("large", &noise);
         let commit = clone.commit("Large");
         let said = traced(&clone, &["push"]).to_lowercase();
-        assert!(said.contains("transfer-encoding: chunked"), "git told a length");
+        assert!(said.contains("transfer-encoding: chunked"), "git sent a length");
         assert!(said.contains("content-length: 4\n"), "git did not probe");
         assert_eq!(server.git().clone_of("default").rev("HEAD"), commit);
     }
 }
 
 #[test]
-fn fault_3_bodies_come_gzipped_and_chunked_in_every_combination() {
+fn pitfall_3_every_combination_of_gzip_and_chunking_is_accepted() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
     let fetch = fetch_v2([format!("want {head}"), "done".into()]);
@@ -60,7 +59,7 @@ fn fault_3_bodies_come_gzipped_and_chunked_in_every_combination() {
             let name = format!("refs/heads/x{number}{gzip}");
             let reply = send(&server, "receive-pack", &push(&name), framing, gzip);
             assert!(reply.contains(&format!("ok {name}")), "{framing:?} {gzip}: {reply}");
-            // The request with which git checks its password.
+            // The probe with which git checks its credentials.
             for service in ["upload-pack", "receive-pack"] {
                 assert_eq!(send(&server, service, b"0000", framing, gzip), "", "{service}");
             }
@@ -69,7 +68,7 @@ fn fault_3_bodies_come_gzipped_and_chunked_in_every_combination() {
 }
 
 #[test]
-fn fault_3_who_waits_for_leave_to_send_gets_it_or_the_answer() {
+fn pitfall_3_expect_100_continue_gets_100_or_the_final_response() {
     let server = Server::start();
     let body = lines(["command=ls-refs"], "0000");
     let head = format!(
@@ -96,7 +95,7 @@ enum Framing {
     Chunks,
 }
 
-/// Sends a body, and returns the body of the answer.
+/// Sends a body, and returns the response body.
 #[track_caller]
 fn send(server: &Server, service: &str, body: &[u8], framing: Framing, gzip: bool) -> String {
     let body = if gzip { pack::gzip(body) } else { body.to_owned() };

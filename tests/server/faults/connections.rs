@@ -1,4 +1,4 @@
-//! Faults 11 and 12: the beginning and the end of connections.
+//! Pitfalls 11 and 12: opening and closing connections.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -10,10 +10,10 @@ use nix::sys::signal::Signal;
 use crate::fixture::{Options, Raw, Server, TIMEOUT, authorization, frame, shortened};
 
 #[test]
-fn fault_11_who_does_not_finish_a_handshake_stops_nobody_and_is_let_go() {
+fn pitfall_11_stalled_handshakes_time_out_and_block_nobody() {
     let environment = shortened("HANDSHAKE_TIMEOUT", std::time::Duration::from_secs(6));
     let server = Server::with(Options { environment, ..Options::default() });
-    // Nothing, a part of a handshake, and bytes that are no handshake.
+    // No data, or an incomplete handshake.
     let beginnings: [&[u8]; 4] = [b"", b"\x16", b"\x16\x03\x01\x02\x00\x01\x00", b"\x16\x03\x01"];
     let silent: Vec<TcpStream> = (0..300)
         .map(|number| {
@@ -26,15 +26,15 @@ fn fault_11_who_does_not_finish_a_handshake_stops_nobody_and_is_let_go() {
     let clone = server.git().clone_of("default");
     clone.push_file("default/a.conf", "a\n");
     let waiting = silent.iter().filter(|socket| is_open(socket)).count();
-    assert!(waiting > 0, "all were let go before anybody else was served");
+    assert!(waiting > 0, "all handshakes timed out before another client was served");
     for mut socket in silent {
-        // This returns when the connection ends, and fails if that takes too long.
+        // This returns when the connection closes, and fails if that takes too long.
         let mut rest = Vec::new();
         if let Err(error) = socket.read_to_end(&mut rest) {
             assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
         }
     }
-    assert!(server.log().contains("took too long"), "{}", server.log());
+    assert!(server.log().contains("TLS handshake with 127.0.0.1 timed out"), "{}", server.log());
 }
 
 fn is_open(socket: &TcpStream) -> bool {
@@ -45,7 +45,7 @@ fn is_open(socket: &TcpStream) -> bool {
 }
 
 #[test]
-fn fault_12_what_is_asked_on_a_connection_just_accepted_is_answered() {
+fn pitfall_12_request_on_an_open_connection_is_served_during_shutdown() {
     let mut server = Server::start();
     let mut fresh: Vec<Raw> = (0..4).map(|_| Raw::connect(&server)).collect();
     let mut used: Vec<Raw> = (0..4).map(|_| Raw::connect(&server)).collect();
@@ -64,17 +64,17 @@ fn fault_12_what_is_asked_on_a_connection_just_accepted_is_answered() {
     multiplexed.iter_mut().for_each(|raw| raw.send(&stream));
     fresh.iter_mut().chain(&mut used).for_each(assert_is_answered);
     for raw in &mut multiplexed {
-        assert!(raw.take_until(b"# ecelerity.conf").is_some(), "closed without an answer");
+        assert!(raw.take_until(b"# ecelerity.conf").is_some(), "closed without a response");
     }
     drop(multiplexed);
     assert!(server.wait().success());
 }
 
 #[test]
-fn fault_12_who_waits_to_be_accepted_when_the_server_stops_is_answered() {
+fn pitfall_12_backlog_is_served_during_shutdown() {
     let mut server = Server::start();
     let request = request(&server);
-    // A stopped process accepts nothing, but the system completes the connections.
+    // A stopped process accepts nothing, but the kernel still completes the connections.
     server.signal(Signal::SIGSTOP);
     let waiting: Vec<TcpStream> =
         (0..20).map(|_| TcpStream::connect(server.address).unwrap()).collect();
@@ -89,7 +89,7 @@ fn fault_12_who_waits_to_be_accepted_when_the_server_stops_is_answered() {
 }
 
 #[test]
-fn fault_12_nobody_who_was_let_in_while_the_server_stops_is_dropped() {
+fn pitfall_12_no_accepted_connection_is_dropped_during_shutdown() {
     let mut server = Server::start();
     let request = request(&server);
     let under_way = Barrier::new(9);
@@ -114,8 +114,7 @@ fn ask_once(server: &Server, request: &str) {
     assert_is_answered(&mut raw);
 }
 
-/// Asks on one new connection after the other until there are no more. Returns how many were let
-/// in and not answered.
+/// Sends requests on new connections until connecting fails. Returns how many were accepted but got no response.
 fn ask_until_the_end(server: &Server, request: &str) -> usize {
     let mut dropped = 0;
     while let Ok(mut raw) = Raw::try_connect(server, b"http/1.1") {
@@ -135,6 +134,6 @@ fn request(server: &Server) -> String {
 
 #[track_caller]
 fn assert_is_answered(raw: &mut Raw) {
-    let reply = raw.reply().expect("the connection was closed without an answer");
+    let reply = raw.reply().expect("the connection was closed without a response");
     assert!(reply.status == 200 && reply.text().starts_with("# ecelerity.conf"));
 }

@@ -1,4 +1,4 @@
-//! Faults 1, 2, 4 and 5: answers to clones and fetches.
+//! Pitfalls 1, 2, 4 and 5: responses to clones and fetches.
 
 use std::fs;
 
@@ -6,7 +6,7 @@ use crate::fixture::post::{fetch_v2, line, lines, packets, post};
 use crate::fixture::{Clone, Curl, Reply, Server, fails, succeeds};
 
 #[test]
-fn fault_1_packets_are_large_and_never_gzipped() {
+fn pitfall_1_packets_are_large_and_never_gzipped() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let mut noise = vec![0; 4 << 20];
@@ -27,7 +27,7 @@ fn fault_1_packets_are_large_and_never_gzipped() {
     }
 }
 
-/// The pieces in which an answer was written (RFC 9112, section 7.1).
+/// The chunks of a response (RFC 9112, section 7.1).
 fn chunks(mut body: &[u8]) -> Vec<&[u8]> {
     let mut chunks = Vec::new();
     loop {
@@ -42,7 +42,7 @@ fn chunks(mut body: &[u8]) -> Vec<&[u8]> {
 }
 
 #[test]
-fn fault_2_what_is_not_there_is_told_within_the_protocol() {
+fn pitfall_2_missing_object_is_reported_within_the_protocol() {
     let server = Server::start();
     let unknown = "1".repeat(40);
     for git in server.gits(&["0", "1", "2"]) {
@@ -53,7 +53,7 @@ fn fault_2_what_is_not_there_is_told_within_the_protocol() {
 }
 
 #[test]
-fn fault_2_what_is_malformed_is_told_by_the_status() {
+fn pitfall_2_malformed_request_is_reported_by_the_status() {
     let server = Server::start();
     for version in ["0", "1", "2"] {
         let reply = post(upload_pack(&server, version), TYPE, "0032want");
@@ -63,11 +63,11 @@ fn fault_2_what_is_malformed_is_told_by_the_status() {
 }
 
 #[test]
-fn fault_2_a_damaged_repository_gives_an_error_and_never_half_a_pack() {
+fn pitfall_2_damaged_repository_returns_an_error_instead_of_a_partial_pack() {
     let server = Server::start();
     server.unpack("default");
     let server = server.restart();
-    // Nobody has cloned it yet: a pack that has been made could still be sent.
+    // It must not have been cloned yet, or the server could send a cached pack.
     let [head, file] = ["boot", "boot:default/ecelerity.conf"]
         .map(|name| server.bare("default", &["rev-parse", name]).trim().to_owned());
     let object = server.object("default", &file);
@@ -79,14 +79,14 @@ fn fault_2_a_damaged_repository_gives_an_error_and_never_half_a_pack() {
     }
     let reply = fetch(&server, &head);
     assert_eq!(reply.status, 500);
-    assert!(reply.text().contains("its log tells"), "{}", reply.text());
-    assert!(server.log().contains(&file), "the log does not tell which object is missing");
+    assert!(reply.text().contains("journalctl -u ecconfigd"), "{}", reply.text());
+    assert!(server.log().contains(&file), "the log does not name the missing object");
     fs::rename(&kept, &object).unwrap();
     assert_eq!(fetch(&server, &head).status, 200);
 }
 
 #[test]
-fn fault_4_there_is_exactly_one_nak() {
+fn pitfall_4_exactly_one_nak_is_sent() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
     let unknown = |n: usize| format!("have {n:040x}");
@@ -106,7 +106,7 @@ fn fault_4_there_is_exactly_one_nak() {
 }
 
 #[test]
-fn fault_5_merges_are_fetched_with_all_their_parents() {
+fn pitfall_5_merges_are_fetched_with_all_their_parents() {
     let server = Server::start();
     for git in server.gits(&["0", "2"]) {
         let (old, clone) = (git.clone_of("default"), git.clone_of("default"));
@@ -134,7 +134,7 @@ fn merge(clone: &Clone) {
 }
 
 #[test]
-fn fault_5_annotated_tags_can_be_wanted() {
+fn pitfall_5_annotated_tags_can_be_wanted() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.commit("Tagged");
@@ -153,7 +153,7 @@ fn fault_5_annotated_tags_can_be_wanted() {
 }
 
 #[test]
-fn fault_5_who_has_nothing_in_common_and_is_not_done_is_told_so() {
+fn pitfall_5_negotiation_without_common_commits_gets_a_nak() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
     let want = lines([format!("want {head} multi_ack_detailed side-band-64k no-done")], "0000");

@@ -1,4 +1,4 @@
-//! Fault 13: headers.
+//! Pitfall 13: headers.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,7 +7,7 @@ use headers::{Date, HeaderMap, HeaderMapExt, HeaderValue};
 use crate::fixture::post::{post, request_type};
 use crate::fixture::{Reply, Server, eventually};
 
-/// One address for each kind of route.
+/// One URL for each kind of route.
 const PATHS: [&str; 7] = [
     "/livez",
     "/config/",
@@ -19,14 +19,14 @@ const PATHS: [&str; 7] = [
 ];
 
 #[test]
-fn fault_13_every_answer_has_a_date() {
+fn pitfall_13_every_response_has_a_date() {
     let server = Server::start();
     for http in ["--http1.1", "--http2"] {
         for path in PATHS.into_iter().chain(["/nowhere", "/config/default/boot/nowhere"]) {
             let reply = server.curl(path).args([http]).send();
             let mut headers = HeaderMap::new();
             headers.insert("date", HeaderValue::from_str(reply.header("date").unwrap()).unwrap());
-            let date: SystemTime = headers.typed_get::<Date>().expect("a date of HTTP").into();
+            let date: SystemTime = headers.typed_get::<Date>().expect("an HTTP date").into();
             let age = date.elapsed().unwrap_or_default();
             assert!(age < Duration::from_secs(600), "{path}: {reply:?}");
             assert!(reply.header("date").unwrap().ends_with(" GMT"));
@@ -35,7 +35,7 @@ fn fault_13_every_answer_has_a_date() {
 }
 
 #[test]
-fn fault_13_nothing_that_needed_a_password_is_kept_by_caches() {
+fn pitfall_13_authenticated_responses_are_not_cacheable() {
     let server = Server::start();
     for path in PATHS.into_iter().chain(["/nowhere", "/config/default", "/config/nowhere/"]) {
         let reply = server.curl(path).send();
@@ -50,7 +50,7 @@ fn fault_13_nothing_that_needed_a_password_is_kept_by_caches() {
 }
 
 #[test]
-fn fault_13_who_is_unknown_is_told_how_to_say_who_it_is() {
+fn pitfall_13_unauthenticated_requests_get_a_challenge() {
     let server = Server::start();
     let check = |reply: Reply| {
         let challenge = reply.header("www-authenticate").unwrap_or_default();
@@ -68,7 +68,7 @@ fn fault_13_who_is_unknown_is_told_how_to_say_who_it_is() {
 }
 
 #[test]
-fn fault_13_who_may_not_is_told_so() {
+fn pitfall_13_unauthorized_pushes_get_403() {
     let server = Server::start();
     let output = server.ecconfigd(
         &["passwd", "--create", "--force", "--role", "reader", "jane"],
@@ -87,7 +87,7 @@ fn fault_13_who_may_not_is_told_so() {
 }
 
 #[test]
-fn fault_13_another_content_type_is_not_taken() {
+fn pitfall_13_wrong_content_type_is_rejected() {
     let server = Server::start();
     for (service, other) in [("upload-pack", "receive-pack"), ("receive-pack", "upload-pack")] {
         let path = format!("/config/default/git-{service}");
@@ -109,7 +109,7 @@ fn fault_13_another_content_type_is_not_taken() {
 }
 
 #[test]
-fn fault_13_another_method_is_told_the_right_one() {
+fn pitfall_13_wrong_method_gets_an_allow_header() {
     let server = Server::start();
     let send = |method: &str, path: &str| server.curl(path).args(["--request", method]).send();
     for path in &PATHS[1..] {
@@ -127,7 +127,7 @@ fn fault_13_another_method_is_told_the_right_one() {
 }
 
 #[test]
-fn fault_13_head_is_get_without_the_body() {
+fn pitfall_13_head_is_get_without_the_body() {
     let server = Server::start();
     for http in ["--http1.1", "--http2"] {
         for path in PATHS.into_iter().chain(["/config/default/boot/nowhere"]) {
@@ -147,7 +147,7 @@ fn fault_13_head_is_get_without_the_body() {
 }
 
 #[test]
-fn fault_13_gits_answers_have_gits_content_types() {
+fn pitfall_13_git_responses_have_git_content_types() {
     let server = Server::start();
     for service in ["upload-pack", "receive-pack"] {
         let path = format!("/config/default/info/refs?service=git-{service}");
