@@ -1,4 +1,4 @@
-//! Faults 9 and 10: expensive requests, and requests with too many items.
+//! Pitfalls 9 and 10: expensive requests, and requests with too many items.
 
 use std::io::Write;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,11 +8,10 @@ use crate::fixture::post::{fetch_v2, line, lines, post, push_body, request_type}
 use crate::fixture::{Clone, Curl, Raw, Reply, Server, authorization, frame, succeeds};
 
 #[test]
-fn fault_9_packs_that_are_built_keep_nobody_else_waiting() {
+fn pitfall_9_building_packs_does_not_block_other_requests() {
     let server = Server::start();
     let head = laborious(&server);
-    // A request that had to wait for a place among the packs would wait until most of these are
-    // done.
+    // A request that needed a pack worker would have to wait until most of these are done.
     let mut waiting: Vec<Raw> = (0..40).map(|_| ask_for_pack(&server, &head)).collect();
     for path in [
         "/config/default/info/refs?service=git-upload-pack",
@@ -27,12 +26,12 @@ fn fault_9_packs_that_are_built_keep_nobody_else_waiting() {
     let git = server.git();
     assert!(succeeds(git.run(&["ls-remote", &git.url("default")])).contains(&head));
     let done = waiting.iter_mut().filter_map(|raw| raw.has_unread_data().then_some(())).count();
-    assert!(done < 20, "others were answered when {done} packs of 40 were done");
+    assert!(done < 20, "other requests only completed after {done} of 40 packs");
 }
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
-fn fault_10_more_work_than_can_wait_is_told_to_come_again() {
+fn pitfall_10_full_queue_returns_503_with_retry_after() {
     let server = Server::start();
     let head = laborious(&server);
     let authorization = authorization(&server, "admin");
@@ -42,7 +41,7 @@ fn fault_10_more_work_than_can_wait_is_told_to_come_again() {
     let request = |n: u32| {
         [frame::open(2 * n + 1, &post), frame::last_data(2 * n + 1, &unlike_others(&head))].concat()
     };
-    // 1024 requests may wait. They fill the queue before the last of the next ones come.
+    // The queue holds 1024 requests. These fill it before the last of the following requests arrives.
     let _waiting: Vec<Raw> = (0..16)
         .map(|_| {
             let mut raw = Raw::connect_http2(&server);
@@ -55,12 +54,12 @@ fn fault_10_more_work_than_can_wait_is_told_to_come_again() {
     let reply = more.last_mut().unwrap().reply().unwrap();
     assert_eq!((reply.status, reply.header("retry-after")), (503, Some("5")));
     assert!(reply.text().contains("busy"), "{reply:?}");
-    // Only requests for packs are refused.
+    // Only requests for packs are rejected.
     assert_eq!(server.curl("/config/default/boot/default/ecelerity.conf").send().status, 200);
 }
 
 #[test]
-fn fault_10_numbers_in_a_fetch_are_limited() {
+fn pitfall_10_item_counts_in_a_fetch_are_limited() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
     let many = |what: &str, count: usize| -> Vec<String> {
@@ -81,7 +80,7 @@ fn fault_10_numbers_in_a_fetch_are_limited() {
         for (version, body) in [("0", v0), ("2", fetch_v2(&arguments))] {
             let curl = server.curl("/config/default/git-upload-pack");
             let reply = post(curl.header(&format!("Git-Protocol: version={version}")), TYPE, body);
-            // git shows such a line to the person, and hides the text beside another status.
+            // git displays an `ERR` line, but hides the body of an HTTP error.
             assert_eq!(reply.status, 200, "{what} {version}: {reply:?}");
             let told = format!("ERR too-large: too many {what} in one request");
             assert!(reply.text()[4..].starts_with(&told), "{reply:?}");
@@ -91,7 +90,7 @@ fn fault_10_numbers_in_a_fetch_are_limited() {
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
-fn fault_10_numbers_in_a_push_are_limited() {
+fn pitfall_10_item_counts_in_a_push_are_limited() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
     let zero = "0".repeat(40);
@@ -105,7 +104,7 @@ fn fault_10_numbers_in_a_push_are_limited() {
     assert!(reply.text()[4..].starts_with(told), "{reply:?}");
     assert!(reply.text().contains("ng refs/heads/0 unpacker error"));
     assert!(!receive_pack(&server, commands(1_025)).text().contains("too many"));
-    // git itself takes minutes to prepare so many.
+    // git itself takes minutes to prepare this many.
     let new = (0..10_000).map(|n| format!("{zero} {head} refs/tags/{n}\0 report-status"));
     let reply = receive_pack(&server, [lines(new, "0000"), Pack::new().bytes()].concat());
     assert_eq!(reply.text().matches("ok refs/tags/").count(), 10_000);
@@ -114,7 +113,7 @@ fn fault_10_numbers_in_a_push_are_limited() {
 }
 
 #[test]
-fn fault_10_bodies_are_limited() {
+fn pitfall_10_body_sizes_are_limited() {
     let server = Server::start();
     let long = b"0000".repeat((8 << 20) / 4 + 1);
     for framing in ["Expect:", "Transfer-Encoding: chunked"] {
@@ -122,16 +121,16 @@ fn fault_10_bodies_are_limited() {
             let curl = upload_pack(&server).args([http]).header(framing);
             let reply = post(curl, TYPE, &long);
             assert_eq!(reply.status, 200, "{framing} {http}: {reply:?}");
-            let told = "ERR too-large: the request is too large: the limit is 8388608 bytes\n";
+            let told = "ERR too-large: request is too large (the limit is 8388608 bytes)\n";
             assert_eq!(&reply.text()[4..], told);
         }
     }
 }
 
-/// git hides the text beside another status than 200, and prints "Everything up-to-date".
+/// With any status other than 200, git hides the body and prints "Everything up-to-date".
 #[test]
 #[ignore = "sends 2 GiB"]
-fn fault_10_a_push_that_is_too_large_is_told_so_in_its_report() {
+fn pitfall_10_oversized_push_is_rejected_in_its_report() {
     let server = Server::start();
     let (zero, new) = ("0".repeat(40), "1".repeat(40));
     let mut file = tempfile::NamedTempFile::new().unwrap();
@@ -142,7 +141,7 @@ fn fault_10_a_push_that_is_too_large_is_told_so_in_its_report() {
     let sent = curl.header(&content_type).args(["--max-time", "600", "--request", "POST"]);
     let reply = sent.args(["--upload-file".as_ref(), file.path()]).send();
     assert_eq!(reply.status, 200, "{reply:?}");
-    let told = "unpack the request is too large: the limit is 2147483648 bytes";
+    let told = "unpack request is too large (the limit is 2147483648 bytes)";
     assert!(reply.text()[4..].starts_with(told), "{reply:?}");
     assert!(reply.text().contains("ng refs/heads/large unpacker error"), "{reply:?}");
 }
@@ -157,7 +156,7 @@ fn receive_pack(server: &Server, body: Vec<u8>) -> Reply {
     post(server.curl("/config/default/git-receive-pack"), &request_type("receive-pack"), body)
 }
 
-/// Pushes a history from which making a pack takes seconds. Returns the commit.
+/// Pushes a history whose pack takes seconds to build. Returns the commit.
 fn laborious(server: &Server) -> String {
     let clone: Clone = server.git().clone_of("default");
     let mut noise = vec![0; 60 << 10];
@@ -168,15 +167,14 @@ fn laborious(server: &Server) -> String {
     clone.push_file("large/last", "x\n")
 }
 
-/// The request of a clone, with a filter that lets all pass and that nobody else asks for: equal
-/// packs are made once.
+/// A clone request with a unique filter that matches everything, because identical packs are only built once.
 fn unlike_others(head: &str) -> Vec<u8> {
     static NEXT: AtomicUsize = AtomicUsize::new(1 << 20);
     let limit = NEXT.fetch_add(1, Ordering::Relaxed);
     fetch_v2([format!("want {head}"), format!("filter blob:limit={limit}"), "done".into()])
 }
 
-/// Sends such a request without waiting for the answer.
+/// Sends a unique clone request without waiting for the response.
 fn ask_for_pack(server: &Server, head: &str) -> Raw {
     let body = unlike_others(head);
     let mut raw = Raw::connect(server);

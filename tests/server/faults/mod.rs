@@ -1,18 +1,18 @@
-//! The thirteen faults that users of other git servers met. Each has a test whose name begins with
-//! its number; `cargo test --test server fault_` runs them all.
+//! Thirteen pitfalls that users of other git servers have reported. Each has tests whose names start with its number,
+//! and `cargo test --test server pitfall_` runs them all.
 //!
-//!  1. clones slow for want of large packets, or for gzip over packs
-//!  2. success told before the failure was known
-//!  3. gzipped or chunked bodies not understood
-//!  4. version 2 of pushing, a NAK too many, a report in the wrong band
-//!  5. merges and annotated tags sent by halves, a NAK too few
-//!  6. thin packs refused
-//!  7. objects kept of a push that was refused
-//!  8. updates lost, atomic pushes done by halves
-//!  9. everybody waits for packs that are built
-//! 10. numbers and work without bounds
-//! 11. a slow handshake stops all others
-//! 12. answers dropped at the end
+//!  1. slow clones, caused by small packets or by gzipping packs
+//!  2. success reported before a failure is known
+//!  3. gzipped or chunked bodies not supported
+//!  4. pushes with protocol version 2, an extra NAK, or a report on the wrong band
+//!  5. incomplete merges and annotated tags, or a missing NAK
+//!  6. thin packs rejected
+//!  7. objects of a rejected push left behind
+//!  8. lost updates, and partially applied atomic pushes
+//!  9. building packs blocks other requests
+//! 10. unbounded item counts and work
+//! 11. a slow handshake blocks other clients
+//! 12. responses dropped at shutdown
 //! 13. wrong headers
 
 mod bodies;

@@ -1,4 +1,4 @@
-//! Faults 4, 6, 7 and 8: results of pushes.
+//! Pitfalls 4, 6, 7 and 8: results of pushes.
 
 use std::fs;
 use std::io::Write;
@@ -10,7 +10,7 @@ use crate::fixture::post::{lines, post, push_body, request_type};
 use crate::fixture::{Clone, Raw, Reply, Server, authorization, eventually, fails, succeeds};
 
 #[test]
-fn fault_4_version_2_of_pushing_is_answered_as_version_0() {
+fn pitfall_4_push_with_protocol_version_2_falls_back_to_version_0() {
     let server = Server::start();
     let curl = server.curl("/config/default/info/refs?service=git-receive-pack");
     let reply = curl.header("Git-Protocol: version=2").send();
@@ -27,7 +27,7 @@ fn fault_4_version_2_of_pushing_is_answered_as_version_0() {
 }
 
 #[test]
-fn fault_4_the_report_is_in_a_band_exactly_when_that_is_asked() {
+fn pitfall_4_report_uses_a_side_band_only_if_requested() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
     for (number, (capabilities, form)) in [
@@ -66,7 +66,7 @@ enum Form {
 }
 
 #[test]
-fn fault_6_thin_packs_are_accepted() {
+fn pitfall_6_thin_packs_are_accepted() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let noise: String = (0..4000).map(|line| format!("{}\n", line * 7919 % 4001)).collect();
@@ -86,19 +86,19 @@ fn fault_6_thin_packs_are_accepted() {
 }
 
 #[test]
-fn fault_7_nothing_is_kept_of_a_push_before_it_was_judged() {
+fn pitfall_7_nothing_is_stored_before_a_push_is_validated() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let old = clone.rev("HEAD");
     clone.push_file("default/a.conf", "a\n");
-    // The segment of the change is made a moment after the change.
+    // The segment is written shortly after the change.
     let is_segment = |path: &String| path.contains("ecconfigd-cache/update-");
-    eventually("the segment is there", || kept(&server).iter().any(is_segment));
+    eventually("the segment exists", || kept(&server).iter().any(is_segment));
     let before = kept(&server);
     succeeds(clone.git(&["reset", "--quiet", "--hard", &old]));
     clone.write("default/secret.conf", "never to be kept\n");
     let refused = clone.commit("Refused");
-    // The server has received half of the push and waits for the rest.
+    // The server has received part of the push and is waiting for the rest.
     let pack = pack_of(&clone, &refused, &old, &[]);
     let body = push_body(&old, &refused, "refs/heads/boot", &pack);
     let mut raw = Raw::connect(&server);
@@ -114,7 +114,7 @@ fn fault_7_nothing_is_kept_of_a_push_before_it_was_judged() {
     let reply = raw.reply().unwrap();
     assert!(reply.text().contains("ng refs/heads/boot fetch first"), "{reply:?}");
     assert_eq!(kept(&server), before);
-    // With the right old value, the push is refused for its content.
+    // With the right old value, the push is rejected for its content.
     let said = fails(clone.git(&["push", "--force"]));
     assert!(said.contains("non-fast-forward"), "{said}");
     assert_eq!(kept(&server), before);
@@ -123,7 +123,7 @@ fn fault_7_nothing_is_kept_of_a_push_before_it_was_judged() {
 }
 
 #[test]
-fn fault_8_of_pushes_at_once_from_the_same_commit_one_wins() {
+fn pitfall_8_exactly_one_concurrent_push_from_the_same_commit_wins() {
     let server = Server::start();
     let old = server.git().clone_of("default").rev("HEAD");
     let pushes: Vec<(String, Vec<u8>)> = (0..12)
@@ -151,14 +151,14 @@ fn fault_8_of_pushes_at_once_from_the_same_commit_one_wins() {
 }
 
 #[test]
-fn fault_8_a_value_that_is_not_the_branchs_changes_nothing() {
+fn pitfall_8_wrong_old_value_changes_nothing() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let first = clone.rev("HEAD");
     let second = clone.push_file("default/a.conf", "a\n");
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:topic"]));
     let (zero, none) = ("0".repeat(40), "1".repeat(40));
-    // The first is no fast-forward, the others are; all of them have a wrong old value.
+    // All of these have a wrong old value. The first is also not a fast-forward.
     for (name, old, new) in [
         ("refs/heads/topic", &first, &first),
         ("refs/heads/topic", &none, &second),
@@ -176,7 +176,7 @@ fn fault_8_a_value_that_is_not_the_branchs_changes_nothing() {
 }
 
 #[test]
-fn fault_8_an_atomic_push_with_a_reference_that_cannot_be_written_is_undone() {
+fn pitfall_8_atomic_push_is_rolled_back_if_a_reference_cannot_be_written() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:e"]));
@@ -216,7 +216,7 @@ fn feed(command: &mut std::process::Command, input: &[u8]) -> Output {
     child.wait_with_output().unwrap()
 }
 
-/// All files of the repository and of the spool directory.
+/// All files in the repository and the spool directory.
 fn kept(server: &Server) -> Vec<String> {
     let mut found = Vec::new();
     let mut dirs = vec![server.repository("default"), server.state("tmp")];
