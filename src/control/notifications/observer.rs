@@ -157,11 +157,12 @@ impl Observer {
         });
         let more =
             if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
+        let failure = first.received.report.failure.as_ref();
         let text = format!(
-            "{}{more} failed{}: {}",
-            first.node(),
+            "Update{} failed on node {}{more}: {}",
             with.unwrap_or_default(),
-            first.reason()
+            first.node(),
+            failure.map_or_else(|| first.reason().to_owned(), |failure| failure.reason())
         );
         let nodes = rows.iter().take(MAX_NAMED).map(|row| row.node().to_owned()).collect();
         Some(self.notice(

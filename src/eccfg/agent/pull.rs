@@ -29,10 +29,10 @@ pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
     let older = match mode {
         UpdateMode { allows_older: true, .. } => OlderRevision::Accepted,
         UpdateMode { is_automatic: true, .. } => OlderRevision::AcceptedIfConfirmed,
-        _ => OlderRevision::Refused,
+        _ => OlderRevision::Rejected,
     };
-    let result = match pull_with_failover(OlderRevision::Refused) {
-        Err(error @ Error::Older { .. }) if older != OlderRevision::Refused => {
+    let result = match pull_with_failover(OlderRevision::Rejected) {
+        Err(error @ Error::Older { .. }) if older != OlderRevision::Rejected => {
             pull_with_failover(older).map_err(|retry_error| {
                 if retry_error.is_server_specific() { error } else { retry_error }
             })
@@ -49,7 +49,7 @@ pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
 /// How to treat a revision that is older than the node's.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OlderRevision {
-    Refused,
+    Rejected,
     /// Accepted if a majority of the cluster has nothing newer.
     AcceptedIfConfirmed,
     Accepted,
@@ -70,7 +70,7 @@ fn pull_from(
         }
         _ => newest_heads(update.session, remote, working_copy)?,
     };
-    let accepts_older = older != OlderRevision::Refused;
+    let accepts_older = older != OlderRevision::Rejected;
     let result = update.run(remote, working_copy, heads, accepts_older);
     let has_state_changed = AgentState::load(&working_copy.paths.state) != state_before;
     let has_done_nothing = matches!(
