@@ -159,7 +159,7 @@ pub(super) fn tell(subcluster: &Subcluster, before: &Rollouts, after: &Rollouts)
     };
     let revision = rollout.target.revision;
     if let RolloutState::Stopped(why) = &rollout.state {
-        let back = if rollout.plan.goes_back {
+        let back = if rollout.plan.reverts_on_failure {
             "updated nodes will revert"
         } else {
             "updated nodes keep it"
