@@ -1,4 +1,4 @@
-//! A machine with eccfg, simulated below a root directory of its own.
+//! A machine with eccfg, simulated under its own root directory.
 
 use std::fs::{self, Permissions};
 use std::io::{Read, Write};
@@ -22,9 +22,9 @@ pub struct Machine {
     pub server: String,
     /// The fingerprint of the server's certificate.
     pub fingerprint: String,
-    /// The password of the administrator; empty if eccfg is to run without it.
+    /// The administrator's password. Empty to run eccfg without one.
     pub password: String,
-    /// What the variable EDITOR names, if anything.
+    /// The value of EDITOR, if any.
     pub editor: Option<PathBuf>,
     git: Git,
     _dir: TempDir,
@@ -58,7 +58,7 @@ impl Machine {
         machine
     }
 
-    /// The same for a node of this name.
+    /// Like [`Self::of`], with this node name.
     #[track_caller]
     pub fn named(server: &Server, name: &str) -> Self {
         let machine = Self::new(server);
@@ -67,7 +67,7 @@ impl Machine {
         machine
     }
 
-    /// Takes the key of the node away, as if it had been bootstrapped before nodes had keys.
+    /// Deletes the node's key, as if it had been bootstrapped before nodes had keys.
     #[track_caller]
     pub fn without_key(self) -> Self {
         fs::remove_file(self.etc(".eccfg/key")).unwrap();
@@ -90,13 +90,13 @@ impl Machine {
         command
     }
 
-    /// `eccfg pull` beside a mail server that is down before and after: its reload is this command.
+    /// Runs `eccfg pull` with this reload command, while the mail server fails every health check.
     pub fn pull_while_down(&self, reload: &str) -> Output {
         let mut pull = self.eccfg(&["pull"]);
         pull.env("ECCFG_HEALTH", "false").env("ECCFG_RELOAD", reload).output().unwrap()
     }
 
-    /// Does something while `eccfg watch` runs.
+    /// Runs `work` while `eccfg watch` is running.
     pub fn while_watching(&self, work: impl FnOnce()) {
         let mut watch = self.eccfg(&["watch"]).spawn().unwrap();
         work();
@@ -104,7 +104,7 @@ impl Machine {
         watch.wait().unwrap();
     }
 
-    /// Runs eccfg with arguments that are written as for a shell.
+    /// Runs eccfg with arguments in shell syntax.
     pub fn run(&self, line: &str) -> Output {
         let arguments = shlex::split(line).unwrap();
         self.eccfg(&arguments.iter().map(String::as_str).collect::<Vec<_>>()).output().unwrap()
@@ -127,24 +127,37 @@ impl Machine {
         String::from_utf8(output.stderr).unwrap()
     }
 
-    /// Runs eccfg, which must end with this exit code; returns everything that was printed.
+    /// Runs eccfg, which must fail with this exit code; returns both output streams.
     #[track_caller]
     pub fn fails(&self, code: i32, line: &str) -> String {
         let output = self.run(line);
         assert_eq!(output.status.code(), Some(code), "{line}: {}", text(&output));
         let printed = text(&output);
-        assert!(!output.stderr.is_empty(), "{line}: fails without a word: {printed}");
+        assert!(!output.stderr.is_empty(), "{line}: failed without an error message: {printed}");
         printed
     }
 
-    /// Runs eccfg on a terminal and answers each of these questions; returns the exit code and the
-    /// text on the terminal.
+    /// The STATE column in the output of a command such as `nodes default`.
+    pub fn node_states(&self, line: &str) -> Vec<String> {
+        let table = text(&self.run(line));
+        table.lines().filter_map(|row| Some(row.split_once(" ago  ")?.1.to_owned())).collect()
+    }
+
+    /// The output of `eccfg nodes NAME` for the first node that the server lists.
+    #[track_caller]
+    pub fn node_details(&self) -> String {
+        let nodes: serde_json::Value =
+            serde_json::from_slice(&self.run("nodes --format json").stdout).unwrap();
+        text(&self.run(&format!("nodes {}", nodes[0]["node"].as_str().unwrap())))
+    }
+
+    /// Runs eccfg on a terminal and responds to each prompt; returns the exit code and the text on the terminal.
     #[track_caller]
     pub fn answers(&self, line: &str, answers: &[(&str, &str)]) -> (Option<i32>, String) {
         self.answers_while(line, answers, |_| {})
     }
 
-    /// Does the same, and something else while each of these questions is open.
+    /// The same, but calls `meanwhile` while each prompt is waiting.
     #[track_caller]
     pub fn answers_while(
         &self,
@@ -162,14 +175,13 @@ impl Machine {
         for (question, answer) in answers {
             while !shown.ends_with(question) {
                 let length = screen.read(&mut buffer).unwrap();
-                assert_ne!(length, 0, "{question} is not asked: {shown}");
+                assert_ne!(length, 0, "no prompt {question:?}: {shown}");
                 shown.push_str(&String::from_utf8_lossy(&buffer[..length]));
             }
             if question.starts_with("Password") {
-                // The question is printed a moment before the terminal is told not to echo the
-                // answer.
+                // The prompt appears just before echo is turned off.
                 let terminal = shown.lines().next().unwrap().trim().to_owned();
-                eventually("the terminal is silent", || settings(&terminal).contains(" -echo "));
+                eventually("echo is off", || settings(&terminal).contains(" -echo "));
             }
             meanwhile(question);
             writeln!(keyboard, "{answer}").unwrap();
@@ -203,12 +215,12 @@ impl Machine {
         self.root.join("reloads")
     }
 
-    /// How many times the mail server was told to reload.
+    /// How many times the mail server was reloaded.
     pub fn reloads(&self) -> usize {
         fs::read_to_string(self.reload_file()).unwrap_or_default().lines().count()
     }
 
-    /// Writes a file of the working copy, and the directories above it.
+    /// Writes a file in the working copy, creating its parent directories.
     #[track_caller]
     pub fn write(&self, path: &str, content: impl AsRef<[u8]>) {
         let path = self.conf.join(path);
@@ -274,7 +286,7 @@ impl Machine {
         assert!(!etc.join(".eccfg/conf/pending").exists());
     }
 
-    /// Every file of the working copy except those of git.
+    /// Every file in the working copy, except git's own.
     pub fn files(&self) -> Vec<String> {
         let mut command = Command::new("find");
         command.current_dir(&self.conf).args([".", "!", "-type", "d", "!", "-name", ".git"]);
@@ -284,12 +296,12 @@ impl Machine {
         files
     }
 
-    /// A file of `etc`, such as cluster.boot.
+    /// The path of a file in `etc`, such as cluster.boot.
     pub fn etc(&self, name: &str) -> PathBuf {
         self.conf.parent().unwrap().join(name)
     }
 
-    /// Writes a file of `etc`, and the directories above it.
+    /// Writes a file in `etc`, creating its parent directories.
     #[track_caller]
     pub fn write_etc(&self, name: &str, content: &str) {
         let path = self.etc(name);

@@ -1,7 +1,7 @@
 //! Tests of eccfg with the real server.
 
 #[path = "../server/fixture/mod.rs"]
-#[allow(dead_code, unused_imports, reason = "it is the server's tests' own")]
+#[allow(dead_code, unused_imports, reason = "shared with the server's tests")]
 mod fixture;
 
 mod approvals;
@@ -21,6 +21,7 @@ mod fake_server;
 mod fetch;
 mod first_guess;
 mod going_back;
+mod hints;
 mod ignore_like_git;
 mod interrupted;
 mod logins;

@@ -43,7 +43,7 @@ impl Node {
         self.trust.accept(address, ServerVerification::Fingerprint(certificate)).unwrap();
     }
 
-    /// Connects to this address and logs in with some password.
+    /// Connects to this address with a dummy password.
     #[track_caller]
     pub fn connect_to(&self, address: &Address) -> Remote {
         let mut remote =
@@ -115,7 +115,7 @@ pub fn tip(server: &Server, branch: &str) -> Oid {
     Oid::from_str(id.trim()).unwrap()
 }
 
-/// Asserts that the repository is sound and has everything that the commit needs.
+/// Asserts that the repository is intact and contains everything reachable from the commit.
 #[track_caller]
 pub fn fsck(node: &Node, commit: Oid) {
     let commit = commit.to_string();

@@ -1,35 +1,35 @@
 //! `eccfg nodes`.
 
-use crate::fixture::{Server, text};
+use crate::fixture::{Server, checked_json, text};
 use crate::machine::Machine;
 
-const HEADING: [&str; 9] =
-    ["NODE", "SUBCLUSTER", "REVISION", "BEHIND", "SINCE", "AUTHOR", "VERSION", "SEEN", "STATE"];
+const HEADING: [&str; 6] = ["NODE", "SUBCLUSTER", "REVISION", "GLOBAL", "SEEN", "STATE"];
 
 #[test]
-fn nodes_that_are_up_to_date_are_listed_with_success() {
+fn up_to_date_nodes_get_one_row_each_and_exit_status_0() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
-    assert_eq!(one.ok("nodes"), "No node has asked yet.\n");
+    assert_eq!(one.ok("nodes"), "No nodes have reported yet.\n");
     one.ok("pull");
     two.ok("pull");
-    let told = one.ok("nodes default");
+    let told = one.ok("nodes");
     let lines: Vec<Vec<&str>> =
         told.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(lines[0], HEADING);
-    assert_eq!(lines[1][..4], ["mta1", "default", "1", "0"]);
-    assert_eq!(lines[2][..4], ["mta2", "default", "1", "0"]);
-    assert!(told.lines().skip(1).all(|line| line.ends_with(" ok")), "{told}");
-    assert_eq!(one.ok("nodes").lines().count(), 5, "global, too");
+    assert_eq!(lines[1][..4], ["mta1", "default", "1", "1"]);
+    assert_eq!(lines[2][..4], ["mta2", "default", "1", "1"]);
+    assert!(told.ends_with("  ok\n\n2 nodes: 2 ok\n"), "{told}");
+    assert_eq!(one.node_states("nodes"), ["ok", "ok"]);
+    assert!(!one.ok("nodes default").contains("GLOBAL"));
 }
 
 #[test]
-fn only_those_that_are_behind_or_have_failed_can_be_listed() {
+fn failed_and_behind_options_filter_the_list() {
     let server = Server::start();
     let nodes = ["mta1", "mta2", "mta3"].map(|name| Machine::named(&server, name));
     let [one, two, three] = &nodes;
     nodes.iter().for_each(|node| _ = node.ok("pull"));
-    assert_eq!(one.ok("nodes --behind --failed"), "There is no such node.\n");
+    assert_eq!(one.ok("nodes --behind --failed"), "No nodes match.\n");
     one.commit_file("both.conf", "one\n");
     two.write("both.conf", "two\n");
     one.ok("pull");
@@ -38,7 +38,7 @@ fn only_those_that_are_behind_or_have_failed_can_be_listed() {
         let told = one.run(&format!("nodes {options} default"));
         assert_eq!(told.status.code(), Some(1), "{options}");
         let told = text(&told);
-        let names = told.lines().filter(|line| line.starts_with("mta"));
+        let names = told.lines().filter(|line| line.starts_with("mta") && line.contains(" ago  "));
         names.map(|line| line[..4].to_owned()).collect::<Vec<_>>()
     };
     assert_eq!(listed("--failed"), ["mta2"]);
@@ -49,7 +49,7 @@ fn only_those_that_are_behind_or_have_failed_can_be_listed() {
 }
 
 #[test]
-fn one_that_is_behind_makes_it_fail_until_it_has_pulled() {
+fn exit_status_is_1_until_a_lagging_node_has_pulled() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.ok("pull");
@@ -57,9 +57,9 @@ fn one_that_is_behind_makes_it_fail_until_it_has_pulled() {
     one.commit_file("new.conf", "new\n");
     one.ok("pull");
     let told = one.fails(1, "nodes default");
-    assert!(told.contains("1 of 2 nodes does not run the newest revision"), "{told}");
+    assert!(told.contains("1 of 2 nodes is not running the newest revision"), "{told}");
     let late = told.lines().find(|line| line.starts_with("mta2")).unwrap();
-    assert_eq!(late.split_whitespace().collect::<Vec<_>>()[2..4], ["1", "1"]);
+    assert_eq!(late.split_whitespace().collect::<Vec<_>>()[2..5], ["1", "of", "2"]);
     assert!(late.ends_with("behind"), "{late}");
     two.ok("pull");
     // The pull itself reports its result to the server.
@@ -67,44 +67,47 @@ fn one_that_is_behind_makes_it_fail_until_it_has_pulled() {
 }
 
 #[test]
-fn one_node_can_be_looked_at_and_nodes_are_counted() {
+fn single_node_can_be_shown_and_the_count_is_of_nodes_not_rows() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.ok("pull");
     two.ok("pull");
     one.commit_file("new.conf", "new\n");
     one.commit_file("global/new.conf", "new\n");
-    assert!(one.fails(1, "nodes").contains("2 of 2 nodes do not run"), "not rows");
+    assert!(one.fails(1, "nodes").contains("2 of 2 nodes are not running"), "not rows");
     one.ok("pull");
     let told = one.fails(1, "nodes MTA2");
-    assert!(told.contains("mta2 ") && !told.contains("mta1 "), "{told}");
-    assert!(told.contains("1 of 1 nodes"), "{told}");
-    assert_eq!(one.ok("nodes mta1").lines().count(), 3);
-    assert!(one.fails(1, "nodes mta3").contains("no node mta3 has asked yet"));
+    assert!(told.starts_with("Node:         mta2\n") && !told.contains("mta1"), "{told}");
+    assert!(told.contains("node mta2 is not running the newest revision"), "{told}");
+    assert!(one.ok("nodes mta1").contains("\nState:        ok\n"));
+    assert!(one.fails(1, "nodes mta3").contains("unknown node or subcluster \"mta3\""));
 }
 
 #[test]
-fn a_conflict_that_has_ended_is_gone_at_once() {
+fn resolved_conflict_is_cleared_immediately() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.commit_file("both.conf", "one\n");
     two.write("both.conf", "two\n");
     two.fails(1, "pull --manual");
-    assert!(one.fails(1, "nodes mta2").contains("in conflict"));
+    assert!(one.fails(1, "nodes mta2").contains("merge conflict in both.conf"));
     two.ok("resolve --mine --all");
-    assert!(!one.fails(1, "nodes mta2").contains("in conflict"), "it has yet to reload");
+    assert!(
+        !one.fails(1, "nodes mta2").contains("merge conflict in both.conf"),
+        "it has yet to reload"
+    );
     two.ok("revert both.conf");
     two.ok("pull");
     one.write("both.conf", "three\n");
     two.commit_file("both.conf", "four\n");
     one.fails(1, "pull");
-    assert!(two.fails(1, "nodes mta1").contains("overlap"));
+    assert!(two.fails(1, "nodes mta1").contains("pull aborted"));
     one.ok("revert both.conf");
-    assert!(!two.fails(1, "nodes mta1").contains("overlap"), "it is only behind");
+    assert!(!two.fails(1, "nodes mta1").contains("pull aborted"), "it is only behind");
 }
 
 #[test]
-fn why_a_node_is_behind_is_told() {
+fn list_shows_why_a_node_is_behind() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.write("both.conf", "one\n");
@@ -112,28 +115,38 @@ fn why_a_node_is_behind_is_told() {
     one.ok("commit --add-all -m One");
     two.fails(1, "pull");
     let told = one.fails(1, "nodes default");
-    assert!(told.contains("failed: the working copy is as it was"), "{told}");
+    assert!(
+        told.contains("mta2: pull aborted: local edits to both.conf conflict with revision 2\n"),
+        "{told}"
+    );
     two.ok("pull --theirs");
-    assert!(!one.ok("nodes default").contains("as it was"));
+    assert!(!one.ok("nodes default").contains("pull aborted"));
 }
 
 #[test]
-fn a_reload_that_failed_is_told_until_it_works() {
+fn failed_reload_is_shown_until_it_succeeds() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.commit_file("new.conf", "new\n");
     assert_eq!(two.pull_while_down("echo no memory; false").status.code(), Some(7));
     let told = one.fails(1, "nodes default");
     let late = told.lines().find(|line| line.starts_with("mta2")).unwrap();
-    assert_eq!(late.split_whitespace().collect::<Vec<_>>()[2..4], ["2", "0"]);
-    assert!(late.contains("failed: ") && late.contains("no memory"), "{late}");
+    assert_eq!(late.split_whitespace().nth(2), Some("2"));
+    assert!(late.ends_with("  failed") && !late.contains(" of "), "{late}");
+    assert!(told.contains("\nmta2: reload failed\n  no memory\n"), "{told}");
+    let details = one.fails(1, "nodes mta2");
+    let failure = "Command:      echo no memory; false\nResult:       exited with status 1\nOutput:\n  no memory\n";
+    assert!(details.contains(failure), "{details}");
+    let json = String::from_utf8(one.run("nodes --failed --format json").stdout).unwrap();
+    let row = &checked_json("eccfg nodes", &json)[0];
+    assert_eq!([&row["failure"]["stage"], &row["error"]], ["reload", "reload failed: no memory"]);
     two.ok("pull");
     one.ok("pull");
     one.ok("nodes");
 }
 
 #[test]
-fn two_nodes_of_one_name_are_told_apart() {
+fn nodes_with_the_same_name_are_listed_separately() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta"), Machine::named(&server, "mta"));
     two.ok("pull");
@@ -142,38 +155,43 @@ fn two_nodes_of_one_name_are_told_apart() {
     let told = one.fails(1, "nodes default");
     let lines: Vec<&str> = told.lines().filter(|line| line.starts_with("mta ")).collect();
     assert_eq!(lines.len(), 2, "{told}");
-    assert!(lines.iter().all(|line| line.ends_with("one of 2 with this name, from 127.0.0.1")));
-    assert_eq!(lines.iter().filter(|line| line.contains(" behind, ")).count(), 1, "{told}");
+    assert_eq!(
+        told.matches("mta: one of 2 nodes with this name, at 127.0.0.1\n").count(),
+        2,
+        "{told}"
+    );
+    assert_eq!(lines.iter().filter(|line| line.ends_with("  behind")).count(), 1, "{told}");
 }
 
 #[test]
-fn one_that_was_taken_away_can_be_forgotten() {
+fn node_can_be_removed_under_both_command_names() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.ok("pull");
     two.ok("pull");
-    assert_eq!(one.ok("nodes forget MTA2"), "MTA2 is forgotten.\n");
+    assert_eq!(one.ok("nodes remove MTA2"), "Removed node MTA2.\n");
     assert!(!one.ok("nodes").contains("mta2"));
-    assert!(one.ok("nodes forget mta2").contains("has not heard of mta2"));
+    assert!(one.ok("nodes forget mta2").contains("has no report from node mta2"));
+    assert!(!one.ok("nodes --help").contains("forget"), "the alias is hidden");
     let printed =
-        two.fails(3, &format!("nodes forget mta1 -u ecuser -p {}", server.password("ecuser")));
+        two.fails(3, &format!("nodes remove mta1 -u ecuser -p {}", server.password("ecuser")));
     assert!(printed.contains("only administrators"), "{printed}");
 }
 
 #[test]
-fn another_working_copy_is_not_the_nodes() {
+fn working_copy_elsewhere_does_not_report() {
     let server = Server::start();
     let machine = Machine::named(&server, "mta1");
     let other = machine.root.join("other/conf");
     machine.ok(&format!("bootstrap --wc '{}' {}", other.display(), machine.server));
     machine.ok(&format!("pull --wc '{}'", other.display()));
-    assert_eq!(machine.ok("nodes"), "No node has asked yet.\n");
+    assert_eq!(machine.ok("nodes"), "No nodes have reported yet.\n");
 }
 
 #[test]
-fn a_name_that_is_none_is_not_sent_and_hinders_nothing() {
+fn node_with_an_invalid_name_pulls_without_reporting() {
     let server = Server::start();
     let machine = Machine::named(&server, "a b");
     machine.ok("pull");
-    assert_eq!(machine.ok("nodes"), "No node has asked yet.\n");
+    assert_eq!(machine.ok("nodes"), "No nodes have reported yet.\n");
 }

@@ -4,7 +4,7 @@ use crate::fixture::{Server, text};
 use crate::machine::Machine;
 
 #[test]
-fn what_was_edited_on_a_node_is_shown_until_it_is_committed_or_undone() {
+fn local_edits_are_shown_until_they_are_reverted() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
@@ -16,13 +16,13 @@ fn what_was_edited_on_a_node_is_shown_until_it_is_committed_or_undone() {
     age_last_scan(&machine);
     machine.ok("pull");
     let told = machine.ok("nodes default");
-    assert!(told.ends_with("  drift: uncommitted changes: a.conf\n"), "{told}");
+    assert!(told.contains("  drift\n\nmta1: uncommitted changes: a.conf\n"), "{told}");
     machine.ok("revert a.conf");
     machine.ok("pull");
     assert!(!machine.ok("nodes default").contains("drift"));
 }
 
-/// As if five minutes had passed since the node looked for local changes.
+/// Simulates five minutes passing since the last scan for local changes.
 fn age_last_scan(machine: &Machine) {
     let file = machine.etc(".eccfg/conf/state.json");
     let Ok(text) = std::fs::read(&file) else { return };
@@ -33,14 +33,14 @@ fn age_last_scan(machine: &Machine) {
     std::fs::write(file, record.to_string()).unwrap();
 }
 
-/// Has the node look for local changes now, and tells whether it had to compare all files.
+/// Forces a scan for local changes, and returns whether it had to compare all files.
 fn look(machine: &Machine) -> bool {
     age_last_scan(machine);
     text(&machine.run("--debug pull")).contains("comparing all files")
 }
 
 #[test]
-fn the_quick_look_is_enough_for_an_unchanged_tree_and_misses_no_kind_of_change() {
+fn quick_scan_suffices_for_a_clean_tree_and_detects_every_kind_of_change() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     // A directory is sorted as if its name ended with a slash.
@@ -67,14 +67,14 @@ fn the_quick_look_is_enough_for_an_unchanged_tree_and_misses_no_kind_of_change()
         change(&machine);
         assert!(look(&machine), "change {number}");
         assert_eq!(
-            machine.ok("nodes default").matches("drift: uncommitted changes").count(),
+            machine.ok("nodes default").matches(": uncommitted changes").count(),
             number + 1
         );
     }
 }
 
 #[test]
-fn the_index_has_the_times_of_a_large_checkout_so_that_its_files_are_not_read_again() {
+fn index_of_a_large_checkout_records_mtimes_to_avoid_rereading_files() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     (0..200).for_each(|number| clone.write(&format!("{number}.txt"), "a\n"));

@@ -6,27 +6,30 @@ use crate::fixture::{Server, text};
 use crate::machine::Machine;
 
 #[test]
-fn it_ends_when_the_last_node_runs_the_revision() {
+fn returns_when_the_last_node_runs_the_revision() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.ok("pull");
     two.ok("pull");
-    assert_eq!(one.ok("nodes wait 1"), "All 2 nodes of default run revision 1.\n");
+    assert_eq!(one.ok("nodes wait 1"), "All 2 nodes of default are running revision 1.\n");
     one.commit_file("new.conf", "new\n");
     one.ok("pull");
     let late = one.fails(1, "nodes wait --timeout 0");
-    assert!(late.contains("1 of 2 nodes still do not run revision 2 of default"), "{late}");
+    assert!(
+        late.contains("timed out waiting for 1 of 2 nodes to run revision 2 of default"),
+        "{late}"
+    );
     assert!(late.contains("mta2 ") && !late.contains("mta1 "), "{late}");
     let mut waiting = one.eccfg(&["nodes", "wait", "2"]);
     let waiting = waiting.stdout(Stdio::piped()).spawn().unwrap();
     two.ok("pull");
     let waited = waiting.wait_with_output().unwrap();
     assert!(waited.status.success(), "{}", text(&waited));
-    assert_eq!(one.ok("nodes wait HEAD global"), "All 2 nodes of global run revision 1.\n");
+    assert_eq!(one.ok("nodes wait HEAD global"), "All 2 nodes of global are running revision 1.\n");
 }
 
 #[test]
-fn it_ends_at_once_when_a_node_refuses_the_revision() {
+fn fails_immediately_when_a_node_rejects_the_revision() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.ok("pull");
@@ -36,18 +39,18 @@ fn it_ends_at_once_when_a_node_refuses_the_revision() {
     pull.env("ECCFG_CHECK", "echo no such option; false");
     assert_eq!(pull.output().unwrap().status.code(), Some(9));
     let told = one.fails(1, "nodes wait 2");
-    assert!(told.contains("1 of 2 nodes did not accept revision 2 of default"), "{told}");
+    assert!(told.contains("1 of 2 nodes rejected revision 2 of default"), "{told}");
     assert!(told.contains("no such option"), "{told}");
-    // A newer one may be better.
+    // A newer revision may succeed, so the command waits again.
     one.commit_file("new.conf", "newer\n");
     one.ok("pull");
-    assert!(one.fails(1, "nodes wait 2 --timeout 0").contains("still do not run revision 2"));
+    assert!(one.fails(1, "nodes wait 2 --timeout 0").contains("nodes to run revision 2"));
     two.ok("pull");
     one.ok("nodes wait 2");
 }
 
 #[test]
-fn it_ends_at_once_when_a_node_has_gone_back() {
+fn fails_immediately_when_a_node_has_reverted() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.ok("pull");
@@ -58,17 +61,20 @@ fn it_ends_at_once_when_a_node_has_gone_back() {
     let reload = format!("test ! -e '{}'", two.conf.join("new.conf").display());
     assert_eq!(pull.env("ECCFG_RELOAD", reload).output().unwrap().status.code(), Some(9));
     let told = one.fails(1, "nodes wait");
-    assert!(told.contains("1 of 2 nodes did not accept revision 2 of default"), "{told}");
-    assert!(told.contains("failed: the mail server did not confirm"), "{told}");
+    assert!(told.contains("1 of 2 nodes rejected revision 2 of default"), "{told}");
+    assert!(told.contains("mta2: revision 2 failed to load"), "{told}");
 }
 
 #[test]
-fn what_cannot_be_waited_for_is_told_at_once() {
+fn invalid_arguments_fail_immediately() {
     let server = Server::start();
     let one = Machine::named(&server, "mta1");
     one.ok("pull");
-    assert!(one.fails(1, "nodes wait 7").contains("no revision 7 of default yet: the newest is 1"));
-    assert!(one.fails(2, "nodes wait boot").contains("boot is not the number of a revision"));
+    assert!(
+        one.fails(1, "nodes wait 7")
+            .contains("revision 7 of default does not exist (the newest is 1)")
+    );
+    assert!(one.fails(2, "nodes wait boot").contains("invalid revision \"boot\""));
     assert!(one.fails(1, "nodes wait 1 west").contains("there is no subcluster \"west\""));
 }
 
@@ -85,7 +91,7 @@ fn a_node_runs_a_revision_only_while_its_mail_server_is_healthy() {
             assert!(told.contains("  unconfirmed\n") && !told.contains("  ok\n"), "{told}");
         }
         node.ok("pull");
-        assert!(node.ok("nodes default").ends_with("  ok\n"));
+        assert_eq!(node.node_states("nodes default"), ["ok"]);
         node.ok("nodes wait --timeout 0");
     }
     assert_eq!(node.reloads(), 0, "it had reloaded these files");

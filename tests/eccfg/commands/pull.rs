@@ -8,14 +8,14 @@ use crate::fixture::{Server, succeeds, text};
 use crate::machine::Machine;
 
 #[test]
-fn nothing_new_says_so_and_touches_nothing() {
+fn up_to_date_pull_prints_ok_and_touches_nothing() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let all = || {
         let mut find = Command::new("find");
         succeeds(find.arg(&machine.root).args(["-printf", "%p %i %s %T@ %C@\n"]).output().unwrap())
     };
-    // It looks for local changes, and remembers for five minutes that there are none.
+    // The first pull scans for local changes and caches the result for five minutes.
     machine.ok("pull");
     let before = all();
     assert_eq!(machine.ok("pull"), "OK: default at revision 1, global at revision 1.\n");
@@ -24,7 +24,7 @@ fn nothing_new_says_so_and_touches_nothing() {
 }
 
 #[test]
-fn what_is_new_is_told_and_the_mail_server_reloads_once() {
+fn lists_changed_files_and_reloads_once() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.write("default/ecelerity.conf", "changed\n");
@@ -49,7 +49,7 @@ fn what_is_new_is_told_and_the_mail_server_reloads_once() {
 }
 
 #[test]
-fn quiet_updates_without_a_word() {
+fn quiet_pull_prints_nothing() {
     let server = Server::start();
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
@@ -58,12 +58,12 @@ fn quiet_updates_without_a_word() {
 }
 
 #[test]
-fn debug_tells_each_step_and_how_long_it_took() {
+fn debug_logs_each_step_with_its_duration() {
     let server = Server::start();
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
     let printed = machine.warns("pull --debug");
-    for step in ["connect", "ask", "fetch", "scan", "merge", "build", "swap", "reload"] {
+    for step in ["connect", "poll", "fetch", "scan", "merge", "build", "swap", "reload"] {
         assert!(printed.contains(step), "{step}: {printed}");
     }
     assert!(printed.lines().all(|line| line.contains("ms") || line.contains("s ")), "{printed}");
@@ -93,7 +93,7 @@ fn local_changes_are_merged() {
 }
 
 #[test]
-fn overlapping_changes_are_refused_and_listed() {
+fn conflicts_abort_the_pull_and_are_listed() {
     let pair = Overlap::new();
     let before = fs::metadata(&pair.two.conf).unwrap().ino();
     let printed = pair.two.fails(1, "pull");
@@ -107,8 +107,11 @@ fn overlapping_changes_are_refused_and_listed() {
         "{printed}"
     );
     assert!(printed.contains("C    new.conf  (added both locally and upstream)\n"), "{printed}");
-    assert!(printed.contains("the working copy is as it was"), "{printed}");
-    assert!(printed.contains("--mine, --theirs or --manual"), "{printed}");
+    let summary = "error: pull aborted: local edits to both.conf, gone.conf, left.conf and 1 more";
+    assert!(printed.contains(summary), "{printed}");
+    for option in ["--mine", "--theirs", "--manual"] {
+        assert!(printed.contains(&format!("`eccfg pull {option}`")), "{printed}");
+    }
     assert_eq!(fs::metadata(&pair.two.conf).unwrap().ino(), before);
     assert_eq!(pair.two.read("both.conf"), "mine\n");
     assert_eq!(pair.two.reloads(), 0);
@@ -143,7 +146,7 @@ fn theirs_takes_the_new_side() {
 }
 
 #[test]
-fn manual_leaves_markers_and_marks() {
+fn manual_leaves_conflict_markers_and_blocks_commits() {
     let pair = Overlap::new();
     let (one, two) = (&pair.one, &pair.two);
     let printed = two.fails(1, "pull --manual");
@@ -151,7 +154,7 @@ fn manual_leaves_markers_and_marks() {
         assert_eq!(printed.matches(&format!("C    {path}")).count(), 1, "{path}: {printed}");
     }
     assert!(
-        printed.contains("eccfg resolve FILE") && printed.contains("not told to reload"),
+        printed.contains("`eccfg resolve --all`") && printed.contains("was not reloaded"),
         "{printed}"
     );
     assert!(!printed.contains("OK"), "{printed}");
@@ -179,7 +182,7 @@ fn manual_leaves_markers_and_marks() {
 }
 
 #[test]
-fn the_three_ways_exclude_each_other() {
+fn merge_strategies_are_mutually_exclusive() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for line in ["pull --mine --theirs", "pull --mine --manual", "pull -theirs -manual"] {
@@ -188,7 +191,7 @@ fn the_three_ways_exclude_each_other() {
 }
 
 #[test]
-fn a_shell_that_stands_in_the_old_tree_is_told() {
+fn warns_when_the_current_directory_is_in_the_old_tree() {
     let server = Server::start();
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
@@ -202,7 +205,7 @@ fn a_shell_that_stands_in_the_old_tree_is_told() {
 }
 
 #[test]
-fn it_is_told_even_where_every_file_was_here_already() {
+fn warns_about_the_current_directory_even_if_no_file_changed() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("new.conf", "new\n");
@@ -213,7 +216,7 @@ fn it_is_told_even_where_every_file_was_here_already() {
 }
 
 #[test]
-fn a_failed_reload_is_told_and_all_else_is_done() {
+fn failed_reload_is_reported_after_the_files_are_updated() {
     let server = Server::start();
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
@@ -229,7 +232,7 @@ fn a_failed_reload_is_told_and_all_else_is_done() {
 }
 
 #[test]
-fn the_next_pull_tells_the_mail_server_what_this_one_could_not() {
+fn next_pull_retries_a_failed_reload() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let clone = server.git().clone_of("default");
@@ -239,7 +242,7 @@ fn the_next_pull_tells_the_mail_server_what_this_one_could_not() {
     machine.ok("pull");
     assert_eq!(machine.reloads(), 1);
     machine.ok("pull");
-    assert_eq!(machine.reloads(), 1, "it has been told");
+    assert_eq!(machine.reloads(), 1, "the reload is no longer pending");
     clone.push_file("new.conf", "newer\n");
     assert_eq!(fails(), Some(7));
     machine.write_etc("cluster.boot", "cluster_name=default\nreload_config_on_update=false\n");
@@ -248,7 +251,7 @@ fn the_next_pull_tells_the_mail_server_what_this_one_could_not() {
 }
 
 #[test]
-fn a_conflict_that_was_resolved_leaves_the_mail_server_to_the_next_pull() {
+fn next_pull_reloads_after_a_conflict_is_resolved() {
     let pair = Overlap::new();
     let two = &pair.two;
     two.fails(1, "pull --manual");
@@ -262,15 +265,15 @@ fn a_conflict_that_was_resolved_leaves_the_mail_server_to_the_next_pull() {
 }
 
 #[test]
-fn the_reload_command_stands_in_the_file_environment() {
+fn reload_command_is_read_from_the_environment_file() {
     let server = Server::start();
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
-    let told = machine.root.join("told");
-    machine.write_etc("environment", &format!("ECCFG_RELOAD='touch {}'\n", told.display()));
+    let marker = machine.root.join("marker");
+    machine.write_etc("environment", &format!("ECCFG_RELOAD='touch {}'\n", marker.display()));
     let mut command = machine.eccfg(&["pull"]);
     assert!(command.env_remove("ECCFG_RELOAD").output().unwrap().status.success());
-    assert!(told.exists());
+    assert!(marker.exists());
 }
 
 #[test]
@@ -312,11 +315,11 @@ fn automatic_pulls_obey_cluster_boot() {
     machine.write_etc("cluster.boot", "cluster_name=default\nautoupdate=false\n");
     clone.push_file("new.conf", "3\n");
     machine.ok("pull");
-    assert_eq!(machine.read("new.conf"), "3\n", "a person is obeyed");
+    assert_eq!(machine.read("new.conf"), "3\n", "a manual pull ignores autoupdate");
 }
 
 #[test]
-fn an_automatic_pull_without_a_password_says_how_to_store_it() {
+fn automatic_pull_without_a_password_suggests_store_password() {
     let server = Server::start();
     let machine = Machine::of(&server).without_key();
     let printed = machine.fails(3, "pull --auto");
@@ -337,7 +340,7 @@ fn several_servers_are_tried_in_order() {
 }
 
 #[test]
-fn a_damaged_cluster_boot_is_told_with_its_line() {
+fn invalid_cluster_boot_is_reported_with_its_line_number() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nautoupdate=perhaps\n");
@@ -346,7 +349,7 @@ fn a_damaged_cluster_boot_is_told_with_its_line() {
 }
 
 #[test]
-fn modes_and_what_is_not_under_version_control_survive() {
+fn modes_and_untracked_files_are_preserved() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.chmod("default/common.conf", 0o600);
@@ -380,7 +383,7 @@ fn modes_and_what_is_not_under_version_control_survive() {
 }
 
 #[test]
-fn a_new_directory_of_the_node_needs_a_restart_of_the_mail_server() {
+fn new_node_directory_needs_a_restart() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
@@ -388,7 +391,7 @@ fn a_new_directory_of_the_node_needs_a_restart_of_the_mail_server() {
     clone.push_file("mta2/a.conf", "1\n");
     machine.ok("pull");
     clone.push_file("mta1/a.conf", "1\n");
-    let expected = "must be restarted: the directory mta1 of this node is new\n";
+    let expected = "restart the mail server to apply the new node directory mta1\n";
     assert!(machine.warns("pull").ends_with(expected));
     clone.push_file("mta1/b.conf", "1\n");
     machine.ok("pull");
@@ -412,7 +415,7 @@ fn renames_are_followed() {
 }
 
 #[test]
-fn an_empty_directory_gives_way_to_a_file() {
+fn file_replaces_an_empty_directory() {
     let server = Server::start();
     let machine = Machine::of(&server);
     fs::create_dir_all(machine.conf.join("thing/empty")).unwrap();
@@ -424,7 +427,7 @@ fn an_empty_directory_gives_way_to_a_file() {
 }
 
 #[test]
-fn an_unknown_file_in_the_way_of_a_directory_is_not_lost() {
+fn untracked_file_that_blocks_a_directory_is_not_lost() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("thing", "mine\n");
@@ -445,7 +448,7 @@ fn an_unknown_file_in_the_way_of_a_directory_is_not_lost() {
 }
 
 #[test]
-fn a_server_that_is_away_is_told_and_nothing_is_changed() {
+fn unreachable_server_is_reported_and_nothing_changes() {
     let mut server = Server::start();
     let machine = Machine::of(&server);
     server.kill();
@@ -455,7 +458,7 @@ fn a_server_that_is_away_is_told_and_nothing_is_changed() {
 }
 
 #[test]
-fn tidying_by_git_does_no_harm() {
+fn git_gc_and_worktree_prune_are_harmless() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let clone = server.git().clone_of("default");
@@ -470,7 +473,7 @@ fn tidying_by_git_does_no_harm() {
     }
 }
 
-/// Two nodes with overlapping changes of every kind. The second one has not pulled yet.
+/// Two nodes with conflicting changes of every kind. The second has not pulled yet.
 struct Overlap {
     one: Machine,
     two: Machine,
@@ -500,7 +503,7 @@ impl Overlap {
 }
 
 #[test]
-fn a_shell_whose_directory_is_gone_can_go_on() {
+fn works_from_a_deleted_current_directory() {
     let server = Server::start();
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
@@ -518,7 +521,7 @@ fn a_shell_whose_directory_is_gone_can_go_on() {
 }
 
 #[test]
-fn of_a_binary_file_and_a_link_manual_keeps_the_local_side_and_marks_it() {
+fn manual_keeps_the_local_side_of_binary_files_and_symlinks_and_marks_them() {
     use std::os::unix::fs::symlink;
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
@@ -551,7 +554,7 @@ fn a_node_moves_to_the_subcluster_that_cluster_boot_names() {
     machine.write("default/common.conf", "mine\n");
     machine.write("own.conf", "own\n");
     machine.write_etc("cluster.boot", "cluster_name=west\n");
-    assert!(machine.fails(1, "pull").contains("west"), "there is none");
+    assert!(machine.fails(1, "pull").contains("west"), "it does not exist yet");
     machine.ok("subcluster copy --with-history default west");
     // The same commits, and then others.
     machine.ok("pull");
@@ -593,15 +596,17 @@ fn a_move_to_another_subcluster_overwrites_no_local_change() {
 }
 
 #[test]
-fn a_node_does_not_change_over_to_global_by_itself() {
+fn node_does_not_switch_to_global_by_itself() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=global\n");
-    assert!(machine.fails(1, "pull").contains("run eccfg bootstrap to change over"));
+    assert!(
+        machine.fails(1, "pull").contains("move the working copy away and run `eccfg bootstrap")
+    );
 }
 
 #[test]
-fn a_file_and_a_directory_of_one_name_are_a_conflict_like_others() {
+fn file_and_directory_with_the_same_name_conflict() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.push_file("there/a.conf", "old\n");
@@ -633,14 +638,17 @@ fn a_file_and_a_directory_of_one_name_are_a_conflict_like_others() {
 fn a_dry_run_shows_what_would_change_and_changes_nothing() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
-    assert_eq!(two.ok("pull --dry-run"), "Nothing is new for the files here.\n");
+    assert_eq!(two.ok("pull --dry-run"), "Already up to date.\n");
     one.commit_file("default/new.conf", "new\n");
     let told = two.ok("pull --dry-run");
-    assert_eq!(told, "A    default/new.conf\nNothing was changed: eccfg pull does it.\n");
+    assert_eq!(
+        told,
+        "A    default/new.conf\nDry run: no files were changed. To apply these changes, run `eccfg pull`.\n"
+    );
     two.write("default/new.conf", "mine\n");
     let told = two.fails(1, "pull --dry-run");
     assert!(told.contains("C    default/new.conf  (added both locally and upstream)"), "{told}");
-    assert!(told.contains("eccfg diff --server FILE"), "{told}");
+    assert!(told.contains("`eccfg diff --server`"), "{told}");
     assert!(two.ok("pull --dry-run --theirs").contains("U    default/new.conf"));
     assert_eq!(two.read("default/new.conf"), "mine\n");
     assert!(two.ok("info").contains("\nRevision: 1\n"));

@@ -1,4 +1,4 @@
-//! How the mail server is told to reload, and how it tells that it has not.
+//! How the mail server is reloaded, and how a failed reload is detected.
 
 use std::fs::{self, File};
 use std::process::{Command, Output};
@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use crate::fixture::{Server, eventually, text};
 use crate::machine::Machine;
 
-/// Pulls a new revision, with this command for the reload.
+/// Pushes a new revision and pulls it with this reload command.
 fn pull(server: &Server, machine: &Machine, reload: Option<&str>) -> Output {
     let revision = server.revision("default").to_string();
     server.git().clone_of("default").push_file("new.conf", revision);
@@ -23,7 +23,7 @@ fn pull_as_it_is(machine: &Machine, reload: &str) -> Output {
 }
 
 #[test]
-fn a_daemon_that_it_has_started_is_neither_waited_for_nor_harmed() {
+fn daemon_started_by_the_reload_is_neither_awaited_nor_killed() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let directory = machine.root.display();
@@ -31,24 +31,24 @@ fn a_daemon_that_it_has_started_is_neither_waited_for_nor_harmed() {
     let output = pull(&server, &machine, Some(&format!("cd '{directory}'; ({daemon}) & echo on")));
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
     File::create(machine.root.join("go")).unwrap();
-    eventually("the daemon goes on", || machine.root.join("survived").exists());
+    eventually("the daemon survives", || machine.root.join("survived").exists());
 }
 
 #[test]
-fn it_runs_in_a_directory_that_is_there() {
+fn reload_runs_in_the_root_directory() {
     let server = Server::start();
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("one.conf", "1\n");
     let mut command = machine.eccfg(&["pull"]);
-    let told = machine.root.join("told");
-    let reload = format!("sh -c pwd >'{}' 2>&1", told.display());
+    let record = machine.root.join("record");
+    let reload = format!("sh -c pwd >'{}' 2>&1", record.display());
     command.env("ECCFG_RELOAD", reload).current_dir(machine.conf.join("default"));
     assert!(command.output().unwrap().status.success());
-    assert_eq!(fs::read_to_string(told).unwrap(), "/\n");
+    assert_eq!(fs::read_to_string(record).unwrap(), "/\n");
 }
 
 #[test]
-fn a_configuration_that_is_refused_in_words_alone_is_refused() {
+fn rejection_is_detected_from_the_output_despite_exit_status_0() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let refusal = "echo 'Reconfigure failed: no such module'";
@@ -56,14 +56,14 @@ fn a_configuration_that_is_refused_in_words_alone_is_refused() {
         let output = pull(&server, &machine, Some(&reload));
         assert_eq!(output.status.code(), Some(9), "{}", text(&output));
         assert!(text(&output).contains("no such module"), "{}", text(&output));
-        assert_eq!(pull_as_it_is(&machine, "true").status.code(), Some(9), "it was refused");
+        assert_eq!(pull_as_it_is(&machine, "true").status.code(), Some(9), "it stays rejected");
     }
     let line = format!("put running -u admin --running-command \"{refusal}\"");
     assert!(machine.fails(1, &line).contains("no such module"));
 }
 
 #[test]
-fn a_command_that_somebody_has_set_must_be_there_and_the_usual_one_need_not() {
+fn configured_command_must_exist_but_ec_console_is_optional() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for (reload, code, why) in
@@ -72,49 +72,44 @@ fn a_command_that_somebody_has_set_must_be_there_and_the_usual_one_need_not() {
         let output = pull(&server, &machine, Some(reload));
         assert_eq!(output.status.code(), Some(code), "{}", text(&output));
         assert!(text(&output).contains(why), "{}", text(&output));
-        let told = machine.fails(1, "nodes");
-        assert!(told.contains("failed: ") && told.contains(why), "{told}");
+        assert_eq!(machine.node_states("nodes"), ["failed"]);
+        assert!(machine.node_details().contains(why), "{}", machine.node_details());
     }
     assert!(Command::new("ec_console").output().is_err(), "this machine has a mail server");
-    for is_said in [true, false] {
+    for expects_warning in [true, false] {
         let output = pull(&server, &machine, None);
         assert_eq!(output.status.code(), Some(0), "{}", text(&output));
-        let is_told = text(&output).contains("no mail server was told to reload");
-        assert_eq!(is_told, is_said, "once: {}", text(&output));
-        assert!(states(&machine).iter().all(|state| state == "no reload"));
+        let has_warning = text(&output).contains("ec_console is not installed");
+        assert_eq!(has_warning, expects_warning, "once: {}", text(&output));
+        machine.ok("nodes");
+        assert_eq!(machine.node_states("nodes"), ["no-reload"]);
     }
     assert_eq!(pull(&server, &machine, Some("true")).status.code(), Some(0));
-    assert!(states(&machine).iter().all(|state| state == "ok"));
+    assert_eq!(machine.node_states("nodes"), ["ok"]);
     let output = pull(&server, &machine, Some(" "));
-    assert!(text(&output).contains("no mail server was told to reload"), "{}", text(&output));
+    assert!(text(&output).contains("ec_console is not installed"), "{}", text(&output));
 }
 
 #[test]
-fn a_reload_that_is_left_to_others_is_not_called_done() {
+fn node_with_reloads_disabled_is_not_shown_as_ok() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nreload_config_on_update=false\n");
     machine.ok("pull");
-    assert!(states(&machine).iter().all(|state| state == "no reload"));
-}
-
-/// The last column of `eccfg nodes`.
-fn states(machine: &Machine) -> Vec<String> {
-    let told = machine.ok("nodes");
-    let lines = told.lines().skip(1).map(|line| line.split_once(" ago  ").unwrap().1.to_owned());
-    lines.collect()
+    machine.ok("nodes");
+    assert_eq!(machine.node_states("nodes"), ["no-reload"]);
 }
 
 #[test]
-fn the_hook_gets_the_changed_paths_when_the_mail_server_has_reloaded() {
+fn hook_receives_the_changed_paths_after_the_reload() {
     let server = Server::start();
     let machine = Machine::of(&server);
-    let told = machine.root.join("told");
-    let hook = format!("echo \"hook: $(xargs)\" >>'{}'; test ! -e '{0}.fails'", told.display());
-    let reload = format!("echo reload >>'{}'; test ! -e '{0}.fails'", told.display());
+    let calls = machine.root.join("calls");
+    let hook = format!("echo \"hook: $(xargs)\" >>'{}'; test ! -e '{0}.fails'", calls.display());
+    let reload = format!("echo reload >>'{}'; test ! -e '{0}.fails'", calls.display());
     machine.write_etc("environment", &format!("ECCFG_HOOK={}\n", shlex::try_quote(&hook).unwrap()));
     let pull = || pull_as_it_is(&machine, &reload).status.code();
-    let fails = machine.root.join("told.fails");
+    let fails = machine.root.join("calls.fails");
     let clone = server.git().clone_of("default");
     clone.write("a.conf", "1\n");
     clone.push_file("b.conf", "1\n");
@@ -125,19 +120,19 @@ fn the_hook_gets_the_changed_paths_when_the_mail_server_has_reloaded() {
     fs::remove_file(&fails).unwrap();
     assert_eq!((pull(), pull()), (Some(0), Some(0)));
     let expected = "reload\nhook: a.conf b.conf\nreload\nreload\nhook: a.conf\n";
-    assert_eq!(fs::read_to_string(&told).unwrap(), expected);
+    assert_eq!(fs::read_to_string(&calls).unwrap(), expected);
 }
 
 #[test]
-fn a_hook_that_fails_is_called_again() {
+fn failed_hook_is_retried() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("environment", "ECCFG_HOOK='echo no route >&2; exit 3'\n");
     server.git().clone_of("default").push_file("a.conf", "1\n");
     for _ in 0..2 {
-        assert!(machine.fails(7, "pull").contains("ECCFG_HOOK has failed"));
+        assert!(machine.fails(7, "pull").contains("ECCFG_HOOK failed\n  no route\n"));
     }
-    assert!(machine.ok("nodes").contains(" failed: the files are up to date, but ECCFG_HOOK"));
+    assert!(machine.ok("nodes").contains(": ECCFG_HOOK failed\n  no route\n"));
     assert_eq!(machine.reloads(), 1);
     machine.write_etc("environment", "ECCFG_HOOK='cat >/dev/null'\n");
     machine.ok("pull");

@@ -11,7 +11,7 @@ use crate::fixture::{Options, Server, eventually};
 use crate::machine::{ECCFG, Machine};
 
 #[test]
-fn each_change_is_here_and_reloaded_without_anybodys_doing() {
+fn each_commit_is_pulled_and_reloaded_automatically() {
     let server = Server::start();
     let machine = machine(&server);
     let clone = server.git().clone_of("default");
@@ -33,7 +33,7 @@ fn each_change_is_here_and_reloaded_without_anybodys_doing() {
 }
 
 #[test]
-fn what_was_missed_is_fetched_at_the_start_and_global_counts_too() {
+fn catches_up_at_startup_and_follows_global() {
     let server = Server::start();
     let machine = machine(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
@@ -45,7 +45,7 @@ fn what_was_missed_is_fetched_at_the_start_and_global_counts_too() {
 }
 
 #[test]
-fn all_is_asked_on_one_connection() {
+fn uses_a_single_connection() {
     let server = Server::start();
     let machine = machine(&server);
     let clone = server.git().clone_of("default");
@@ -61,7 +61,7 @@ fn all_is_asked_on_one_connection() {
 }
 
 #[test]
-fn it_stops_with_success_when_it_is_told_to() {
+fn exits_with_status_0_on_sigterm_and_sigint() {
     let server = Server::start();
     let machine = machine(&server);
     for (times, signal) in [(1, Signal::SIGTERM), (2, Signal::SIGINT)] {
@@ -90,7 +90,7 @@ fn it_exits_when_its_directory_is_replaced() {
 }
 
 #[test]
-fn what_has_begun_is_finished_first() {
+fn finishes_a_running_update_before_exiting() {
     let server = Server::start();
     let machine = machine(&server);
     let mut command = machine.eccfg(&["watch"]);
@@ -113,7 +113,7 @@ fn what_has_begun_is_finished_first() {
 }
 
 #[test]
-fn a_server_that_is_away_is_asked_again_and_that_is_told_once() {
+fn reconnects_and_reports_an_outage_once() {
     let mut server = Server::with(listening("127.0.27.9:0"));
     let address = server.address.to_string();
     let machine = machine(&server);
@@ -127,13 +127,13 @@ fn a_server_that_is_away_is_asked_again_and_that_is_told_once() {
     git.clone_of("default").push_file("new.conf", "new\n");
     eventually("the change is here", || machine.has("new.conf"));
     let told = watch.told();
-    assert!(told.starts_with(&format!("{address} answers again.\n")), "{told}");
+    assert!(told.starts_with(&format!("Reconnected to {address}.\n")), "{told}");
     assert_eq!(watch.trouble().matches("connection refused").count(), 1);
     drop(server);
 }
 
 #[test]
-fn the_next_source_is_taken_when_one_is_gone() {
+fn fails_over_to_the_next_server() {
     let mut server = Server::start();
     let machine = machine(&server);
     let boot = format!("cluster_name=default\nrepo=127.0.0.1:1,{}\n", server.address);
@@ -146,7 +146,7 @@ fn the_next_source_is_taken_when_one_is_gone() {
 }
 
 #[test]
-fn local_changes_in_the_way_are_told_and_the_next_change_is_tried() {
+fn reports_a_conflict_and_tries_the_next_revision() {
     let server = Server::start();
     let machine = machine(&server);
     let clone = server.git().clone_of("default");
@@ -156,17 +156,17 @@ fn local_changes_in_the_way_are_told_and_the_next_change_is_tried() {
     server.wait_for_log("waits for news");
     machine.write("both.conf", "mine\n");
     clone.push_file("both.conf", "theirs\n");
-    eventually("the conflict is told", || {
-        watch.trouble().contains("the working copy is as it was")
-    });
+    eventually("the conflict is reported", || watch.trouble().contains("pull aborted"));
     assert_eq!(machine.read("both.conf"), "mine\n");
     server.wait_for_log_times("waits for news", 2);
     clone.push_file("both.conf", "mine\n");
-    eventually("what fits again is taken", || watch.told().contains("at revision 4"));
+    eventually("the revision without a conflict is pulled", || {
+        watch.told().contains("at revision 4")
+    });
 }
 
 #[test]
-fn files_that_the_check_refuses_are_told_once_and_the_next_change_is_tried() {
+fn reports_a_failed_check_once_and_tries_the_next_revision() {
     let server = Server::start();
     let machine = machine(&server);
     machine.write_etc("environment", "ECCFG_CHECK='! grep -r broken \"$ECCFG_TREE\"'\n");
@@ -175,12 +175,13 @@ fn files_that_the_check_refuses_are_told_once_and_the_next_change_is_tried() {
     server.wait_for_log("waits for news");
     clone.push_file("new.conf", "broken\n");
     server.wait_for_log_times("waits for news", 2);
-    assert_eq!(watch.trouble().matches("the check has refused").count(), 1, "{}", watch.trouble());
-    assert!(machine.fails(1, "nodes").contains("failed: the check has refused"));
+    let summary = "revision 2 failed its configuration check";
+    assert_eq!(watch.trouble().matches(summary).count(), 1, "{}", watch.trouble());
+    assert!(machine.fails(1, "nodes").contains(summary));
     drop(watch);
     let watch = Watch::start(&machine);
     server.wait_for_log_times("waits for news", 3);
-    assert_eq!(watch.trouble(), "", "it was told before");
+    assert_eq!(watch.trouble(), "", "it was already reported");
     clone.push_file("new.conf", "new\n");
     eventually("the change is here", || machine.has("new.conf"));
 }
@@ -192,7 +193,7 @@ fn it_waits_until_the_machine_is_bootstrapped() {
     fs::create_dir_all(&machine.root).unwrap();
     let watch = Watch::start(&machine);
     eventually("what is missing is told", || watch.trouble().contains("there is no working copy"));
-    // Written down first, or watch might find a working copy and no password for it.
+    // Stored first, or watch might find a working copy but no password.
     machine.store_password(&server);
     machine.bootstrap("");
     server.wait_for_log("waits for news");
@@ -200,7 +201,7 @@ fn it_waits_until_the_machine_is_bootstrapped() {
 }
 
 #[test]
-fn a_password_that_is_wrong_ends_it() {
+fn exits_on_a_wrong_password() {
     let server = Server::start();
     let machine = machine(&server).without_key();
     let set = server.ecconfigd(&["passwd", "--create", "--force", "ecuser"], "another\n");
@@ -230,8 +231,7 @@ impl<'a> Watch<'a> {
         Self::of(machine, &mut machine.eccfg(&["watch", "--debug"]))
     }
 
-    /// Starts eccfg without timeout(1), which would pass signals on to commands of the mail server
-    /// too.
+    /// Starts eccfg without timeout(1), which would forward signals to the mail server's commands too.
     fn of(machine: &'a Machine, wrapped: &mut Command) -> Self {
         let mut command = Command::new(ECCFG);
         command.args(wrapped.get_args().skip_while(|word| *word != ECCFG).skip(1));
@@ -253,7 +253,7 @@ impl<'a> Watch<'a> {
     fn trouble(&self) -> String {
         let told = fs::read_to_string(self.machine.root.join("watch.err")).unwrap();
         told.lines()
-            .filter(|line| line.starts_with("eccfg: "))
+            .filter(|line| line.starts_with("error: ") || line.starts_with("warning: "))
             .map(|line| format!("{line}\n"))
             .collect()
     }
@@ -278,7 +278,7 @@ impl Drop for Watch<'_> {
             let _ = self.stop(Signal::SIGTERM);
         }
         if std::thread::panicking() {
-            eprintln!("watch said: {}{}", self.told(), self.trouble());
+            eprintln!("watch printed: {}{}", self.told(), self.trouble());
         }
     }
 }
