@@ -1,4 +1,4 @@
-//! The mail server has to take a new revision and to be healthy with it. Otherwise the node goes back by itself.
+//! The mail server must reload a new revision and stay healthy. Otherwise the node reverts by itself.
 //!
 //! `ECCONFIGD_TEST_ROUNDS` sets how many times a pull is killed at a random moment, and `ECCONFIGD_TEST_SEED` the
 //! seed.
@@ -15,13 +15,13 @@ use crate::machine::Machine;
 use crate::merge_like_git::random::RandomChoice;
 use crate::update_stages::{UpdateStage, WatchedProcess, without_timeout};
 
-/// A node with something like a mail server: a reload copies `default/a.conf` to a file outside, unless that says
-/// `refused`, and it is sick if that says so.
+/// A node with a fake mail server. A reload copies `default/a.conf` out of the working copy, and fails if the file
+/// contains `refused`. The health check fails if the copy contains `sick`.
 struct Site {
     server: Server,
     clone: Clone,
     machine: Machine,
-    /// What the mail server runs with.
+    /// The configuration that the mail server is running.
     runs: PathBuf,
 }
 
@@ -70,7 +70,7 @@ impl Site {
         self.machine.eccfg(&line).env("ECCFG_RELOAD", self.reload_command()).output().unwrap()
     }
 
-    /// What is on disk, which must be what the mail server runs with.
+    /// The file on disk, which must match the running configuration.
     #[track_caller]
     fn live(&self) -> String {
         let live = self.machine.read("default/a.conf");
@@ -80,7 +80,7 @@ impl Site {
 }
 
 #[test]
-fn a_revision_that_the_mail_server_does_not_take_goes_back_and_is_not_tried_again() {
+fn revision_that_fails_to_load_is_reverted_and_not_retried() {
     let site = Site::new(60);
     site.machine.write("default/mine", "mine\n");
     for (path, other) in [("default/a.conf", "1"), ("default/b.conf", "2")] {
@@ -89,15 +89,12 @@ fn a_revision_that_the_mail_server_does_not_take_goes_back_and_is_not_tried_agai
         let output = site.pull("");
         let printed = text(&output);
         assert_eq!(output.status.code(), Some(9), "{printed}");
-        assert!(
-            printed.contains("the mail server did not confirm default at revision"),
-            "{printed}"
-        );
+        assert!(printed.contains("failed to load on this node"), "{printed}");
         assert!(printed.contains("Reconfigure failed: line 1"), "{printed}");
         assert_eq!(site.live(), "first\n");
         site.machine.assert_no_leftovers();
         let told = site.machine.fails(1, "nodes default");
-        assert!(told.contains("failed: the mail server did not confirm"), "{told}");
+        assert!(told.contains("failed to load"), "{told}");
         assert!(told.contains("Reconfigure failed"), "{told}");
         let again = site.pull("--auto");
         assert_eq!(
@@ -105,7 +102,7 @@ fn a_revision_that_the_mail_server_does_not_take_goes_back_and_is_not_tried_agai
             (Some(0), String::new()),
             "not each minute"
         );
-        assert_eq!(site.pull("").status.code(), Some(9), "a person is told again");
+        assert_eq!(site.pull("").status.code(), Some(9), "a manual pull repeats the error");
         assert_eq!(site.pull("--retry").status.code(), Some(9));
         site.clone.push_file("default/a.conf", "first\n");
         assert_eq!(site.pull("--auto").status.code(), Some(0));
@@ -115,18 +112,18 @@ fn a_revision_that_the_mail_server_does_not_take_goes_back_and_is_not_tried_agai
 }
 
 #[test]
-fn a_mail_server_that_is_not_healthy_in_time_gets_its_earlier_files_back() {
+fn revision_is_reverted_if_the_mail_server_is_not_healthy_in_time() {
     let site = Site::new(1);
     for (health, why) in [
         ("if grep sick $runs; then exit 3; fi", "sick"),
-        ("if grep -q sick $runs; then sleep 50; fi", "did not end within"),
+        ("if grep -q sick $runs; then sleep 50; fi", "timed out after 1 s"),
     ] {
         site.healthy_if(health);
         site.clone.push_file("default/a.conf", format!("sick {why}\n"));
         let output = site.pull("");
         let printed = text(&output);
         assert_eq!(output.status.code(), Some(9), "{printed}");
-        assert!(printed.contains("it was not healthy within 1 s"), "{printed}");
+        assert!(printed.contains("failed its health check on this node"), "{printed}");
         assert!(printed.contains(why), "{printed}");
         assert_eq!(site.live(), "first\n");
     }
@@ -152,51 +149,51 @@ fn a_mail_server_that_needs_a_moment_gets_it() {
     site.clone.push_file("default/a.conf", "second\n");
     let output = site.pull("");
     assert!(output.status.success(), "{}", text(&output));
-    assert!(text(&output).contains("not healthy yet, and has 60 s"), "{}", text(&output));
+    assert!(text(&output).contains("Waiting up to 60 s"), "{}", text(&output));
     assert_eq!(site.live(), "second\n");
     site.machine.assert_clean();
 }
 
 #[test]
-fn a_mail_server_that_was_not_healthy_before_gets_the_new_files_whatever_it_makes_of_them() {
+fn already_unhealthy_mail_server_keeps_the_new_files() {
     let site = Site::new(1);
     site.healthy_if("echo is down; false");
-    site.clone.push_file("default/a.conf", "mended\n");
+    site.clone.push_file("default/a.conf", "fixed\n");
     let output = site.pull("");
     assert!(output.status.success(), "{}", text(&output));
-    assert!(text(&output).contains("was not healthy before this update"), "{}", text(&output));
-    assert_eq!(site.live(), "mended\n");
+    assert!(text(&output).contains("already unhealthy before this update"), "{}", text(&output));
+    assert_eq!(site.live(), "fixed\n");
 }
 
 #[test]
-fn who_is_killed_meanwhile_goes_back_with_the_next_command_although_no_server_answers() {
+fn killed_pull_is_reverted_by_the_next_command_without_a_server() {
     let mut site = Site::new(60);
     let asked = site.machine.root.join("asked");
     site.healthy_if(&format!("! grep -q sick $runs || {{ touch '{}'; false; }}", asked.display()));
     site.clone.push_file("default/a.conf", "sick\n");
     let mut pull = without_timeout(&site.machine, &["pull"]);
     let mut pull = pull.env("ECCFG_RELOAD", site.reload_command()).spawn().unwrap();
-    eventually("the mail server is asked", || asked.exists());
+    eventually("the health check runs", || asked.exists());
     assert_eq!(site.live(), "sick\n");
     pull.kill().unwrap();
     pull.wait().unwrap();
     assert!(site.server.stop().success());
     let output = site.pull("--auto");
     assert_eq!(output.status.code(), Some(4), "{}", text(&output));
-    assert!(text(&output).contains("this node has gone back"), "{}", text(&output));
+    assert!(text(&output).contains("reverted an update that was interrupted"), "{}", text(&output));
     assert_eq!(site.live(), "first\n");
     site.machine.assert_no_leftovers();
 }
 
 #[test]
-fn a_node_killed_at_any_moment_ends_on_one_revision_and_its_mail_server_with_it() {
+fn node_and_mail_server_agree_after_a_kill_at_any_step() {
     let site = Site::new(1);
     let mut kills = 0;
     for verdict in ["healthy", "refused"] {
         for step in 1.. {
             let old = site.live();
             let new = format!("{verdict} {step}\n");
-            // Every other time the whole tree changes places, and not one file alone.
+            // Every other round swaps the whole tree instead of a single file.
             if step % 2 == 0 {
                 site.clone.write("default/b.conf", &new);
             }
@@ -222,7 +219,7 @@ fn a_node_killed_at_any_moment_ends_on_one_revision_and_its_mail_server_with_it(
 }
 
 #[test]
-fn so_does_one_that_is_killed_at_random_moments_while_its_mail_server_takes_its_time() {
+fn node_and_slow_mail_server_agree_after_kills_at_random_moments() {
     let rounds = rounds(8, 20);
     let mut random = Random::new();
     let site = Site::new(1);
@@ -240,7 +237,7 @@ fn so_does_one_that_is_killed_at_random_moments_while_its_mail_server_takes_its_
         let variables = [("ECCFG_RELOAD", &reload)];
         let mut pull = WatchedProcess::begin_with(&site.machine, &["pull"], &variables);
         pull.wait_for(UpdateStage::Building);
-        // The moment is to be random, so there is no condition to wait for.
+        // The moment must be random, so there is no condition to wait for.
         thread::sleep(Duration::from_millis(random.below(250) as u64));
         let is_over = pull.child.try_wait().unwrap().is_some();
         pull.child.kill().unwrap();
@@ -252,7 +249,5 @@ fn so_does_one_that_is_killed_at_random_moments_while_its_mail_server_takes_its_
         assert_eq!((output.status.code(), site.live()), expected, "{}", text(&output));
         site.machine.assert_no_leftovers();
     }
-    println!(
-        "{rounds} kills; verdict, whether it was over, whether the new file was live: {outcomes:?}"
-    );
+    println!("{rounds} kills; (verdict, finished, new file was live): {outcomes:?}");
 }

@@ -1,5 +1,4 @@
-//! Where a node is not as its revision says, others can see that.
-//! With `drift = restore` a node undoes local changes that nobody has committed.
+//! Drift on one node is visible from the others. With `drift = restore`, the node reverts uncommitted changes.
 
 use crate::fixture::{Server, eventually, text};
 use crate::machine::Machine;
@@ -17,7 +16,7 @@ fn node(settings: &str) -> (Server, Machine) {
     (server, machine)
 }
 
-/// What a timer does each minute. Returns what it printed.
+/// Runs the timer's command and returns its output.
 #[track_caller]
 fn pull_by_timer(machine: &Machine) -> String {
     let output = machine.run("pull --auto");
@@ -26,15 +25,15 @@ fn pull_by_timer(machine: &Machine) -> String {
 }
 
 #[test]
-fn a_change_is_undone_and_kept_beside_its_file() {
+fn edit_is_reverted_and_saved_next_to_its_file() {
     let (_server, machine) = node("drift = restore restore_after = 0");
     machine.write("a.conf", "by hand\n");
     machine.remove("b.conf");
     machine.write("new.conf", "new\n");
     let reloads = machine.reloads();
     let told = pull_by_timer(&machine);
-    assert!(told.contains("a.conf was changed here and not committed"), "{told}");
-    assert!(told.contains("is kept in a.conf.mine"), "{told}");
+    assert!(told.contains("reverted uncommitted changes to a.conf"), "{told}");
+    assert!(told.contains("was saved as a.conf.mine"), "{told}");
     let files = ["a.conf", "a.conf.mine", "b.conf", "new.conf"].map(|file| machine.read(file));
     assert_eq!(files, ["a\n", "by hand\n", "b\n", "new\n"]);
     assert_eq!(machine.reloads(), reloads + 1, "the mail server may have read the change");
@@ -50,7 +49,7 @@ fn a_change_is_undone_and_kept_beside_its_file() {
 }
 
 #[test]
-fn neither_a_local_change_of_the_settings_nor_a_file_that_cannot_be_put_back_is_in_the_way() {
+fn restore_ignores_edited_settings_and_continues_past_a_blocked_file() {
     let (_server, machine) = node("drift = restore restore_after = 0");
     machine.write("global/ecconfigd.conf", "nodes { drift = report }\n");
     machine.write("a.conf", "by hand\n");
@@ -66,7 +65,7 @@ fn neither_a_local_change_of_the_settings_nor_a_file_that_cannot_be_put_back_is_
 }
 
 #[test]
-fn a_change_that_overlaps_with_a_new_revision_does_not_hold_it_up() {
+fn conflicting_edit_does_not_block_a_new_revision() {
     let (server, machine) = node("drift = restore restore_after = 0");
     machine.write("a.conf", "by hand\n");
     server.git().clone_of("default").push_file("a.conf", "newer\n");
@@ -75,21 +74,21 @@ fn a_change_that_overlaps_with_a_new_revision_does_not_hold_it_up() {
 }
 
 #[test]
-fn nothing_is_undone_while_somebody_may_be_at_work() {
+fn recent_edits_are_not_reverted() {
     let (server, machine) = node("drift = restore restore_after = 3600");
     machine.write("a.conf", "begun\n");
     assert_eq!(pull_by_timer(&machine), "");
     assert_eq!(machine.read("a.conf"), "begun\n");
     let settings = "nodes { drift = restore restore_after = 1 }\n";
     server.git().clone_of("global").push_file("ecconfigd.conf", settings);
-    eventually("it is undone when it was left alone", || {
+    eventually("the idle edit is reverted", || {
         pull_by_timer(&machine);
         machine.read("a.conf") == "a\n"
     });
 }
 
 #[test]
-fn changes_stay_unless_administrators_want_them_undone() {
+fn edits_are_reverted_only_by_automatic_pulls_with_drift_restore() {
     for settings in ["", "drift = report restore_after = 0"] {
         let (_server, machine) = node(settings);
         machine.write("a.conf", "by hand\n");
@@ -99,11 +98,11 @@ fn changes_stay_unless_administrators_want_them_undone() {
     let (_server, machine) = node("drift = restore restore_after = 0");
     machine.write("a.conf", "by hand\n");
     machine.ok("pull");
-    assert_eq!(machine.read("a.conf"), "by hand\n", "a person has asked, who sees the change");
+    assert_eq!(machine.read("a.conf"), "by hand\n", "a manual pull keeps edits");
 }
 
 #[test]
-fn the_lines_that_were_edited_on_a_node_are_seen_on_another_one() {
+fn edits_on_one_node_are_visible_from_another() {
     let (server, other) = node("");
     let machine = Machine::named(&server, "mta1");
     for (content, commits) in [("by hand\n", "1\n"), ("by hand\n", "1\n"), ("again\n", "2\n")] {
@@ -114,14 +113,11 @@ fn the_lines_that_were_edited_on_a_node_are_seen_on_another_one() {
     }
     machine.ok("revert a.conf");
     pull_by_timer(&machine);
-    assert_eq!(
-        other.ok("drift"),
-        "No drift has been reported. Nodes look for it every five minutes.\n"
-    );
+    assert_eq!(other.ok("drift"), "No drift reported. Nodes check for drift every five minutes.\n");
 }
 
 #[test]
-fn an_option_that_was_set_at_the_console_is_seen_and_another_layout_is_not() {
+fn changed_running_option_is_drift_but_formatting_is_not() {
     let server = Server::start();
     server.git().clone_of("global").push_file("shared.conf", "Shared = on\n");
     let clone = server.git().clone_of("default");
@@ -134,7 +130,7 @@ fn an_option_that_was_set_at_the_console_is_seen_and_another_layout_is_not() {
     };
     run_with(9);
     let option = "domain \"example.com\" > limit";
-    assert!(machine.ok("nodes").contains(&format!("drift: running options: {option}\n")));
+    assert!(machine.ok("nodes").contains(&format!("mta1: changed running options: {option}\n")));
     let told = machine.fails(1, "drift");
     assert!(told.contains(&format!("+++ running\n-{option} = 5\n+{option} = 9\n")), "{told}");
     run_with(5);

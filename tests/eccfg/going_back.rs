@@ -1,4 +1,4 @@
-//! A node does not go back to an older revision, unless that is meant.
+//! A node switches to an older revision only if that is intended.
 
 use std::fs;
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::fixture::{Options, Server, eventually, succeeds};
 use crate::machine::Machine;
 
-/// A machine with the newest revision, and its server, of which an old backup was restored.
+/// A machine with the newest revision, and its server after an old backup was restored.
 fn restored() -> (Machine, Server) {
     let mut server = Server::start();
     server.git().clone_of("default").push_file("a.conf", "old\n");
@@ -36,7 +36,7 @@ fn names(machine: &Machine, servers: &[&Server]) {
 }
 
 #[test]
-fn a_person_has_to_allow_it() {
+fn manual_pull_needs_allow_older() {
     let (machine, server) = restored();
     let printed = machine.fails(1, "pull");
     assert!(printed.contains("has an older revision of default"), "{printed}");
@@ -44,7 +44,7 @@ fn a_person_has_to_allow_it() {
     assert_eq!(machine.read("a.conf"), "new\n");
     machine.assert_clean();
     let told = machine.warns("pull --allow-older");
-    assert!(told.contains("the node goes back to that"), "{told}");
+    assert!(told.contains("switching to an older or unrelated revision"), "{told}");
     assert_eq!(machine.read("a.conf"), "old\n");
     server.git().clone_of("default").push_file("a.conf", "newer\n");
     machine.ok("pull");
@@ -52,28 +52,28 @@ fn a_person_has_to_allow_it() {
 }
 
 #[test]
-fn an_automatic_update_asks_whether_the_cluster_has_nothing_newer() {
+fn automatic_pull_follows_if_the_cluster_has_nothing_newer() {
     let (machine, _server) = restored();
     let told = machine.warns("pull --auto");
-    assert!(told.contains("the node goes back to that"), "{told}");
+    assert!(told.contains("switching to an older or unrelated revision"), "{told}");
     assert_eq!(machine.read("a.conf"), "old\n");
     assert_eq!(machine.ok("pull --auto"), "");
 }
 
 #[test]
-fn watch_does_the_same() {
+fn watch_follows_if_the_cluster_has_nothing_newer() {
     let (machine, server) = restored();
     machine.while_watching(|| {
-        eventually("the node goes back", || machine.read("a.conf") == "old\n");
+        eventually("the node has the older revision", || machine.read("a.conf") == "old\n");
         server.git().clone_of("default").push_file("a.conf", "newer\n");
-        eventually("and on", || machine.read("a.conf") == "newer\n");
+        eventually("the node has the next revision", || machine.read("a.conf") == "newer\n");
     });
 }
 
 #[test]
-fn a_server_with_another_history_is_passed_over() {
+fn server_with_an_unrelated_history_is_skipped() {
     let right = Server::start();
-    // The first commits of two servers are the same if they are of the same second.
+    // Two servers have the same first commit if they start in the same second.
     let first = |server: &Server| server.bare("default", &["rev-parse", "boot"]);
     let mut others = std::iter::repeat_with(Server::start);
     let other = others.find(|other| first(other) != first(&right)).unwrap();

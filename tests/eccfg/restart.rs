@@ -1,4 +1,4 @@
-//! Changes that take effect only when the mail server is started again.
+//! Changes that take effect only after a restart of the mail server.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -26,7 +26,7 @@ fn with_spool(machine: &Machine, directory: &str) -> String {
     text.replace(line, &format!("SpoolBase = \"{directory}\""))
 }
 
-/// A shell with the name of the mail server, which ends when its standard input does.
+/// A shell with the mail server's process name. It exits when its standard input is closed.
 fn start_mail_server(machine: &Machine) -> Child {
     let program = machine.root.join("ecelerity");
     if !program.exists() {
@@ -35,23 +35,26 @@ fn start_mail_server(machine: &Machine) -> Child {
     Command::new(program).args(["-c", "read line"]).stdin(Stdio::piped()).spawn().unwrap()
 }
 
-/// What `eccfg nodes` says of the node.
+/// The node's state in `eccfg nodes`, or the line below the table that explains `restart`.
 fn state(machine: &Machine) -> String {
-    let told = machine.ok("nodes default");
-    told.lines().nth(1).unwrap().split_once(" ago  ").unwrap().1.to_owned()
+    let table = machine.ok("nodes default");
+    match &*machine.node_states("nodes default")[0] {
+        "restart" => table.lines().find_map(|line| line.strip_prefix("mta1: ")).unwrap().to_owned(),
+        state => state.to_owned(),
+    }
 }
 
-// All of this is one test, as the processes of a second one would be seen here.
+// A single test, because it would see the mail server processes of a second one.
 #[test]
-fn it_is_told_until_the_mail_server_has_been_started() {
+fn restart_is_reported_until_the_mail_server_has_restarted() {
     let (_server, clone, machine) = site();
     let old_text = machine.read(ROOT);
     let mut old = start_mail_server(&machine);
 
     clone.push_file(ROOT, with_spool(&machine, "/new"));
-    let preview = format!("\nThe mail server would have to be restarted: {NEEDED}\n");
+    let preview = format!("\nThe mail server would need a restart to apply {NEEDED}.\n");
     assert!(machine.ok("pull --dry-run").contains(&preview));
-    let warning = format!("eccfg: the mail server must be restarted: {NEEDED}\n");
+    let warning = format!("warning: restart the mail server to apply {NEEDED}\n");
     assert_eq!(machine.warns("pull"), warning);
     assert_eq!(state(&machine), format!("restart needed: {NEEDED}"));
     let nodes = checked_json("eccfg nodes", &machine.ok("nodes --format json default"));
@@ -77,22 +80,22 @@ fn it_is_told_until_the_mail_server_has_been_started() {
     drop(second.stdin.take());
     second.wait().unwrap();
     machine.ok("pull");
-    assert_eq!(state(&machine), "ok", "it is forgotten");
+    assert_eq!(state(&machine), "ok", "the record was cleared");
 }
 
 #[test]
-fn options_of_other_nodes_are_not_told() {
+fn options_of_other_nodes_are_not_reported() {
     let (_server, clone, machine) = site();
     clone.push_file("mta2/ecelerity.conf", "SpoolBase = \"/mta2\"\n");
     machine.ok("pull");
     clone.push_file("mta1/ecelerity.conf", "SpoolBase = \"/mta1\"\n");
     let told = machine.warns("pull");
-    assert!(told.contains("restarted: SpoolBase (mta1/ecelerity.conf:1)\n"), "{told}");
+    assert!(told.contains("to apply SpoolBase (mta1/ecelerity.conf:1)\n"), "{told}");
     assert!(!told.contains("mta2"), "{told}");
 }
 
 #[test]
-fn an_update_succeeds_although_it_cannot_be_remembered() {
+fn update_succeeds_even_if_the_restart_cannot_be_recorded() {
     let (_server, clone, machine) = site();
     // Without reloads, the restart is all that an update has to record.
     machine.write_etc(
@@ -102,6 +105,6 @@ fn an_update_succeeds_although_it_cannot_be_remembered() {
     fs::create_dir(machine.etc(".eccfg/conf/state.json.new")).unwrap();
     clone.push_file(ROOT, with_spool(&machine, "/new"));
     let told = machine.warns("pull");
-    assert!(told.contains(NEEDED) && told.contains("is not shown by eccfg nodes: "), "{told}");
-    assert_eq!(state(&machine), "no reload");
+    assert!(told.contains(NEEDED) && told.contains("cannot record the pending restart"), "{told}");
+    assert_eq!(state(&machine), "no-reload");
 }

@@ -1,12 +1,12 @@
-//! Revisions go out in waves: a good one reaches all nodes, and a bad one the first wave at most.
+//! Rollouts in waves: a good revision reaches all nodes, and a bad one only the first wave.
 
 use std::process::Output;
 
 use crate::fixture::{Clone, Server, eventually, text};
 use crate::machine::Machine;
 
-/// A server with two waves, first mta1 and then the others, and three nodes. The mail server of a node refuses a
-/// configuration that says `bad`.
+/// A server with three nodes in two waves: mta1, then the others. Their mail servers reject a configuration that
+/// contains `bad`.
 struct Site {
     server: Server,
     clone: Clone,
@@ -51,7 +51,7 @@ impl Site {
         (0..self.nodes.len()).for_each(|node| _ = self.pull(node));
     }
 
-    /// What each node has.
+    /// The content of `a.conf` on each node.
     fn files(&self) -> Vec<String> {
         self.nodes.iter().map(|node| node.read("a.conf").trim().to_owned()).collect()
     }
@@ -66,19 +66,21 @@ fn a_good_revision_reaches_the_others_after_the_first_wave() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "second\n");
     assert!(site.server.curl("/config/default/boot/a.conf").send().text() == "second\n");
-    // Until the first node has it, the others keep what they have.
+    // The others wait until the first node has it.
     site.pull(1);
     site.pull(2);
     assert_eq!(site.files(), ["first", "first", "first"]);
-    eventually("the first node has its turn", || {
+    eventually("the first wave updates", || {
         site.pull(0);
         site.files()[0] == "second"
     });
-    eventually("the others have theirs", || {
+    eventually("the second wave updates", || {
         site.pull_all();
         site.files() == ["second", "second", "second"]
     });
-    eventually("it is over", || site.status() == "Revision 3 is for all nodes.\n");
+    eventually("it completes", || {
+        site.status() == "Rollout of revision 3 is complete (3 of 3 nodes).\n"
+    });
     site.nodes[0].ok("rollout wait --timeout 10");
 }
 
@@ -86,24 +88,24 @@ fn a_good_revision_reaches_the_others_after_the_first_wave() {
 fn a_bad_revision_stops_at_the_first_wave() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "bad\n");
-    eventually("the first node refuses it", || site.pull(0).status.code() == Some(9));
+    eventually("the first node rejects it", || site.pull(0).status.code() == Some(9));
     eventually("it stops", || {
         site.pull_all();
-        site.status().contains("has stopped in wave 1 of 2: mta1: the mail server did not confirm")
+        site.status().contains("stopped in wave 1 of 2: mta1: reload failed")
     });
     assert_eq!(site.files(), ["first", "first", "first"]);
     let told = site.nodes[1].fails(1, "rollout wait");
-    assert!(told.contains("has stopped"), "{told}");
+    assert!(told.contains("rollout of revision 3 stopped"), "{told}");
 
-    site.clone.push_file("a.conf", "mended\n");
+    site.clone.push_file("a.conf", "fixed\n");
     eventually("the next one reaches all", || {
         site.pull_all();
-        site.files() == ["mended", "mended", "mended"]
+        site.files() == ["fixed", "fixed", "fixed"]
     });
 }
 
 #[test]
-fn an_administrator_stops_a_revision_and_its_nodes_go_back() {
+fn abort_reverts_the_updated_nodes() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "second\n");
     eventually("the first node has it", || {
@@ -117,7 +119,7 @@ fn an_administrator_stops_a_revision_and_its_nodes_go_back() {
     site.nodes[0].run("rollout pause");
     site.nodes[0].ok("rollout abort");
     let output = site.pull(0);
-    assert!(text(&output).contains("was withdrawn"), "{}", text(&output));
+    assert!(text(&output).contains("its rollout was stopped"), "{}", text(&output));
     assert_eq!(site.files()[0], "first");
     site.nodes[0].ok("rollout retry");
     eventually("it reaches all the second time", || {
@@ -127,12 +129,12 @@ fn an_administrator_stops_a_revision_and_its_nodes_go_back() {
 }
 
 #[test]
-fn a_withdrawn_revision_is_undone_where_it_was_made_without_coming_back_first() {
+fn withdrawn_revision_can_be_rolled_back_from_the_node_that_committed_it() {
     let site = Site::new("bake = 0");
     site.nodes[0].commit_file("a.conf", "bad\n");
-    eventually("the node goes back", || {
+    eventually("the node reverts", || {
         let told = text(&site.pull(0));
-        assert!(!told.contains("another history"), "{told}");
+        assert!(!told.contains("older or unrelated"), "{told}");
         site.files()[0] == "first"
     });
     site.nodes[0].ok("rollback --yes 2");
@@ -140,7 +142,7 @@ fn a_withdrawn_revision_is_undone_where_it_was_made_without_coming_back_first() 
 }
 
 #[test]
-fn a_new_node_begins_with_what_the_others_run() {
+fn new_node_starts_with_the_stable_revision() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "second\n");
     let node = Machine::of(&site.server);
@@ -148,20 +150,20 @@ fn a_new_node_begins_with_what_the_others_run() {
 }
 
 #[test]
-fn what_is_committed_in_the_first_wave_is_tried_there_too() {
+fn commit_on_a_node_of_the_first_wave_is_tested_there() {
     let site = Site::new("bake = 0");
     site.nodes[0].write("a.conf", "bad\n");
     site.nodes[0].ok("commit -m Bad");
-    eventually("its mail server refuses it", || site.pull(0).status.code() == Some(7));
+    eventually("its mail server rejects it", || site.pull(0).status.code() == Some(7));
     eventually("it stops", || {
         site.pull_all();
-        site.status().contains("has stopped in wave 1 of 2: mta1: ")
+        site.status().contains("stopped in wave 1 of 2: mta1: ")
     });
     assert_eq!(site.files()[1..], ["first", "first"]);
 }
 
 #[test]
-fn a_mail_server_that_breaks_later_stops_the_revision_as_well() {
+fn failure_during_the_bake_time_stops_the_rollout() {
     let site = Site::new("bake = 3600");
     site.clone.push_file("a.conf", "second\n");
     eventually("the first node has it", || {
@@ -179,16 +181,16 @@ fn a_mail_server_that_breaks_later_stops_the_revision_as_well() {
 }
 
 #[test]
-fn after_a_refusal_it_can_begin_again() {
+fn stopped_rollout_can_be_retried() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "second\n");
-    let full = |node: &Machine| {
+    let failing_pull = |node: &Machine| {
         let mut pull = node.eccfg(&["pull", "--auto"]);
         pull.env("ECCFG_RELOAD", "grep -q first \"$FILE\"").env("FILE", node.conf.join("a.conf"));
         pull.status().unwrap().code()
     };
-    eventually("the first node refuses it", || full(&site.nodes[0]) == Some(9));
-    eventually("it stops", || site.status().contains("has stopped"));
+    eventually("the first node refuses it", || failing_pull(&site.nodes[0]) == Some(9));
+    eventually("it stops", || site.status().contains("stopped in wave"));
     site.nodes[1].ok("rollout retry");
     eventually("it reaches all the second time", || {
         site.pull_all();
@@ -197,10 +199,10 @@ fn after_a_refusal_it_can_begin_again() {
 }
 
 #[test]
-fn who_has_the_password_of_all_nodes_cannot_stop_it() {
+fn report_with_the_shared_password_cannot_stop_a_rollout() {
     let site = Site::new("bake = 3600");
     site.clone.push_file("a.conf", "second\n");
-    eventually("it goes out", || site.status().contains("is in wave 1 of 2"));
+    eventually("it starts", || site.status().contains("is in wave 1 of 2"));
     let commit = site.clone.rev("HEAD");
     let report = format!("name=default&node=zzz&commit=&refused={commit}&error=x");
     let question = site.server.curl_as("ecuser", &format!("/subclusters?{report}"));
@@ -213,48 +215,48 @@ fn who_has_the_password_of_all_nodes_cannot_stop_it() {
 }
 
 #[test]
-fn a_node_that_is_held_takes_nothing_and_is_not_waited_for() {
+fn held_node_is_neither_updated_nor_awaited() {
     let site = Site::new("bake = 0");
-    assert!(site.nodes[1].ok("nodes hold mta3").contains("mta3 keeps what it has"));
+    assert!(site.nodes[1].ok("nodes hold mta3").contains("Node mta3 is held"));
     site.clone.push_file("a.conf", "second\n");
-    eventually("the others have it, and it is over", || {
+    eventually("the others have it, and it is complete", || {
         site.pull_all();
-        site.status() == "Revision 3 is for all nodes.\n"
+        site.status() == "Rollout of revision 3 is complete (2 of 3 nodes).\n"
     });
     assert_eq!(site.files(), ["second", "second", "first"]);
     let listed = site.nodes[1].ok("nodes default");
-    assert!(listed.lines().last().unwrap().ends_with("  held"), "{listed}");
+    assert!(listed.ends_with("  held\n\n3 nodes: 1 held, 2 ok\n"), "{listed}");
     assert!(site.nodes[1].ok("nodes wait").contains("All 2 nodes"), "it is not waited for");
     site.nodes[1].ok("nodes unhold mta3");
     site.pull(2);
     assert_eq!(site.files()[2], "second");
     site.nodes[1].ok("nodes hold mta3");
-    site.nodes[1].ok("nodes forget mta3");
+    site.nodes[1].ok("nodes remove mta3");
     site.pull(2);
-    assert!(!site.nodes[1].run("nodes default").stdout.ends_with(b"held\n"), "it is another one");
-    assert!(site.nodes[1].fails(1, "nodes hold mta9").contains("no node mta9 has asked yet"));
+    assert_eq!(site.nodes[1].node_states("nodes default"), ["ok"; 3], "removal ends the hold");
+    assert!(site.nodes[1].fails(1, "nodes hold mta9").contains("unknown node \"mta9\""));
 }
 
 #[test]
-fn a_mail_server_that_was_down_before_says_nothing_of_a_revision() {
+fn mail_server_that_was_already_down_does_not_stop_a_rollout() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "second\n");
-    let told = |status: Option<i32>| assert_eq!(status, Some(7), "the mail server did not reload");
-    eventually("it is the turn of mta1", || {
+    let assert_reload_failed = |status: Option<i32>| assert_eq!(status, Some(7));
+    eventually("mta1 updates", || {
         let output = site.nodes[0].pull_while_down("false");
-        let is_there = site.files()[0] == "second";
-        is_there.then(|| told(output.status.code())).is_some()
+        let is_updated = site.files()[0] == "second";
+        is_updated.then(|| assert_reload_failed(output.status.code())).is_some()
     });
     site.nodes[0].pull_while_down("false");
     assert!(site.status().contains("is in wave 1 of 2"), "{}", site.status());
-    eventually("it goes on when the mail server is back", || {
+    eventually("it continues when the mail server is back", || {
         site.pull_all();
         site.files() == ["second"; 3]
     });
 }
 
 #[test]
-fn nothing_goes_out_while_it_is_frozen() {
+fn freeze_blocks_rollouts() {
     let site = Site::new("bake = 0 freeze = yes");
     site.clone.push_file("a.conf", "second\n");
     site.pull_all();
@@ -266,7 +268,7 @@ fn nothing_goes_out_while_it_is_frozen() {
 }
 
 #[test]
-fn who_is_in_a_hurry_skips_the_waves() {
+fn now_option_skips_the_waves() {
     let site = Site::new("bake = 0");
     site.nodes[2].write("a.conf", "urgent\n");
     site.nodes[2].ok("commit --now -m Urgent");
@@ -276,19 +278,19 @@ fn who_is_in_a_hurry_skips_the_waves() {
     site.nodes[2].write("a.conf", "mine\n");
     site.nodes[2].ok("commit -m Mine");
     site.pull(2);
-    assert_eq!(site.files()[2], "mine", "who commits has it first");
+    assert_eq!(site.files()[2], "mine", "the committing node has it first");
     let mut pull = site.nodes[1].eccfg(&["pull", "--now"]);
     assert!(pull.env("ECCFG_RELOAD", "true").status().unwrap().success());
     assert_eq!(site.files()[1], "mine");
 }
 
 #[test]
-fn a_commit_has_waves_of_its_own_where_the_settings_have_none() {
+fn commit_can_request_waves_when_the_settings_have_none() {
     let site = Site::with_settings("");
     site.nodes[2].write("a.conf", "second\n");
     let told = site.nodes[2].fails(1, "commit --waves canery -m Second");
-    assert!(told.contains("the wave \"canery\" is neither a share"), "{told}");
-    assert!(site.nodes[2].fails(1, "commit --bake 5 -m Second").contains("has no waves"));
+    assert!(told.contains("invalid wave \"canery\""), "{told}");
+    assert!(site.nodes[2].fails(1, "commit --bake 5 -m Second").contains("requires waves"));
     site.nodes[2].ok("commit --waves canary,100% --bake 3600 -m Second");
     eventually("the first wave has it", || {
         site.pull_all();
@@ -297,16 +299,17 @@ fn a_commit_has_waves_of_its_own_where_the_settings_have_none() {
     site.pull_all();
     assert_eq!(site.files()[1], "first");
     let listed = site.nodes[0].fails(1, "nodes default");
-    assert!(listed.contains("  canary  ok\n") && listed.contains("  pending\n"), "{listed}");
+    assert!(listed.contains("  ok\n") && listed.contains("  pending\n"), "{listed}");
+    assert!(site.nodes[0].ok("nodes mta1").contains("\nGroups:       canary\n"));
     site.server.wait_for_log("gave a revision of default waves of its own");
     site.nodes[2].commit_file("a.conf", "third\n");
-    eventually("the next one has none", || site.status().contains("there are no waves"));
+    eventually("the next one has none", || site.status().contains("no waves are configured"));
     site.pull_all();
     assert_eq!(site.files(), ["third"; 3]);
 }
 
 #[test]
-fn a_push_says_how_long_its_waves_are_watched() {
+fn push_option_sets_the_bake_time() {
     let site = Site::new("bake = 3600");
     site.clone.write("a.conf", "second\n");
     site.clone.commit("Second");
@@ -318,30 +321,32 @@ fn a_push_says_how_long_its_waves_are_watched() {
 }
 
 #[test]
-fn a_script_waits_for_its_own_revision_whatever_becomes_of_others() {
+fn wait_follows_the_named_revision_regardless_of_later_ones() {
     let site = Site::new("bake = 3600");
     site.clone.push_file("a.conf", "second\n");
-    eventually("it goes out", || site.status().contains("is in wave 1 of 2"));
+    eventually("it starts", || site.status().contains("is in wave 1 of 2"));
     let (code, shown) = site.nodes[0].answers("rollout wait 3 --timeout 1", &[]);
-    assert!(code == Some(1) && shown.contains("the time is over"), "{shown}");
+    assert!(code == Some(1) && shown.contains("timed out"), "{shown}");
     site.nodes[0].ok("rollout abort");
-    assert_eq!(site.nodes[0].ok("rollout wait r2"), "Revision 2 is for all nodes.\n");
-    assert!(site.nodes[0].fails(1, "rollout wait 4").contains("there is no revision 4"));
+    assert_eq!(site.nodes[0].ok("rollout wait r2"), "Rollout of revision 2 is complete.\n");
+    assert!(
+        site.nodes[0].fails(1, "rollout wait 4").contains("revision 4 of default does not exist")
+    );
     let frozen = "validation { errors = off }\nrollout \"default\" { freeze = yes }\n";
     site.server.git().clone_of("global").push_file("ecconfigd.conf", frozen);
     site.clone.push_file("a.conf", "third\n");
-    assert_eq!(site.status(), "Revision 4 is about to go out.\n");
+    assert_eq!(site.status(), "Rollout of revision 4 is pending.\n");
 }
 
 #[test]
-fn a_node_that_follows_a_restored_history_waits_for_its_turn_there_too() {
+fn node_that_follows_a_restored_history_still_waits_for_its_wave() {
     let site = Site::with_settings("");
     site.clone.push_file("a.conf", "lost\n");
     site.pull_all();
     site.clone.git(&["reset", "--hard", "HEAD~"]);
     site.server.bare("default", &["update-ref", "refs/heads/boot", &site.clone.rev("HEAD")]);
     site.server.signal(nix::sys::signal::Signal::SIGHUP);
-    eventually("the server has gone back", || site.status().starts_with("Revision 2 "));
+    eventually("the server is back at revision 2", || site.status().starts_with("Revision 2 "));
     site.clone.push_file("a.conf", "second\n");
     site.clone.write("a.conf", "third\n");
     site.clone.commit("Third");
@@ -358,7 +363,7 @@ fn a_server_that_has_lost_all_reports_does_not_skip_the_waves() {
     let server = server.start_again(crate::fixture::Options::default());
     server.git().clone_of("default").push_file("a.conf", "bad\n");
     server.wait_for_log("revision 3 of default goes out");
-    // The leader looks at all subclusters in turn, so it has decided about this one by then.
+    // The leader handles the subclusters in sequence, so it has decided on this one by then.
     server.git().clone_of("global").push_file("b.conf", "b\n");
     server.wait_for_log("revision 3 of global goes out");
     assert_eq!(server.curl("/subclusters/default/rollout").send().json()["state"], "running");

@@ -1,4 +1,4 @@
-//! The command that judges new files on the node, and what becomes of those that it refuses.
+//! The configuration check on the node, and what happens to files that fail it.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -8,9 +8,9 @@ use std::process::Command;
 use crate::fixture::{Clone, Server, private_mounts, scaled, shortened, text};
 use crate::machine::{ECCFG, Machine};
 
-/// Sets a command that refuses configurations with the word `broken`, and further settings.
+/// Configures a check that rejects files containing `broken`, plus further settings.
 pub fn check_with(machine: &Machine, command: &str, settings: &str) {
-    // 1 says that nothing was found, and 2 that something could not be read.
+    // grep exits with 1 if it finds nothing, and with 2 on a read error.
     let judge = "grep -rn --include='*.conf' broken \"$ECCFG_TREE\"; test $? = 1";
     let noted = machine.root.join("judged");
     let command = format!("echo \"$ECCFG_TREE\" >>'{}'; {command} {{ {judge}; }}", noted.display());
@@ -18,13 +18,13 @@ pub fn check_with(machine: &Machine, command: &str, settings: &str) {
     machine.write_etc("environment", &format!("ECCFG_CHECK={command}\n{settings}\n"));
 }
 
-/// The trees that were judged.
+/// The paths of the trees that were checked.
 fn judged(machine: &Machine) -> Vec<String> {
     let noted = fs::read_to_string(machine.root.join("judged")).unwrap_or_default();
     noted.lines().map(str::to_owned).collect()
 }
 
-/// A server, a clone in which revisions are made, and a machine that has one of them.
+/// A server, a clone to push from, and a machine with a working copy.
 fn site() -> (Server, Clone, Machine) {
     let server = Server::start();
     let clone = server.git().clone_of("default");
@@ -35,7 +35,7 @@ fn site() -> (Server, Clone, Machine) {
 }
 
 #[test]
-fn refused_files_are_never_live_and_everybody_learns_why() {
+fn rejected_files_never_go_live_and_the_reason_is_reported() {
     let (_server, clone, machine) = site();
     check_with(&machine, "test -e \"$ECCFG_TREE/mine\" &&", "");
     machine.write("mine", "mine\n");
@@ -44,21 +44,22 @@ fn refused_files_are_never_live_and_everybody_learns_why() {
     clone.write("new.conf", "new\n");
     clone.push_file("x.conf", "broken\n");
     let printed = machine.fails(9, "pull");
-    let why = "the check has refused default at revision 3, global at revision 1";
+    let why = "revision 3 failed its configuration check";
     assert!(printed.contains(why) && printed.contains("x.conf:1:broken"), "{printed}");
     assert_eq!((machine.read("x.conf"), machine.read("mine")), ("1\n".into(), "mine\n".into()));
     assert!(!machine.has("new.conf"));
     assert_eq!((inode(), machine.reloads()), (before, 0));
     machine.assert_no_leftovers();
     let told = machine.fails(1, "nodes default");
-    assert!(told.contains(&format!("failed: {why}")) && told.contains("x.conf:1:broken"), "{told}");
+    assert!(told.contains("  failed\n") && told.contains(why), "{told}");
+    assert!(machine.node_details().contains("x.conf:1:broken"), "{}", machine.node_details());
     machine.ok("revert x.conf");
-    assert!(machine.fails(1, "nodes default").contains(why), "it is refused still");
+    assert!(machine.fails(1, "nodes default").contains(why), "it is still rejected");
     assert_eq!(judged(&machine), [machine.etc(".conf.new").to_str().unwrap()]);
 }
 
 #[test]
-fn the_journal_learns_what_a_persons_pull_has_met() {
+fn manual_pull_logs_a_rejection_to_the_journal() {
     let Some(wrapper) = private_mounts() else { return };
     let (_server, clone, machine) = site();
     check_with(&machine, "", "");
@@ -80,19 +81,23 @@ fn the_journal_learns_what_a_persons_pull_has_met() {
     let length = journal.recv(&mut entry).unwrap();
     let entry = String::from_utf8_lossy(&entry[..length]);
     assert!(entry.contains("SYSLOG_IDENTIFIER=eccfg\n"), "{entry}");
-    assert!(entry.contains("MESSAGE=the check has refused default at revision 3"), "{entry}");
+    assert!(entry.contains("MESSAGE=revision 3 failed its configuration check"), "{entry}");
     assert!(entry.contains("x.conf:1:broken"), "{entry}");
 }
 
 #[test]
-fn a_refused_revision_is_tried_again_if_somebody_wants_it_or_there_is_a_newer_one() {
+fn rejected_revision_is_retried_on_request_or_with_a_newer_one() {
     let (_server, clone, machine) = site();
     check_with(&machine, "", "");
     clone.push_file("x.conf", "broken\n");
     machine.fails(9, "pull --auto");
     assert_eq!(machine.ok("pull --auto"), "", "not each minute");
     let printed = machine.fails(9, "pull");
-    assert!(printed.contains("has refused") && printed.contains("eccfg pull --retry"), "{printed}");
+    assert!(
+        printed.contains("failed its configuration check")
+            && printed.contains("eccfg pull --retry"),
+        "{printed}"
+    );
     assert_eq!(judged(&machine).len(), 1);
     machine.fails(9, "pull --retry");
     assert_eq!(judged(&machine).len(), 2);
@@ -114,7 +119,7 @@ fn a_refused_revision_is_tried_again_if_somebody_wants_it_or_there_is_a_newer_on
 }
 
 #[test]
-fn a_single_file_is_judged_among_all_others_and_changes_alone() {
+fn single_file_update_is_checked_with_the_full_tree_and_swaps_only_that_file() {
     let (_server, clone, machine) = site();
     let noted = machine.root.join("files");
     let note = format!("(cd \"$ECCFG_TREE\"; find . ! -type d >'{}');", noted.display());
@@ -137,7 +142,7 @@ fn a_single_file_is_judged_among_all_others_and_changes_alone() {
 }
 
 #[test]
-fn a_reload_that_has_failed_is_tried_again_although_the_next_revision_is_refused() {
+fn failed_reload_is_retried_even_if_the_next_revision_is_rejected() {
     let (_server, clone, machine) = site();
     check_with(&machine, "", "");
     clone.push_file("x.conf", "2\n");
@@ -150,7 +155,7 @@ fn a_reload_that_has_failed_is_tried_again_although_the_next_revision_is_refused
 }
 
 #[test]
-fn live_files_that_are_refused_go_back_with_the_edits_made_meanwhile() {
+fn failed_live_check_reverts_and_keeps_concurrent_edits() {
     let (_server, clone, machine) = site();
     let edit = "cd \"$ECCFG_TREE\"; cp old new; echo late >>new; mv new old; echo late >late; \
                 rm gone; echo late >>new.conf;";
@@ -184,7 +189,7 @@ fn live_files_that_are_refused_go_back_with_the_edits_made_meanwhile() {
 }
 
 #[test]
-fn a_single_live_file_that_is_refused_goes_back_alone() {
+fn failed_live_check_of_a_single_file_reverts_only_that_file() {
     let (_server, clone, machine) = site();
     let lines = "1\n2\n3\n4\n5\n6\n7\n8\n9\n";
     clone.push_file("x.conf", lines);
@@ -210,11 +215,11 @@ fn a_single_live_file_that_is_refused_goes_back_alone() {
     machine.fails(9, "pull");
     assert_eq!(machine.read("x.conf"), lines.replace('1', "one"));
     machine.assert_clean();
-    assert_eq!(inode(), before, "the tree is the same all the time");
+    assert_eq!(inode(), before, "the tree was never swapped");
 }
 
 #[test]
-fn the_mail_servers_own_check_is_the_default_and_judges_what_is_live() {
+fn validate_config_is_the_default_check_and_runs_on_live_files() {
     let (_server, clone, machine) = site();
     let program = machine.root.join("opt/msys/ecelerity/bin/validate_config");
     fs::create_dir_all(program.parent().unwrap()).unwrap();
@@ -231,7 +236,7 @@ fn the_mail_servers_own_check_is_the_default_and_judges_what_is_live() {
         ("Configuration valid", 20, true),
         (mistake, 0, false),
         (mistake, 1, false),
-        ("no licence", 1, false),
+        ("no license", 1, false),
     ] {
         says(words, code);
         let content = format!("new {words} {code}\n");
@@ -247,7 +252,7 @@ fn the_mail_servers_own_check_is_the_default_and_judges_what_is_live() {
 }
 
 #[test]
-fn a_check_that_hangs_is_ended_and_has_accepted_nothing() {
+fn hanging_check_is_killed_and_counts_as_failed() {
     let (_server, clone, machine) = site();
     machine.write_etc("environment", "ECCFG_CHECK='sleep 50'\n");
     clone.push_file("x.conf", "2\n");
@@ -255,36 +260,39 @@ fn a_check_that_hangs_is_ended_and_has_accepted_nothing() {
     let output = machine.eccfg(&["pull"]).envs(limit).output().unwrap();
     let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(9), "{printed}");
-    let expected = format!("sleep 50: it did not end within {} s", scaled(2, 30));
+    let expected = format!("`sleep 50` timed out after {} s", scaled(2, 30));
     assert!(printed.contains(&expected), "{printed}");
     assert_eq!(machine.read("x.conf"), "1\n");
 }
 
 #[test]
-fn a_dry_run_tells_the_verdict_and_changes_nothing() {
+fn dry_run_prints_the_result_of_the_check_and_changes_nothing() {
     let (_server, clone, machine) = site();
     check_with(&machine, "", "");
     clone.push_file("x.conf", "2\n");
     let told = machine.ok("pull --dry-run");
     assert_eq!(
         told,
-        "U    x.conf\nThe check accepts these files.\nNothing was changed: eccfg pull does it.\n"
+        "U    x.conf\n\
+         The configuration check passed.\n\
+         Dry run: no files were changed. To apply these changes, run `eccfg pull`.\n\
+         "
     );
     clone.push_file("x.conf", "broken\n");
     let printed = machine.fails(9, "pull --dry-run");
-    assert!(printed.contains("refuses what a pull would bring"), "{printed}");
+    assert!(printed.contains("would fail the configuration check"), "{printed}");
     assert!(printed.contains("x.conf:1:broken"), "{printed}");
     machine.assert_clean();
     check_with(&machine, "", "ECCFG_CHECK_LIVE=yes");
-    assert!(machine.ok("pull --dry-run").contains("can only judge files that are live"));
+    assert!(machine.ok("pull --dry-run").contains("Skipped the configuration check"));
     assert_eq!(judged(&machine).len(), 2);
     assert_eq!(machine.read("x.conf"), "1\n");
     check_with(&machine, "", "ECCFG_CHECK_LIVE=perhaps");
-    assert!(machine.fails(1, "pull").contains("write yes or no"));
+    assert!(machine.fails(1, "pull").contains("expected yes or no"));
 }
 
 #[test]
-fn a_refused_revision_can_be_undone_from_here_without_a_question() {
+fn rejected_revision_can_be_rolled_back_here_with_yes() {
     let (server, clone, machine) = site();
     check_with(&machine, "", "");
     clone.push_file("x.conf", "broken\n");
@@ -297,7 +305,7 @@ fn a_refused_revision_can_be_undone_from_here_without_a_question() {
 }
 
 #[test]
-fn refused_files_can_be_brought_here_to_be_corrected() {
+fn rejected_files_can_be_pulled_to_fix_them() {
     let (_server, clone, machine) = site();
     check_with(&machine, "", "");
     clone.push_file("x.conf", "broken\n");
@@ -312,7 +320,7 @@ fn refused_files_can_be_brought_here_to_be_corrected() {
 }
 
 #[test]
-fn a_first_configuration_stays_although_it_is_refused() {
+fn bootstrap_keeps_files_that_fail_the_check() {
     let server = Server::start();
     server.git().clone_of("default").push_file("x.conf", "broken\n");
     let machine = Machine::new(&server);

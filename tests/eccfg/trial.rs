@@ -1,4 +1,4 @@
-//! Kills eccfg while new files are judged at their place: the next command goes back, or begins again.
+//! Kills eccfg during a live check. The next command reverts the update or repeats it.
 
 use std::fs;
 
@@ -10,9 +10,9 @@ use crate::update_stages::WatchedProcess;
 const LIVE: &str = "ECCFG_CHECK_LIVE=yes";
 
 #[test]
-fn files_that_were_not_judged_to_the_end_go_back_although_no_server_answers() {
+fn interrupted_live_check_is_reverted_without_a_server() {
     let edit = "cd \"$ECCFG_TREE\"; cp mine new; echo late >>new; mv new mine; kill -9 $PPID;";
-    // One file changes places alone, a new one with the whole tree.
+    // A modified file is swapped by itself, and a new one with the whole tree.
     for path in ["default/common.conf", "default/new.conf"] {
         let mut server = Server::start();
         let machine = Machine::of(&server);
@@ -32,16 +32,16 @@ fn files_that_were_not_judged_to_the_end_go_back_although_no_server_answers() {
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
-fn a_pull_killed_at_any_step_of_a_trial_keeps_its_promises() {
+fn pull_killed_at_any_step_of_a_live_check_stays_consistent() {
     kill_at_each_step(&["global/c.conf", "default/a.conf", "default/b.conf"]);
 }
 
 #[test]
-fn a_single_file_pull_killed_at_any_step_of_a_trial_keeps_its_promises() {
+fn single_file_pull_killed_at_any_step_of_a_live_check_stays_consistent() {
     kill_at_each_step(&["default/a.conf"]);
 }
 
-/// Kills pulls of new revisions that change these files, each a step later than the one before.
+/// Kills pulls of new revisions that change these files, each one step later than the last.
 fn kill_at_each_step(paths: &[&str]) {
     let server = Server::start();
     let [default, global] = ["default", "global"].map(|name| server.git().clone_of(name));
@@ -69,7 +69,7 @@ fn kill_at_each_step(paths: &[&str]) {
             let killed = text(&pull.child.wait_with_output().unwrap());
             let found = content(&machine, paths);
             assert!([&old, &new].contains(&&found), "{new}: {found}");
-            // An editor replaces a file in whichever tree is there.
+            // An editor replaces a file in whichever tree is live.
             fs::write(machine.root.join("late"), &new).unwrap();
             fs::rename(machine.root.join("late"), machine.conf.join("default/late")).unwrap();
             let output = machine.run("pull");
@@ -88,7 +88,7 @@ fn kill_at_each_step(paths: &[&str]) {
     assert!(kills > 10, "{kills}");
 }
 
-/// What all of these files hold.
+/// The content that all of these files share.
 #[track_caller]
 fn content(machine: &Machine, paths: &[&str]) -> String {
     let mut contents: Vec<String> = paths.iter().map(|path| machine.read(path)).collect();

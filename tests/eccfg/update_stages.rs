@@ -1,5 +1,4 @@
-//! Stops eccfg at a certain stage of an update. The stages are recognised by what eccfg does to the
-//! files around the working copy.
+//! Stops eccfg at a given stage of an update, recognized by its changes to the files around the working copy.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -14,10 +13,10 @@ use nix::unistd::Pid;
 use crate::fixture::TIMEOUT;
 use crate::machine::{ECCFG, Machine};
 
-/// The file whose exchange is recognised if an update changes no other file.
+/// The file whose swap is detected in a single-file update.
 pub const ONE: &str = "one.conf";
 
-/// How many times to try to stop a process in time: on a busy machine the signal is mostly late.
+/// How many times to try to stop a process in time: on a busy machine the signal is usually late.
 pub const ATTEMPTS: usize = 100;
 
 /// A stage of an update.
@@ -75,7 +74,7 @@ impl WatchedProcess {
         Self::begin_with(machine, arguments, &[])
     }
 
-    /// Does the same with these variables.
+    /// The same with these environment variables.
     pub fn begin_with(
         machine: &Machine,
         arguments: &[&str],
@@ -91,12 +90,12 @@ impl WatchedProcess {
         Self { child: command.envs(variables.iter().copied()).spawn().unwrap(), events }
     }
 
-    /// Waits for this stage; false if the process ended without reaching it.
+    /// Waits for this stage. Returns false if the process exits first.
     pub fn wait_for(&mut self, stage: UpdateStage) -> bool {
         self.wait_until(&format!("{stage:?}"), |mask, name| stage.is_told_by(mask, name))
     }
 
-    /// Waits until it has changed so many files; false if the process ended before.
+    /// Waits for this many file changes. Returns false if the process exits first.
     pub fn wait_for_changes(&mut self, mut count: usize) -> bool {
         self.wait_until("another change", |_, _| {
             count -= 1;
@@ -123,7 +122,7 @@ impl WatchedProcess {
             if found || is_over {
                 return found;
             }
-            assert!(Instant::now() < deadline, "this was never reached: {what}");
+            assert!(Instant::now() < deadline, "timed out waiting for {what}");
         }
     }
 }
@@ -134,15 +133,14 @@ pub struct StoppedProcess {
 }
 
 impl StoppedProcess {
-    /// Starts a command and stops it at a stage; `None` if it never reached the stage, or was
-    /// further when the signal arrived.
+    /// Starts a command and stops it at a stage. `None` if it never reached the stage, or had already passed it.
     pub fn at(machine: &Machine, arguments: &[&str], stage: UpdateStage) -> Option<Self> {
         let before = inodes(machine);
         let mut watched = WatchedProcess::begin(machine, arguments);
         if !watched.wait_for(stage) {
             return None;
         }
-        // The process may have ended before the test noticed that it had reached the stage.
+        // The process may have exited before the test noticed that it had reached the stage.
         kill(pid(&watched.child), SIGSTOP).ok()?;
         wait_until_stopped(&watched.child);
         let this = Self { child: watched.child };
@@ -161,7 +159,7 @@ impl StoppedProcess {
         }
     }
 
-    /// Lets the process run to its end.
+    /// Lets the process run to completion.
     pub fn resume(mut self) -> Output {
         kill(pid(&self.child), SIGCONT).unwrap();
         let (out, err) = (self.child.stdout.take().unwrap(), self.child.stderr.take().unwrap());

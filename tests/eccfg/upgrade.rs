@@ -40,7 +40,7 @@ fn server() -> Server {
     Server::with(Options { prepare: Some(prepare), ..Options::default() })
 }
 
-/// It has no password, so only its key gets it anywhere.
+/// The node has no password and can authenticate only with its key.
 fn node(server: &Server, name: &str) -> Machine {
     let mut machine = Machine::new(server);
     machine.password.clear();
@@ -92,8 +92,8 @@ fn a_revision_that_was_not_confirmed_yet_is_reverted_and_checked_again() {
     assert_eq!(machine.read("default/a.conf"), "# sick\n");
     let output = machine.run("pull --auto");
     assert_eq!(output.status.code(), Some(9), "{}", text(&output));
-    assert!(text(&output).contains("an update was cut short"), "{}", text(&output));
-    // With the earlier files, the new ones, and the earlier ones again.
+    assert!(text(&output).contains("reverted an update that was interrupted"), "{}", text(&output));
+    // Reloads with the previous files, the new ones, and the previous ones again.
     assert_eq!((&*machine.read("default/a.conf"), machine.reloads()), ("# good\n", 3));
     assert_takes_the_next_revision(&server, &machine);
     machine.assert_clean();
