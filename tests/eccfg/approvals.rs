@@ -1,4 +1,4 @@
-//! Changes of protected files go live when other administrators have approved them, and in no other way.
+//! Changes to protected files go live only when other administrators have approved them.
 
 use serde_json::json;
 
@@ -21,7 +21,7 @@ fn site(rules: &str) -> (Server, Machine) {
     (server, node)
 }
 
-/// Runs a command that makes proposals, and returns their names.
+/// Runs a command that creates proposals, and returns their names.
 #[track_caller]
 fn propose(node: &Machine, command: &str) -> Vec<String> {
     let told = node.fails(11, command);
@@ -29,7 +29,7 @@ fn propose(node: &Machine, command: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_commit_becomes_a_proposal_that_only_another_administrator_lets_go_live() {
+fn commit_becomes_a_proposal_that_only_another_administrator_can_approve() {
     let (server, node) = site("approval { paths = ( \"relay/*\" ) }");
     node.commit_file("free.txt", "free\n");
     node.write("relay/a.txt", "new \x1b[2J\n");
@@ -53,7 +53,7 @@ fn a_commit_becomes_a_proposal_that_only_another_administrator_lets_go_live() {
 }
 
 #[test]
-fn git_is_told_what_to_type_and_approvals_are_for_one_commit_only() {
+fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     let (server, node) = site("approval { required = 2 }");
     let clone = server.git().clone_of("default");
     clone.write("a.txt", "one\n");
@@ -82,7 +82,7 @@ fn git_is_told_what_to_type_and_approvals_are_for_one_commit_only() {
 }
 
 #[test]
-fn a_proposal_keeps_what_others_have_committed_meanwhile() {
+fn approval_preserves_concurrent_commits() {
     let (server, node) = site("");
     let names = ["a.txt", "b.txt"].map(|file| {
         node.write(file, "proposed\n");
@@ -99,7 +99,7 @@ fn a_proposal_keeps_what_others_have_committed_meanwhile() {
 }
 
 #[test]
-fn no_other_way_leads_around_the_approval() {
+fn approval_cannot_be_bypassed() {
     let (server, node) = site("approval \"west\" { }");
     node.ok("subcluster copy --with-history default west");
     node.commit_file("a.txt", "a\n");
@@ -125,7 +125,7 @@ fn no_other_way_leads_around_the_approval() {
 }
 
 #[test]
-fn the_author_of_a_proposal_meets_its_mistakes() {
+fn proposal_is_validated_when_it_is_pushed() {
     let (server, _node) = site("approval { }");
     let clone = server.git().clone_of("default");
     clone.write("default/a.conf", "Listener {\n");
@@ -135,7 +135,7 @@ fn the_author_of_a_proposal_meets_its_mistakes() {
 }
 
 #[test]
-fn a_directory_is_left_to_its_writers() {
+fn only_its_writers_can_change_a_directory() {
     let rules =
         "writers \"*\" { accounts = ( admin ) }\nwriters \"west/*\" { accounts = ( second ) }";
     let (server, node) = site(rules);
@@ -146,6 +146,6 @@ fn a_directory_is_left_to_its_writers() {
     }
     node.write("global/b.txt", "b\n");
     node.fails(1, &format!("{SECOND} commit --add-all -m Both"));
-    assert_eq!(server.revision("default"), 1, "no half of it is live");
+    assert_eq!(server.revision("default"), 1, "neither commit is live");
     node.ok(&format!("{SECOND} commit --add-all -m A west"));
 }

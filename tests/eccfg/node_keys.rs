@@ -1,4 +1,4 @@
-//! Nodes that are known by a key of their own.
+//! Nodes that authenticate with their own key.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -13,7 +13,7 @@ fn machine(server: &Server, name: &str) -> Machine {
     machine
 }
 
-/// A node with a key. Nobody types passwords there any more.
+/// A node with a key and no password.
 fn node(server: &Server, name: &str) -> Machine {
     let mut machine = machine(server, name);
     let told = machine.bootstrap("");
@@ -33,7 +33,7 @@ fn token(server: &Server, node: &str, time: &str) -> String {
 }
 
 #[test]
-fn a_node_that_was_bootstrapped_needs_no_password_any_more() {
+fn bootstrapped_node_needs_no_password() {
     use std::os::unix::fs::PermissionsExt;
     let server = Server::start();
     let machine = node(&server, "mta7");
@@ -49,7 +49,7 @@ fn a_node_that_was_bootstrapped_needs_no_password_any_more() {
 }
 
 #[test]
-fn one_that_was_bootstrapped_before_gets_its_key_without_a_new_check_out() {
+fn existing_node_gets_a_key_without_a_new_checkout() {
     let server = Server::start();
     let mut machine = machine(&server, "mta7");
     machine.bootstrap("");
@@ -57,7 +57,7 @@ fn one_that_was_bootstrapped_before_gets_its_key_without_a_new_check_out() {
     assert!(machine.fails(3, "pull --auto").contains("store-password"));
     let refused = machine.fails(3, &format!("register -u ecuser -p {}", server.password("ecuser")));
     assert!(refused.contains("only administrators"), "{refused}");
-    // The key that was lost with its file is still registered.
+    // The key is still registered although its file is lost.
     let taken = machine.fails(1, "register");
     assert!(taken.contains("there is a node mta7 already"), "{taken}");
     assert!(taken.contains("eccfg register --replace"), "{taken}");
@@ -67,7 +67,7 @@ fn one_that_was_bootstrapped_before_gets_its_key_without_a_new_check_out() {
 }
 
 #[test]
-fn a_revoked_key_opens_nothing_and_another_one_does() {
+fn revoked_key_is_rejected_and_a_new_one_works() {
     let server = Server::start();
     let (mut one, admin) = (node(&server, "mta1"), Machine::of(&server));
     one.ok("pull --auto");
@@ -86,16 +86,16 @@ fn a_revoked_key_opens_nothing_and_another_one_does() {
     one.ok("pull --auto");
     fs::write(key(&one), old).unwrap();
     assert!(one.fails(3, "pull --auto").contains("was revoked"));
-    admin.ok("nodes forget mta1");
+    admin.ok("nodes remove mta1");
 }
 
 #[test]
-fn a_key_that_is_revoked_ends_a_question_that_waits() {
+fn revoking_a_key_ends_its_long_poll() {
     let server = Server::start();
     let (one, admin) = (node(&server, "mta1"), Machine::of(&server));
     let watch = one.eccfg(&["watch"]).stderr(Stdio::piped()).spawn().unwrap();
     eventually("it waits", || server.log().contains("a question waits for news"));
-    admin.ok("nodes forget mta1");
+    admin.ok("nodes remove mta1");
     let ended = watch.wait_with_output().unwrap();
     assert_eq!(ended.status.code(), Some(3));
     assert!(String::from_utf8_lossy(&ended.stderr).contains("was revoked"));
@@ -131,7 +131,7 @@ fn a_token_registers_its_node_once() {
     assert!(fs::read_to_string(two.etc("cluster.boot")).unwrap().contains("node_name=mta2\n"));
 
     let made = token(&server, "mta2", "1s");
-    eventually("it is over", || {
+    eventually("the token expires", || {
         let mut command = two.eccfg(&["register"]);
         let printed = command.env("ECCFG_TOKEN", &made).output().unwrap();
         String::from_utf8_lossy(&printed.stderr).contains("the token is invalid, expired")
@@ -139,24 +139,24 @@ fn a_token_registers_its_node_once() {
 }
 
 #[test]
-fn a_node_speaks_of_itself_only() {
+fn node_can_report_only_for_itself() {
     let server = Server::start();
     let (one, two) = (node(&server, "mta1"), node(&server, "mta2"));
     one.ok("pull --auto");
     two.ok("pull --auto");
-    // The key of one with the name of the other.
+    // One node's key with the other's name.
     let stolen = fs::read_to_string(key(&one)).unwrap().replace("node mta1", "node mta2");
     fs::write(key(&one), stolen).unwrap();
     let refused = one.fails(3, "pull --auto");
     assert!(refused.contains("this is the key of mta1, which cannot report for mta2"), "{refused}");
-    // The shared password says nothing of a node with a key.
+    // The shared password cannot report for a node that has a key.
     let report = "/subclusters?name=default&node=mta2&reload=failed";
     assert_eq!(server.curl_as("ecuser", report).method("POST").status, 200);
     assert!(!server.curl("/nodes").send().text().contains("failed"));
 }
 
 #[test]
-fn a_second_machine_does_not_take_the_name_of_the_first_unnoticed() {
+fn second_machine_cannot_silently_take_a_registered_name() {
     let server = Server::start();
     let one = node(&server, "mta1");
     let two = machine(&server, "mta1");
@@ -184,20 +184,20 @@ fn the_shared_password_can_be_switched_off() {
     assert!(listed.contains("1 of 3 nodes has no key"), "{listed}");
     let clone = server.git().clone_of("global");
     clone.push_file("ecconfigd.conf", "shared_node_password = off\n");
-    eventually("the password opens nothing", || {
+    eventually("the password is rejected", || {
         server.curl_as("ecuser", "/subclusters").send().status == 403
     });
     let refused = two.fails(3, "pull --auto");
     assert!(refused.contains("here each node needs a key of its own"), "{refused}");
     one.ok("pull --auto");
     clone.push_file("ecconfigd.conf", "shared_node_password = on\n");
-    eventually("it is good again", || {
+    eventually("the password is accepted again", || {
         server.curl_as("ecuser", "/subclusters").send().status == 200
     });
 }
 
 #[test]
-fn a_clone_gets_a_name_of_its_own_without_harm_to_the_first_machine() {
+fn clone_can_be_renamed_without_affecting_the_original() {
     let server = Server::start();
     let mut one = node(&server, "mta1");
     one.password = machine(&server, "mta2").password;
@@ -213,14 +213,14 @@ fn a_clone_gets_a_name_of_its_own_without_harm_to_the_first_machine() {
 }
 
 #[test]
-fn two_machines_with_one_key_are_noticed() {
+fn two_machines_with_one_key_are_detected() {
     let unshare = match nix::unistd::geteuid().is_root() {
         true => "unshare --uts",
         false => "unshare --user --map-root-user --uts",
     };
     let as_clone = |line: &str| Command::new("sh").args(["-c", line]).output().unwrap();
     if !as_clone(&format!("{unshare} hostname clone")).status.success() {
-        return eprintln!("skipped: a host name of its own cannot be had here");
+        return eprintln!("skipped: cannot create a UTS namespace here");
     }
     let server = Server::start();
     let one = node(&server, "mta1");
@@ -238,13 +238,13 @@ fn two_machines_with_one_key_are_noticed() {
 }
 
 #[test]
-fn a_node_writes_its_own_files_only() {
+fn node_can_write_only_its_own_files() {
     let server = Server::start();
     let (one, two) = (node(&server, "mta1"), node(&server, "mta2"));
     two.ok("put running --running-command 'echo two'");
     let stolen = fs::read_to_string(key(&one)).unwrap().replace("node mta1", "node mta2");
     fs::write(key(&one), stolen).unwrap();
-    // With a message the node makes the commit itself.
+    // With a message, the node creates the commit itself.
     for (code, message) in [(3, ""), (1, "-m Why")] {
         let line = format!("put running --running-command 'echo false' {message}");
         let refused = one.fails(code, &line);
@@ -254,7 +254,7 @@ fn a_node_writes_its_own_files_only() {
 }
 
 #[test]
-fn keys_outlive_the_log_of_the_server() {
+fn keys_survive_the_loss_of_the_raft_log() {
     let mut server = Server::start();
     let one = node(&server, "mta1");
     let listen = server.address.to_string();
@@ -269,7 +269,7 @@ fn keys_outlive_the_log_of_the_server() {
 }
 
 #[test]
-fn a_key_opens_the_subcluster_of_its_node_and_no_other() {
+fn key_grants_access_only_to_its_nodes_subcluster() {
     let server = Server::start();
     let machine = Machine::named(&server, "mta1");
     let move_to = |name: &str| {

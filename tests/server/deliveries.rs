@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::fixture::{Server, eventually};
 
 #[test]
-fn the_time_of_each_node_counts_from_when_the_revision_was_made_known() {
+fn delivery_times_count_from_the_publication_of_the_revision() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let first = clone.rev("HEAD");
@@ -19,7 +19,7 @@ fn the_time_of_each_node_counts_from_when_the_revision_was_made_known() {
     report(&server, 1, &second, "ok");
     report(&server, 2, &second, "failed");
     report(&server, 3, &second, "ok");
-    // It has never asked before, and may have had the revision for long.
+    // This is its first report, so it may have had the revision for a long time.
     report(&server, 5, &second, "ok");
     let told = deliveries(&server);
     assert_eq!((&told[0]["nodes"], &told[0]["slowest"]), (&json!(2), &json!("mta3")));
@@ -32,7 +32,7 @@ fn the_time_of_each_node_counts_from_when_the_revision_was_made_known() {
     clone.push_file("a.conf", "b\n");
     eventually("the next one comes first", || deliveries(&server)[0]["revision"] == 3);
     assert_eq!(deliveries(&server)[0]["p50"], Value::Null);
-    assert_eq!(deliveries(&server)[1], told[0], "what has been is remembered");
+    assert_eq!(deliveries(&server)[1], told[0], "earlier times are kept");
     assert_eq!(server.curl("/subclusters/west/deliveries").send().status, 404);
 }
 

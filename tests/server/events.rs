@@ -14,7 +14,7 @@ fn each_change_is_one_event() {
     for version in ["--http1.1", "--http2"] {
         let before = server.revision("default") as u64;
         let mut events = Events::of(listen(&server, "?name=default").args([version]));
-        assert_eq!(events.next().revision(), before, "where it stands comes first");
+        assert_eq!(events.next().revision(), before, "the current state comes first");
         for revision in before + 1..before + 4 {
             clone.push_file("a.conf", format!("{revision}\n"));
             assert_eq!(events.next().revision(), revision);
@@ -23,7 +23,7 @@ fn each_change_is_one_event() {
 }
 
 #[test]
-fn the_id_is_the_etag_and_whoever_brings_it_back_is_told_what_is_newer() {
+fn event_id_is_the_etag_and_last_event_id_resumes_the_stream() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let first = Events::of(listen(&server, "?name=default")).next();
@@ -35,13 +35,13 @@ fn the_id_is_the_etag_and_whoever_brings_it_back_is_told_what_is_newer() {
     let mut known = again(&first.id);
     server.wait_for_log("waits for news");
     clone.push_file("a.conf", "a\n");
-    assert_eq!(known.next().revision(), 2, "the known one does not come again");
-    assert_eq!(again(&first.id).next().revision(), 2, "what was missed comes at once");
+    assert_eq!(known.next().revision(), 2, "the known event is not repeated");
+    assert_eq!(again(&first.id).next().revision(), 2, "a missed event is sent immediately");
     assert_eq!(again("no tag").next().revision(), 2);
 }
 
 #[test]
-fn the_answer_says_what_it_is_and_others_get_json() {
+fn content_type_follows_the_accept_header() {
     let server = Server::start();
     let kind = |accept: &str| {
         let curl = server.curl("/subclusters").header(&format!("Accept: {accept}"));
@@ -57,7 +57,7 @@ fn the_answer_says_what_it_is_and_others_get_json() {
 }
 
 #[test]
-fn proxies_are_told_to_pass_each_event_on_at_once() {
+fn proxy_buffering_is_disabled() {
     let server = Server::start();
     let mut events = Events::of(listen(&server, "").args(["--include"]));
     assert_eq!(events.line_of("x-accel-buffering: "), "no");
@@ -75,7 +75,7 @@ fn a_stream_ends_when_the_server_stops() {
 }
 
 #[test]
-fn a_stream_ends_when_its_account_is_gone() {
+fn stream_ends_when_its_account_is_deleted() {
     let server = Server::start();
     succeeds(server.ecconfigd(&["passwd", "--create", "--force", "jane"], "secret\n"));
     let jane = server.curl_anonymous("/subclusters?name=default").header(ACCEPT);
@@ -91,11 +91,11 @@ fn a_stream_ends_when_its_account_is_gone() {
     std::fs::write(server.state("accounts"), others).unwrap();
     server.wait_for_log_times("the accounts have been read again", 2);
     server.git().clone_of("default").push_file("a.conf", "secret\n");
-    assert!(events.try_next().is_none(), "told to nobody");
+    assert!(events.try_next().is_none(), "a deleted account gets no events");
 }
 
 #[test]
-fn a_stream_on_which_nothing_happens_says_so_now_and_then() {
+fn idle_stream_sends_keep_alive_comments() {
     let environment = shortened("KEEP_ALIVE_INTERVAL", std::time::Duration::from_millis(500));
     let server = Server::with(Options { environment, ..Options::default() });
     let mut events = Events::of(listen(&server, ""));
@@ -143,7 +143,7 @@ impl Events {
     /// The rest of the next line that begins with this prefix.
     #[track_caller]
     fn line_of(&mut self, beginning: &str) -> String {
-        self.try_line_of(beginning).expect("there is no such line")
+        self.try_line_of(beginning).expect("line not found")
     }
 
     fn try_line_of(&mut self, beginning: &str) -> Option<String> {

@@ -1,4 +1,4 @@
-//! What `GET /nodes` says of the revision that a node has, wants or has refused.
+//! The current, newest and rejected revisions in `GET /nodes`.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::fixture::{Options, Server};
 
 #[test]
-fn the_wanted_revision_and_the_refused_one_are_told() {
+fn lists_the_newest_and_the_rejected_revision() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let first = clone.rev("HEAD");
@@ -21,13 +21,13 @@ fn the_wanted_revision_and_the_refused_one_are_told() {
 }
 
 #[test]
-fn a_node_has_its_revision_since_it_first_said_so() {
+fn since_is_the_first_report_of_the_revision() {
     let mut server = Server::start();
     let clone = server.git().clone_of("default");
     let first = clone.rev("HEAD");
     let begun = report(&server, &format!("commit={first}"))["since"].as_u64().unwrap();
     assert!(server.stop().success());
-    // As if it had said so an hour ago.
+    // Backdate the report by an hour.
     let text = fs::read_to_string(server.state("nodes")).unwrap();
     let mut reports: Value = serde_json::from_str(&text).unwrap();
     let since = &mut reports[0]["parts"][0]["since"];
@@ -40,7 +40,7 @@ fn a_node_has_its_revision_since_it_first_said_so() {
     assert!(report(&server, &format!("commit={second}"))["since"].as_u64().unwrap() >= begun);
 }
 
-/// Has a node report, and returns what the server says of it then.
+/// Sends a report and returns the node's row.
 #[track_caller]
 fn report(server: &Server, what: &str) -> Value {
     let path = format!("/subclusters?name=default&node=mta1&{what}");

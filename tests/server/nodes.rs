@@ -1,4 +1,4 @@
-//! The reports that nodes send with their questions, and `GET /nodes`.
+//! The reports that nodes send with their polls, and `GET /nodes`.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::fixture::{Options, Reply, Server, succeeds};
 
 #[test]
-fn what_a_node_has_is_told_with_how_far_behind_it_is() {
+fn lists_each_nodes_revision_and_lag() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let first = clone.rev("HEAD");
@@ -45,7 +45,7 @@ fn what_a_node_has_is_told_with_how_far_behind_it_is() {
 }
 
 #[test]
-fn those_of_one_subcluster_can_be_asked_for() {
+fn list_can_be_filtered_by_subcluster() {
     let server = Server::start();
     say(&server, "name=default&name=global&node=mta1");
     say(&server, "name=global&node=mta2");
@@ -59,7 +59,7 @@ fn those_of_one_subcluster_can_be_asked_for() {
 }
 
 #[test]
-fn a_commit_that_is_no_revision_is_behind_by_nobody_knows_how_much() {
+fn unknown_commit_is_behind_by_an_unknown_amount() {
     let server = Server::start();
     let id = "0123456789abcdef0123456789abcdef01234567";
     say(&server, &format!("name=default&node=mta1&commit={id}"));
@@ -71,7 +71,7 @@ fn a_commit_that_is_no_revision_is_behind_by_nobody_knows_how_much() {
 }
 
 #[test]
-fn the_last_word_counts_and_one_about_a_reload_stays() {
+fn latest_report_wins_but_an_omitted_reload_result_is_kept() {
     let server = Server::start();
     let commit = server.git().clone_of("default").rev("HEAD");
     say(&server, "name=default&name=global&node=mta1&reload=failed&error=no%20memory");
@@ -90,7 +90,7 @@ fn the_last_word_counts_and_one_about_a_reload_stays() {
 }
 
 #[test]
-fn a_question_that_waits_is_heard_when_it_comes() {
+fn long_poll_is_recorded_when_it_arrives() {
     let server = Server::start();
     let known = server.curl("/subclusters?name=default").send();
     let known = format!("If-None-Match: {}", known.header("etag").unwrap());
@@ -103,17 +103,20 @@ fn a_question_that_waits_is_heard_when_it_comes() {
 }
 
 #[test]
-fn what_no_node_would_say_is_refused_and_not_remembered() {
+fn invalid_reports_are_rejected_and_not_stored() {
     let server = Server::start();
     for (query, told) in [
-        ("node=", "node= takes a host name\n"),
-        ("node=a%20b", "node= takes a host name\n"),
-        ("node=..%2Fa", "node= takes a host name\n"),
-        ("node=a&commit=HEAD", "commit= takes the id of a commit in full\n"),
-        ("node=a&reload=maybe", "reload= takes ok or failed\n"),
+        ("node=", "node= must be a host name\n"),
+        ("node=a%20b", "node= must be a host name\n"),
+        ("node=..%2Fa", "node= must be a host name\n"),
+        ("node=a&commit=HEAD", "commit= must be a full commit ID\n"),
+        ("node=a&reload=maybe", "reload= must be ok or failed\n"),
         (&format!("node=a&error={}", "x".repeat(301)), "error= is too long\n"),
-        (&format!("node=a{}", "&name=global".repeat(8)), "a node has too many subclusters\n"),
-        ("node=a&commit=&commit=", "there are more commit= than name=\n"),
+        (
+            &format!("node=a{}", "&name=global".repeat(8)),
+            "too many subclusters in the node's report\n",
+        ),
+        ("node=a&commit=&commit=", "more commit= than name= parameters\n"),
     ] {
         let reply = ask(&server, &format!("name=default&{query}"));
         assert_eq!((reply.status, &*reply.text()), (400, told), "{query}");
@@ -124,7 +127,7 @@ fn what_no_node_would_say_is_refused_and_not_remembered() {
 }
 
 #[test]
-fn readers_may_look_but_their_word_does_not_count() {
+fn readers_can_list_nodes_but_their_reports_are_ignored() {
     let server = Server::start();
     succeeds(
         server
@@ -138,7 +141,7 @@ fn readers_may_look_but_their_word_does_not_count() {
 }
 
 #[test]
-fn words_outlast_a_restart_and_a_damaged_file_costs_nothing_else() {
+fn reports_survive_a_restart_and_a_damaged_file_loses_only_them() {
     let server = Server::start();
     say(&server, "name=default&node=mta1&reload=failed&error=why");
     let before = nodes(&server, "");
@@ -157,7 +160,7 @@ fn words_outlast_a_restart_and_a_damaged_file_costs_nothing_else() {
 }
 
 #[test]
-fn one_that_has_been_silent_is_told_as_offline_and_then_forgotten() {
+fn silent_node_goes_offline_and_then_expires() {
     let mut server = Server::start();
     say(&server, "name=default&node=late");
     say(&server, "name=default&node=old");
@@ -201,14 +204,14 @@ fn nodes(server: &Server, query: &str) -> Vec<Value> {
 const MOST_OF_ADDRESS: u64 = 5_000;
 
 #[test]
-fn a_flood_of_names_pushes_no_other_node_out() {
+fn flood_of_names_evicts_no_other_node() {
     let mut server = Server::start();
     say(&server, "name=default&node=mta1");
     assert!(server.stop().success());
     let text = fs::read_to_string(server.state("nodes")).unwrap();
     let mut lines: Vec<Value> = serde_json::from_str(&text).unwrap();
     assert_eq!(lines[0]["from"], "127.0.0.1");
-    // As if the address had sent so many reports a second ago.
+    // Simulate that many reports from the same address.
     for number in 0..MOST_OF_ADDRESS - 1 {
         let mut forged = lines[0].clone();
         forged["node"] = json!(format!("forged{number}"));
