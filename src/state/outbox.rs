@@ -12,6 +12,7 @@ const MAX_NOTIFICATIONS: usize = 2_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outbox {
     /// The last observed value for each key. A new leader resumes from these.
+    #[serde(rename = "noticed")]
     pub(crate) noticed: StateTable<String>,
     /// In order of creation.
     pub(crate) notifications: StateTable<Notification>,
@@ -27,6 +28,7 @@ pub struct Notification {
     /// The error of the last attempt, if it failed.
     pub failure: Option<String>,
     /// Whether it was delivered or abandoned.
+    #[serde(rename = "is_over")]
     pub is_over: bool,
 }
 
@@ -53,6 +55,7 @@ pub enum OutboxChange {
         /// See [`Notification::failure`].
         failure: Option<String>,
         /// See [`Notification::is_over`].
+        #[serde(rename = "is_over")]
         is_over: bool,
     },
 }

@@ -16,7 +16,7 @@ const DAMAGE: &[(&str, Damage)] = &[
     ("missing", |file| fs::remove_file(file).unwrap()),
     ("empty", |file| fs::write(file, "").unwrap()),
     ("zeroed", |file| fs::write(file, [0; 4096]).unwrap()),
-    ("no text", |file| fs::write(file, b"admin:\xff\xfe").unwrap()),
+    ("not UTF-8", |file| fs::write(file, b"admin:\xff\xfe").unwrap()),
     ("one letter", |file| {
         let text = fs::read_to_string(file).unwrap();
         let end = text.find("\necuser:").unwrap();

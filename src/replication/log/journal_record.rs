@@ -33,6 +33,7 @@ pub(super) struct Record {
     /// The index and length of each appended entry. Their content follows the header.
     entries: Vec<(u64, usize)>,
     /// The key and length of each metadata value written. The values follow the entries.
+    #[serde(rename = "facts")]
     facts: Vec<(String, usize)>,
     /// The key and length of each metadata value that defines this member.
     #[serde(rename = "standing")]
