@@ -37,12 +37,12 @@ async fn refuse_duplicate_name(local: &Member, name: &str, key: &str) -> Result<
     let members = local.members().into_values().map(|(member, _)| member);
     for other in members.filter(|other| is_same_node(&other.name, name) && other.key != key) {
         if other.key == local.key || keeps_responding(local, &other).await {
+            let MemberInfo { name, address, .. } = other;
             return Err(Error::BadRef(format!(
-                "member {name} is already running at {} with a different key. If this is another machine, \
-                 change node_name in its cluster.boot and restart its ecconfigd. If it is the same machine \
-                 with a new key, restart its ecconfigd first. To replace the member, run `ecconfigd members \
-                 remove {name}` on another member",
-                other.address,
+                "member {name} is already running at {address} with a different key\n\
+                 note: if this is the same machine with a new key, restart its ecconfigd first\n\
+                 hint: to join as a separate member, change node_name in cluster.boot and restart ecconfigd\n\
+                 hint: to replace the member, run `ecconfigd members remove {name}` on another member"
             )));
         }
     }
@@ -111,13 +111,14 @@ pub async fn revoke(local: &Member, name: &str) -> Result<(), Error> {
     let state = local.machine.state.now();
     let found = state.admissions.admitted().find(|(other, _)| is_same_node(other, name));
     let Some((name, admission)) = found else {
+        let name = name.escape_debug();
         return Err(Error::NotFound(format!(
             "server {name} has not been admitted to this cluster"
         )));
     };
     if admission.key == local.key {
         return Err(Error::BadRef(format!(
-            "a server cannot remove itself; run `ecconfigd members remove {name}` on another member"
+            "{name} cannot remove itself\nhint: run `ecconfigd members remove {name}` on another member"
         )));
     }
     let mut changed = local.machine.state.members_changed();
@@ -131,8 +132,9 @@ pub async fn revoke(local: &Member, name: &str) -> Result<(), Error> {
     };
     timeout(REMOVAL_TIME, removed).await.map_err(|_| {
         Error::Unreplicated(format!(
-            "the admission of {name} is revoked, but it stays in the member list until a majority of the \
-             remaining members is reachable; to see which are down, run `ecconfigd members`"
+            "timed out waiting for {name} to leave the cluster\n\
+             note: its admission is revoked, and it will be removed once a majority of the remaining members is up\n\
+             hint: to see which members are down, run `ecconfigd members` on a server"
         ))
     })
 }
