@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use ecconfigd_accounts::{self as accounts, Role, StoredAccount, StoredAccounts};
 use ecconfigd_base::layout::Layout;
-use ecconfigd_replication::{Log, Setting};
+use ecconfigd_replication::{Log, LogConfig};
 use ecconfigd_repository::{
     Author, BOOT, Operation, RefTransaction, RefUpdate, Store, SubclusterChange,
 };
@@ -47,13 +47,13 @@ fn start(layout: &Layout, runtime: &Runtime) -> Log {
     let tls = ServerTls::new(pair).expect("it is a certificate");
     let key = OTHER_KEY.parse().expect("it is a key");
     let store = Store::open(layout.repositories()).expect("the repositories can be read");
-    let setting = Setting {
+    let setting = LogConfig {
         layout: layout.clone(),
         store: store.into(),
         tls: tls.into(),
         runtime: runtime.handle().clone(),
-        only_votes: false,
-        only_follows: false,
+        is_witness: false,
+        is_read_replica: false,
         has_lost_log: false,
         port: Default::default(),
     };

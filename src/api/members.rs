@@ -86,7 +86,7 @@ impl MemberStatus {
     }
 
     /// A description of its problem; `None` if it responds and is healthy.
-    pub fn trouble(&self) -> Option<String> {
+    pub fn problem(&self) -> Option<String> {
         match &self.own {
             Some(own) => own.impairment.map(|impairment| impairment.to_string()),
             None => Some("unreachable".to_owned()),

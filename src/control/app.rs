@@ -236,7 +236,7 @@ impl App {
 
     /// Drops the reports of nodes that were removed through another member.
     async fn forget_nodes(self: Arc<Self>) {
-        let mut named = self.log.forgotten_nodes();
+        let mut named = self.log.removed_nodes();
         loop {
             match named.recv().await {
                 Ok(node) => _ = self.nodes.local.forget(&node),

@@ -114,7 +114,7 @@ pub async fn remove_node(
         .run(caller.client, move || rollouts::unhold(&worker, &name, &author))
         .await??;
     let known = app.nodes.local.forget(node);
-    let missed = app.log.forget_node(node).await;
+    let missed = app.log.remove_node_reports(node).await;
     let what = format!("removed node {}", node.escape_debug());
     app.log.audit(caller.audit_record(what));
     Ok(NodeRemoval { known, missed })

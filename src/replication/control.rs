@@ -19,41 +19,45 @@ use super::transport::{
 };
 
 /// Includes the time that the server needs to query the other members.
-const ASK_TIME: Duration = Duration::from_secs(10);
-const CHANGE_TIME: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// An import indexes an entire history and sends it to the other members.
-const IMPORT_TIME: Duration = Duration::from_secs(3600);
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Fetches the status of all members from the local server at `address`.
 ///
 /// # Errors
 /// If the server does not respond.
-pub fn ask_members(layout: &Layout, address: SocketAddr) -> io::Result<Vec<MemberStatus>> {
-    ask(layout, address, MEMBERS, Vec::new(), ASK_TIME)
+pub fn fetch_members(layout: &Layout, address: SocketAddr) -> io::Result<Vec<MemberStatus>> {
+    call(layout, address, MEMBERS, Vec::new(), REQUEST_TIMEOUT)
 }
 
 /// Fetches the servers that have been admitted but are not members.
 ///
 /// # Errors
 /// If the server does not respond.
-pub fn ask_admitted(layout: &Layout, address: SocketAddr) -> io::Result<Vec<Admitted>> {
-    ask(layout, address, ADMITTED, Vec::new(), ASK_TIME)
+pub fn fetch_admitted(layout: &Layout, address: SocketAddr) -> io::Result<Vec<Admitted>> {
+    call(layout, address, ADMITTED, Vec::new(), REQUEST_TIMEOUT)
 }
 
 /// Fetches the audit records, oldest first.
 ///
 /// # Errors
 /// If the server does not respond.
-pub fn ask_audit(layout: &Layout, address: SocketAddr) -> io::Result<Vec<AuditRecord>> {
-    ask(layout, address, AUDIT, Vec::new(), ASK_TIME)
+pub fn fetch_audit(layout: &Layout, address: SocketAddr) -> io::Result<Vec<AuditRecord>> {
+    call(layout, address, AUDIT, Vec::new(), REQUEST_TIMEOUT)
 }
 
 /// Revokes a server's admission and removes it from the cluster. The inner error is the server's rejection.
 ///
 /// # Errors
 /// If the server does not respond.
-pub fn put_out(layout: &Layout, address: SocketAddr, name: &str) -> io::Result<Result<(), String>> {
-    ask(layout, address, REVOKE, serde_json::to_vec(name)?, CHANGE_TIME)
+pub fn remove_member(
+    layout: &Layout,
+    address: SocketAddr,
+    name: &str,
+) -> io::Result<Result<(), String>> {
+    call(layout, address, REVOKE, serde_json::to_vec(name)?, CHANGE_TIMEOUT)
 }
 
 /// Changes the node keys. The inner error is the server's rejection.
@@ -65,7 +69,7 @@ pub fn change_node_key(
     address: SocketAddr,
     change: NodeKeyChange,
 ) -> io::Result<Result<(), String>> {
-    ask(layout, address, NODE_KEY, serde_json::to_vec(&change)?, CHANGE_TIME)
+    call(layout, address, NODE_KEY, serde_json::to_vec(&change)?, CHANGE_TIMEOUT)
 }
 
 /// Makes the server try to reach a member at another address. The inner error is the server's rejection.
@@ -78,7 +82,7 @@ pub fn try_address(
     name: &str,
     at: &str,
 ) -> io::Result<Result<(), String>> {
-    ask(layout, address, TRY_ADDRESS, serde_json::to_vec(&(name, at))?, CHANGE_TIME)
+    call(layout, address, TRY_ADDRESS, serde_json::to_vec(&(name, at))?, CHANGE_TIMEOUT)
 }
 
 /// Makes the server import a history. The inner error is the server's rejection.
@@ -90,10 +94,10 @@ pub fn import(
     address: SocketAddr,
     history: &ImportedHistory,
 ) -> io::Result<Result<(), String>> {
-    ask(layout, address, IMPORT, serde_json::to_vec(history)?, IMPORT_TIME)
+    call(layout, address, IMPORT, serde_json::to_vec(history)?, IMPORT_TIMEOUT)
 }
 
-fn ask<T: DeserializeOwned>(
+fn call<T: DeserializeOwned>(
     layout: &Layout,
     address: SocketAddr,
     path: &str,
@@ -107,8 +111,8 @@ fn ask<T: DeserializeOwned>(
     let member = MemberInfo { name, address: address.to_string(), key };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let link = PeerLink::new(member, Arc::default(), tls);
-    match runtime.block_on(link.ask(path, request, limit)) {
-        Ok(answer) => Ok(serde_json::from_slice(&answer)?),
+    match runtime.block_on(link.call(path, request, limit)) {
+        Ok(response) => Ok(serde_json::from_slice(&response)?),
         Err(PeerError::Unreachable(_, cause)) => Err(cause),
         Err(other) => Err(io::Error::other(other)),
     }

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::member::Member;
 use super::membership::{ClusterMembers, Introduction, admit, bootstrap};
 use super::proposal::submit::{self, submit};
-use super::start::Setting;
+use super::start::LogConfig;
 use super::status::{LogStatus, warning};
 use super::sync::{accounts, audit, node_keys, standalone};
 use crate::repair::compare_on_all_members;
@@ -30,15 +30,15 @@ use crate::state_machine::AppliedState;
 use crate::transport::server;
 
 /// How long a reload waits for the repositories to be checked.
-const REPAIR_TIME: Duration = Duration::from_secs(10);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a member that has lost its `cluster` directory rejects changes. A disk that is mounted late may bring
 /// the directory back and hide the new log.
-const LOST_LOG_TIME: Duration = Duration::from_secs(10);
+const LOST_LOG_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// This server's replicated log. A standalone server is the only member of its log.
 pub struct Log {
-    pub(super) setting: Setting,
+    pub(super) config: LogConfig,
     pub(super) member: Arc<Member>,
     started: Instant,
     /// Held while a standalone server becomes a cluster.
@@ -63,9 +63,9 @@ impl Log {
     ///
     /// # Errors
     /// If the log cannot be opened, is damaged, or has an unsupported format ([`crate::LogFormatError`]).
-    pub fn start(setting: Setting, name: String) -> io::Result<Self> {
-        let member = setting.start(&name)?;
-        let runtime = setting.runtime.clone();
+    pub fn start(config: LogConfig, name: String) -> io::Result<Self> {
+        let member = config.start(&name)?;
+        let runtime = config.runtime.clone();
         runtime
             .spawn(supervisor::finite_task("checkpoint", member.machine.clone().checkpoint_loop()));
         runtime.spawn(supervisor::task("disk space", member.clone().observe_disk_loop()));
@@ -73,7 +73,7 @@ impl Log {
         runtime.spawn(supervisor::task("scrub", async move {
             scrubbed.repairer.scrub_loop(|| scrubbed.is_standalone()).await;
         }));
-        let notes = Arc::new(AuditNotes::of(&setting.layout));
+        let notes = Arc::new(AuditNotes::of(&config.layout));
         runtime.spawn(supervisor::task("audit notes", audit::audit_loop(member.clone(), notes)));
         if member.is_standalone() {
             runtime.block_on(standalone::start(&member))?;
@@ -88,7 +88,7 @@ impl Log {
         // A new log has already read the copy, so it is safe to overwrite.
         runtime.spawn(supervisor::task("node key copy", node_keys::copy_loop(member.clone())));
         Ok(Self {
-            setting,
+            config,
             member,
             started: Instant::now(),
             opening: Mutex::default(),
@@ -138,13 +138,13 @@ impl Log {
         &self,
         changes: &[(&SubclusterChange, Option<&Quarantine>)],
     ) -> Result<Vec<Applied>, Error> {
-        if self.setting.has_lost_log && self.started.elapsed() < LOST_LOG_TIME {
+        if self.config.has_lost_log && self.started.elapsed() < LOST_LOG_GRACE_PERIOD {
             return Err(Error::Unreplicated(
                 "this server has just lost its replication log and is not accepting changes yet, so nothing \
                  was changed; retry in a few seconds or use another server".into(),
             ));
         }
-        if self.setting.only_follows && self.impairment() == Some(Impairment::NoLeader) {
+        if self.config.is_read_replica && self.impairment() == Some(Impairment::NoLeader) {
             return Err(Error::Unreplicated("this read replica cannot reach the leader, so nothing was changed; retry when it has \
                  reconnected or use another server".into()));
         }
@@ -190,7 +190,7 @@ impl Log {
 
     fn submit_blocking(&self, command: Command) -> Result<(), Error> {
         self.member.machine.state.reserve_space()?;
-        self.setting.runtime.block_on(self.member.until_stopped(submit(&self.member, command)))
+        self.config.runtime.block_on(self.member.until_stopped(submit(&self.member, command)))
     }
 
     /// Admits the server with this name and key. The first admission turns a standalone server into a cluster. Blocks.
@@ -199,16 +199,16 @@ impl Log {
     /// If another server has that name, or without a quorum.
     pub fn admit(&self, name: &str, key: KeyId) -> Result<Introduction, Error> {
         {
-            let _one_at_a_time = self.opening.lock();
+            let _guard = self.opening.lock();
             if self.member.is_standalone() {
-                self.setting.store_old_names(&self.member.machine.state)?;
-                self.setting.runtime.block_on(bootstrap::open_to_others(&self.member))?;
+                self.config.store_htdigest_names(&self.member.machine.state)?;
+                self.config.runtime.block_on(bootstrap::convert_to_cluster(&self.member))?;
                 self.member.spawn_loops();
                 self.opened.notify_waiters();
             }
         }
         let admitted = admit::add(&self.member, name.to_ascii_lowercase(), key.to_string());
-        self.setting.runtime.block_on(self.member.until_stopped(admitted))
+        self.config.runtime.block_on(self.member.until_stopped(admitted))
     }
 
     /// Checks the repositories for manual changes. A standalone server adopts them, and a cluster member reverts
@@ -217,18 +217,18 @@ impl Log {
         let member = self.member.clone();
         member.machine.state.retry_now.notify_one();
         let worker = member.clone();
-        let read = self.setting.runtime.spawn(async move {
+        let read = self.config.runtime.spawn(async move {
             match worker.is_standalone() {
                 true => standalone::adopt_manual_changes(&worker).await,
                 false => worker.repairer.check_all().await,
             }
         });
         let done = async {
-            let _ = timeout(REPAIR_TIME, read).await;
+            let _ = timeout(REPAIR_TIMEOUT, read).await;
             Ok(())
         };
         // If the server stops first, the next start repeats the check.
-        let _ = self.setting.runtime.block_on(member.until_stopped(done));
+        let _ = self.config.runtime.block_on(member.until_stopped(done));
     }
 
     /// Whether this server is the leader. A standalone server always is.
@@ -239,7 +239,7 @@ impl Log {
     /// The cluster's accounts with the pending local changes applied; `None` while this server is standalone or has
     /// not received the cluster's state. Blocks.
     pub fn accounts(&self) -> Option<ClusterAccounts> {
-        accounts::of_cluster(&*self.cluster()?)
+        accounts::cluster_accounts(&*self.cluster()?)
     }
 
     /// Waits until this server is in a cluster, then returns a receiver that is notified when its accounts change.
@@ -259,8 +259,8 @@ impl Log {
     }
 
     /// Receives the names of nodes that were removed through another member.
-    pub fn forgotten_nodes(&self) -> broadcast::Receiver<String> {
-        self.member.forgotten_nodes.subscribe()
+    pub fn removed_nodes(&self) -> broadcast::Receiver<String> {
+        self.member.removed_nodes.subscribe()
     }
 
     /// Logs a change made on this server, and adds it to the replicated audit log.
@@ -268,7 +268,7 @@ impl Log {
         tracing::info!(account = record.who, client = record.from, "{record}");
         let member = self.member.clone();
         // Not supervised: it belongs to one request.
-        self.setting.runtime.spawn(async move { audit::record(&member, record).await });
+        self.config.runtime.spawn(async move { audit::record(&member, record).await });
     }
 
     /// The TLS configuration for connections from members and from local subcommands.
@@ -293,7 +293,7 @@ impl Log {
             None => format!("standalone{}", warning(self.impairment())),
         };
         status.extend(self.behind_since().map(|since| format!(", {since}")));
-        if self.only_votes() {
+        if self.is_witness() {
             status.push_str(", witness");
         }
         status
@@ -310,8 +310,8 @@ impl Log {
     }
 
     /// Whether this server stores all data and votes, but serves no clients.
-    pub fn only_votes(&self) -> bool {
-        self.setting.only_votes
+    pub fn is_witness(&self) -> bool {
+        self.config.is_witness
     }
 
     /// Whether this server has been admitted to a cluster but has not received any of its state.
@@ -337,15 +337,15 @@ impl Log {
         match self.cluster() {
             Some(cluster) => {
                 let compared = compare_on_all_members(&cluster, subcluster);
-                self.setting.runtime.block_on(cluster.until_stopped(compared))
+                self.config.runtime.block_on(cluster.until_stopped(compared))
             }
-            None => repair::check(&*self.setting.store.get(subcluster)?),
+            None => repair::check(&*self.config.store.get(subcluster)?),
         }
     }
 
     /// Yields to members whose last commit to the subcluster's live branch lost a race. Blocks.
-    pub fn wait_for_turn(&self, subcluster: &str) {
-        self.member.machine.turns.wait(subcluster, &self.member.name);
+    pub fn yield_to_waiting_members(&self, subcluster: &str) {
+        self.member.machine.fairness.wait(subcluster, &self.member.name);
     }
 
     /// Waits until local readers see every change that any member has acknowledged.

@@ -32,15 +32,15 @@ impl SelfObservation {
     }
 
     /// Records the commit index from a leader's append request.
-    pub(super) fn heard_of_commit(&self, committed: u64, applied: u64) {
+    pub(super) fn record_leader_commit(&self, committed: u64, applied: u64) {
         *self.heard.lock() = Some(Instant::now());
-        let mut noted = self.committed.lock();
-        if noted.is_none_or(|(index, _)| index <= applied) {
-            *noted = Some((committed, Instant::now()));
+        let mut pending = self.committed.lock();
+        if pending.is_none_or(|(index, _)| index <= applied) {
+            *pending = Some((committed, Instant::now()));
         }
     }
 
-    pub(super) fn hears_no_leader(&self) -> bool {
+    pub(super) fn has_lost_leader_contact(&self) -> bool {
         self.heard.lock().is_none_or(|at| at.elapsed() > BEHIND_AFTER)
     }
 
@@ -51,8 +51,8 @@ impl SelfObservation {
     }
 
     fn is_behind(&self, applied: u64) -> bool {
-        let noted = self.committed.lock();
-        noted.is_some_and(|(index, since)| index > applied && since.elapsed() > BEHIND_AFTER)
+        let pending = self.committed.lock();
+        pending.is_some_and(|(index, since)| index > applied && since.elapsed() > BEHIND_AFTER)
     }
 }
 
@@ -109,14 +109,14 @@ mod tests {
     fn follower_is_behind_once_a_committed_entry_stays_unapplied() {
         let observation = SelfObservation::default();
         assert!(!observation.is_behind(0));
-        observation.heard_of_commit(7, 3);
-        observation.heard_of_commit(9, 4);
+        observation.record_leader_commit(7, 3);
+        observation.record_leader_commit(9, 4);
         assert!(!observation.is_behind(4), "the commit was only just reported");
         let long_ago = Instant::now().checked_sub(2 * BEHIND_AFTER).unwrap();
         *observation.committed.lock() = Some((7, long_ago));
         assert!(observation.is_behind(6));
         assert!(!observation.is_behind(7));
-        observation.heard_of_commit(9, 7);
+        observation.record_leader_commit(9, 7);
         assert!(!observation.is_behind(7));
     }
 

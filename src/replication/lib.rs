@@ -56,7 +56,7 @@ mod tests;
 mod transport;
 
 pub use control::{
-    ask_admitted, ask_audit, ask_members, change_node_key, import, put_out, try_address,
+    change_node_key, fetch_admitted, fetch_audit, fetch_members, import, remove_member, try_address,
 };
 pub use ecconfigd_state::{
     ANY_KEY, MAX_PUSHERS, NodeKey, NodeKeyChange, Notification, Observation, Outbox, OutboxChange,
@@ -64,8 +64,10 @@ pub use ecconfigd_state::{
 };
 pub use facade::Log;
 pub use membership::{ClusterMembers, Introduction};
-pub use node_reports::{NodeReportAnswers, NodeReportSource};
+pub use node_reports::{NodeReportResponses, NodeReportSource};
 pub use recover::recover;
-pub use start::{LogFormatError, Setting, known_members, put_aside, restore_membership};
+pub use start::{
+    LogConfig, LogFormatError, known_members, move_repositories_aside, restore_membership,
+};
 pub use status::LogStatus;
-pub use transport::MAX_ANSWER;
+pub use transport::MAX_RESPONSE_BYTES;

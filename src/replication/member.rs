@@ -19,16 +19,16 @@ use super::raft::{MemberInfo, Raft, config};
 use super::repair::Repairer;
 use super::shutdown::ShutdownDeadline;
 use super::stale_log::StaleLog;
-use super::start::Setting;
+use super::start::LogConfig;
 use super::state_machine::machine::StateMachine;
 use super::transport::{NetworkFactory, READ, ReadIndex};
 use crate::membership::{announce, reconcile};
-use crate::proposal::submit::{ask_leader, wait_applied_to};
+use crate::proposal::submit::{call_leader, wait_applied_to};
 use crate::stale_log;
 use crate::sync::accounts;
 
 /// Timeout for a read index request to the leader.
-const ASK_TIME: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Member {
     /// The ID of this server's log, which is openraft's node ID.
@@ -50,7 +50,7 @@ pub(super) struct Member {
     /// server, the standalone loop is still waiting too.
     pub(super) accounts_changed: watch::Sender<()>,
     /// Broadcasts the names of removed nodes.
-    pub(super) forgotten_nodes: broadcast::Sender<String>,
+    pub(super) removed_nodes: broadcast::Sender<String>,
     /// Provides the local node reports to other members, once this server is serving.
     pub(super) node_reports: Arc<OnceLock<NodeReportSource>>,
     pub(super) node_keys_file: PathBuf,
@@ -68,9 +68,9 @@ pub(super) struct MemberParts {
 
 impl Member {
     /// Starts openraft on the log. Must run inside a runtime.
-    pub(super) async fn start(parts: MemberParts, setting: &Setting) -> io::Result<Self> {
+    pub(super) async fn start(parts: MemberParts, log_config: &LogConfig) -> io::Result<Self> {
         let MemberParts { id, name, key, log, machine, membership, stale_log } = parts;
-        let Setting { only_votes, only_follows, .. } = *setting;
+        let LogConfig { is_witness, is_read_replica, .. } = *log_config;
         let is_suspect = stale_log.is_suspect();
         let config = config(!is_suspect).validate().map_err(io::Error::other)?;
         let peers = machine.peers.clone();
@@ -80,10 +80,10 @@ impl Member {
         let raft = raft.map_err(io::Error::other)?;
         membership.access.opened(raft.metrics());
         let leadership =
-            Leadership::new(id, raft.clone(), peers, is_suspect, only_votes, only_follows);
+            Leadership::new(id, raft.clone(), peers, is_suspect, is_witness, is_read_replica);
         if !is_suspect && is_only_voter(&raft, id).await? {
             // No other leader's lease has to expire first.
-            leadership.candidacy.stand_now().await.map_err(io::Error::other)?;
+            leadership.candidacy.start_election().await.map_err(io::Error::other)?;
         }
         Ok(Self {
             id,
@@ -91,7 +91,7 @@ impl Member {
             key,
             leadership,
             raft,
-            runtime: setting.runtime.clone(),
+            runtime: log_config.runtime.clone(),
             repairer: Repairer::new(machine.clone()),
             machine,
             membership,
@@ -99,9 +99,9 @@ impl Member {
             observation: SelfObservation::default(),
             shutdown: ShutdownDeadline::new(),
             accounts_changed: watch::Sender::default(),
-            forgotten_nodes: broadcast::Sender::new(64),
+            removed_nodes: broadcast::Sender::new(64),
             node_reports: Arc::default(),
-            node_keys_file: setting.layout.node_keys(),
+            node_keys_file: log_config.layout.node_keys(),
         })
     }
 
@@ -185,8 +185,8 @@ impl Member {
             let log_id = self.raft.ensure_linearizable().await.ok()?;
             return Some(log_id.map_or(0, |id| id.index));
         }
-        let answer = ask_leader(self, &leader, READ, Vec::new(), ASK_TIME).await?;
-        let ReadIndex(index) = serde_json::from_slice(&answer).ok()?;
+        let response = call_leader(self, &leader, READ, Vec::new(), REQUEST_TIMEOUT).await?;
+        let ReadIndex(index) = serde_json::from_slice(&response).ok()?;
         index
     }
 }

@@ -10,48 +10,51 @@ use tokio::task;
 
 use super::facade::Log;
 use super::member::Member;
-use super::transport::{ErrorResponse, FORGET_NODE, LinkPurpose, NODE_REPORTS, unavailable};
+use super::transport::{ErrorResponse, LinkPurpose, NODE_REPORTS, REMOVE_NODE, unavailable};
 
-const ASK_TIME: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// For requests to or from a non-voter, which may be at a remote site.
-const FAR_ASK_TIME: Duration = Duration::from_secs(5);
-const FORGET_TIME: Duration = Duration::from_secs(2);
+const REMOTE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const REMOVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Handles another member's query for the local node reports. Returns `None` for an unsupported query. May block.
 pub type NodeReportSource = Box<dyn Fn(Value) -> Option<Vec<u8>> + Send + Sync>;
 
 /// The other members' responses to a query for node reports.
 #[derive(Default)]
-pub struct NodeReportAnswers {
+pub struct NodeReportResponses {
     /// Each response with its time of arrival, because its timestamps use the sender's clock.
-    pub answers: Vec<(SystemTime, Bytes)>,
+    pub responses: Vec<(SystemTime, Bytes)>,
     /// The members that were unreachable, or whose response exceeded the size limit.
     pub silent: Vec<String>,
 }
 
 impl Log {
-    /// Queries all other members in parallel for their node reports. Each passes `question` to the source that it
+    /// Queries all other members in parallel for their node reports. Each passes `query` to the source that it
     /// registered with [`Log::share_node_reports`].
-    pub async fn node_reports(&self, question: &Value) -> NodeReportAnswers {
+    pub async fn node_reports(&self, query: &Value) -> NodeReportResponses {
         let local = &self.member;
         let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
         let requests: Vec<_> = others
             .map(|(_, (member, votes))| {
-                let limit =
-                    if votes && !local.leadership.only_follows { ASK_TIME } else { FAR_ASK_TIME };
-                let link = local.machine.peers.link(&member, LinkPurpose::Control);
-                let question = question.to_string().into_bytes();
-                let asked = async move {
-                    let answer = link.ask(NODE_REPORTS, question, limit).await;
-                    answer.map(|answer| (SystemTime::now(), answer))
+                let limit = if votes && !local.leadership.is_read_replica {
+                    REQUEST_TIMEOUT
+                } else {
+                    REMOTE_REQUEST_TIMEOUT
                 };
-                (member.name, tokio::spawn(asked))
+                let link = local.machine.peers.link(&member, LinkPurpose::Control);
+                let query = query.to_string().into_bytes();
+                let call = async move {
+                    let response = link.call(NODE_REPORTS, query, limit).await;
+                    response.map(|response| (SystemTime::now(), response))
+                };
+                (member.name, tokio::spawn(call))
             })
             .collect();
-        let mut all = NodeReportAnswers::default();
+        let mut all = NodeReportResponses::default();
         for (name, request) in requests {
             match request.await {
-                Ok(Ok(answer)) => all.answers.push(answer),
+                Ok(Ok(response)) => all.responses.push(response),
                 _ => all.silent.push(name),
             }
         }
@@ -60,14 +63,14 @@ impl Log {
     }
 
     /// Removes a node's reports from all other members. Returns the names of the unreachable members.
-    pub async fn forget_node(&self, node: &str) -> Vec<String> {
+    pub async fn remove_node_reports(&self, node: &str) -> Vec<String> {
         let local = &self.member;
         let mut missed = Vec::new();
         let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
         for (_, (member, _)) in others {
             let link = local.machine.peers.link(&member, LinkPurpose::Control);
             let request = serde_json::json!(node).to_string().into_bytes();
-            if link.ask(FORGET_NODE, request, FORGET_TIME).await.is_err() {
+            if link.call(REMOVE_NODE, request, REMOVE_TIMEOUT).await.is_err() {
                 missed.push(member.name);
             }
         }
@@ -83,13 +86,13 @@ impl Log {
 /// Handles another member's query.
 pub(super) async fn own_node_reports(
     local: &Member,
-    question: Value,
+    query: Value,
 ) -> Result<Vec<u8>, ErrorResponse> {
     // The source is set before this server starts serving, and is never unset.
     let this = local.node_reports.clone();
-    let answer = task::spawn_blocking(move || this.get().map(|source| source(question)));
-    match answer.await.map_err(unavailable)? {
-        Some(Some(answer)) => Ok(answer),
+    let response = task::spawn_blocking(move || this.get().map(|source| source(query)));
+    match response.await.map_err(unavailable)? {
+        Some(Some(response)) => Ok(response),
         Some(None) => Err((StatusCode::BAD_REQUEST, "unsupported request format".into())),
         None => Err(unavailable("this server is still starting")),
     }

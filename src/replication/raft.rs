@@ -46,7 +46,7 @@ const ENTRIES_PER_SNAPSHOT: u64 = 1000;
 const ENTRIES_BEHIND_SNAPSHOT: u64 = 1000;
 const MAX_ENTRIES_PER_REQUEST: u64 = 64;
 /// Timeout for fetching the objects of a snapshot, in milliseconds. A new member fetches all repositories.
-pub(super) const SNAPSHOT_TIME: u64 = 30 * 60 * 1000;
+pub(super) const SNAPSHOT_TIMEOUT_MILLIS: u64 = 30 * 60 * 1000;
 
 /// `elect` is whether this member may start elections right away.
 pub(super) fn config(elect: bool) -> openraft::Config {
@@ -57,7 +57,7 @@ pub(super) fn config(elect: bool) -> openraft::Config {
         heartbeat_interval: lease / 5,
         election_timeout_min: lease * 3 / 5,
         election_timeout_max: lease,
-        install_snapshot_timeout: SNAPSHOT_TIME,
+        install_snapshot_timeout: SNAPSHOT_TIMEOUT_MILLIS,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(ENTRIES_PER_SNAPSHOT),
         max_in_snapshot_log_to_keep: ENTRIES_BEHIND_SNAPSHOT,
         replication_lag_threshold: 2 * ENTRIES_BEHIND_SNAPSHOT,

@@ -10,7 +10,7 @@ use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 
 /// The minimum timeout of openraft's requests. It must be shorter than the time after which a silent connection is
 /// replaced, because a late response does not mean that the connection is broken.
-pub(super) const RPC_TIME: Duration = Duration::from_millis(800);
+pub(super) const RPC_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// [`TokioRuntime`] with longer timeouts.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -49,7 +49,7 @@ impl AsyncRuntime for RaftRuntime {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout(duration.max(RPC_TIME), future)
+        TokioRuntime::timeout(duration.max(RPC_TIMEOUT), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(

@@ -16,7 +16,7 @@ use openraft::storage::RaftStateMachine;
 use tokio::runtime;
 use tokio::time::timeout;
 
-use super::log::{Database, LOST, LogStore, journal};
+use super::log::{Database, LOST, LogStore, wal};
 use super::raft::LogId;
 use super::state_machine::{AppliedState, StateMachine, StateStore};
 use super::sync::accounts::with_local_changes;
@@ -24,14 +24,14 @@ use super::sync::node_keys;
 use super::transport::Peers;
 
 /// An entry that cannot be applied within this time is abandoned, along with all later entries.
-const ENTRY_TIME: Duration = Duration::from_secs(10);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of [`recover`].
 pub struct Recovered {
     /// The number of trailing log entries that could not be applied; `None` if the log is too damaged to tell.
     pub not_applied: Option<usize>,
     /// Where the old log was moved, if there was one.
-    pub kept: Option<PathBuf>,
+    pub old_log: Option<PathBuf>,
 }
 
 /// Makes this server standalone, with everything in its repositories and its log. The server must be stopped.
@@ -42,7 +42,7 @@ pub struct Recovered {
 pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
     let known = [layout.introduction(), layout.cluster_members()];
     let log = layout.cluster_log();
-    let has_log = log.exists() || journal::JournalContent::read(&log)?.is_valid();
+    let has_log = log.exists() || wal::WalContent::read(&log)?.is_valid();
     if !has_log && !known.iter().any(|path| path.exists()) {
         return Ok(None);
     }
@@ -53,8 +53,8 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
             let database = Arc::new(database);
             let state = Arc::new(StateStore::open(database.clone(), 0, Vec::new())?);
             let is_complete = database.get::<Option<LogId>>(LOST)?.flatten().is_none();
-            let not_applied = apply_rest(layout, database, state.clone())?;
-            leave_accounts(layout, &state.now()).map_err(io::Error::other)?;
+            let not_applied = apply_remaining(layout, database, state.clone())?;
+            restore_accounts_file(layout, &state.now()).map_err(io::Error::other)?;
             // A log that has applied nothing, as after an earlier `recover`, has not loaded the keys from the file yet.
             if state.now().applied.is_some() {
                 node_keys::write_copy(&layout.node_keys(), &state.now().node_keys)?;
@@ -67,12 +67,12 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
     };
     // With this file, the next start would treat the server as a member that has lost its log.
     remove_durably(&layout.cluster_members())?;
-    let kept = rename_aside(&layout.cluster(), "before-recovery")?;
+    let old_log = rename_aside(&layout.cluster(), "before-recovery")?;
     if let Some(new_log) = new_log {
         fs::rename(new_log, layout.cluster())?;
     }
     sync_dir(&layout.state())?;
-    Ok(Some(Recovered { not_applied, kept }))
+    Ok(Some(Recovered { not_applied, old_log }))
 }
 
 /// Creates a directory with an empty log and this state, for the next start.
@@ -90,7 +90,7 @@ fn prepare_new_log(layout: &Layout, state: State) -> io::Result<PathBuf> {
 
 /// Applies the log entries that are missing from the repositories, because any of them may have been acknowledged.
 /// Returns how many could not be applied.
-fn apply_rest(
+fn apply_remaining(
     layout: &Layout,
     database: Arc<Database>,
     state: Arc<StateStore>,
@@ -102,7 +102,8 @@ fn apply_rest(
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     let mut machine = machine(layout, database, state)?;
     while let Some(entry) = entries.next() {
-        let applied = runtime.block_on(async { timeout(ENTRY_TIME, machine.apply([entry])).await });
+        let applied =
+            runtime.block_on(async { timeout(APPLY_TIMEOUT, machine.apply([entry])).await });
         if !applied.is_ok_and(|applied| applied.is_ok()) {
             runtime.block_on(machine.checkpoint())?;
             return Ok(entries.len() + 1);
@@ -128,12 +129,12 @@ fn machine(
 }
 
 /// Rewrites the accounts file, which is only a copy of the cluster's accounts and may be damaged.
-fn leave_accounts(layout: &Layout, state: &AppliedState) -> Result<(), accounts::Error> {
+fn restore_accounts_file(layout: &Layout, state: &AppliedState) -> Result<(), accounts::Error> {
     let file = accounts::AccountsFile::of(layout);
     let locked = file.lock()?;
-    let noted = file.pending_changes()?;
+    let pending = file.pending_changes()?;
     if !state.accounts.is_empty() {
-        locked.write(&with_local_changes(state, &noted))?;
+        locked.write(&with_local_changes(state, &pending))?;
     }
-    locked.remove_changes(&noted)
+    locked.remove_changes(&pending)
 }

@@ -9,10 +9,10 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::member::Member;
 
 /// Timeout for a commit after leadership has been transferred.
-const LAST_COMMITS_TIME: Duration = Duration::from_secs(3);
-const CLOSE_TIME: Duration = Duration::from_secs(2);
+const LAST_COMMITS_TIMEOUT: Duration = Duration::from_secs(3);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long closing waits for the entry being applied. A stuck entry must not prevent the final checkpoint.
-const LAST_ENTRY_TIME: Duration = Duration::from_millis(500);
+const LAST_ENTRY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The deadline for requests that wait for other members. It is set only during shutdown.
 pub(super) struct ShutdownDeadline(watch::Sender<Stage>);
@@ -41,19 +41,19 @@ impl ShutdownDeadline {
 
     /// Returns when the deadline for work that starts now has passed.
     async fn ended(&self) {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut stage = self.0.subscribe();
         loop {
             let now = *stage.borrow_and_update();
-            let over = async {
+            let expired = async {
                 match now {
                     Stage::Running => std::future::pending().await,
-                    Stage::Stopping(since, time) => sleep_until(begun.max(since) + time).await,
+                    Stage::Stopping(since, time) => sleep_until(started.max(since) + time).await,
                     Stage::Closing => {}
                 }
             };
             tokio::select! {
-                () = over => return,
+                () = expired => return,
                 _ = stage.changed() => {}
             }
         }
@@ -70,7 +70,7 @@ impl Member {
         if self.is_leader() {
             self.leadership.transfer_before_stop().await;
         }
-        self.shutdown.begin(LAST_COMMITS_TIME);
+        self.shutdown.begin(LAST_COMMITS_TIMEOUT);
     }
 
     pub(super) async fn stop(&self) {
@@ -80,10 +80,10 @@ impl Member {
             let _ = self.raft.shutdown().await;
             // A client gets its response just before its entry counts as applied. Without this wait, the
             // checkpoint could miss an acknowledged entry, and the next start would replay it.
-            drop(timeout(LAST_ENTRY_TIME, machine.apply_lock.lock()).await);
+            drop(timeout(LAST_ENTRY_TIMEOUT, machine.apply_lock.lock()).await);
             let _ = machine.checkpoint().await;
         };
-        let _ = timeout(CLOSE_TIME, closed).await;
+        let _ = timeout(CLOSE_TIMEOUT, closed).await;
     }
 
     /// Waits until openraft stops on its own, and returns the cause.

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::task;
 use tokio::time::sleep;
 
-use super::log::{Database, FileIdentity, LOST, fact, last_log_id};
+use super::log::{Database, FileIdentity, LOST, last_log_id, metadata_row};
 use super::member::Member;
 use super::raft::{LogId, MemberInfo};
 use super::transport::{LOG_POSITION, LinkPurpose, LogPosition};
@@ -26,9 +26,9 @@ use super::transport::{LOG_POSITION, LinkPurpose, LogPosition};
 /// The metadata key under which the database stores the identity of its own file.
 const FILE_IDENTITY: &str = "place";
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const ASK_TIME: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait for the leader's read index to be applied before requesting it again.
-const CATCH_UP_TIME: Duration = Duration::from_secs(30);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Tracks whether this server's log may be missing entries.
 pub(super) struct StaleLog {
@@ -52,7 +52,7 @@ impl StaleLog {
         let is_copy = match database.get::<FileIdentity>(FILE_IDENTITY)? {
             Some(written) => written != here,
             None => {
-                database.put(&[fact(FILE_IDENTITY, &here)?]);
+                database.put(&[metadata_row(FILE_IDENTITY, &here)?]);
                 false
             }
         };
@@ -74,7 +74,8 @@ impl StaleLog {
     /// Records that the log is complete. Blocks.
     fn clear(&self) -> io::Result<()> {
         let here = FileIdentity::of(self.database.path())?;
-        self.database.put(&[fact(FILE_IDENTITY, &here)?, fact(LOST, &None::<LogId>)?]);
+        self.database
+            .put(&[metadata_row(FILE_IDENTITY, &here)?, metadata_row(LOST, &None::<LogId>)?]);
         self.is_suspect.store(false, Ordering::Relaxed);
         Ok(())
     }
@@ -149,7 +150,7 @@ async fn is_complete(local: &Member) -> bool {
 async fn has_caught_up_with_leader(local: &Member) -> bool {
     match local.read_index().await {
         Some(index) if !local.is_leader() => {
-            crate::proposal::submit::applied(local, index, CATCH_UP_TIME).await
+            crate::proposal::submit::applied(local, index, CATCH_UP_TIMEOUT).await
         }
         _ => false,
     }
@@ -173,8 +174,8 @@ async fn voter_positions(local: &Member) -> Vec<Option<LogPosition>> {
     let mut positions = Vec::new();
     for member in possible_voters(local) {
         let link = local.machine.peers.link(&member, LinkPurpose::Control);
-        let answer = link.ask(LOG_POSITION, Vec::new(), ASK_TIME).await.ok();
-        positions.push(answer.and_then(|answer| serde_json::from_slice(&answer).ok()));
+        let response = link.call(LOG_POSITION, Vec::new(), REQUEST_TIMEOUT).await.ok();
+        positions.push(response.and_then(|response| serde_json::from_slice(&response).ok()));
     }
     positions
 }

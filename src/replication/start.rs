@@ -14,7 +14,9 @@ use openraft::Entry;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
-use super::log::{Database, IDENTITY, IfDamaged, LogStore, discard, fact, journal, open_or, packs};
+use super::log::{
+    Database, IDENTITY, IfDamaged, LogStore, discard, metadata_row, open_or, packs, wal,
+};
 use super::member::{Member, MemberParts};
 use super::raft::Types;
 use super::stale_log::StaleLog;
@@ -59,7 +61,7 @@ pub enum LogFormatError {
 
 /// The configuration and resources of a [`crate::Log`].
 #[derive(Clone)]
-pub struct Setting {
+pub struct LogConfig {
     /// All paths.
     pub layout: Layout,
     /// The repositories.
@@ -69,16 +71,16 @@ pub struct Setting {
     /// Runs the background tasks.
     pub runtime: Handle,
     /// Whether this server stores all data and votes, but serves no clients.
-    pub only_votes: bool,
+    pub is_witness: bool,
     /// Whether this server serves clients but never votes.
-    pub only_follows: bool,
+    pub is_read_replica: bool,
     /// Whether this server is a member that has lost its `cluster` directory.
     pub has_lost_log: bool,
     /// The port that this server listens on; 0 until it is listening.
     pub port: Arc<AtomicU16>,
 }
 
-impl Setting {
+impl LogConfig {
     /// Starts the member. A newly admitted server begins with an empty log.
     pub(super) fn start(&self, name: &str) -> io::Result<Arc<Member>> {
         fs::create_dir_all(self.layout.cluster())?;
@@ -109,17 +111,19 @@ impl Setting {
             Some(Some(format)) if format > LOG_FORMAT => {
                 return Err(io::Error::other(LogFormatError::Newer(format)));
             }
-            _ if known.as_ref() != Some(&identity) => database.put(&[fact(IDENTITY, &identity)?]),
+            _ if known.as_ref() != Some(&identity) => {
+                database.put(&[metadata_row(IDENTITY, &identity)?])
+            }
             _ => {}
         }
         let stale_log = StaleLog::check(database.clone())?;
         let inbox = Arc::new(Inbox::open(self.store.dir())?);
         // Packs that lost entries referred to may still be needed.
         if !stale_log.is_suspect() {
-            tidy(&inbox, &database)?;
+            remove_orphaned_packs(&inbox, &database)?;
         }
         if is_open {
-            self.store_old_names(&state)?;
+            self.store_htdigest_names(&state)?;
         }
         let peers = Arc::new(Peers::new(
             self.tls.clone(),
@@ -145,15 +149,15 @@ impl Setting {
     }
 
     /// Records the names in the original's password file at the time this server starts sharing its accounts.
-    pub(super) fn store_old_names(&self, state: &StateStore) -> io::Result<()> {
-        state.store_old_names(accounts::htdigest_names(&self.layout.htdigest()))
+    pub(super) fn store_htdigest_names(&self, state: &StateStore) -> io::Result<()> {
+        state.store_htdigest_names(accounts::htdigest_names(&self.layout.htdigest()))
     }
 
     /// Opens the log. If it is damaged and other members exist, creates a new log for them to fill.
     fn database(&self, introduction: &Introduction, key: &str) -> io::Result<Database> {
         let path = self.layout.cluster_log();
         let if_damaged = match introduction.members.iter().any(|member| member.key != key) {
-            true => IfDamaged::BeginAgain,
+            true => IfDamaged::Recreate,
             false => IfDamaged::Fail,
         };
         let opened = open_or(&path, if_damaged);
@@ -212,7 +216,7 @@ fn identity(
 }
 
 /// Removes packs that no entry refers to.
-fn tidy(inbox: &Inbox, database: &Database) -> io::Result<()> {
+fn remove_orphaned_packs(inbox: &Inbox, database: &Database) -> io::Result<()> {
     let entries: Vec<Entry<Types>> = database.entries(..)?;
     let named = packs(&entries);
     inbox.remove_expired(|pack| named.contains(pack))
@@ -225,9 +229,9 @@ fn tidy(inbox: &Inbox, database: &Database) -> io::Result<()> {
 pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)>> {
     match fs::read(layout.introduction()) {
         Ok(content) => {
-            let told: Introduction = serde_json::from_slice(&content)?;
-            let members = told.members.iter().map(|member| member.name.clone()).collect();
-            Ok(Some((told.name, members)))
+            let saved: Introduction = serde_json::from_slice(&content)?;
+            let members = saved.members.iter().map(|member| member.name.clone()).collect();
+            Ok(Some((saved.name, members)))
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
@@ -239,10 +243,10 @@ pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)
 ///
 /// # Errors
 /// If the write-ahead log cannot be read or the repositories cannot be moved.
-pub fn put_aside(layout: &Layout) -> io::Result<Option<PathBuf>> {
+pub fn move_repositories_aside(layout: &Layout) -> io::Result<Option<PathBuf>> {
     let log = layout.cluster_log();
     // A member that has only lost its log keeps its repositories.
-    let was_member = log.exists() || journal::JournalContent::read(&log)?.is_valid();
+    let was_member = log.exists() || wal::WalContent::read(&log)?.is_valid();
     let is_new = layout.introduction().exists() && !was_member;
     if is_new { files::rename_aside(&layout.repositories(), "before-joining") } else { Ok(None) }
 }

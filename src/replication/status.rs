@@ -23,14 +23,14 @@ pub struct LogStatus {
     pub applied: u64,
 }
 
-const ASK_TIME: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a linearizable read.
-const CATCH_UP_TIME: Duration = Duration::from_secs(5);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Member {
     /// The status of all members. A member that does not respond within two seconds counts as unreachable.
-    pub(super) async fn members_now(&self) -> Vec<MemberStatus> {
+    pub(super) async fn member_statuses(&self) -> Vec<MemberStatus> {
         let leader = self.leader().map(|(id, _)| id);
         let mut requests = Vec::new();
         let mut known = self.members();
@@ -44,7 +44,7 @@ impl Member {
             };
             let request = (id != self.id).then(|| {
                 let link = self.machine.peers.link(&member, LinkPurpose::Control);
-                tokio::spawn(async move { link.ask(STATUS, Vec::new(), ASK_TIME).await })
+                tokio::spawn(async move { link.call(STATUS, Vec::new(), REQUEST_TIMEOUT).await })
             });
             requests.push((member, role, request));
         }
@@ -53,8 +53,8 @@ impl Member {
             let own = match request {
                 None => Some(self.own_status()),
                 Some(request) => {
-                    let answer = request.await.ok().and_then(Result::ok);
-                    answer.and_then(|answer| serde_json::from_slice(&answer).ok())
+                    let response = request.await.ok().and_then(Result::ok);
+                    response.and_then(|response| serde_json::from_slice(&response).ok())
                 }
             };
             let listed = self.machine.peers.addresses.listed(&key);
@@ -78,15 +78,16 @@ impl Member {
             version: ecconfigd_base::version::full().into(),
             log: metrics.last_log_index.unwrap_or_default(),
             applied: metrics.last_applied.map_or(0, |id| id.index),
-            witness: self.leadership.only_votes,
-            read_replica: self.leadership.only_follows,
+            witness: self.leadership.is_witness,
+            read_replica: self.leadership.is_read_replica,
             impairment: self.impairment(),
         }
     }
 
     pub(super) async fn log_status(&self) -> LogStatus {
         let applied = self.own_status().applied;
-        let committed = timeout(ASK_TIME, self.raft.with_raft_state(|state| state.committed)).await;
+        let committed =
+            timeout(REQUEST_TIMEOUT, self.raft.with_raft_state(|state| state.committed)).await;
         let committed =
             committed.ok().and_then(Result::ok).flatten().map_or(applied, |id| id.index);
         LogStatus { has_leader: !self.has_no_leader(), committed, applied }
@@ -124,26 +125,28 @@ impl Member {
     /// Whether this server knows no leader, has lost contact with it, or is the leader and has lost its quorum.
     /// openraft keeps reporting a leader until it learns of another.
     pub(super) fn has_no_leader(&self) -> bool {
-        let is_cut_off = || {
+        let has_lost_quorum = || {
             let since = self.raft.metrics().borrow().millis_since_quorum_ack;
-            since.is_some_and(|millis| Duration::from_millis(millis) > ASK_TIME)
+            since.is_some_and(|millis| Duration::from_millis(millis) > REQUEST_TIMEOUT)
         };
         // A member that starts no elections would remember its leader forever.
-        let is_unheard =
-            || self.observation.hears_no_leader() && !self.leadership.begins_elections();
-        self.leader().is_none_or(|(id, _)| if id == self.id { is_cut_off() } else { is_unheard() })
+        let has_lost_contact =
+            || self.observation.has_lost_leader_contact() && !self.leadership.starts_elections();
+        self.leader().is_none_or(
+            |(id, _)| if id == self.id { has_lost_quorum() } else { has_lost_contact() },
+        )
     }
 
     /// Logs this server's role and the number of members, at startup and whenever they change.
     pub(super) async fn log_role_loop(self: Arc<Self>) {
-        let mut told = None;
+        let mut logged = None;
         loop {
             let role = (
                 self.leader().map(|(id, leader)| (id == self.id, leader.name)),
                 self.members().len(),
             );
-            if told.as_ref() != Some(&role) {
-                if role.0.is_some() && told.is_none_or(|(leader, _)| leader != role.0) {
+            if logged.as_ref() != Some(&role) {
+                if role.0.is_some() && logged.is_none_or(|(leader, _)| leader != role.0) {
                     METRICS.leader_changes.inc();
                 }
                 match &role {
@@ -157,7 +160,7 @@ impl Member {
                     }
                     (None, count) => tracing::info!("the cluster has no leader ({count} members)"),
                 }
-                told = Some(role);
+                logged = Some(role);
             }
             self.status_changed().await;
         }
@@ -173,7 +176,7 @@ impl Member {
         // The status cannot change once the log is closed.
         let closed = async { metrics.wait_for(|now| of(now) != before).await.is_err() };
         // openraft does not notify a leader that loses its quorum, so callers must also poll.
-        if timeout(ASK_TIME, closed).await == Ok(true) {
+        if timeout(REQUEST_TIMEOUT, closed).await == Ok(true) {
             std::future::pending::<()>().await;
         }
     }
@@ -187,13 +190,14 @@ impl Member {
             loop {
                 match self.read_index().await {
                     Some(index) => {
-                        return crate::proposal::submit::applied(self, index, CATCH_UP_TIME).await;
+                        return crate::proposal::submit::applied(self, index, CATCH_UP_TIMEOUT)
+                            .await;
                     }
                     None => sleep(RETRY_INTERVAL).await,
                 }
             }
         };
-        match timeout(CATCH_UP_TIME, caught_up).await {
+        match timeout(CATCH_UP_TIMEOUT, caught_up).await {
             Ok(true) => Ok(()),
             _ => Err(Error::Unreplicated(
                 "no quorum: cannot confirm that this server's data is current; to read it anyway, omit `consistent`".into(),

@@ -182,13 +182,13 @@ async fn respond(
         return Err(Error::Removed);
     }
     if let Some(token) = node_keys::token_of(request.headers()) {
-        if app.log.only_votes() {
+        if app.log.is_witness() {
             return Err(Error::OnlyVotes);
         }
         let client = (&**slot.client(), client);
         return Box::pin(node_keys::register_with_token(app, &token, client, &request)).await;
     }
-    if console::is_page(request.uri().path()) && !app.log.only_votes() {
+    if console::is_page(request.uri().path()) && !app.log.is_witness() {
         let admitted = |caller: &Caller| {
             progress.caller = Some(caller.clone());
             drop(head);
@@ -202,7 +202,7 @@ async fn respond(
     slot.authenticated();
     // Parse after authentication, so that anonymous clients cannot probe which URLs exist.
     let route = Route::parse(request.uri().path(), request.uri().query());
-    if app.log.only_votes()
+    if app.log.is_witness()
         && !(matches!(route, Ok(Route::Members | Route::Metrics)) && require_get(&request).is_ok())
     {
         return Err(Error::OnlyVotes);

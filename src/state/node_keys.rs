@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use crate::StateTable;
 
 /// How long a revoked key is retained to block its registration, in seconds.
-const REVOKED_KEPT: i64 = 90 * 24 * 60 * 60;
+const REVOKED_KEY_RETENTION: i64 = 90 * 24 * 60 * 60;
 /// How long an expired token is retained, in seconds: a node that missed the response retries.
-const TOKEN_KEPT: i64 = 24 * 60 * 60;
+const TOKEN_RETENTION: i64 = 24 * 60 * 60;
 /// Matches a node's current key, whatever it is, when replacing it.
 pub const ANY_KEY: &str = "any";
 const MAX_TOKENS: usize = 10_000;
@@ -172,15 +172,15 @@ impl NodeKeys {
                     Some(token) => self.register_with_token(key, of, token)?,
                     None => self.register(key, of, replaces.as_deref())?,
                 }
-                self.forget_old(of.when);
+                self.remove_expired(of.when);
             }
             NodeKeyChange::Revoke { node, when } => {
                 self.revoke(*when, |_, key| key.node == *node);
-                self.end_tokens(node);
-                self.forget_old(*when);
+                self.remove_unused_tokens(node);
+                self.remove_expired(*when);
             }
             NodeKeyChange::AddToken { hash, node, by, when, until } => {
-                self.forget_old(*when);
+                self.remove_expired(*when);
                 if self.tokens.len() >= MAX_TOKENS {
                     return Err(NodeKeyRejection::TooManyTokens);
                 }
@@ -230,28 +230,28 @@ impl NodeKeys {
             Some(_) => return Ok(()),
             None => {}
         }
-        if let Some((present, NodeKey { by, .. })) = self.valid().find(|(_, it)| it.node == *name)
-            && replaces != Some(present)
+        if let Some((current, NodeKey { by, .. })) = self.valid().find(|(_, it)| it.node == *name)
+            && replaces != Some(current)
             && replaces != Some(ANY_KEY)
         {
             return Err(NodeKeyRejection::NodeExists { node: name.clone(), by: by.clone() });
         }
-        self.revoke(of.when, |id, present| present.node == *name || Some(id) == replaces);
-        self.end_tokens(name);
+        self.revoke(of.when, |id, current| current.node == *name || Some(id) == replaces);
+        self.remove_unused_tokens(name);
         self.keys.insert(key.to_owned(), of.clone());
         Ok(())
     }
 
     /// Removes a node's unused tokens, which could otherwise be used to replace its next key.
-    fn end_tokens(&mut self, node: &str) {
+    fn remove_unused_tokens(&mut self, node: &str) {
         let unused = |token: &JoinToken| token.node == node && token.used_by.is_none();
-        let ended = self.tokens.iter().filter(|(_, token)| unused(token));
-        let ended: Vec<String> = ended.map(|(hash, _)| hash.clone()).collect();
-        ended.iter().for_each(|hash| self.tokens.remove(hash));
+        let hashes = self.tokens.iter().filter(|(_, token)| unused(token));
+        let hashes: Vec<String> = hashes.map(|(hash, _)| hash.clone()).collect();
+        hashes.iter().for_each(|hash| self.tokens.remove(hash));
     }
 
-    fn revoke(&mut self, when: i64, is_meant: impl Fn(&str, &NodeKey) -> bool) {
-        let found = self.valid().filter(|(id, key)| is_meant(id, key));
+    fn revoke(&mut self, when: i64, is_target: impl Fn(&str, &NodeKey) -> bool) {
+        let found = self.valid().filter(|(id, key)| is_target(id, key));
         let found: Vec<(String, NodeKey)> =
             found.map(|(id, key)| (id.clone(), key.clone())).collect();
         for (id, key) in found {
@@ -259,14 +259,15 @@ impl NodeKeys {
         }
     }
 
-    fn forget_old(&mut self, now: i64) {
-        let is_old = |key: &NodeKey| key.revoked.is_some_and(|when| when + REVOKED_KEPT < now);
+    fn remove_expired(&mut self, now: i64) {
+        let is_expired =
+            |key: &NodeKey| key.revoked.is_some_and(|when| when + REVOKED_KEY_RETENTION < now);
         let old: Vec<String> =
-            self.keys.iter().filter(|(_, key)| is_old(key)).map(|(id, _)| id.clone()).collect();
+            self.keys.iter().filter(|(_, key)| is_expired(key)).map(|(id, _)| id.clone()).collect();
         old.iter().for_each(|id| self.keys.remove(id));
-        let over = self.tokens.iter().filter(|(_, token)| token.until + TOKEN_KEPT < now);
-        let over: Vec<String> = over.map(|(hash, _)| hash.clone()).collect();
-        over.iter().for_each(|hash| self.tokens.remove(hash));
+        let expired = self.tokens.iter().filter(|(_, token)| token.until + TOKEN_RETENTION < now);
+        let expired: Vec<String> = expired.map(|(hash, _)| hash.clone()).collect();
+        expired.iter().for_each(|hash| self.tokens.remove(hash));
     }
 }
 
@@ -329,7 +330,7 @@ mod tests {
         keys.apply(&revoke("mta1", NOW)).unwrap();
         keys.apply(&register("a", "mta1", NOW, None)).unwrap_err();
         assert_eq!(valid(&keys), []);
-        keys.apply(&revoke("mta2", NOW + REVOKED_KEPT + 1)).unwrap();
+        keys.apply(&revoke("mta2", NOW + REVOKED_KEY_RETENTION + 1)).unwrap();
         assert!(keys.keys.is_empty(), "the revoked key is eventually removed");
     }
 

@@ -13,7 +13,7 @@ const MAX_NOTIFICATIONS: usize = 2_000;
 pub struct Outbox {
     /// The last observed value for each key. A new leader resumes from these.
     #[serde(rename = "noticed")]
-    pub(crate) noticed: StateTable<String>,
+    pub(crate) observed: StateTable<String>,
     /// In order of creation.
     pub(crate) notifications: StateTable<Notification>,
 }
@@ -29,7 +29,7 @@ pub struct Notification {
     pub failure: Option<String>,
     /// Whether it was delivered or abandoned.
     #[serde(rename = "is_over")]
-    pub is_over: bool,
+    pub is_finished: bool,
 }
 
 /// A change in an observed value.
@@ -54,19 +54,16 @@ pub enum OutboxChange {
         key: String,
         /// See [`Notification::failure`].
         failure: Option<String>,
-        /// See [`Notification::is_over`].
+        /// See [`Notification::is_finished`].
         #[serde(rename = "is_over")]
-        is_over: bool,
+        is_finished: bool,
     },
 }
 
 impl Outbox {
     /// The last observed values whose keys have this prefix, with the prefix removed.
-    pub fn noticed<'a>(
-        &'a self,
-        beginning: &'a str,
-    ) -> impl Iterator<Item = (&'a str, &'a String)> {
-        self.noticed.below(beginning)
+    pub fn observed<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a String)> {
+        self.observed.below(prefix)
     }
 
     /// All notifications with their keys, oldest first.
@@ -79,23 +76,24 @@ impl Outbox {
         let mut dropped = Vec::new();
         match change {
             OutboxChange::Notice(observations, events, receivers)
-                if self.take_up(&observations) =>
+                if self.record_observations(&observations) =>
             {
                 let pairs = events
                     .iter()
                     .flat_map(|event| receivers.iter().map(|it| (it.clone(), event.clone())));
                 for (number, (receiver, event)) in pairs.enumerate() {
-                    dropped.extend(self.make_room());
+                    dropped.extend(self.evict_if_full());
                     let notification =
-                        Notification { receiver, event, failure: None, is_over: false };
+                        Notification { receiver, event, failure: None, is_finished: false };
                     self.notifications.insert(format!("{index:020}-{number:04}"), notification);
                 }
             }
             OutboxChange::Notice(..) => {}
-            OutboxChange::Attempt { key, failure, is_over } => {
-                if let Some(tried) = self.notifications.get(&key).filter(|it| !it.is_over).cloned()
+            OutboxChange::Attempt { key, failure, is_finished } => {
+                if let Some(tried) =
+                    self.notifications.get(&key).filter(|it| !it.is_finished).cloned()
                 {
-                    self.notifications.insert(key, Notification { failure, is_over, ..tried });
+                    self.notifications.insert(key, Notification { failure, is_finished, ..tried });
                 }
             }
         }
@@ -103,27 +101,27 @@ impl Outbox {
     }
 
     /// Returns whether any observation is new. `from` is ignored.
-    fn take_up(&mut self, observations: &[Observation]) -> bool {
-        let are_new = observations.iter().any(|it| self.noticed.get(&it.key) != it.to.as_ref());
+    fn record_observations(&mut self, observations: &[Observation]) -> bool {
+        let are_new = observations.iter().any(|it| self.observed.get(&it.key) != it.to.as_ref());
         for Observation { key, to, .. } in observations {
             match to {
-                Some(value) => self.noticed.insert(key.clone(), value.clone()),
-                None => self.noticed.remove(key),
+                Some(value) => self.observed.insert(key.clone(), value.clone()),
+                None => self.observed.remove(key),
             }
         }
         are_new
     }
 
     /// Removes a notification if the outbox is full, and returns it if it was not delivered.
-    fn make_room(&mut self) -> Option<Notification> {
+    fn evict_if_full(&mut self) -> Option<Notification> {
         if self.notifications.len() < MAX_NOTIFICATIONS {
             return None;
         }
-        let over = self.notifications().find(|(_, it)| it.is_over);
-        let (key, oldest) = over.or(self.notifications().next())?;
+        let finished = self.notifications().find(|(_, it)| it.is_finished);
+        let (key, oldest) = finished.or(self.notifications().next())?;
         let (key, oldest) = (key.clone(), oldest.clone());
         self.notifications.remove(&key);
-        (!oldest.is_over).then_some(oldest)
+        (!oldest.is_finished).then_some(oldest)
     }
 }
 
@@ -158,10 +156,10 @@ mod tests {
         let mut outbox = Outbox::default();
         (0..MAX_NOTIFICATIONS).for_each(|index| _ = outbox.apply(index as u64, notice(index)));
         let key = outbox.notifications().nth(7).unwrap().0.clone();
-        outbox.apply(9_000, OutboxChange::Attempt { key, failure: None, is_over: true });
+        outbox.apply(9_000, OutboxChange::Attempt { key, failure: None, is_finished: true });
         outbox.apply(9_001, notice(9_001));
         assert_eq!(outbox.notifications().count(), MAX_NOTIFICATIONS);
-        assert!(outbox.notifications().all(|(_, it)| !it.is_over));
+        assert!(outbox.notifications().all(|(_, it)| !it.is_finished));
         assert_eq!(outbox.apply(9_002, notice(9_002)).len(), 1, "an undelivered one is reported");
     }
 }

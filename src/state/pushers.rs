@@ -10,7 +10,7 @@ pub const MAX_PUSHERS: usize = 5_000;
 /// Memory per record, in bytes: two short strings and the tree nodes.
 pub const PUSHER_BYTES: usize = 400;
 /// Eviction scans the whole table, so it is done in batches.
-const FORGOTTEN_AT_ONCE: usize = MAX_PUSHERS / 10;
+const EVICTION_BATCH: usize = MAX_PUSHERS / 10;
 
 /// The accounts, by `SUBCLUSTER/COMMIT`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +45,7 @@ impl Pushers {
                 }
             }
         }
-        self.forget_oldest();
+        self.evict_oldest();
     }
 
     fn of(&self, subcluster: &str) -> Vec<(String, Pushed)> {
@@ -54,14 +54,14 @@ impl Pushers {
         of.map(|(commit, pushed)| (commit.to_owned(), pushed.clone())).collect()
     }
 
-    fn forget_oldest(&mut self) {
+    fn evict_oldest(&mut self) {
         if self.0.len() <= MAX_PUSHERS {
             return;
         }
         let rows = self.0.iter().map(|(key, pushed)| (pushed.entry, key.clone()));
         let mut rows: Vec<(u64, String)> = rows.collect();
         rows.sort_unstable();
-        let surplus = rows.len() - MAX_PUSHERS + FORGOTTEN_AT_ONCE;
+        let surplus = rows.len() - MAX_PUSHERS + EVICTION_BATCH;
         rows.iter().take(surplus).for_each(|(_, key)| self.0.remove(key));
     }
 }
@@ -73,7 +73,7 @@ impl FromIterator<(String, Id, String)> for Pushers {
             (format!("{subcluster}/{commit}"), Pushed { who, entry: 0 })
         };
         let mut pushers = Self(found.into_iter().map(row).collect());
-        pushers.forget_oldest();
+        pushers.evict_oldest();
         pushers
     }
 }
@@ -114,7 +114,7 @@ mod tests {
             assert!(pushers.0.len() <= MAX_PUSHERS);
         }
         let is_known = |entry: usize| pushers.get("default", id(MAX_PUSHERS * 2 - entry)).is_some();
-        assert!(is_known(MAX_PUSHERS + 1) && is_known(FORGOTTEN_AT_ONCE + 2));
-        assert!(!is_known(1) && !is_known(FORGOTTEN_AT_ONCE + 1));
+        assert!(is_known(MAX_PUSHERS + 1) && is_known(EVICTION_BATCH + 2));
+        assert!(!is_known(1) && !is_known(EVICTION_BATCH + 1));
     }
 }

@@ -68,7 +68,7 @@ impl State {
             ("pushers", &mut self.pushers.0),
             (Self::NODE_KEYS, &mut self.node_keys.keys),
             ("join_tokens", &mut self.node_keys.tokens),
-            ("noticed", &mut self.outbox.noticed),
+            ("noticed", &mut self.outbox.observed),
             ("notifications", &mut self.outbox.notifications),
         ]
     }

@@ -85,9 +85,11 @@ fn outbox_change() -> impl Strategy<Value = OutboxChange> {
             let observations = vec![Observation { key, from: None, to }];
             OutboxChange::Notice(observations, vec![Event::default()], vec!["chat".into()])
         }),
-        (1..8_u64, option::of(one_of(WORDS)), any::<bool>()).prop_map(|(at, failure, is_over)| {
-            OutboxChange::Attempt { key: format!("{at:020}-0000"), failure, is_over }
-        }),
+        (1..8_u64, option::of(one_of(WORDS)), any::<bool>()).prop_map(
+            |(at, failure, is_finished)| {
+                OutboxChange::Attempt { key: format!("{at:020}-0000"), failure, is_finished }
+            }
+        ),
     ]
 }
 
@@ -129,7 +131,7 @@ fn replay(state: State, log: &[(u64, Command)]) -> State {
     log.iter().fold(state, |state, (index, command)| apply(&state, *index, command).0)
 }
 
-fn through_json<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T {
+fn round_trip<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T {
     serde_json::from_slice(&serde_json::to_vec(value).unwrap()).unwrap()
 }
 
@@ -146,7 +148,7 @@ proptest! {
     #[test]
     fn snapshot_plus_remaining_entries_equals_full_replay(log in log(), at: Index) {
         let (first, rest) = log.split_at(at.index(log.len()));
-        let snapshot = through_json(&replay(State::default(), first));
+        let snapshot = round_trip(&replay(State::default(), first));
         prop_assert_eq!(replay(snapshot, rest), replay(State::default(), &log));
     }
 
@@ -158,7 +160,7 @@ proptest! {
         let mut disk = BTreeMap::<String, BTreeMap<String, Vec<u8>>>::new();
         for ((index, command), restarts) in log.iter().zip(restarts) {
             let here = apply(&leader, *index, command);
-            let there = apply(&follower, *index, &through_json(command));
+            let there = apply(&follower, *index, &round_trip(command));
             prop_assert_eq!(&here, &there);
             (leader, follower) = (here.0, there.0);
             for StateRow { table, key, value } in follower.take_changed_rows().unwrap() {

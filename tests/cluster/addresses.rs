@@ -7,7 +7,7 @@ use crate::machines::Machines;
 
 /// Waits until the cluster accepts a commit through this member.
 #[track_caller]
-fn assert_takes_commits(machines: &Machines, number: usize) {
+fn assert_accepts_commits(machines: &Machines, number: usize) {
     eventually("a commit is accepted", || {
         machines.push(number, "default", "some.conf", "x\n").status.success()
     });
@@ -24,33 +24,33 @@ fn ports(machines: &Machines, number: usize) -> Vec<u16> {
 }
 
 /// The listed ports, in machine order.
-fn listed(places: &[(String, u16)]) -> Vec<u16> {
-    places.iter().map(|(_, port)| *port).collect()
+fn listed(addresses: &[(String, u16)]) -> Vec<u16> {
+    addresses.iter().map(|(_, port)| *port).collect()
 }
 
 #[test]
 fn list_with_two_wrong_addresses_is_harmless_and_can_be_corrected() {
     let mut machines = Machines::cluster(3);
     let leader = machines.leader();
-    let good = machines.places(&[0, 1, 2]);
+    let good = machines.addresses(&[0, 1, 2]);
     let mut bad = good.clone();
     for number in (0..3).filter(|number| *number != leader) {
         bad[number].1 = machines.new_port();
     }
-    succeeds(machines.ask_to_list(leader, &bad));
+    succeeds(machines.try_list(leader, &bad));
     let server = machines.all[leader].running();
-    for (name, port) in bad.iter().filter(|place| !good.contains(place)) {
+    for (name, port) in bad.iter().filter(|address| !good.contains(address)) {
         server.wait_for_log(&format!("cannot reach {name} at 127.0.0.1:{port}"));
     }
     assert_eq!(ports(&machines, leader), listed(&good));
-    let said = text(&machines.ecconfigd(leader, &["members"]));
-    assert_eq!(said.matches("at its listed address").count(), 2, "{said}");
-    assert_takes_commits(&machines, leader);
+    let output = text(&machines.ecconfigd(leader, &["members"]));
+    assert_eq!(output.matches("at its listed address").count(), 2, "{output}");
+    assert_accepts_commits(&machines, leader);
 
     (0..3).for_each(|number| machines.kill(number));
     (0..3).for_each(|number| machines.start(number));
-    assert_takes_commits(&machines, (leader + 1) % 3);
-    succeeds(machines.ask_to_list((leader + 1) % 3, &good));
+    assert_accepts_commits(&machines, (leader + 1) % 3);
+    succeeds(machines.try_list((leader + 1) % 3, &good));
     eventually("no address is reported as unconfirmed", || {
         !text(&machines.ecconfigd(0, &["members"])).contains("at its listed address")
     });
@@ -60,37 +60,37 @@ fn list_with_two_wrong_addresses_is_harmless_and_can_be_corrected() {
 #[test]
 fn members_find_each_other_after_all_move_to_their_listed_addresses() {
     let mut machines = Machines::cluster(3);
-    let mut places = machines.places(&[0, 1, 2]);
-    for place in &mut places {
-        place.1 = machines.new_port();
+    let mut addresses = machines.addresses(&[0, 1, 2]);
+    for address in &mut addresses {
+        address.1 = machines.new_port();
     }
-    succeeds(machines.ask_to_list(0, &places));
+    succeeds(machines.try_list(0, &addresses));
     for number in 0..3 {
         let path = "/config/global/boot/msgc_server.conf?consistent";
-        assert!(machines.curl(number, path).send().text().contains(&places[2].1.to_string()));
+        assert!(machines.curl(number, path).send().text().contains(&addresses[2].1.to_string()));
     }
     (0..3).for_each(|number| machines.kill(number));
-    for (number, place) in places.iter().enumerate() {
-        machines.move_to(number, place.1);
+    for (number, address) in addresses.iter().enumerate() {
+        machines.move_to(number, address.1);
         machines.start(number);
     }
-    assert_takes_commits(&machines, 1);
-    eventually("the members have the new addresses", || ports(&machines, 1) == listed(&places));
+    assert_accepts_commits(&machines, 1);
+    eventually("the members have the new addresses", || ports(&machines, 1) == listed(&addresses));
 }
 
 #[test]
 fn member_is_found_at_its_previous_address() {
     let mut machines = Machines::cluster(3);
-    let old = machines.places(&[0, 1, 2]);
-    let mut places = old.clone();
+    let old = machines.addresses(&[0, 1, 2]);
+    let mut addresses = old.clone();
     let moves = machines.follower();
-    places[moves].1 = machines.new_port();
+    addresses[moves].1 = machines.new_port();
     let through = (moves + 1) % 3;
-    succeeds(machines.ask_to_list(through, &places));
+    succeeds(machines.try_list(through, &addresses));
     machines.kill(moves);
-    machines.move_to(moves, places[moves].1);
+    machines.move_to(moves, addresses[moves].1);
     machines.start(moves);
-    eventually("the new address is in use", || ports(&machines, through) == listed(&places));
+    eventually("the new address is in use", || ports(&machines, through) == listed(&addresses));
 
     machines.kill(moves);
     machines.move_to(moves, old[moves].1);
@@ -120,10 +120,10 @@ fn member_that_moves_before_it_is_listed_is_found_at_its_source_address() {
         machines.leader() == moves
     });
     machines.kill(other);
-    assert_takes_commits(&machines, one);
-    let places = machines.places(&[0, 1, 2]);
-    eventually("the new list is accepted", || machines.ask_to_list(one, &places).status.success());
-    eventually("the new address is in use", || ports(&machines, one) == listed(&places));
+    assert_accepts_commits(&machines, one);
+    let addresses = machines.addresses(&[0, 1, 2]);
+    eventually("the new list is accepted", || machines.try_list(one, &addresses).status.success());
+    eventually("the new address is in use", || ports(&machines, one) == listed(&addresses));
 }
 
 #[test]
@@ -135,63 +135,63 @@ fn moved_members_are_found_at_an_address_from_an_administrator() {
         machines.move_to(number, port);
         machines.start(number);
     }
-    let places = machines.places(&[0, 1, 2]);
-    let said = fails(machines.push(0, "default", "some.conf", "too early\n"));
-    assert!(said.contains("no quorum"), "{said}");
-    let wrong = format!("m1=127.0.0.1:{}", places[2].1);
-    let said = fails(machines.ecconfigd(0, &["members", "--at", &wrong]));
-    assert!(said.contains("cannot reach m1 at"), "{said}");
-    let at = format!("m1=127.0.0.1:{}", places[1].1);
-    let said = succeeds(machines.ecconfigd(0, &["members", "--at", &at]));
-    assert!(said.contains("m1 answers at"), "{said}");
+    let addresses = machines.addresses(&[0, 1, 2]);
+    let output = fails(machines.push(0, "default", "some.conf", "too early\n"));
+    assert!(output.contains("no quorum"), "{output}");
+    let wrong = format!("m1=127.0.0.1:{}", addresses[2].1);
+    let output = fails(machines.ecconfigd(0, &["members", "--at", &wrong]));
+    assert!(output.contains("cannot reach m1 at"), "{output}");
+    let at = format!("m1=127.0.0.1:{}", addresses[1].1);
+    let output = succeeds(machines.ecconfigd(0, &["members", "--at", &at]));
+    assert!(output.contains("m1 answers at"), "{output}");
     eventually("the correct list is accepted", || {
-        machines.ask_to_list(0, &places).status.success()
+        machines.try_list(0, &addresses).status.success()
     });
-    eventually("the members have the new addresses", || ports(&machines, 0) == listed(&places));
-    (0..3).for_each(|number| assert_takes_commits(&machines, number));
+    eventually("the members have the new addresses", || ports(&machines, 0) == listed(&addresses));
+    (0..3).for_each(|number| assert_accepts_commits(&machines, number));
 }
 
 #[test]
 fn listing_only_an_unreachable_member_demotes_no_voter() {
     let mut machines = Machines::cluster(3);
     let leader = machines.leader();
-    let away = (leader + 1) % 3;
-    machines.kill(away);
-    let good = machines.places(&[0, 1, 2]);
-    succeeds(machines.ask_to_list(leader, &machines.places(&[away])));
+    let stopped = (leader + 1) % 3;
+    machines.kill(stopped);
+    let good = machines.addresses(&[0, 1, 2]);
+    succeeds(machines.try_list(leader, &machines.addresses(&[stopped])));
     machines.all[leader].running().wait_for_log("only 0 of the 1 voters");
-    assert_takes_commits(&machines, leader);
-    succeeds(machines.ask_to_list(leader, &good));
-    machines.start(away);
+    assert_accepts_commits(&machines, leader);
+    succeeds(machines.try_list(leader, &good));
+    machines.start(stopped);
     machines.wait_for_members(0..3);
 }
 
 #[test]
 fn list_with_two_mistyped_names_can_be_corrected() {
     let machines = Machines::cluster(3);
-    let good = machines.places(&[0, 1, 2]);
+    let good = machines.addresses(&[0, 1, 2]);
     let mut bad = good.clone();
     bad[1].0 = "n1".into();
     bad[2].0 = "n2".into();
-    succeeds(machines.ask_to_list(0, &bad));
+    succeeds(machines.try_list(0, &bad));
     machines.wait_for_members([0]);
-    eventually("the correct list is accepted", || machines.ask_to_list(0, &good).status.success());
+    eventually("the correct list is accepted", || machines.try_list(0, &good).status.success());
     machines.wait_for_members(0..3);
-    assert_takes_commits(&machines, 2);
+    assert_accepts_commits(&machines, 2);
 }
 
 #[test]
 fn server_listed_at_a_wrong_address_joins_after_the_correction() {
-    let mut machines = Machines::alone(2);
-    let good = machines.places(&[0, 1]);
+    let mut machines = Machines::standalone(2);
+    let good = machines.addresses(&[0, 1]);
     let mut bad = good.clone();
     bad[1].1 = machines.new_port();
-    succeeds(machines.ask_to_list(0, &bad));
+    succeeds(machines.try_list(0, &bad));
     machines.join(1);
     machines.all[0].running().wait_for_log(&format!("cannot reach m1 at 127.0.0.1:{}", bad[1].1));
-    let said = text(&machines.ecconfigd(0, &["members"]));
-    assert!(said.contains("m1: admitted, but no response at its listed address"), "{said}");
-    assert_takes_commits(&machines, 0);
-    succeeds(machines.ask_to_list(0, &good));
+    let output = text(&machines.ecconfigd(0, &["members"]));
+    assert!(output.contains("m1: admitted, but no response at its listed address"), "{output}");
+    assert_accepts_commits(&machines, 0);
+    succeeds(machines.try_list(0, &good));
     machines.wait_for_members([0, 1]);
 }

@@ -35,9 +35,9 @@ fn each_member_lists_all_nodes_and_the_unreachable_members() {
 fn query_to_a_hung_member_times_out_after_a_second() {
     let machines = Machines::cluster(2);
     machines.all[1].running().signal(Signal::SIGSTOP);
-    let begun = Instant::now();
+    let started = Instant::now();
     let reply = machines.curl(0, "/nodes").send();
-    let time = begun.elapsed();
+    let time = started.elapsed();
     machines.all[1].running().signal(Signal::SIGCONT);
     assert_eq!(reply.header("x-silent-members"), Some("m1"));
     assert!(time < Duration::from_secs(3), "{time:?}");
@@ -55,10 +55,10 @@ fn latest_report_wins_regardless_of_the_member() {
     // Within one second, as in an update.
     for (member, commit) in [(0, &first), (1, &second), (0, &first), (1, &second)] {
         report(&machines, member, &format!("node=mta&instance=7&commit={commit}"));
-        for asked in 0..2 {
-            let nodes = machines.curl(asked, "/nodes").send().json();
+        for queried in 0..2 {
+            let nodes = machines.curl(queried, "/nodes").send().json();
             assert_eq!(nodes.as_array().unwrap().len(), 1, "{nodes}");
-            assert_eq!(nodes[0]["commit"], json!(commit), "at {asked}");
+            assert_eq!(nodes[0]["commit"], json!(commit), "at {queried}");
         }
     }
 }

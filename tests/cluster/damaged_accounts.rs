@@ -31,7 +31,7 @@ const DAMAGE: &[(&str, Damage)] = &[
 ];
 
 #[track_caller]
-fn assert_all_let_in(machines: &Machines, what: &str) {
+fn assert_all_accept_login(machines: &Machines, what: &str) {
     for number in 0..machines.all.len() {
         let reply = machines.curl(number, "/config/").send();
         assert_eq!(reply.status, 200, "{what} at {number}: {reply:?}");
@@ -46,7 +46,7 @@ fn file_damaged_while_the_member_is_down_is_rewritten() {
         machines.stop(1);
         damage(&file(&machines, 1));
         machines.start(1);
-        assert_all_let_in(&machines, what);
+        assert_all_accept_login(&machines, what);
         eventually(what, || fs::read(file(&machines, 1)).is_ok_and(|now| now == good));
     }
     machines.all[1].running().wait_for_log_times("with the cluster's accounts", DAMAGE.len());
@@ -54,7 +54,7 @@ fn file_damaged_while_the_member_is_down_is_rewritten() {
     assert_eq!(log.matches("with the cluster's accounts").count(), DAMAGE.len(), "{log}");
     // This file would differ if the damage had been replicated.
     assert_eq!(fs::read(file(&machines, 0)).unwrap(), good);
-    assert_all_let_in(&machines, "at the end");
+    assert_all_accept_login(&machines, "at the end");
 }
 
 #[test]
@@ -63,9 +63,9 @@ fn file_damaged_at_runtime_is_rewritten_without_rejecting_logins() {
     let good = fs::read(file(&machines, 1)).unwrap();
     for (what, damage) in DAMAGE {
         damage(&file(&machines, 1));
-        assert_all_let_in(&machines, what);
+        assert_all_accept_login(&machines, what);
         eventually(what, || fs::read(file(&machines, 1)).is_ok_and(|now| now == good));
-        assert_all_let_in(&machines, what);
+        assert_all_accept_login(&machines, what);
     }
 }
 
@@ -76,22 +76,25 @@ fn old_copy_of_the_file_restores_no_old_password() {
         let server = machines.all[0].running();
         succeeds(server.ecconfigd(&["passwd", "--create", "--force", "jane"], password));
     };
-    let lets_in = |machines: &Machines, number: usize, password: &str| {
+    let accepts_login = |machines: &Machines, number: usize, password: &str| {
         let server = machines.all[number].running();
         let user = format!("jane:{password}");
         server.curl_anonymous("/config/").args(["--user", &user]).send().status == 200
     };
     passwd(&machines, "first");
-    eventually("the first password works", || lets_in(&machines, 1, "first"));
+    eventually("the first password works", || accepts_login(&machines, 1, "first"));
     let old = fs::read(file(&machines, 1)).unwrap();
     passwd(&machines, "second");
-    eventually("the second password works", || lets_in(&machines, 1, "second"));
+    eventually("the second password works", || accepts_login(&machines, 1, "second"));
     machines.stop(1);
     fs::write(file(&machines, 1), &old).unwrap();
     machines.start(1);
     machines.all[1].running().wait_for_log("an old copy; rewriting it");
     for number in 0..2 {
-        assert!(!lets_in(&machines, number, "first") && lets_in(&machines, number, "second"));
+        assert!(
+            !accepts_login(&machines, number, "first")
+                && accepts_login(&machines, number, "second")
+        );
     }
 }
 
@@ -103,7 +106,7 @@ fn member_does_not_create_initial_accounts() {
         fs::remove_file(file(&machines, 1).with_file_name(name)).unwrap();
     }
     machines.start(1);
-    assert_all_let_in(&machines, "right after startup");
+    assert_all_accept_login(&machines, "right after startup");
     // The only match is from when it was standalone.
     assert_eq!(machines.all[1].log().matches("the account admin has been made").count(), 1);
     assert!(!file(&machines, 1).with_file_name("initial-passwords").exists());
@@ -119,12 +122,12 @@ fn passwd_on_a_stopped_member_with_a_damaged_file_fails_with_advice() {
         .arg("--root")
         .arg(machines.all[1].root())
         .args(["passwd", "--create", "--force", "jane"]);
-    let refused = run_with_input(&mut command, "secret\n");
-    assert_eq!(refused.status.code(), Some(78), "{refused:?}");
-    let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(said.contains("nothing was changed: start ecconfigd"), "{said}");
+    let rejected = run_with_input(&mut command, "secret\n");
+    assert_eq!(rejected.status.code(), Some(78), "{rejected:?}");
+    let output = String::from_utf8_lossy(&rejected.stderr).into_owned();
+    assert!(output.contains("nothing was changed: start ecconfigd"), "{output}");
     machines.start(1);
-    assert_all_let_in(&machines, "after the restart");
+    assert_all_accept_login(&machines, "after the restart");
 }
 
 #[test]
@@ -140,15 +143,15 @@ fn first_committed_password_wins() {
     succeeds(
         machines.all[0].running().ecconfigd(&["passwd", "--create", "--force", "jane"], "first\n"),
     );
-    let lets_in = |machines: &Machines, number: usize| {
+    let accepts_login = |machines: &Machines, number: usize| {
         let server = machines.all[number].running();
         server.curl_anonymous("/config/").args(["--user", "jane:first"]).send().status == 200
     };
-    eventually("the password works on member 1", || lets_in(&machines, 1));
+    eventually("the password works on member 1", || accepts_login(&machines, 1));
     machines.start(2);
     machines.all[2].running().wait_for_log("because another member changed it first");
-    eventually("the password works on member 2", || lets_in(&machines, 2));
-    assert!(lets_in(&machines, 0));
+    eventually("the password works on member 2", || accepts_login(&machines, 2));
+    assert!(accepts_login(&machines, 0));
 }
 
 #[test]
@@ -170,14 +173,14 @@ fn old_line(name: &str, password: &str) -> String {
     format!("{name}:ecconfigd repo:{digest}\n")
 }
 
-fn lets_in(machines: &Machines, number: usize, user: &str) -> bool {
+fn accepts_login(machines: &Machines, number: usize, user: &str) -> bool {
     let server = machines.all[number].running();
     server.curl_anonymous("/config/").args(["--user", user]).send().status == 200
 }
 
 #[test]
 fn htdigest_accounts_are_accepted_only_if_they_predate_the_cluster() {
-    let mut machines = Machines::alone(2);
+    let mut machines = Machines::standalone(2);
     let old = |machines: &Machines, number: usize| {
         machines.all[number].root().join("var/ecconfigd/repo/svn-auth.htdigest")
     };
@@ -185,12 +188,12 @@ fn htdigest_accounts_are_accepted_only_if_they_predate_the_cluster() {
     machines.list(&[0, 1]);
     machines.join(1);
     machines.wait_for_members(0..2);
-    assert!(lets_in(&machines, 0, "jane:old"), "an existing htdigest account can log in");
-    eventually("the account is replicated", || lets_in(&machines, 1, "jane:old"));
+    assert!(accepts_login(&machines, 0, "jane:old"), "an existing htdigest account can log in");
+    eventually("the account is replicated", || accepts_login(&machines, 1, "jane:old"));
 
     // A deleted account does not return, and names added to the file later are ignored.
     succeeds(machines.all[1].running().ecconfigd(&["users", "--delete", "jane"], ""));
-    eventually("the account is deleted", || !lets_in(&machines, 0, "jane:old"));
+    eventually("the account is deleted", || !accepts_login(&machines, 0, "jane:old"));
     fs::write(old(&machines, 1), old_line("eve", "new") + &old_line("admin", "new")).unwrap();
     let lines = old_line("eve", "new") + &old_line("jane", "old") + &old_line("joe", "old");
     fs::write(old(&machines, 0), lines).unwrap();
@@ -198,9 +201,9 @@ fn htdigest_accounts_are_accepted_only_if_they_predate_the_cluster() {
         machines.stop(number);
         machines.start(number);
         for user in ["eve:new", "jane:old", "admin:new"] {
-            assert!(!lets_in(&machines, number, user), "{user} at {number}");
+            assert!(!accepts_login(&machines, number, user), "{user} at {number}");
         }
     }
-    assert!(lets_in(&machines, 0, "joe:old"));
-    assert_all_let_in(&machines, "at the end");
+    assert!(accepts_login(&machines, 0, "joe:old"));
+    assert_all_accept_login(&machines, "at the end");
 }

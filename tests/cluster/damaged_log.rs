@@ -26,7 +26,7 @@ fn zero_the_first_page(log: &Path) {
 }
 
 #[track_caller]
-fn all_have(machines: &Machines, content: &str) {
+fn assert_all_have(machines: &Machines, content: &str) {
     for number in 0..machines.all.len() {
         eventually("every member has the acknowledged change", || {
             let path = "/config/default/boot/some.conf?consistent";
@@ -66,7 +66,7 @@ fn bit_flip_in_a_followers_last_write_loses_nothing() {
     machines.catch_up(other);
     succeeds(machines.push(other, "default", "other.conf", "after\n"));
     machines.start(leader);
-    all_have(&machines, "acknowledged\n");
+    assert_all_have(&machines, "acknowledged\n");
 }
 
 /// The offset of an occurrence of `wanted` that `before` does not have.
@@ -96,7 +96,7 @@ fn member_with_a_damaged_log_catches_up_and_keeps_its_identity() {
         machines.wait_for_members(0..3);
         succeeds(machines.push(member, "default", "other.conf", &format!("{number}\n")));
     }
-    all_have(&machines, "acknowledged\n");
+    assert_all_have(&machines, "acknowledged\n");
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn member_that_lost_its_log_and_wal_rejoins_as_a_new_member() {
     machines.start(member);
     machines.all[member].running().wait_for_log("and was moved to");
     machines.wait_for_members(0..3);
-    all_have(&machines, "acknowledged\n");
+    assert_all_have(&machines, "acknowledged\n");
     succeeds(machines.push(member, "default", "other.conf", "after\n"));
 }
 
@@ -128,7 +128,7 @@ fn damaged_log_is_restored_in_a_cluster_of_two() {
         zero_the_first_page(&file(&machines, member, "log"));
         machines.start(member);
         machines.all[member].running().wait_for_log("this server can vote again");
-        all_have(&machines, "acknowledged\n");
+        assert_all_have(&machines, "acknowledged\n");
     }
 }
 
@@ -145,28 +145,28 @@ fn member_that_lost_its_log_does_not_vote_for_an_outdated_candidate() {
     machines.start(other);
     machines.start(third);
     // Neither running member has the acknowledged change.
-    let said = fails(machines.push(third, "default", "some.conf", "something else\n"));
-    assert!(said.contains("no quorum"), "{said}");
+    let output = fails(machines.push(third, "default", "some.conf", "something else\n"));
+    assert!(output.contains("no quorum"), "{output}");
     machines.start(leader);
-    all_have(&machines, "acknowledged\n");
+    assert_all_have(&machines, "acknowledged\n");
 }
 
 #[test]
 fn only_copy_of_a_damaged_log_is_preserved_and_the_error_gives_advice() {
-    let mut machines = Machines::alone(2);
+    let mut machines = Machines::standalone(2);
     machines.list(&[0, 1]);
     succeeds(machines.push(0, "default", "some.conf", "acknowledged\n"));
-    succeeds(machines.ask_to_join(1));
+    succeeds(machines.try_join(1));
     machines.stop(0);
     let log = file(&machines, 0, "log");
     zero_the_first_page(&log);
     let damaged = fs::read(&log).unwrap();
-    let said = fails(machines.ecconfigd(0, &[]));
-    assert!(said.contains("no other member has a copy"), "{said}");
-    assert!(said.contains("ecconfigd recover --force-new-cluster"), "{said}");
+    let output = fails(machines.ecconfigd(0, &[]));
+    assert!(output.contains("no other member has a copy"), "{output}");
+    assert!(output.contains("ecconfigd recover --force-new-cluster"), "{output}");
     assert_eq!(fs::read(&log).unwrap(), damaged);
-    let said = succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
-    assert!(said.contains("the log is damaged"), "{said}");
+    let output = succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
+    assert!(output.contains("the log is damaged"), "{output}");
     machines.start(0);
     assert_eq!(machines.read(0, "default/boot/some.conf"), "acknowledged\n");
     succeeds(machines.push(0, "default", "some.conf", "after\n"));
@@ -177,14 +177,14 @@ fn damaged_wal_is_recreated() {
     let mut machines = Machines::cluster(3);
     let member = machines.follower();
     machines.kill(member);
-    let journal = file(&machines, member, "journal-1");
-    OpenOptions::new().write(true).open(journal).unwrap().set_len(700).unwrap();
+    let wal = file(&machines, member, "journal-1");
+    OpenOptions::new().write(true).open(wal).unwrap().set_len(700).unwrap();
     machines.start(member);
     machines.all[member]
         .running()
         .wait_for_log("recreating it, since the replication log itself is intact");
     succeeds(machines.push(member, "default", "some.conf", "after\n"));
-    all_have(&machines, "after\n");
+    assert_all_have(&machines, "after\n");
 }
 
 /// Otherwise it would start standalone, and lose the changes that it acknowledges when it rejoins.
@@ -200,8 +200,8 @@ fn member_that_lost_its_cluster_directory_remains_a_member() {
     eventually("the member serves requests", || {
         machines.curl(number, "/config/default/boot/").send().status == 200
     });
-    let said = fails(machines.push(number, "default", "some.conf", "too early\n"));
-    assert!(said.contains("is not accepting changes yet"), "{said}");
+    let output = fails(machines.push(number, "default", "some.conf", "too early\n"));
+    assert!(output.contains("is not accepting changes yet"), "{output}");
     succeeds(machines.push(machines.leader(), "default", "some.conf", "since\n"));
     eventually("the member has the new commit", || {
         machines.curl(number, "/config/default/boot/some.conf").send().text() == "since\n"

@@ -93,7 +93,7 @@ fn write(file: &Path, content: &[u8]) {
 }
 
 #[track_caller]
-fn has(machines: &Machines, number: usize, content: &str, what: &str) {
+fn wait_for_content(machines: &Machines, number: usize, content: &str, what: &str) {
     eventually(what, || {
         let reply = machines.curl(number, "/config/default/boot/some.conf").send();
         // The member may be briefly unavailable, but must never return another error.
@@ -111,7 +111,7 @@ fn repository_damaged_while_the_member_is_down_is_repaired_at_startup() {
         machines.stop(1);
         damage(&repository(&machines, 1));
         machines.start(1);
-        has(&machines, 1, "x\n", what);
+        wait_for_content(&machines, 1, "x\n", what);
         eventually(what, || !is_damaged(&machines, 1));
     }
     machines.assert_same("default");
@@ -162,7 +162,7 @@ fn reload_repairs_a_corrupt_pack_and_logs_it() {
     member.wait_for_log("and has been repaired with objects from m0");
     assert!(member.log().contains("was damaged (objects/pack/pack-"), "{}", member.log());
     assert!(repository(&machines, 1).join("ecconfigd-damaged").is_dir());
-    has(&machines, 1, "x\n", "the repository is repaired");
+    wait_for_content(&machines, 1, "x\n", "the repository is repaired");
     machines.assert_same("default");
 }
 

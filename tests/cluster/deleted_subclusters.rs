@@ -6,10 +6,10 @@ use crate::machines::Machines;
 #[test]
 fn delete_and_undelete_take_effect_on_every_member() {
     let mut machines = Machines::cluster(3);
-    let away = machines.follower();
-    let (here, other) = ((away + 1) % 3, (away + 2) % 3);
+    let stopped = machines.follower();
+    let (here, other) = ((stopped + 1) % 3, (stopped + 2) % 3);
     assert_eq!(machines.curl(here, "/subclusters/west").method("PUT").status, 201);
-    machines.kill(away);
+    machines.kill(stopped);
     // Too large for a log entry, so the stopped member must fetch the pack later.
     let numbers =
         (1..9000_u64).map(|n| format!("{:016x}\n", n.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
@@ -21,12 +21,12 @@ fn delete_and_undelete_take_effect_on_every_member() {
         |machines: &Machines, number, path: &str| machines.curl(number, path).send().status;
     eventually("the subcluster is deleted", || status(&machines, here, "/subclusters/west") == 404);
 
-    machines.start(away);
+    machines.start(stopped);
     eventually("the restarted member has caught up", || {
-        status(&machines, away, "/config/default/boot/?consistent") == 200
+        status(&machines, stopped, "/config/default/boot/?consistent") == 200
     });
-    assert_eq!(status(&machines, away, "/subclusters/west"), 404);
-    assert_eq!(machines.curl(away, "/subclusters/west/undelete").method("PUT").status, 201);
+    assert_eq!(status(&machines, stopped, "/subclusters/west"), 404);
+    assert_eq!(machines.curl(stopped, "/subclusters/west/undelete").method("PUT").status, 201);
     for number in 0..3 {
         eventually("the subcluster is restored", || {
             status(&machines, number, "/subclusters/west") == 200

@@ -73,7 +73,7 @@ fn key(machines: &Machines, number: usize) -> String {
 
 #[test]
 fn members_and_nodes_fail_over_without_manual_configuration() {
-    let mut machines = Machines::alone(3);
+    let mut machines = Machines::standalone(3);
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     // These two predate the cluster, and no command is run on them afterwards.
     let member = Node::bootstrap(&machines, machines.all[0].root(), "m0");

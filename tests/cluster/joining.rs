@@ -7,7 +7,7 @@ use crate::machines::Machines;
 
 #[test]
 fn joining_server_receives_the_repositories_and_moves_its_own_aside() {
-    let mut machines = Machines::alone(2);
+    let mut machines = Machines::standalone(2);
     machines.list(&[0, 1]);
     succeeds(machines.push(0, "default", "some.conf", "the first one's\n"));
     machines.join(1);
@@ -28,7 +28,7 @@ fn joining_server_receives_the_repositories_and_moves_its_own_aside() {
 
 #[test]
 fn unlisted_server_waits_and_serves_nothing() {
-    let mut machines = Machines::alone(2);
+    let mut machines = Machines::standalone(2);
     machines.list(&[0]);
     machines.join(1);
     machines.all[1].running().wait_for_log("waiting to join the cluster; check");
@@ -113,8 +113,8 @@ fn member_that_lost_its_disk_catches_up_from_an_unknown_leader() {
 #[test]
 fn healthy_member_does_not_join_again() {
     let machines = Machines::cluster(2);
-    let said = fails(machines.ask_to_join(1));
-    assert!(said.contains("m1 is a member of that cluster and answers"), "{said}");
+    let output = fails(machines.try_join(1));
+    assert!(output.contains("m1 is a member of that cluster and answers"), "{output}");
 }
 
 #[test]

@@ -13,13 +13,13 @@ const SUBCLUSTERS: [&str; 3] = ["default", "north", "south"];
 /// Commits to wait for before and after the join.
 const COMMITS: usize = 20;
 /// Ten times the duration of a leader change, although none is expected.
-const FAR_TOO_LONG: Duration = Duration::from_secs(30);
+const MAX_PAUSE: Duration = Duration::from_secs(30);
 
 #[test]
 fn new_member_catches_up_while_clients_commit_and_read() {
-    let mut machines = Machines::alone(4);
+    let mut machines = Machines::standalone(4);
     let revisions = scaled(500, 10_000);
-    make_history(&machines, revisions);
+    create_history(&machines, revisions);
     for name in &SUBCLUSTERS[1..] {
         assert_eq!(machines.curl(0, &format!("/subclusters/{name}")).method("PUT").status, 201);
     }
@@ -38,21 +38,21 @@ fn new_member_catches_up_while_clients_commit_and_read() {
     });
     let to = Instant::now();
     load.wait_for_commits(COMMITS);
-    let done = load.end();
-    let meanwhile = done.between(from, to);
-    let pause = done.longest_pause((from, to), |_| true);
-    println!("{done}");
+    let report = load.end();
+    let meanwhile = report.between(from, to);
+    let pause = report.longest_pause((from, to), |_| true);
+    println!("{report}");
     println!("joined in {:?}, {meanwhile} commits meanwhile, longest pause {pause:?}", to - from);
     assert!(meanwhile > 0);
-    assert!(pause < FAR_TOO_LONG, "{pause:?}");
-    done.assert_nothing_lost(&machines);
+    assert!(pause < MAX_PAUSE, "{pause:?}");
+    report.assert_nothing_lost(&machines);
     let reply = machines.curl(3, "/config/default/boot/").send();
     let revision: usize = reply.header("x-config-revision").unwrap().parse().unwrap();
     assert!(revision > revisions, "{revision}");
 }
 
 /// Adds many revisions to `default` in one push.
-fn make_history(machines: &Machines, revisions: usize) {
+fn create_history(machines: &Machines, revisions: usize) {
     let clone = machines.git(0).clone_of("default");
     let mut stream = String::new();
     for number in 0..revisions {

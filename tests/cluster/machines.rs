@@ -29,7 +29,7 @@ pub struct Machine {
     base: fn() -> Options,
     pub server: Option<Server>,
     /// The server while it is stopped.
-    away: Option<Server>,
+    stopped: Option<Server>,
 }
 
 impl Machines {
@@ -42,7 +42,7 @@ impl Machines {
     /// Like [`Self::cluster`], with custom options for every member.
     #[track_caller]
     pub fn cluster_with(count: usize, base: fn() -> Options) -> Self {
-        let mut machines = Self::alone_with(count, base);
+        let mut machines = Self::standalone_with(count, base);
         machines.list(&(0..count).collect::<Vec<_>>());
         for number in 1..count {
             machines.join(number);
@@ -60,11 +60,11 @@ impl Machines {
     }
 
     /// Starts standalone servers. Those that join will get the first server's password.
-    pub fn alone(count: usize) -> Self {
-        Self::alone_with(count, Options::default)
+    pub fn standalone(count: usize) -> Self {
+        Self::standalone_with(count, Options::default)
     }
 
-    fn alone_with(count: usize, base: fn() -> Options) -> Self {
+    fn standalone_with(count: usize, base: fn() -> Options) -> Self {
         let new = |number| Machine::new(format!("m{number}"), base);
         let all: Vec<Machine> = (0..count).map(new).collect();
         let password = all[0].running().password("admin");
@@ -79,18 +79,18 @@ impl Machines {
     /// Lists these servers in `global/msgc_server.conf`.
     #[track_caller]
     pub fn list(&self, members: &[usize]) {
-        succeeds(self.ask_to_list(self.any(), &self.places(members)));
+        succeeds(self.try_list(self.any(), &self.addresses(members)));
     }
 
     /// The names and ports of these servers.
-    pub fn places(&self, members: &[usize]) -> Vec<(String, u16)> {
-        let place = |&number: &usize| (self.all[number].name.clone(), self.all[number].port);
-        members.iter().map(place).collect()
+    pub fn addresses(&self, members: &[usize]) -> Vec<(String, u16)> {
+        let address = |&number: &usize| (self.all[number].name.clone(), self.all[number].port);
+        members.iter().map(address).collect()
     }
 
     /// Pushes a `global/msgc_server.conf` with these names and ports through a member.
-    pub fn ask_to_list(&self, through: usize, places: &[(String, u16)]) -> Output {
-        let lines = places.iter().map(|(name, port)| format!("{name} = \"127.0.0.1:{port}\"\n"));
+    pub fn try_list(&self, through: usize, addresses: &[(String, u16)]) -> Output {
+        let lines = addresses.iter().map(|(name, port)| format!("{name} = \"127.0.0.1:{port}\"\n"));
         let content = format!("msgc_server {{\npeers = [\n{}]\n}}\n", lines.collect::<String>());
         let clone = self.git(through).clone_of("global");
         clone.write("msgc_server.conf", &content);
@@ -111,13 +111,13 @@ impl Machines {
     /// Joins a server to the first server's cluster and restarts it, as an administrator would.
     #[track_caller]
     pub fn join(&mut self, number: usize) {
-        succeeds(self.ask_to_join(number));
+        succeeds(self.try_join(number));
         self.stop(number);
         self.start(number);
     }
 
     /// `eccfg join` on that machine.
-    pub fn ask_to_join(&self, number: usize) -> Output {
+    pub fn try_join(&self, number: usize) -> Output {
         let first = self.all[0].running();
         let apache = first.certificate().parent().unwrap().to_owned();
         let fingerprint = tls::fingerprint(&apache).unwrap().to_string();
@@ -226,7 +226,7 @@ impl Machines {
     pub fn kill(&mut self, number: usize) {
         let machine = &mut self.all[number];
         machine.server.as_mut().unwrap().kill();
-        machine.put_away();
+        machine.mark_stopped();
     }
 
     /// Sends SIGTERM and waits for a clean exit.
@@ -235,7 +235,7 @@ impl Machines {
         let machine = &mut self.all[number];
         let server = machine.server.as_mut().unwrap();
         assert!(server.stop().success(), "{}", server.log());
-        machine.put_away();
+        machine.mark_stopped();
     }
 
     pub fn start(&mut self, number: usize) {
@@ -283,27 +283,27 @@ impl Machine {
         let port = free_port();
         let node_name = Some(name.clone());
         let server = Server::with(Options { node_name, ..options(port, base) });
-        Self { name, port, base, server: Some(server), away: None }
+        Self { name, port, base, server: Some(server), stopped: None }
     }
 
-    fn put_away(&mut self) {
-        self.away = self.server.take();
+    fn mark_stopped(&mut self) {
+        self.stopped = self.server.take();
     }
 
     fn start(&mut self, arguments: &[&str]) {
-        let server = self.away.take().expect("the member is stopped");
+        let server = self.stopped.take().expect("the member is stopped");
         let mut options = options(self.port, self.base);
         options.arguments.extend(arguments.iter().map(|&argument| argument.to_owned()));
         self.server = Some(server.start_again(options));
     }
 
     pub fn root(&self) -> &Path {
-        &self.server.as_ref().or(self.away.as_ref()).unwrap().root
+        &self.server.as_ref().or(self.stopped.as_ref()).unwrap().root
     }
 
     /// Its log output across all restarts.
     pub fn log(&self) -> String {
-        self.server.as_ref().or(self.away.as_ref()).unwrap().log()
+        self.server.as_ref().or(self.stopped.as_ref()).unwrap().log()
     }
 
     /// Panics if the server is stopped.

@@ -30,14 +30,14 @@ fn three_thousand_nodes_are_listed_within_the_limit() {
     machines.wait_for_members(0..3);
     let mut times: Vec<Duration> = (0..9)
         .map(|round| {
-            let begun = Instant::now();
+            let started = Instant::now();
             let mut reply = None;
             // A member that takes a second counts as unreachable. Retries are included in the time.
             eventually("all members respond", || {
                 let reply = reply.insert(machines.curl(round % 3, "/nodes").send());
                 reply.header("x-silent-members").is_none()
             });
-            let (time, reply) = (begun.elapsed(), reply.unwrap());
+            let (time, reply) = (started.elapsed(), reply.unwrap());
             assert_eq!(reply.json().as_array().unwrap().len(), 2 * NODES);
             time
         })

@@ -20,12 +20,12 @@ use tokio_rustls::TlsConnector;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-pub struct AsMember {
+pub struct MemberClient {
     runtime: Runtime,
     sender: SendRequest<Full<Bytes>>,
 }
 
-impl AsMember {
+impl MemberClient {
     /// Connects to `address` with the key of the server under `root`.
     pub fn connect(root: &Path, address: SocketAddr, other_root: &Path) -> Result<Self, String> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();

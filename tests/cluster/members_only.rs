@@ -18,8 +18,8 @@ fn client_without_a_certificate_is_rejected() {
     let stream = TcpStream::connect(machines.all[0].running().address).unwrap();
     let name = ServerName::try_from("member").unwrap();
     let connection = ClientConnection::new(Arc::new(config), name).unwrap();
-    let answer = StreamOwned::new(connection, stream).read(&mut [0; 16]);
-    assert!(answer.unwrap_err().to_string().contains("CertificateRequired"));
+    let response = StreamOwned::new(connection, stream).read(&mut [0; 16]);
+    assert!(response.unwrap_err().to_string().contains("CertificateRequired"));
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn password_gives_no_access_to_member_requests() {
 
 #[test]
 fn only_an_administrator_can_admit_servers() {
-    let machines = Machines::alone(1);
+    let machines = Machines::standalone(1);
     let server = machines.all[0].running();
     let body = r#"{"name":"m1","key":"sha256//AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="}"#;
     assert_eq!(server.curl_as("ecuser", "/members").json("POST", body).status, 403);

@@ -26,8 +26,8 @@ impl Node {
         let boot = format!("cluster_name=default\nnode_name=mta1\nrepo={server}\n");
         std::fs::write(self.0.path().join("opt/msys/ecelerity/etc/cluster.boot"), boot).unwrap();
         let pulled = self.eccfg(&["pull", "--auto"]).output().unwrap();
-        let said = String::from_utf8_lossy(&pulled.stderr).into_owned();
-        assert!(pulled.status.success() || pulled.status.code() == Some(3), "{said}");
+        let output = String::from_utf8_lossy(&pulled.stderr).into_owned();
+        assert!(pulled.status.success() || pulled.status.code() == Some(3), "{output}");
         pulled.status.success()
     }
 }

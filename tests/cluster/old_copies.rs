@@ -18,7 +18,7 @@ fn copy(machines: &Machines, number: usize) -> PathBuf {
     to
 }
 
-fn put_back(machines: &Machines, number: usize, copy: &PathBuf) {
+fn restore(machines: &Machines, number: usize, copy: &PathBuf) {
     fs::remove_dir_all(state(machines, number)).unwrap();
     fs::rename(copy, state(machines, number)).unwrap();
 }
@@ -39,11 +39,11 @@ fn restored_copy_cannot_cause_the_loss_of_acknowledged_changes() {
     machines.read(leader, "default/boot/some.conf");
     machines.kill(leader);
     machines.kill(other);
-    put_back(&machines, leader, &backup);
+    restore(&machines, leader, &backup);
     machines.start(leader);
     machines.start(third);
-    let said = fails(machines.push(third, "default", "some.conf", "something else\n"));
-    assert!(said.contains("no quorum"), "{said}");
+    let output = fails(machines.push(third, "default", "some.conf", "something else\n"));
+    assert!(output.contains("no quorum"), "{output}");
     assert!(machines.all[leader].log().contains("is a copy and may be out of date"));
     machines.start(other);
     for number in 0..3 {
@@ -64,7 +64,7 @@ fn cluster_resumes_after_all_members_move_to_new_disks() {
     for number in 0..3 {
         machines.kill(number);
         let moved = copy(&machines, number);
-        put_back(&machines, number, &moved);
+        restore(&machines, number, &moved);
     }
     (0..3).for_each(|number| machines.start(number));
     eventually("commits are accepted again", || {

@@ -32,8 +32,8 @@ fn pinned_subcluster_accepts_commits_only_through_its_member() {
     succeeds(machines.push(other, "default", "some.conf", "through it\n"));
 
     machines.kill(pinned);
-    let said = fails(machines.push(other, "default", "some.conf", "not through it\n"));
-    assert!(said.contains(&format!("is pinned to {name}, which is unreachable")), "{said}");
+    let output = fails(machines.push(other, "default", "some.conf", "not through it\n"));
+    assert!(output.contains(&format!("is pinned to {name}, which is unreachable")), "{output}");
     succeeds(machines.push(other, "global", "some.conf", "another subcluster\n"));
 
     machines.start(pinned);
@@ -66,17 +66,17 @@ fn conflict_is_resolved_only_when_every_member_matches_the_log() {
 #[test]
 fn followers_are_the_reachable_members_except_the_leader() {
     let mut machines = Machines::cluster(3);
-    let slaves = |machines: &Machines, asked: usize| {
-        let reply = machines.curl(asked, "/subclusters/default/followers").send().json();
+    let followers = |machines: &Machines, member: usize| {
+        let reply = machines.curl(member, "/subclusters/default/followers").send().json();
         let names = reply["followers"].as_array().unwrap().iter();
         let names: Vec<String> = names.map(|name| name.as_str().unwrap().to_owned()).collect();
         assert_eq!(reply["behind"].as_object().unwrap().len(), names.len());
         names
     };
-    let master = machines.leader();
-    let others: Vec<usize> = (0..3).filter(|number| *number != master).collect();
+    let leader = machines.leader();
+    let others: Vec<usize> = (0..3).filter(|number| *number != leader).collect();
     let names: Vec<String> = others.iter().map(|n| machines.all[*n].name.clone()).collect();
-    assert_eq!(slaves(&machines, master), names);
+    assert_eq!(followers(&machines, leader), names);
     machines.kill(others[0]);
-    assert_eq!(slaves(&machines, others[1]), names[1..]);
+    assert_eq!(followers(&machines, others[1]), names[1..]);
 }

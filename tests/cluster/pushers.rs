@@ -7,7 +7,7 @@ use crate::machines::Machines;
 
 #[test]
 fn new_and_restarted_members_report_the_same_pushers() {
-    let mut machines = Machines::alone(3);
+    let mut machines = Machines::standalone(3);
     let first = machines.git(0).clone_of("default").push_file("a.conf", "before the cluster\n");
     machines.list(&[0, 1]);
     machines.join(1);
@@ -21,7 +21,7 @@ fn new_and_restarted_members_report_the_same_pushers() {
     let path =
         format!("/subclusters/default?commit={first}&commit={second}&commit={third}&consistent");
     let expected = json!({ first: "admin", second: "admin", third: "admin" });
-    let all_say_so = |machines: &Machines| {
+    let assert_pushers = |machines: &Machines| {
         for number in 0..3 {
             eventually("the member reports the pushers", || {
                 let reply = machines.curl(number, &path).send();
@@ -29,8 +29,8 @@ fn new_and_restarted_members_report_the_same_pushers() {
             });
         }
     };
-    all_say_so(&machines);
+    assert_pushers(&machines);
     (0..3).for_each(|number| machines.kill(number));
     (0..3).for_each(|number| machines.start(number));
-    all_say_so(&machines);
+    assert_pushers(&machines);
 }

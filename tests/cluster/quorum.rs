@@ -50,8 +50,11 @@ fn without_a_quorum_reads_succeed_and_commits_fail() {
     machines.kill(1);
     let reply = machines.curl(2, "/config/default/boot/some.conf").send();
     assert_eq!((reply.status, reply.text()), (200, "before\n".into()));
-    let said = fails(machines.push(2, "default", "some.conf", "after\n"));
-    assert!(said.contains("no quorum: cannot reach a majority of the cluster's servers"), "{said}");
+    let output = fails(machines.push(2, "default", "some.conf", "after\n"));
+    assert!(
+        output.contains("no quorum: cannot reach a majority of the cluster's servers"),
+        "{output}"
+    );
     let reply = machines.curl(2, "/config/default/boot/some.conf?consistent").send();
     assert_eq!(reply.status, 503, "{reply:?}");
     machines.start(0);

@@ -9,9 +9,9 @@ fn is_learner(machines: &Machines, name: &str) -> bool {
 
 #[test]
 fn read_replica_forwards_changes_is_not_in_the_quorum_and_serves_while_partitioned() {
-    let mut machines = Machines::alone(2);
+    let mut machines = Machines::standalone(2);
     machines.list(&[0, 1]);
-    succeeds(machines.ask_to_join(1));
+    succeeds(machines.try_join(1));
     machines.stop(1);
     machines.start_with(1, &["--follow-only"]);
     let wait_for_readyz = |machines: &Machines, text: &str| {

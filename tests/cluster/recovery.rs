@@ -8,15 +8,15 @@ use crate::machines::{Machines, column};
 #[test]
 fn members_command_shows_the_status_of_each_member() {
     let mut machines = Machines::cluster(3);
-    let said = machines.ecconfigd(1, &["members"]);
-    assert_eq!(said.status.code(), Some(0), "{}", text(&said));
+    let output = machines.ecconfigd(1, &["members"]);
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output));
     assert!(
-        column(&text(&said), "BEHIND").iter().map(|it| it.parse::<u64>().is_ok()).eq([true; 3])
+        column(&text(&output), "BEHIND").iter().map(|it| it.parse::<u64>().is_ok()).eq([true; 3])
     );
     machines.kill(2);
-    let said = machines.ecconfigd(1, &["members"]);
-    assert_eq!(said.status.code(), Some(1), "{}", text(&said));
-    assert_eq!(column(&text(&said), "STATUS")[2], "unreachable", "{}", text(&said));
+    let output = machines.ecconfigd(1, &["members"]);
+    assert_eq!(output.status.code(), Some(1), "{}", text(&output));
+    assert_eq!(column(&text(&output), "STATUS")[2], "unreachable", "{}", text(&output));
 }
 
 #[test]
@@ -24,12 +24,12 @@ fn survivor_becomes_standalone_with_force_new_cluster() {
     let mut machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "kept\n"));
     machines.read(0, "default/boot/some.conf");
-    let said = fails(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
-    assert!(said.contains("Stop it first"), "{said}");
+    let output = fails(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
+    assert!(output.contains("Stop it first"), "{output}");
     (0..3).for_each(|number| machines.kill(number));
     assert!(fails(machines.ecconfigd(0, &["recover"])).contains("--force-new-cluster"));
-    let said = succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
-    assert!(said.contains("stands alone from now on"), "{said}");
+    let output = succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
+    assert!(output.contains("stands alone from now on"), "{output}");
     machines.start(0);
     assert_eq!(machines.read(0, "default/boot/some.conf"), "kept\n");
     succeeds(machines.push(0, "default", "some.conf", "alone\n"));
@@ -62,8 +62,8 @@ fn recovery_applies_entries_that_are_only_in_the_log() {
     }
     // It has the entries once it reports the same log index as the others.
     eventually("the survivor has the log", || {
-        let said = text(&machines.ecconfigd(survivor, &["members"]));
-        let logs = column(&said, "LOG");
+        let output = text(&machines.ecconfigd(survivor, &["members"]));
+        let logs = column(&output, "LOG");
         logs.len() == 3 && logs.iter().all(|log| *log != "-" && *log == logs[0])
     });
     (0..3).for_each(|number| machines.kill(number));

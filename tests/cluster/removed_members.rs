@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use crate::as_member::AsMember;
 use crate::fixture::{eventually, fails, succeeds, text};
 use crate::machines::Machines;
+use crate::member_client::MemberClient;
 
 /// The paths of member requests, each with a plausible body.
-const ASKED: [(&str, &str); 12] = [
+const MEMBER_REQUESTS: [(&str, &str); 12] = [
     ("/standing", "null"),
     ("/members", "null"),
     ("/admitted", "null"),
@@ -29,27 +29,31 @@ fn root(machines: &Machines, number: usize) -> PathBuf {
 }
 
 /// A connection to `to` with the key of `number`.
-fn connect(machines: &Machines, number: usize, to: usize) -> Result<AsMember, String> {
+fn connect(machines: &Machines, number: usize, to: usize) -> Result<MemberClient, String> {
     connect_with(&root(machines, number), machines, to)
 }
 
-fn connect_with(key: &std::path::Path, machines: &Machines, to: usize) -> Result<AsMember, String> {
-    AsMember::connect(key, machines.all[to].running().address, &root(machines, to))
+fn connect_with(
+    key: &std::path::Path,
+    machines: &Machines,
+    to: usize,
+) -> Result<MemberClient, String> {
+    MemberClient::connect(key, machines.all[to].running().address, &root(machines, to))
 }
 
 /// Asserts that the server `to` rejects every request with the key of `number`.
 #[track_caller]
-fn assert_is_out(machines: &Machines, number: usize, to: usize) {
-    assert_opens_nothing(&root(machines, number), machines, to);
+fn assert_is_rejected(machines: &Machines, number: usize, to: usize) {
+    assert_key_is_rejected(&root(machines, number), machines, to);
 }
 
 #[track_caller]
-fn assert_opens_nothing(key: &std::path::Path, machines: &Machines, to: usize) {
-    for (path, body) in ASKED {
-        let answer = connect_with(key, machines, to).and_then(|mut it| it.request(path, body));
+fn assert_key_is_rejected(key: &std::path::Path, machines: &Machines, to: usize) {
+    for (path, body) in MEMBER_REQUESTS {
+        let response = connect_with(key, machines, to).and_then(|mut it| it.request(path, body));
         assert!(
-            !matches!(&answer, Ok((status, _)) if *status != 403),
-            "{path} at {to}: {answer:?}"
+            !matches!(&response, Ok((status, _)) if *status != 403),
+            "{path} at {to}: {response:?}"
         );
     }
     let accounts = std::fs::read_to_string(root(machines, to).join("var/ecconfigd/accounts"));
@@ -59,28 +63,28 @@ fn assert_opens_nothing(key: &std::path::Path, machines: &Machines, to: usize) {
 #[test]
 fn unlisted_member_is_rejected_immediately_and_after_restarts() {
     let mut machines = Machines::cluster(3);
-    let mut open: Vec<AsMember> = (0..2).map(|to| connect(&machines, 2, to).unwrap()).collect();
+    let mut open: Vec<MemberClient> = (0..2).map(|to| connect(&machines, 2, to).unwrap()).collect();
     for connection in &mut open {
         assert_eq!(connection.request("/standing", "null").unwrap().0, 200);
     }
     machines.list(&[0, 1]);
     machines.wait_for_members([0, 1]);
-    eventually("open connections are closed", || open.iter().all(AsMember::is_closed));
-    (0..2).for_each(|to| assert_is_out(&machines, 2, to));
+    eventually("open connections are closed", || open.iter().all(MemberClient::is_closed));
+    (0..2).for_each(|to| assert_is_rejected(&machines, 2, to));
 
     // It is still admitted, so it may announce itself.
     let (status, members) = connect(&machines, 2, 0).unwrap().request("/v2/announce", "7").unwrap();
     assert_eq!(status, 200, "{members}");
-    let said = text(&machines.ecconfigd(0, &["members"]));
-    assert!(said.contains("m2: admitted, but not listed"), "{said}");
+    let output = text(&machines.ecconfigd(0, &["members"]));
+    assert!(output.contains("m2: admitted, but not listed"), "{output}");
 
     for number in [0, 1] {
         machines.stop(number);
         machines.start(number);
-        assert_is_out(&machines, 2, number);
+        assert_is_rejected(&machines, 2, number);
     }
     machines.leader();
-    (0..2).for_each(|to| assert_is_out(&machines, 2, to));
+    (0..2).for_each(|to| assert_is_rejected(&machines, 2, to));
     let server = machines.all[2].running();
     server.wait_for_log("this server was removed from the cluster");
 }
@@ -88,7 +92,7 @@ fn unlisted_member_is_rejected_immediately_and_after_restarts() {
 /// The new member learns of the removal only through a snapshot.
 #[test]
 fn new_member_rejects_previously_removed_members() {
-    let mut machines = Machines::alone(4);
+    let mut machines = Machines::standalone(4);
     machines.list(&[0, 1, 2]);
     (1..3).for_each(|number| machines.join(number));
     machines.wait_for_members(0..3);
@@ -100,7 +104,7 @@ fn new_member_rejects_previously_removed_members() {
     eventually("the new member has the membership", || {
         machines.curl(3, "/members?consistent").send().status == 200
     });
-    assert_is_out(&machines, 2, 3);
+    assert_is_rejected(&machines, 2, 3);
     succeeds(machines.push(3, "default", "some.conf", "x\n"));
 }
 
@@ -114,11 +118,11 @@ fn founding_leader_is_rejected_after_its_removal() {
         let members = reply.json()["members"].as_array().cloned().unwrap_or_default();
         members.len() == 2 && members.iter().any(|member| member["role"] == "leader")
     });
-    (1..3).for_each(|to| assert_is_out(&machines, 0, to));
+    (1..3).for_each(|to| assert_is_rejected(&machines, 0, to));
     for number in [1, 2] {
         machines.stop(number);
         machines.start(number);
-        assert_is_out(&machines, 0, number);
+        assert_is_rejected(&machines, 0, number);
     }
     eventually("commits are accepted", || {
         machines.push(1, "default", "some.conf", "x\n").status.success()
@@ -127,11 +131,11 @@ fn founding_leader_is_rejected_after_its_removal() {
 
 #[test]
 fn admitted_but_unlisted_server_may_only_announce_itself() {
-    let mut machines = Machines::alone(2);
+    let mut machines = Machines::standalone(2);
     machines.list(&[0]);
     machines.join(1);
     machines.all[1].running().wait_for_log("waiting to join the cluster; check");
-    assert_is_out(&machines, 1, 0);
+    assert_is_rejected(&machines, 1, 0);
     let reply = machines.curl(0, "/members").send().json();
     assert_eq!(reply["admitted"][0]["name"], "m1", "{reply}");
     assert_eq!(reply["admitted"][0]["announced"], true, "{reply}");
@@ -140,7 +144,7 @@ fn admitted_but_unlisted_server_may_only_announce_itself() {
 
 #[test]
 fn administrator_can_revoke_an_admission() {
-    let mut machines = Machines::alone(2);
+    let mut machines = Machines::standalone(2);
     machines.list(&[0]);
     machines.join(1);
     let server = machines.all[0].running();
@@ -148,8 +152,8 @@ fn administrator_can_revoke_an_admission() {
     assert_eq!(machines.curl(0, "/members/m7").method("DELETE").status, 404);
     assert_eq!(machines.curl(0, "/members/m0").method("DELETE").status, 409);
     assert_eq!(machines.curl(0, "/members/m1").method("DELETE").status, 200);
-    let refused = connect(&machines, 1, 0).and_then(|mut it| it.request("/v2/announce", "7"));
-    assert!(refused.is_err(), "{refused:?}");
+    let rejected = connect(&machines, 1, 0).and_then(|mut it| it.request("/v2/announce", "7"));
+    assert!(rejected.is_err(), "{rejected:?}");
     assert_eq!(machines.curl(0, "/members").send().json()["admitted"].as_array().unwrap().len(), 0);
     machines.list(&[0, 1]);
     machines.join(1);
@@ -159,14 +163,14 @@ fn administrator_can_revoke_an_admission() {
 #[test]
 fn listed_member_can_be_removed_by_command() {
     let mut machines = Machines::cluster(3);
-    let said = fails(machines.ecconfigd(0, &["members", "--put-out", "m7"]));
-    assert!(said.contains("server m7 has not been admitted to this cluster"), "{said}");
-    let said = succeeds(machines.ecconfigd(1, &["members", "--put-out", "m2"]));
-    assert!(said.contains("m2 is put out of the cluster"), "{said}");
+    let output = fails(machines.ecconfigd(0, &["members", "--put-out", "m7"]));
+    assert!(output.contains("server m7 has not been admitted to this cluster"), "{output}");
+    let output = succeeds(machines.ecconfigd(1, &["members", "--put-out", "m2"]));
+    assert!(output.contains("m2 is put out of the cluster"), "{output}");
     machines.wait_for_members([0, 1]);
-    (0..2).for_each(|to| assert_is_out(&machines, 2, to));
-    let refused = connect(&machines, 2, 1).and_then(|mut it| it.request("/v2/announce", "7"));
-    assert!(refused.is_err(), "{refused:?}");
+    (0..2).for_each(|to| assert_is_rejected(&machines, 2, to));
+    let rejected = connect(&machines, 2, 1).and_then(|mut it| it.request("/v2/announce", "7"));
+    assert!(rejected.is_err(), "{rejected:?}");
     machines.join(2);
     machines.wait_for_members(0..3);
 }
@@ -184,18 +188,18 @@ fn rejoining_with_a_new_key_revokes_the_old_key() {
     }
     machines.start(2);
     machines.join(2);
-    (0..2).for_each(|to| assert_opens_nothing(stolen.path(), &machines, to));
+    (0..2).for_each(|to| assert_key_is_rejected(stolen.path(), &machines, to));
     machines.wait_for_members(0..3);
     eventually("the member has caught up", || {
         machines.curl(2, "/config/default/boot/?consistent").send().status == 200
     });
-    assert_opens_nothing(stolen.path(), &machines, 2);
+    assert_key_is_rejected(stolen.path(), &machines, 2);
 }
 
 /// The current leader joined while this member was down.
 #[test]
 fn returning_member_accepts_an_unknown_leader() {
-    let mut machines = Machines::alone(4);
+    let mut machines = Machines::standalone(4);
     machines.list(&[0, 1, 2]);
     (1..3).for_each(|number| machines.join(number));
     machines.wait_for_members(0..3);
@@ -225,15 +229,15 @@ fn returning_member_accepts_an_unknown_leader() {
     eventually("the returning member votes", || {
         machines.push(3, "default", "some.conf", "with it\n").status.success()
     });
-    assert_is_out(&machines, 0, 2);
+    assert_is_rejected(&machines, 0, 2);
 }
 
 #[test]
 fn second_machine_with_a_running_members_name_is_not_admitted() {
     let mut machines = Machines::cluster(3);
     machines.add("m1");
-    let said = fails(machines.ask_to_join(3));
-    assert!(said.contains("member m1 is already running at"), "{said}");
+    let output = fails(machines.try_join(3));
+    assert!(output.contains("member m1 is already running at"), "{output}");
     succeeds(machines.push(1, "default", "some.conf", "the first one\n"));
     machines.kill(2);
     eventually("the cluster tolerates one failure", || {
@@ -245,6 +249,6 @@ fn second_machine_with_a_running_members_name_is_not_admitted() {
         members.len() == 3 && members.iter().all(|member| !member["standing"].is_null())
     });
     machines.kill(1);
-    let said = succeeds(machines.ask_to_join(3));
-    assert!(said.contains("is admitted to the cluster"), "{said}");
+    let output = succeeds(machines.try_join(3));
+    assert!(output.contains("is admitted to the cluster"), "{output}");
 }

@@ -32,11 +32,11 @@ fn restored_member_rejoins_and_catches_up() {
     let file = backup(&machines, lost);
     succeeds(machines.push(other, "default", "some.conf", "after\n"));
     lose(&mut machines, lost);
-    let said = fails(machines.ecconfigd(lost, &["restore", &file]));
-    assert!(said.contains("say --member if others of them live"), "{said}");
-    let said =
+    let output = fails(machines.ecconfigd(lost, &["restore", &file]));
+    assert!(output.contains("say --member if others of them live"), "{output}");
+    let output =
         fails(machines.ecconfigd(lost, &["restore", "--member", "--force-new-cluster", &file]));
-    assert!(said.contains("cannot be used with"), "{said}");
+    assert!(output.contains("cannot be used with"), "{output}");
     succeeds(machines.ecconfigd(lost, &["restore", "--member", &file]));
     machines.start(lost);
     // Wait until the others have replaced its old log ID with the new one.
@@ -79,8 +79,8 @@ fn backup_of_one_member_cannot_be_restored_as_another() {
     let mut machines = Machines::cluster(3);
     let file = backup(&machines, 1);
     lose(&mut machines, 2);
-    let said = fails(machines.ecconfigd(2, &["restore", "--member", &file]));
-    assert!(said.contains("this backup is of m1, and this server is m2"), "{said}");
+    let output = fails(machines.ecconfigd(2, &["restore", "--member", &file]));
+    assert!(output.contains("this backup is of m1, and this server is m2"), "{output}");
     let names = fs::read_dir(state(&machines, 2)).unwrap().map(|entry| entry.unwrap().file_name());
     assert_eq!(names.collect::<Vec<_>>(), ["lock"]);
 }

@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use crate::fixture::{eventually, scaled};
-use crate::load::{Done, Load};
+use crate::load::{Load, LoadReport};
 use crate::machines::Machines;
 
 const SUBCLUSTERS: [&str; 4] = ["default", "north", "south", "west"];
 /// Ten times the duration of a leader change.
-const FAR_TOO_LONG: Duration = Duration::from_secs(30);
+const MAX_PAUSE: Duration = Duration::from_secs(30);
 
 #[test]
 fn rolling_restart_of_three_members_under_load() {
@@ -37,12 +37,12 @@ fn restart_all_of(count: usize) {
         restarts.push(Restart::of(&mut machines, &load, left.remove(next), leader));
     }
     load.wait_for_commits(commits_between);
-    let done = load.end();
-    println!("{done}");
+    let report = load.end();
+    println!("{report}");
     for restart in &restarts {
-        restart.report(&done);
+        restart.report(&report);
     }
-    done.assert_nothing_lost(&machines);
+    report.assert_nothing_lost(&machines);
 }
 
 /// The timing of one member's restart.
@@ -72,7 +72,7 @@ impl Restart {
         let to = Instant::now();
         let led = number == leader;
         let leads = match led {
-            true => told_to_lead(&machines.all[number].log()),
+            true => last_successor(&machines.all[number].log()),
             false => machines.all[leader].name.clone(),
         };
         assert_eq!(machines.all[machines.leader()].name, leads);
@@ -80,24 +80,24 @@ impl Restart {
     }
 
     #[track_caller]
-    fn report(&self, done: &Done) {
+    fn report(&self, report: &LoadReport) {
         let Self { number, led, from, stopped, to } = *self;
-        let pause = done.longest_pause((from, to), |through| through != number);
+        let pause = report.longest_pause((from, to), |through| through != number);
         println!(
             "member {number} ({}): stopped in {:?}, back after {:?}, {} commits meanwhile, longest pause \
              through the others {pause:?}",
             if led { "leader" } else { "follower" },
             stopped - from,
             to - from,
-            done.between(from, to),
+            report.between(from, to),
         );
-        assert!(pause < FAR_TOO_LONG, "{pause:?}");
+        assert!(pause < MAX_PAUSE, "{pause:?}");
     }
 }
 
 /// The member that a leader last transferred leadership to.
 #[track_caller]
-fn told_to_lead(log: &str) -> String {
+fn last_successor(log: &str) -> String {
     let last = log.lines().rev().find_map(|line| line.split_once("transferred leadership to "));
     last.expect(log).1.to_owned()
 }

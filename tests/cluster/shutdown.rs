@@ -48,7 +48,7 @@ fn shutdown_does_not_wait_long_for_unresponsive_members() {
     let pushing = thread::spawn(move || clone.git(&["push"]));
     machines.all[leader].running().wait_for_entry(&commit);
     machines.stop(leader);
-    let said = fails(pushing.join().unwrap());
+    let output = fails(pushing.join().unwrap());
     silent.iter().for_each(|number| machines.all[*number].running().signal(Signal::SIGCONT));
-    assert!(said.contains("this server is shutting down"), "{said}");
+    assert!(output.contains("this server is shutting down"), "{output}");
 }

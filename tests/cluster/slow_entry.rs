@@ -70,7 +70,7 @@ fn seen(machines: &Machines, member: usize, subcluster: &str) -> Option<String> 
 
 #[test]
 fn slow_entry_is_applied_after_a_kill() {
-    let mut machines = with_west(Machines::alone(1));
+    let mut machines = with_west(Machines::standalone(1));
     commit(&machines, 0, "west", "# one\n");
     let reply = machines.curl(0, "/config/west/boot/").send().text();
     assert!(reply.contains("Jane (via admin)"), "{reply}");

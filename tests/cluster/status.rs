@@ -62,18 +62,18 @@ fn removed_member_reports_it_and_serves_nothing_until_it_is_listed_again() {
 #[test]
 fn member_without_a_leader_reports_it_and_fails_commits_quickly() {
     let machines = Machines::cluster(3);
-    let alone = machines.follower();
-    let others: Vec<usize> = (0..3).filter(|number| *number != alone).collect();
+    let isolated = machines.follower();
+    let others: Vec<usize> = (0..3).filter(|number| *number != isolated).collect();
     let signal = |signal| others.iter().for_each(|&n| machines.all[n].running().signal(signal));
     signal(Signal::SIGSTOP);
-    becomes_unready(&machines, alone, "no-leader");
+    becomes_unready(&machines, isolated, "no-leader");
     for name in ["ready", "has_leader", "is_leader"] {
-        assert_eq!(metric(&machines, alone, name), [0.0], "{name}");
+        assert_eq!(metric(&machines, isolated, name), [0.0], "{name}");
     }
-    let began = std::time::Instant::now();
-    let said = fails(machines.push(alone, "default", "some.conf", "x\n"));
-    assert!(said.contains("so nothing was changed"), "{said}");
-    assert!(began.elapsed().as_secs() < 15, "{:?}", began.elapsed());
+    let started = std::time::Instant::now();
+    let output = fails(machines.push(isolated, "default", "some.conf", "x\n"));
+    assert!(output.contains("so nothing was changed"), "{output}");
+    assert!(started.elapsed().as_secs() < 15, "{:?}", started.elapsed());
     signal(Signal::SIGCONT);
     (0..3).for_each(|number| becomes_ready(&machines, number));
 }
@@ -93,19 +93,19 @@ fn status_line_shows_the_newest_revision_on_every_member() {
 #[test]
 fn lag_is_measured_against_the_other_members() {
     let machines = Machines::cluster(3);
-    let away = machines.follower();
-    machines.read(away, "default/boot/");
-    machines.all[away].running().signal(Signal::SIGSTOP);
-    let through = (0..3).find(|number| *number != away).unwrap();
+    let stopped = machines.follower();
+    machines.read(stopped, "default/boot/");
+    machines.all[stopped].running().signal(Signal::SIGSTOP);
+    let through = (0..3).find(|number| *number != stopped).unwrap();
     for content in ["1\n", "2\n", "3\n"] {
         succeeds(machines.push(through, "default", "some.conf", content));
     }
-    let said = text(&machines.ecconfigd(through, &["members"]));
-    assert_eq!(column(&said, "STATUS")[away], "unreachable", "{said}");
+    let output = text(&machines.ecconfigd(through, &["members"]));
+    assert_eq!(column(&output, "STATUS")[stopped], "unreachable", "{output}");
     eventually("the metrics agree", || {
         metric(&machines, through, "member_up").iter().filter(|up| **up == 0.0).count() == 1
     });
-    machines.all[away].running().signal(Signal::SIGCONT);
+    machines.all[stopped].running().signal(Signal::SIGCONT);
     eventually("no member is behind", || {
         let listed = machines.ecconfigd(through, &["members"]);
         listed.status.success() && column(&text(&listed), "BEHIND") == ["0"; 3]
@@ -182,8 +182,8 @@ fn account_and_membership_changes_are_audited_on_every_member() {
     machines.all[0].running().wait_for_log(what);
     for number in 0..2 {
         eventually("both changes are in the audit log", || {
-            let said = text(&machines.ecconfigd(number, &["audit"]));
-            said.contains(what) && said.contains("admin let the server m1 with the key ")
+            let output = text(&machines.ecconfigd(number, &["audit"]));
+            output.contains(what) && output.contains("admin let the server m1 with the key ")
         });
     }
     let newest = text(&machines.ecconfigd(1, &["audit", "--count", "1"]));

@@ -3,7 +3,7 @@
 use crate::fixture::{eventually, fails, succeeds};
 use crate::machines::{Machines, column};
 
-fn two_and_a_vote() -> Machines {
+fn cluster_with_witness() -> Machines {
     let mut machines = Machines::cluster(3);
     machines.stop(2);
     machines.start_with(2, &["--vote-only"]);
@@ -12,7 +12,7 @@ fn two_and_a_vote() -> Machines {
 
 #[test]
 fn two_servers_and_a_witness_tolerate_one_failure() {
-    let mut machines = two_and_a_vote();
+    let mut machines = cluster_with_witness();
     succeeds(machines.push(1, "default", "some.conf", "before\n"));
     machines.kill(0);
     eventually("commits are accepted again", || {
@@ -23,7 +23,7 @@ fn two_servers_and_a_witness_tolerate_one_failure() {
 
 #[test]
 fn change_acknowledged_by_a_server_and_the_witness_survives_that_server() {
-    let mut machines = two_and_a_vote();
+    let mut machines = cluster_with_witness();
     machines.kill(0);
     eventually("commits are accepted", || {
         machines.push(1, "default", "some.conf", "acknowledged\n").status.success()
@@ -41,7 +41,7 @@ fn change_acknowledged_by_a_server_and_the_witness_survives_that_server() {
 
 #[test]
 fn witness_serves_no_clients_and_reports_its_role() {
-    let machines = two_and_a_vote();
+    let machines = cluster_with_witness();
     for path in ["/config/default/boot/cluster.conf", "/config/", "/subclusters"] {
         let reply = machines.curl(2, path).send();
         assert_eq!(reply.status, 503, "{path}");

@@ -27,8 +27,8 @@ pub(super) fn members(visit: &Visit) -> Result<Page, Error> {
 }
 
 pub(super) fn member_table(visit: &Visit) -> HtmlTable {
-    let state = |trouble: Option<String>| {
-        trouble.map_or(Phrase::marked("ok", "ok"), |it| Phrase::marked("failed", &it))
+    let state = |problem: Option<String>| {
+        problem.map_or(Phrase::marked("ok", "ok"), |it| Phrase::marked("failed", &it))
     };
     let log = &visit.app.log;
     if visit.members.is_empty() {
@@ -49,7 +49,7 @@ pub(super) fn member_table(visit: &Visit) -> HtmlTable {
         [
             member.name.as_str().into(),
             role.into(),
-            state(member.trouble()),
+            state(member.problem()),
             behind.into(),
             member.address.as_str().into(),
             member.own.as_ref().map_or("", |own| &own.version).into(),
@@ -104,8 +104,8 @@ pub(super) fn notifications(visit: &Visit) -> Result<Page, Error> {
     let mut all: Vec<&Notification> = outbox.notifications().map(|(_, it)| it).collect();
     all.reverse();
     let (shown, links) = visit.paged(all.len(), ROWS);
-    let row = |Notification { receiver, event, failure, is_over }: &Notification| {
-        let state = match (failure, is_over) {
+    let row = |Notification { receiver, event, failure, is_finished }: &Notification| {
+        let state = match (failure, is_finished) {
             (None, true) => Phrase::marked("ok", "sent"),
             (None, false) => Phrase::marked("pending", "pending"),
             (Some(why), true) => Phrase::marked("failed", &format!("failed: {why}")),

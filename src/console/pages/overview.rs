@@ -93,7 +93,7 @@ fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
         .impairment()
         .filter(|_| visit.members.is_empty())
         .map(|it| (log.members().own_name(), it.to_string()));
-    let members = visit.members.iter().filter_map(|it| Some((&*it.name, it.trouble()?))).chain(own);
+    let members = visit.members.iter().filter_map(|it| Some((&*it.name, it.problem()?))).chain(own);
     let mut troubles: Vec<Trouble> = members
         .map(|(name, what)| [name.into(), what.into(), typed("systemctl status ecconfigd")])
         .collect();
@@ -106,7 +106,7 @@ fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
         ]);
     }
     let outbox = log.state().outbox.clone();
-    let tried = outbox.notifications().filter(|(_, it)| it.is_over || it.failure.is_some());
+    let tried = outbox.notifications().filter(|(_, it)| it.is_finished || it.failure.is_some());
     let last: BTreeMap<_, _> = tried.map(|(_, it)| (&it.receiver, it)).collect();
     let active = visit.app.settings();
     if let Some(problem) = &active.problem {

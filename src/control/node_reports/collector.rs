@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_api::Timestamp;
 use ecconfigd_fleet::OFFLINE_AFTER;
-use ecconfigd_replication::{Log, NodeReportAnswers};
+use ecconfigd_replication::{Log, NodeReportResponses};
 use serde_json::json;
 use tokio::sync::Mutex;
 use tokio::task;
@@ -74,9 +74,9 @@ impl NodeReports {
             return all;
         }
         let begun = Instant::now();
-        let answers = self.log.node_reports(&json!(Question::Reports)).await;
+        let responses = self.log.node_reports(&json!(Question::Reports)).await;
         let nodes = self.local.clone();
-        let all = task::spawn_blocking(move || merge(nodes.all(), answers)).await;
+        let all = task::spawn_blocking(move || merge(nodes.all(), responses)).await;
         let all = Arc::new(all.expect("merging lists does not panic"));
         *last = Some((begun..Instant::now(), Arc::downgrade(&all)));
         let kept = all.clone();
@@ -95,7 +95,7 @@ impl NodeReports {
         let others = self.log.node_reports(&json!(Question::Deliveries(subcluster))).await;
         let merged = task::spawn_blocking(move || {
             let others =
-                others.answers.iter().flat_map(|(came, answer)| read_deliveries(*came, answer));
+                others.responses.iter().flat_map(|(came, answer)| read_deliveries(*came, answer));
             deliveries::merge(own.into_iter().chain(others))
         });
         merged.await.expect("merging lists does not panic")
@@ -103,9 +103,9 @@ impl NodeReports {
 }
 
 /// Merges this server's reports with those of the other members.
-fn merge(mut reports: Vec<ReceivedReport>, others: NodeReportAnswers) -> AllReports {
-    let is_alone = others.answers.is_empty();
-    for (came, answer) in &others.answers {
+fn merge(mut reports: Vec<ReceivedReport>, others: NodeReportResponses) -> AllReports {
+    let is_alone = others.responses.is_empty();
+    for (came, answer) in &others.responses {
         reports.extend(read_reports(*came, answer));
     }
     if !is_alone {

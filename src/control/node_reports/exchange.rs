@@ -4,7 +4,7 @@
 use std::time::SystemTime;
 
 use ecconfigd_api::Timestamp;
-use ecconfigd_replication::MAX_ANSWER;
+use ecconfigd_replication::MAX_RESPONSE_BYTES;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -44,7 +44,7 @@ fn write(elements: &[impl Serialize]) -> Option<Vec<u8>> {
     for element in elements {
         serde_json::to_writer(&mut lines, element).ok()?;
         lines.push(b'\n');
-        if lines.len() > MAX_ANSWER {
+        if lines.len() > MAX_RESPONSE_BYTES {
             return None;
         }
     }

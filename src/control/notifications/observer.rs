@@ -191,7 +191,7 @@ impl Observer {
         let key = format!("{}/{what}", <&str>::from(kind));
         let from = self
             .outbox
-            .noticed(&key)
+            .observed(&key)
             .next()
             .filter(|(rest, _)| rest.is_empty())
             .map(|(_, it)| it.clone());
@@ -206,7 +206,7 @@ impl Observer {
         let beginning = format!("{}/", <&str>::from(kind));
         let meant = self
             .outbox
-            .noticed(&beginning)
+            .observed(&beginning)
             .filter(|(what, _)| is_meant(what))
             .take(MAX_OBSERVATIONS);
         let observations: Vec<_> =

@@ -31,7 +31,8 @@ impl NotificationSender {
     /// Starts an attempt for each idle receiver that has a notification due.
     pub(super) fn start_due(&mut self, app: &Arc<App>, receivers: &[EventReceiver]) {
         let outbox = app.log.state().outbox.clone();
-        let mut waiting: Vec<_> = outbox.notifications().filter(|(_, it)| !it.is_over).collect();
+        let mut waiting: Vec<_> =
+            outbox.notifications().filter(|(_, it)| !it.is_finished).collect();
         self.tried.retain(|key, _| waiting.binary_search_by_key(&key, |(key, _)| key).is_ok());
         // A notification that always fails must not starve later ones.
         waiting.sort_by_key(|(key, _)| self.tried.get(*key).map(|(when, _)| *when));
@@ -83,12 +84,12 @@ async fn attempt(
         None => Some("the receiver was removed from the settings".to_owned()),
     };
     let age = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed() - event.time;
-    let is_over =
+    let is_finished =
         failure.is_none() || age > GIVE_UP_AFTER || receiver.is_none() && before.is_some();
     let Event { event: kind, id, .. } = event;
     match &failure {
         None => tracing::debug!("notified {name} of {kind} event {id}"),
-        Some(why) if is_over => {
+        Some(why) if is_finished => {
             tracing::error!("cannot notify {name} of {kind} event {id}, giving up: {why}")
         }
         Some(_) if failure == before => return,
@@ -96,7 +97,8 @@ async fn attempt(
             "cannot notify {name} of {kind} event {id}, will retry for up to a day: {why}"
         ),
     }
-    if let Err(error) = app.log.change_outbox(OutboxChange::Attempt { key, failure, is_over }).await
+    if let Err(error) =
+        app.log.change_outbox(OutboxChange::Attempt { key, failure, is_finished }).await
     {
         tracing::debug!(
             "cannot record the attempt to notify {name} of event {id}, so it may be sent twice: {error}"

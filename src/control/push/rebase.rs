@@ -43,7 +43,7 @@ impl Push<'_> {
         for _ in 0..MAX_ATTEMPTS {
             // With a pinned leader, the log does not record which member a commit came through.
             if self.subcluster.snapshot().overrides.master.is_none() {
-                self.app.log.wait_for_turn(self.subcluster.name().as_str());
+                self.app.log.yield_to_waiting_members(self.subcluster.name().as_str());
             }
             let prepared =
                 prepare::rebase(self.subcluster, &request.commands[0], pushed, &self.app.spool_dir);

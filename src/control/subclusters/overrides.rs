@@ -93,7 +93,7 @@ pub async fn override_leader(
         .run(move |administrator| propose_leader(administrator, &subcluster, change))
         .await?;
     if let Some(node) = next_leader {
-        app.log.members().transfer_lead(&node).await;
+        app.log.members().transfer_leadership(&node).await;
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use crate::daemon::failure::Failure;
 
 pub(crate) fn audit(args: &Args, count: usize) -> Result<(), Failure> {
     let address = local_server::address(args);
-    let response = replication::ask_audit(&args.layout(), address);
+    let response = replication::fetch_audit(&args.layout(), address);
     let records = response.map_err(|error| members::unreachable_server(address, &error))?;
     let first = records.len().saturating_sub(count);
     for record in &records[first..] {

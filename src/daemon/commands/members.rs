@@ -31,7 +31,7 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
     }
     let address = address(args);
     let unreachable_server = |error| unreachable_server(address, &error);
-    let members = replication::ask_members(&layout, address).map_err(unreachable_server)?;
+    let members = replication::fetch_members(&layout, address).map_err(unreachable_server)?;
     let own = members.iter().filter_map(MemberStatus::impairment);
     let is_removed =
         |reason: &Impairment| matches!(reason, Impairment::Removed | Impairment::UnknownKey);
@@ -41,8 +41,8 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
         print::line("For the current member list, run `ecconfigd members` on another server.");
         return Ok(ExitCode::FAILURE);
     }
-    let admitted = replication::ask_admitted(&layout, address).map_err(unreachable_server)?;
-    let all_healthy = members.iter().all(|member| member.trouble().is_none());
+    let admitted = replication::fetch_admitted(&layout, address).map_err(unreachable_server)?;
+    let all_healthy = members.iter().all(|member| member.problem().is_none());
     match format {
         OutputFormat::Json => print_json(&MemberList { members, admitted }),
         OutputFormat::Text => print::line(MemberList { members, admitted }),
@@ -59,7 +59,7 @@ fn print_json(list: &MemberList) {
 
 pub(crate) fn remove(args: &Args, name: &str) -> Result<(), Failure> {
     let address = address(args);
-    let response = replication::put_out(&args.layout(), address, name);
+    let response = replication::remove_member(&args.layout(), address, name);
     response.map_err(|error| unreachable_server(address, &error))?.map_err(Failure::unavailable)?;
     audit::note(&args.layout(), format!("removed member {name}"));
     print::line(format_args!("Removed {name} from the cluster and revoked its key."));
@@ -114,8 +114,8 @@ pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
     };
     audit::note(layout, "made this server standalone (recover --force-new-cluster)");
     print::line("This server is now standalone, with its current repositories.");
-    if let Some(kept) = &recovered.kept {
-        print::line(format_args!("The cluster's log was saved in {}.", kept.display()));
+    if let Some(old_log) = &recovered.old_log {
+        print::line(format_args!("The cluster's log was saved in {}.", old_log.display()));
     }
     match recovered.not_applied {
         Some(0) => print::line(

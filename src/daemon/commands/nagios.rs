@@ -51,12 +51,12 @@ pub(crate) fn ping(args: &Args) -> Checked {
 /// A warning if any member is unhealthy, and critical if there is no healthy leader.
 pub(crate) fn members(args: &Args) -> Checked {
     let address = local_server::address(args);
-    let members = replication::ask_members(&args.layout(), address)
+    let members = replication::fetch_members(&args.layout(), address)
         .map_err(|error| unreachable_server(address, &error))?;
-    let problems = members.iter().filter_map(|it| Some(format!("; {} {}", it.name, it.trouble()?)));
+    let problems = members.iter().filter_map(|it| Some(format!("; {} {}", it.name, it.problem()?)));
     let problems: Vec<String> = problems.collect();
     let has_leader =
-        members.iter().any(|it| it.role == MemberRole::Leader && it.trouble().is_none());
+        members.iter().any(|it| it.role == MemberRole::Leader && it.problem().is_none());
     let state = match (has_leader, problems.len()) {
         (true, 0) => ServiceState::Ok,
         (true, _) => ServiceState::Warning,

@@ -88,7 +88,7 @@ pub(crate) fn empty_spool(layout: &Layout) -> Result<(), Failure> {
 ///
 /// # Errors
 /// If they cannot be moved.
-pub(crate) fn put_aside(layout: &Layout) -> Result<bool, Failure> {
+pub(crate) fn move_repositories_aside(layout: &Layout) -> Result<bool, Failure> {
     let failed = |e| {
         let path = layout.repositories();
         Failure::cannot_create(format!(
@@ -96,7 +96,7 @@ pub(crate) fn put_aside(layout: &Layout) -> Result<bool, Failure> {
             path.display(),
         ))
     };
-    if let Some(aside) = replication::put_aside(layout).map_err(failed)? {
+    if let Some(aside) = replication::move_repositories_aside(layout).map_err(failed)? {
         tracing::warn!(
             "joining a cluster and fetching its repositories; the previous repositories were saved in {}",
             aside.display(),

@@ -17,7 +17,7 @@ use ecconfigd_accounts as accounts;
 use ecconfigd_backup as backup;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::ClusterBoot;
-use ecconfigd_replication::{Log, Setting};
+use ecconfigd_replication::{Log, LogConfig};
 use ecconfigd_repository::Store;
 use tokio::runtime::{self, Runtime};
 
@@ -61,7 +61,7 @@ impl OpenedState {
         first_start::create_state(&layout)?;
         let lock = lock::acquire(&layout)?;
         backup::complete_restore(&layout)?;
-        let has_lost_log = first_start::put_aside(&layout)?;
+        let has_lost_log = first_start::move_repositories_aside(&layout)?;
         first_start::create_directories(&layout)?;
         first_start::empty_spool(&layout)?;
         let certificate = Arc::new(Certificate::start(&layout, SystemTime::now())?);
@@ -75,13 +75,13 @@ impl OpenedState {
         let runtime = runtime::Builder::new_multi_thread().enable_all().build();
         let runtime = runtime.map_err(Failure::no_thread)?;
         initial_accounts::create_accounts(&layout)?;
-        let setting = Setting {
+        let setting = LogConfig {
             layout: layout.clone(),
             store: store.clone(),
             tls: certificate.tls().clone(),
             runtime: runtime.handle().clone(),
-            only_votes: args.witness,
-            only_follows: args.read_replica,
+            is_witness: args.witness,
+            is_read_replica: args.read_replica,
             has_lost_log,
             port: Arc::default(),
         };

@@ -13,7 +13,7 @@ pub struct LeadershipObstacles {
     /// The log may be missing entries that this server has acknowledged.
     pub has_stale_log: bool,
     /// Leadership is being transferred to another member.
-    pub hands_over: bool,
+    pub is_transferring: bool,
 }
 
 impl LeadershipObstacles {
@@ -23,7 +23,7 @@ impl LeadershipObstacles {
 
     /// Without heartbeats, the followers elect another leader.
     fn allow_heartbeats(self) -> bool {
-        !self.hands_over
+        !self.is_transferring
     }
 }
 
@@ -43,7 +43,7 @@ impl Candidacy {
     ///
     /// # Errors
     /// If the log has been closed.
-    pub async fn stand_now(&self) -> Result<(), Fatal<u64>> {
+    pub async fn start_election(&self) -> Result<(), Fatal<u64>> {
         self.raft.trigger().elect().await
     }
 
@@ -78,8 +78,8 @@ mod tests {
             ([true, true, false], [false, true]),
             ([true, true, true], [false, false]),
         ];
-        for ([is_stuck, has_stale_log, hands_over], switches) in expected {
-            let obstacles = LeadershipObstacles { is_stuck, has_stale_log, hands_over };
+        for ([is_stuck, has_stale_log, is_transferring], switches) in expected {
+            let obstacles = LeadershipObstacles { is_stuck, has_stale_log, is_transferring };
             let allowed = [obstacles.allow_election(), obstacles.allow_heartbeats()];
             assert_eq!(allowed, switches, "{obstacles:?}");
         }

@@ -24,8 +24,8 @@ pub struct Leadership {
     pub candidacy: Candidacy,
     /// Read-locked to append to the log, and write-locked during a leadership transfer.
     pub append_gate: RwLock<()>,
-    pub only_votes: bool,
-    pub only_follows: bool,
+    pub is_witness: bool,
+    pub is_read_replica: bool,
 }
 
 impl Leadership {
@@ -34,8 +34,8 @@ impl Leadership {
         raft: Raft,
         peers: Arc<Peers>,
         has_stale_log: bool,
-        only_votes: bool,
-        only_follows: bool,
+        is_witness: bool,
+        is_read_replica: bool,
     ) -> Self {
         let candidacy = Candidacy::new(raft.clone(), has_stale_log);
         Self {
@@ -44,8 +44,8 @@ impl Leadership {
             peers,
             candidacy,
             append_gate: RwLock::default(),
-            only_votes,
-            only_follows,
+            is_witness,
+            is_read_replica,
         }
     }
 
@@ -61,7 +61,7 @@ impl Leadership {
     }
 
     /// Whether this member starts an election when it loses contact with the leader.
-    pub fn begins_elections(&self) -> bool {
+    pub fn starts_elections(&self) -> bool {
         let membership = self.raft.metrics().borrow().membership_config.clone();
         membership.voter_ids().any(|id| id == self.id) && self.candidacy.is_allowed()
     }
@@ -90,7 +90,7 @@ impl Leadership {
                 );
                 self.transfer_before_stop().await;
                 // Without a successor, this member remains the leader.
-                self.candidacy.update(|obstacles| obstacles.hands_over = false);
+                self.candidacy.update(|obstacles| obstacles.is_transferring = false);
             }
         }
     }
@@ -98,7 +98,7 @@ impl Leadership {
     /// Transfers leadership away from a witness or read replica whenever possible. It may have been elected because
     /// it was the only member with the newest entries.
     pub async fn yield_to_serving_members_loop(&self) {
-        if !self.only_votes && !self.only_follows {
+        if !self.is_witness && !self.is_read_replica {
             return;
         }
         loop {

@@ -10,7 +10,7 @@ use super::leader::Leadership;
 use crate::raft::{LogId, Types};
 use crate::transport::{APPEND, LinkPurpose};
 
-const ASK_TIME: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// An index that no log reaches.
 const NO_ENTRY: u64 = u64::MAX >> 1;
 
@@ -37,25 +37,26 @@ impl Leadership {
             leader_commit: None,
         };
         let Ok(request) = serde_json::to_vec(&unmatched) else { return };
-        let mut asked = JoinSet::new();
+        let mut requests = JoinSet::new();
         for (id, member) in others {
             let (link, request) = (self.peers.link(&member, LinkPurpose::Control), request.clone());
-            asked
-                .spawn(async move { link.ask(&format!("{APPEND}/{id}"), request, ASK_TIME).await });
+            requests.spawn(async move {
+                link.call(&format!("{APPEND}/{id}"), request, REQUEST_TIMEOUT).await
+            });
         }
         while needed > 0 {
-            match asked.join_next().await {
+            match requests.join_next().await {
                 None => break,
-                Some(Ok(Ok(answer))) => needed -= is_released(&answer) as usize,
+                Some(Ok(Ok(response))) => needed -= is_released(&response) as usize,
                 Some(Ok(Err(error))) => tracing::debug!("{error}"),
                 Some(Err(_)) => {}
             }
         }
-        asked.detach_all();
+        requests.detach_all();
     }
 }
 
-fn is_released(answer: &[u8]) -> bool {
-    type Answer = Result<AppendEntriesResponse<u64>, openraft::error::RaftError<u64>>;
-    matches!(serde_json::from_slice::<Answer>(answer), Ok(Ok(AppendEntriesResponse::Conflict)))
+fn is_released(response: &[u8]) -> bool {
+    type RpcResult = Result<AppendEntriesResponse<u64>, openraft::error::RaftError<u64>>;
+    matches!(serde_json::from_slice::<RpcResult>(response), Ok(Ok(AppendEntriesResponse::Conflict)))
 }

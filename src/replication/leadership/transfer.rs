@@ -10,13 +10,13 @@ use tokio::time::{sleep_until, timeout};
 
 use super::leader::Leadership;
 use crate::raft::{LEASE, MemberInfo};
-use crate::transport::{HAND_OVER, LEAD, LinkPurpose};
+use crate::transport::{LEAD, LinkPurpose, TRANSFER_LEADERSHIP};
 
 /// Timeout for the successor to catch up, and for each of its responses.
-const ASK_TIME: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for one election, which takes a few disk writes. Another election is requested after it.
-const ELECTION_TIME: Duration = Duration::from_millis(500);
-const TRANSFER_TIME: Duration = Duration::from_secs(3);
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Leadership {
     /// Transfers leadership to the member with this name, if it is a voter.
@@ -27,7 +27,7 @@ impl Leadership {
         }
         let Ok(request) = serde_json::to_vec(name) else { return };
         let link = self.peers.link(&leader, LinkPurpose::Control);
-        if let Err(error) = link.ask(HAND_OVER, request, 2 * TRANSFER_TIME).await {
+        if let Err(error) = link.call(TRANSFER_LEADERSHIP, request, 2 * TRANSFER_TIMEOUT).await {
             tracing::debug!("{error}");
         }
     }
@@ -38,7 +38,7 @@ impl Leadership {
         successors.retain(|id, member| may_lead(*id, member));
         if self.is_leader() && !successors.is_empty() {
             self.transfer(successors).await;
-            self.candidacy.update(|obstacles| obstacles.hands_over = false);
+            self.candidacy.update(|obstacles| obstacles.is_transferring = false);
         }
     }
 
@@ -67,8 +67,9 @@ impl Leadership {
             self.wait_out_own_lease().await;
             let _closed = self.append_gate.write().await;
             while !successors.is_empty() {
-                let id = timeout(ASK_TIME, self.caught_up_voter(&successors)).await.ok()??;
-                self.candidacy.update(|obstacles| obstacles.hands_over = true);
+                let id =
+                    timeout(REQUEST_TIMEOUT, self.caught_up_voter(&successors)).await.ok()??;
+                self.candidacy.update(|obstacles| obstacles.is_transferring = true);
                 self.release_voters(id).await;
                 let leader = self.request_election(&successors.remove(&id)?).await;
                 if leader.is_some() {
@@ -77,7 +78,7 @@ impl Leadership {
             }
             None
         };
-        timeout(TRANSFER_TIME, transferred).await.ok().flatten()
+        timeout(TRANSFER_TIMEOUT, transferred).await.ok().flatten()
     }
 
     /// Waits until this member may vote for another candidate. Entries can still be appended meanwhile.
@@ -92,9 +93,9 @@ impl Leadership {
     async fn request_election(&self, next: &MemberInfo) -> Option<MemberInfo> {
         loop {
             let link = self.peers.link(next, LinkPurpose::Control);
-            let asked = link.ask(LEAD, Vec::new(), ASK_TIME).await;
-            asked.inspect_err(|error| tracing::debug!("{error}")).ok()?;
-            if let Ok(leader) = timeout(ELECTION_TIME, self.other_leader()).await {
+            let response = link.call(LEAD, Vec::new(), REQUEST_TIMEOUT).await;
+            response.inspect_err(|error| tracing::debug!("{error}")).ok()?;
+            if let Ok(leader) = timeout(ELECTION_TIMEOUT, self.other_leader()).await {
                 return leader;
             }
         }

@@ -3,7 +3,7 @@
 
 use std::io;
 
-use super::journal_record::crc32;
+use super::wal_record::crc32;
 
 const BEGIN: &[u8] = b",\"crc32\":\"";
 const END: &[u8] = b"\"}";

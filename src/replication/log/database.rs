@@ -13,10 +13,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
-use super::journal::{Journal, JournalContent, OnDurable};
-use super::journal_record::{NamedValue, Record};
 use super::space_reserve::SpaceReserve;
-use super::tables::{self, FACTS, Row};
+use super::tables::{self, METADATA, Row};
+use super::wal::{OnDurable, Wal, WalContent};
+use super::wal_record::{NamedValue, Record};
 use super::{checksum, last_entry, open, replay};
 use crate::raft::LogId;
 
@@ -25,8 +25,8 @@ pub(crate) const IDENTITY: &str = "identity";
 /// The metadata key of this member's vote.
 pub(super) const VOTE: &str = "vote";
 /// The metadata that defines this member. Every WAL record repeats it.
-pub(super) const MEMBER_FACTS: [&str; 2] = [IDENTITY, VOTE];
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub(super) const MEMBER_METADATA: [&str; 2] = [IDENTITY, VOTE];
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A redb file and its write-ahead log (WAL). A write is durable in both when it returns. A failed write is retried
 /// until it succeeds, because openraft never recovers from a storage error and a full disk is eventually cleaned up.
@@ -46,18 +46,18 @@ pub(crate) struct Database {
 
 /// The state that the next write continues from.
 struct LogWriter {
-    journal: Journal,
+    wal: Wal,
     number: u64,
     last: Option<LogId>,
-    member_facts: Vec<NamedValue>,
+    member_metadata: Vec<NamedValue>,
 }
 
 /// Creates a row of the log's own metadata.
 ///
 /// # Errors
 /// If the value cannot be serialized.
-pub(crate) fn fact(name: &str, value: &impl Serialize) -> io::Result<Row> {
-    Row::new(FACTS, name, Some(value))
+pub(crate) fn metadata_row(name: &str, value: &impl Serialize) -> io::Result<Row> {
+    Row::new(METADATA, name, Some(value))
 }
 
 /// How a write changes the entries.
@@ -80,27 +80,24 @@ impl Database {
     }
 
     /// Wraps an open redb file. `found` is the content of its WAL.
-    pub(super) fn new(
-        path: &Path,
-        open: redb::Database,
-        found: &JournalContent,
-    ) -> io::Result<Self> {
-        let member_facts = MEMBER_FACTS.iter().filter_map(|name| {
-            let value = tables::row(&open, FACTS, name).transpose()?;
+    pub(super) fn new(path: &Path, open: redb::Database, found: &WalContent) -> io::Result<Self> {
+        let member_metadata = MEMBER_METADATA.iter().filter_map(|name| {
+            let value = tables::row(&open, METADATA, name).transpose()?;
             Some(value.map(|value| ((*name).to_owned(), value)))
         });
-        let member_facts = member_facts.collect::<Result<_, Error>>().map_err(io::Error::other)?;
+        let member_metadata =
+            member_metadata.collect::<Result<_, Error>>().map_err(io::Error::other)?;
         let number = replay::number(&open).map_err(io::Error::other)?;
         let number = found.records.last().map_or(0, |record| record.number).max(number);
         let last = last_entry::of_database(&open).map_err(io::Error::other)?;
         let reserve = Arc::new(SpaceReserve::beside(path));
         // An existing log can continue with the space that it already has.
         let _ = reserve.fill();
-        let journal = Journal::start(path, found, reserve.clone())?;
+        let wal = Wal::start(path, found, reserve.clone())?;
         let this = Self {
             path: path.to_owned(),
             open: RwLock::new(Some(open)),
-            writer: Mutex::new(LogWriter { journal, number, last, member_facts }),
+            writer: Mutex::new(LogWriter { wal, number, last, member_metadata }),
             written: number.into(),
             reserve,
             failure: watch::Sender::default(),
@@ -120,7 +117,7 @@ impl Database {
 
     /// Whether the disk has space for the next change. Refills a released reserve.
     pub(crate) fn has_space(&self) -> bool {
-        self.reserve.fill().is_ok() && self.reserve.has_room_beside()
+        self.reserve.fill().is_ok() && self.reserve.has_free_space()
     }
 
     /// The path of the redb file.
@@ -133,7 +130,7 @@ impl Database {
     /// # Errors
     /// If the value cannot be deserialized as `T`.
     pub(crate) fn get<T: DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
-        self.row((FACTS, name))
+        self.row((METADATA, name))
     }
 
     /// The value of the row with this table and key.
@@ -175,7 +172,7 @@ impl Database {
         let number = writer.begin(change, &rows, on_durable);
         rows.push(replay::written(number));
         self.retry(|database| tables::write(database, change, &rows));
-        writer.journal.wait(number);
+        writer.wal.wait(number);
         self.written.store(number, Ordering::Relaxed);
         self.reserve.refill();
     }
@@ -271,7 +268,7 @@ impl Database {
                     self.path.display(),
                 );
             }
-            thread::sleep(RETRY_PAUSE);
+            thread::sleep(RETRY_INTERVAL);
             self.reopen();
         }
     }
@@ -306,14 +303,14 @@ impl LogWriter {
     fn begin(&mut self, change: LogChange<'_>, rows: &[Row], on_durable: OnDurable) -> u64 {
         self.number += 1;
         self.last = self.last.max(last_entry::of_write(change, rows));
-        for row in rows.iter().filter(|row| row.table == FACTS) {
-            if let (true, Some(value)) = (MEMBER_FACTS.contains(&row.key.as_str()), &row.value) {
-                self.member_facts.retain(|(name, _)| *name != row.key);
-                self.member_facts.push((row.key.clone(), value.clone()));
+        for row in rows.iter().filter(|row| row.table == METADATA) {
+            if let (true, Some(value)) = (MEMBER_METADATA.contains(&row.key.as_str()), &row.value) {
+                self.member_metadata.retain(|(name, _)| *name != row.key);
+                self.member_metadata.push((row.key.clone(), value.clone()));
             }
         }
         let head = (self.number, self.last);
-        self.journal.begin(Record::new(head, change, rows, &self.member_facts), on_durable);
+        self.wal.begin(Record::new(head, change, rows, &self.member_metadata), on_durable);
         self.number
     }
 }
@@ -324,13 +321,13 @@ mod tests {
 
     impl Database {
         /// Blocks all writes while the returned guard exists.
-        pub(crate) fn keep_from_writing(&self) -> impl Drop {
+        pub(crate) fn block_writes(&self) -> impl Drop {
             self.writer.lock()
         }
 
         /// Makes the next write panic, as it would after a panic of the WAL thread.
-        pub(crate) fn end_journal(&self) {
-            self.writer.lock().journal = Journal::ended();
+        pub(crate) fn stop_wal(&self) {
+            self.writer.lock().wal = Wal::ended();
         }
     }
 
@@ -345,7 +342,7 @@ mod tests {
         );
         let mut changed = checksum::add(br#"{"value":"some"}"#);
         changed[12] ^= 1;
-        tables::put_as_it_is(database.open.read().as_ref().unwrap(), 1, &changed);
+        tables::put_raw(database.open.read().as_ref().unwrap(), 1, &changed);
         let error = database.entries::<serde_json::Value>(1..2).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
         assert_eq!(database.entries::<serde_json::Value>(2..).unwrap().len(), 1);

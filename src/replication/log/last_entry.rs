@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use super::database::LogChange;
 use super::store::PURGED;
-use super::tables::{self, FACTS, Row};
+use super::tables::{self, METADATA, Row};
 use crate::raft::LogId;
 
 /// The metadata key for the ID of the last entry that this log has lost.
@@ -32,7 +32,7 @@ pub(super) fn of_write(change: LogChange<'_>, rows: &[Row]) -> Option<LogId> {
 /// The last entry that a database refers to.
 pub(super) fn of_database(database: &Database) -> Result<Option<LogId>, Error> {
     let last = tables::last(database)?.and_then(|(_, entry)| of_entry(&entry));
-    let rows = [(FACTS, PURGED), (FACTS, LOST)];
+    let rows = [(METADATA, PURGED), (METADATA, LOST)];
     let known =
         rows.into_iter().try_fold(last, |last, row| Ok::<_, Error>(last.max(at(database, row)?)));
     Ok(known?.max(applied(database)?))
@@ -54,7 +54,7 @@ fn of_entry(entry: &[u8]) -> Option<LogId> {
 
 fn of_value(table: &str, key: &str, value: &[u8]) -> Option<LogId> {
     match (table, key) {
-        APPLIED | (FACTS, PURGED | LOST) => serde_json::from_slice(value).ok()?,
+        APPLIED | (METADATA, PURGED | LOST) => serde_json::from_slice(value).ok()?,
         _ => None,
     }
 }

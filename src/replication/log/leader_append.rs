@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     /// Whether the future completes without waiting.
-    async fn at_once(future: impl Future<Output = ()>) -> bool {
+    async fn is_ready(future: impl Future<Output = ()>) -> bool {
         timeout(Duration::ZERO, future).await.is_ok()
     }
 
@@ -131,14 +131,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let leader_append = LeaderAppend::start(database.clone()).unwrap();
-        assert!(at_once(leader_append.wait_all()).await);
-        let slow = database.keep_from_writing();
+        assert!(is_ready(leader_append.wait_all()).await);
+        let slow = database.block_writes();
         for part in [5..7, 7..8] {
             leader_append.write(entries(part)).await.unwrap();
         }
-        assert!(at_once(leader_append.written(4)).await);
-        assert!(!at_once(leader_append.written(5)).await);
-        assert!(!at_once(leader_append.wait_all()).await);
+        assert!(is_ready(leader_append.written(4)).await);
+        assert!(!is_ready(leader_append.written(5)).await);
+        assert!(!is_ready(leader_append.wait_all()).await);
         drop(slow);
         leader_append.written(7).await;
         leader_append.wait_all().await;
@@ -153,11 +153,11 @@ mod tests {
         leader_append.range.send_replace(Some((5, 7)));
         let all = leader_append.wait_all();
         tokio::pin!(all);
-        assert!(!at_once(&mut all).await);
+        assert!(!is_ready(&mut all).await);
         leader_append.range.send_replace(Some((6, 9)));
-        assert!(!at_once(&mut all).await);
+        assert!(!is_ready(&mut all).await);
         leader_append.range.send_replace(Some((7, 9)));
-        assert!(at_once(&mut all).await);
+        assert!(is_ready(&mut all).await);
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -165,7 +165,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let leader_append = LeaderAppend::start(database.clone()).unwrap();
-        let slow = database.keep_from_writing();
+        let slow = database.block_writes();
         let most = MAX_QUEUED_ENTRIES as u64;
         leader_append.write(entries(0..most)).await.unwrap();
         let more = leader_append.write(entries(most..most + 1));
@@ -182,7 +182,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let leader_append = LeaderAppend::start(database.clone()).unwrap();
-        database.end_journal();
+        database.stop_wal();
         leader_append.write(entries(5..7)).await.unwrap();
         assert!(database.failed().await.contains("panicked"));
     }

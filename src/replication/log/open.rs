@@ -8,16 +8,16 @@ use ecconfigd_base::files::rename_aside;
 use redb::Error;
 
 use super::database::{Database, is_disk_full};
-use super::journal::{self, JournalContent};
 use super::replay::{number, record_loss, replay};
 use super::space_reserve::SpaceReserve;
 use super::tables;
+use super::wal::{self, WalContent};
 
 /// What to do with a log that its WAL cannot repair.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum IfDamaged {
     /// Other members have a copy: move the log aside, and create an empty one that remembers its position.
-    BeginAgain,
+    Recreate,
     /// No other copy exists.
     Fail,
 }
@@ -56,21 +56,21 @@ pub(crate) fn open_or(path: &Path, if_damaged: IfDamaged) -> io::Result<Database
 }
 
 fn try_open(path: &Path, if_damaged: IfDamaged) -> io::Result<Database> {
-    let found = JournalContent::read(path)?;
+    let found = WalContent::read(path)?;
     match inspect(path, &found)? {
         LogFile::Intact(database) => {
-            warn_of_damaged_journal(path, &found);
-            replay_journal(path, &database, &found)?;
+            warn_if_wal_is_damaged(path, &found);
+            replay_wal(path, &database, &found)?;
             Database::new(path, database, &found)
         }
         LogFile::Missing => {
             SpaceReserve::beside(path).fill()?;
             Database::new(path, create(path)?, &found)
         }
-        LogFile::Damaged(why) if if_damaged == IfDamaged::Fail => {
-            Err(io::Error::new(io::ErrorKind::InvalidData, why))
+        LogFile::Damaged(reason) if if_damaged == IfDamaged::Fail => {
+            Err(io::Error::new(io::ErrorKind::InvalidData, reason))
         }
-        LogFile::Damaged(why) => start_over(path, &found, &why),
+        LogFile::Damaged(reason) => recreate(path, &found, &reason),
     }
 }
 
@@ -80,7 +80,7 @@ fn try_open(path: &Path, if_damaged: IfDamaged) -> io::Result<Database> {
 /// `Error::Corrupted` if that write is in neither the file nor the WAL.
 pub(super) fn reopen(path: &Path, written: u64) -> Result<redb::Database, Error> {
     let database = tables::open(path)?;
-    let found = JournalContent::read(path).map_err(Error::Io)?;
+    let found = WalContent::read(path).map_err(Error::Io)?;
     replay(&database, &found.records)?;
     match number(&database)? {
         number if number >= written => Ok(database),
@@ -88,7 +88,7 @@ pub(super) fn reopen(path: &Path, written: u64) -> Result<redb::Database, Error>
     }
 }
 
-fn inspect(path: &Path, found: &JournalContent) -> io::Result<LogFile> {
+fn inspect(path: &Path, found: &WalContent) -> io::Result<LogFile> {
     let is_used = found.is_valid();
     match fs::metadata(path) {
         // A server that stopped right after creating the file leaves it empty.
@@ -122,7 +122,7 @@ pub(super) fn is_damage(error: &Error) -> bool {
     }
 }
 
-fn warn_of_damaged_journal(path: &Path, found: &JournalContent) {
+fn warn_if_wal_is_damaged(path: &Path, found: &WalContent) {
     if found.is_damaged {
         tracing::warn!(
             "the write-ahead log of {} is damaged or was interrupted by a power failure; recreating it, \
@@ -133,11 +133,7 @@ fn warn_of_damaged_journal(path: &Path, found: &JournalContent) {
 }
 
 /// Replays the WAL into the database. If writes are missing from both, records how far the log used to go.
-fn replay_journal(
-    path: &Path,
-    database: &redb::Database,
-    found: &JournalContent,
-) -> io::Result<()> {
+fn replay_wal(path: &Path, database: &redb::Database, found: &WalContent) -> io::Result<()> {
     let before = number(database).map_err(io::Error::other)?;
     if before == 0 && !found.is_own {
         // This is a new log next to a copy of another log's WAL.
@@ -164,14 +160,14 @@ fn replay_journal(
 
 /// Moves a damaged log aside and creates an empty one. If the WAL is usable, the new log keeps this member's identity,
 /// vote and last position. Otherwise it belongs to a new member that has never voted.
-fn start_over(path: &Path, found: &JournalContent, why: &str) -> io::Result<Database> {
+fn recreate(path: &Path, found: &WalContent, reason: &str) -> io::Result<Database> {
     let aside = rename_aside(path, "damaged")?;
-    let kept = aside.map(|aside| format!(" and was moved to {}", aside.display()));
-    let kept = kept.unwrap_or_default();
+    let moved = aside.map(|aside| format!(" and was moved to {}", aside.display()));
+    let moved = moved.unwrap_or_default();
     let database = create(path)?;
     if let Some(newest) = found.records.last().filter(|_| found.is_own) {
         tracing::error!(
-            "replication log {} {why}{kept}; this server will not vote until it has received the log from \
+            "replication log {} {reason}{moved}; this server will not vote until it has received the log from \
              the other members",
             path.display(),
         );
@@ -179,14 +175,14 @@ fn start_over(path: &Path, found: &JournalContent, why: &str) -> io::Result<Data
         return Database::new(path, database, found);
     }
     tracing::error!(
-        "replication log {} {why}{kept}, and its write-ahead log is unusable; this server will rejoin with \
+        "replication log {} {reason}{moved}, and its write-ahead log is unusable; this server will rejoin with \
          an empty log and vote once it has caught up",
         path.display(),
     );
-    for path in journal::paths(path) {
+    for path in wal::paths(path) {
         rename_aside(&path, "damaged")?;
     }
-    Database::new(path, database, &JournalContent::default())
+    Database::new(path, database, &WalContent::default())
 }
 
 /// Moves the files of a log aside, so that the next open creates a new log.
@@ -195,7 +191,7 @@ fn start_over(path: &Path, found: &JournalContent, why: &str) -> io::Result<Data
 /// If a file cannot be renamed.
 pub(crate) fn discard(path: &Path) -> io::Result<()> {
     rename_aside(path, "damaged")?;
-    journal::paths(path).iter().try_for_each(|path| rename_aside(path, "damaged").map(drop))
+    wal::paths(path).iter().try_for_each(|path| rename_aside(path, "damaged").map(drop))
 }
 
 fn create(path: &Path) -> io::Result<redb::Database> {
@@ -215,7 +211,7 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::log::database::{IDENTITY, VOTE, fact};
+    use crate::log::database::{IDENTITY, VOTE, metadata_row};
     use crate::log::last_entry::LOST;
     use crate::log::store::PURGED;
     use crate::raft::{LogId, Types};
@@ -241,21 +237,22 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let database = open(&path).unwrap();
-        database.put(&[fact(IDENTITY, &"me").unwrap(), fact(VOTE, &vote()).unwrap()]);
+        database
+            .put(&[metadata_row(IDENTITY, &"me").unwrap(), metadata_row(VOTE, &vote()).unwrap()]);
         (1..=ENTRIES).for_each(|index| database.append(&[entry(index)], || ()));
         (dir, path)
     }
 
     /// The content of a log and its WAL, which can be restored in place.
-    struct Held(Vec<(PathBuf, Vec<u8>)>);
+    struct SavedFiles(Vec<(PathBuf, Vec<u8>)>);
 
-    impl Held {
+    impl SavedFiles {
         fn of(log: &Path) -> Self {
-            let paths = journal::paths(log).into_iter().chain([log.to_owned()]);
+            let paths = wal::paths(log).into_iter().chain([log.to_owned()]);
             Self(paths.map(|path| (path.clone(), fs::read(path).unwrap())).collect())
         }
 
-        fn put_back(&self) {
+        fn restore(&self) {
             self.0.iter().for_each(|(path, content)| fs::write(path, content).unwrap());
         }
     }
@@ -266,14 +263,14 @@ mod tests {
     }
 
     /// Asserts that the log is complete or has recorded its loss. Returns whether it is complete.
-    fn assert_nothing_is_lost_in_silence(path: &Path, what: &str) -> bool {
-        let database = open_or(path, IfDamaged::BeginAgain).unwrap();
+    fn assert_no_silent_loss(path: &Path, what: &str) -> bool {
+        let database = open_or(path, IfDamaged::Recreate).unwrap();
         assert_eq!(database.get(IDENTITY).unwrap(), Some("me".to_owned()), "{what}");
         assert_eq!(database.get(VOTE).unwrap(), Some(vote()), "{what}");
-        let is_whole = indexes(&database) == (1..=ENTRIES).collect::<Vec<_>>();
+        let is_complete = indexes(&database) == (1..=ENTRIES).collect::<Vec<_>>();
         let lost: Option<LogId> = database.get::<Option<LogId>>(LOST).unwrap().flatten();
-        assert!(is_whole || lost == Some(log_id(ENTRIES)), "{what}: {:?}", indexes(&database));
-        is_whole
+        assert!(is_complete || lost == Some(log_id(ENTRIES)), "{what}: {:?}", indexes(&database));
+        is_complete
     }
 
     fn damage(path: &Path, at: usize, damage: impl Fn(&mut [u8])) {
@@ -293,7 +290,7 @@ mod tests {
     #[test]
     fn damaged_page_causes_no_silent_loss() {
         let (_dir, path) = log();
-        let (held, pages) = (Held::of(&path), used_pages(&path));
+        let (saved, pages) = (SavedFiles::of(&path), used_pages(&path));
         assert!(pages.len() > 4, "{pages:?}");
         let mut fixed = Vec::new();
         for at in pages {
@@ -301,11 +298,11 @@ mod tests {
             let used = content[at..].iter().take(PAGE).position(|b| *b != 0).unwrap();
             damage(&path, at, |page| page[used] ^= 1);
             let what = format!("a bit at {}", at + used);
-            fixed.push(assert_nothing_is_lost_in_silence(&path, &what));
-            held.put_back();
+            fixed.push(assert_no_silent_loss(&path, &what));
+            saved.restore();
             damage(&path, at, |page| page.fill(0));
-            fixed.push(assert_nothing_is_lost_in_silence(&path, &format!("a page at {at}")));
-            held.put_back();
+            fixed.push(assert_no_silent_loss(&path, &format!("a page at {at}")));
+            saved.restore();
         }
         assert!(fixed.contains(&true) && fixed.contains(&false), "{fixed:?}");
     }
@@ -313,26 +310,26 @@ mod tests {
     #[test]
     fn damaged_header_causes_no_silent_loss() {
         let (_dir, path) = log();
-        let held = Held::of(&path);
+        let saved = SavedFiles::of(&path);
         for at in 0..320 {
             damage(&path, 0, |page| page[at] ^= 1 << (at % 8));
-            assert_nothing_is_lost_in_silence(&path, &format!("byte {at}"));
-            held.put_back();
+            assert_no_silent_loss(&path, &format!("byte {at}"));
+            saved.restore();
         }
     }
 
     #[test]
     fn truncated_or_missing_file_causes_no_silent_loss() {
         let (_dir, path) = log();
-        let held = Held::of(&path);
+        let saved = SavedFiles::of(&path);
         let length = fs::metadata(&path).unwrap().len();
         for left in [0, 1, 100, PAGE as u64, length / 2, length - 1] {
             fs::File::options().write(true).open(&path).unwrap().set_len(left).unwrap();
-            assert_nothing_is_lost_in_silence(&path, &format!("{left} bytes"));
-            held.put_back();
+            assert_no_silent_loss(&path, &format!("{left} bytes"));
+            saved.restore();
         }
         fs::remove_file(&path).unwrap();
-        assert_nothing_is_lost_in_silence(&path, "no file");
+        assert_no_silent_loss(&path, "no file");
     }
 
     #[test]
@@ -355,26 +352,27 @@ mod tests {
         drop(open(&path).unwrap());
         let old = fs::read(&path).unwrap();
         let database = open(&path).unwrap();
-        database.put(&[fact(IDENTITY, &"me").unwrap(), fact(VOTE, &vote()).unwrap()]);
+        database
+            .put(&[metadata_row(IDENTITY, &"me").unwrap(), metadata_row(VOTE, &vote()).unwrap()]);
         (1..=ENTRIES).for_each(|index| database.append(&[entry(index)], || ()));
         drop(database);
         fs::write(&path, &old).unwrap();
-        assert!(assert_nothing_is_lost_in_silence(&path, "the WAL has every write"));
+        assert!(assert_no_silent_loss(&path, "the WAL has every write"));
 
         let database = open(&path).unwrap();
         // The value is large enough to push the earliest writes out of the WAL.
-        let large = fact("large", &"x".repeat(1 << 20)).unwrap();
+        let large = metadata_row("large", &"x".repeat(1 << 20)).unwrap();
         (0..3).for_each(|_| database.put(std::slice::from_ref(&large)));
         drop(database);
         fs::write(&path, &old).unwrap();
-        assert!(!assert_nothing_is_lost_in_silence(&path, "the WAL has only recent writes"));
+        assert!(!assert_no_silent_loss(&path, "the WAL has only recent writes"));
     }
 
     #[test]
     fn damaged_wal_is_recreated_from_an_intact_database() {
         let (_dir, path) = log();
-        let held = Held::of(&path);
-        let [first, second] = journal::paths(&path);
+        let saved = SavedFiles::of(&path);
+        let [first, second] = wal::paths(&path);
         let all: Vec<u64> = (1..=ENTRIES).collect();
         let bit = |path: &Path, at| damage(path, at, |page| page[100] ^= 1);
         let damages: [&dyn Fn(); 6] = [
@@ -387,25 +385,25 @@ mod tests {
         ];
         for damage in damages {
             damage();
-            assert!(JournalContent::read(&path).unwrap().is_damaged);
+            assert!(WalContent::read(&path).unwrap().is_damaged);
             let database = open(&path).unwrap();
             assert_eq!(indexes(&database), all);
             drop(database);
-            let found = JournalContent::read(&path).unwrap();
+            let found = WalContent::read(&path).unwrap();
             assert!(!found.is_damaged && found.is_valid());
             assert_eq!(found.last(), Some(log_id(ENTRIES)));
-            held.put_back();
+            saved.restore();
         }
     }
 
     #[test]
     fn missing_wal_is_created() {
         let (_dir, path) = log();
-        journal::paths(&path).iter().for_each(|path| fs::remove_file(path).unwrap());
+        wal::paths(&path).iter().for_each(|path| fs::remove_file(path).unwrap());
         let database = open(&path).unwrap();
         assert_eq!(indexes(&database).len(), ENTRIES as usize);
         drop(database);
-        assert_eq!(JournalContent::read(&path).unwrap().last(), Some(log_id(ENTRIES)));
+        assert_eq!(WalContent::read(&path).unwrap().last(), Some(log_id(ENTRIES)));
     }
 
     #[test]
@@ -423,16 +421,16 @@ mod tests {
         let (_dir, path) = log();
         let elsewhere = tempfile::tempdir().unwrap();
         let copy = elsewhere.path().join("log");
-        for (from, to) in journal::paths(&path).iter().zip(journal::paths(&copy)) {
+        for (from, to) in wal::paths(&path).iter().zip(wal::paths(&copy)) {
             fs::copy(from, to).unwrap();
         }
-        for was_begun in [false, true] {
-            if was_begun {
+        for is_created in [false, true] {
+            if is_created {
                 fs::remove_file(&copy).unwrap();
-                fs::copy(&journal::paths(&path)[0], &journal::paths(&copy)[0]).unwrap();
+                fs::copy(&wal::paths(&path)[0], &wal::paths(&copy)[0]).unwrap();
                 drop(tables::open(&copy).unwrap());
             }
-            let database = open_or(&copy, IfDamaged::BeginAgain).unwrap();
+            let database = open_or(&copy, IfDamaged::Recreate).unwrap();
             assert_eq!(database.get::<String>(IDENTITY).unwrap(), None);
             assert!(indexes(&database).is_empty());
         }
@@ -443,7 +441,7 @@ mod tests {
         let (_dir, path) = log();
         let before = fs::read(&path).unwrap();
         let database = open(&path).unwrap();
-        database.remove(..=4, &[fact(PURGED, &Some(log_id(4))).unwrap()]);
+        database.remove(..=4, &[metadata_row(PURGED, &Some(log_id(4))).unwrap()]);
         drop(database);
         fs::write(&path, before).unwrap();
         let database = open(&path).unwrap();

@@ -5,11 +5,11 @@ use std::io;
 use openraft::Vote;
 use redb::{Database, Error};
 
-use super::database::{LogChange, VOTE, fact};
-use super::journal_record::{NamedValue, Record};
+use super::database::{LogChange, VOTE, metadata_row};
 use super::last_entry::{self, LOST};
 use super::store::PURGED;
-use super::tables::{self, FACTS, Row};
+use super::tables::{self, METADATA, Row};
+use super::wal_record::{NamedValue, Record};
 use crate::raft::LogId;
 
 /// The metadata key for the sequence number of the last [`Record`] in the database.
@@ -18,12 +18,12 @@ const WRITTEN: &str = "written";
 /// The row that records the sequence number of a write.
 pub(super) fn written(number: u64) -> Row {
     let value = Some(number.to_string().into_bytes());
-    Row { table: FACTS.to_owned(), key: WRITTEN.to_owned(), value }
+    Row { table: METADATA.to_owned(), key: WRITTEN.to_owned(), value }
 }
 
 /// The sequence number of the database's last write; 0 if it predates the WAL.
 pub(super) fn number(database: &Database) -> Result<u64, Error> {
-    let number = tables::row(database, FACTS, WRITTEN)?;
+    let number = tables::row(database, METADATA, WRITTEN)?;
     Ok(number.and_then(|number| serde_json::from_slice(&number).ok()).unwrap_or_default())
 }
 
@@ -56,7 +56,7 @@ fn replay_record(database: &Database, record: &Record) -> Result<bool, Error> {
             if last_entry::applied(database)?.is_none_or(|applied| applied.index < to) =>
         {
             change = LogChange::None;
-            rows.retain(|row| row.table != FACTS || row.key != PURGED);
+            rows.retain(|row| row.table != METADATA || row.key != PURGED);
         }
         _ => {}
     }
@@ -70,7 +70,7 @@ fn next(database: &Database) -> Result<Option<u64>, Error> {
     if let Some((last, _)) = tables::last(database)? {
         return Ok(Some(last + 1));
     }
-    let purged = tables::row(database, FACTS, PURGED)?;
+    let purged = tables::row(database, METADATA, PURGED)?;
     let purged = purged.and_then(|id| serde_json::from_slice::<Option<LogId>>(&id).ok().flatten());
     Ok(purged.map(|purged| purged.index + 1))
 }
@@ -81,13 +81,16 @@ pub(super) fn record_loss(
     newest: &Record,
     last: Option<LogId>,
 ) -> io::Result<()> {
-    let (_, _, mut member_facts) = newest.parts();
-    let here = tables::row(database, FACTS, VOTE).map_err(io::Error::other)?;
-    member_facts.retain(|(name, value)| name != VOTE || is_later(value, here.as_deref()));
-    let of_member =
-        |(name, value): NamedValue| Row { table: FACTS.to_owned(), key: name, value: Some(value) };
-    let mut rows: Vec<Row> = member_facts.into_iter().map(of_member).collect();
-    rows.push(fact(LOST, &last)?);
+    let (_, _, mut member_metadata) = newest.parts();
+    let here = tables::row(database, METADATA, VOTE).map_err(io::Error::other)?;
+    member_metadata.retain(|(name, value)| name != VOTE || is_later(value, here.as_deref()));
+    let of_member = |(name, value): NamedValue| Row {
+        table: METADATA.to_owned(),
+        key: name,
+        value: Some(value),
+    };
+    let mut rows: Vec<Row> = member_metadata.into_iter().map(of_member).collect();
+    rows.push(metadata_row(LOST, &last)?);
     tables::write(database, LogChange::None, &rows).map_err(io::Error::other)
 }
 

@@ -15,7 +15,7 @@ const SIZE: u64 = 1 << 20;
 pub(super) struct SpaceReserve {
     path: PathBuf,
     /// Whether the file has its full size.
-    is_there: AtomicBool,
+    is_filled: AtomicBool,
     /// Whether it has been released since it was last refilled.
     is_released: AtomicBool,
 }
@@ -24,8 +24,8 @@ impl SpaceReserve {
     /// Opens the reserve of a log without changing it.
     pub(super) fn beside(log: &Path) -> Self {
         let path = log.with_file_name("reserve");
-        let is_there = fs::metadata(&path).is_ok_and(|file| file.len() == SIZE);
-        Self { path, is_there: is_there.into(), is_released: AtomicBool::default() }
+        let is_filled = fs::metadata(&path).is_ok_and(|file| file.len() == SIZE);
+        Self { path, is_filled: is_filled.into(), is_released: AtomicBool::default() }
     }
 
     /// Fills the reserve if necessary. Blocks.
@@ -34,17 +34,17 @@ impl SpaceReserve {
     /// If the disk is too full. The reserve keeps whatever space it got, so the disk stays full until an
     /// administrator frees space.
     pub(super) fn fill(&self) -> io::Result<()> {
-        if self.is_there.load(Ordering::Relaxed) {
+        if self.is_filled.load(Ordering::Relaxed) {
             return Ok(());
         }
         let filled = File::create(&self.path)
             .and_then(|mut file| io::copy(&mut io::repeat(0).take(SIZE), &mut file));
-        self.is_there.store(filled.is_ok(), Ordering::Relaxed);
+        self.is_filled.store(filled.is_ok(), Ordering::Relaxed);
         filled.map(drop)
     }
 
     /// Whether the disk has free space beyond the reserve, which the repositories need.
-    pub(super) fn has_room_beside(&self) -> bool {
+    pub(super) fn has_free_space(&self) -> bool {
         let disk = self.path.parent().and_then(|dir| statvfs(dir).ok());
         // If the query fails, the next write will report the problem.
         disk.is_none_or(|disk| {
@@ -54,7 +54,7 @@ impl SpaceReserve {
 
     /// Frees the reserved space for the log. Returns whether there was any.
     pub(super) fn release(&self) -> bool {
-        self.is_there.store(false, Ordering::Relaxed);
+        self.is_filled.store(false, Ordering::Relaxed);
         self.is_released.store(true, Ordering::Relaxed);
         let has_some = fs::metadata(&self.path).is_ok_and(|file| file.len() > 0);
         has_some && fs::remove_file(&self.path).is_ok()

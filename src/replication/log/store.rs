@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::task;
 
 use super::committed::CommittedEntries;
-use super::database::{Database, VOTE, fact};
+use super::database::{Database, VOTE, metadata_row};
 use super::entry_cache::EntryCache;
 use super::leader_append::{EncodedEntry, LeaderAppend, MAX_QUEUED_ENTRIES};
 use crate::raft::{LogId, StorageError, Types};
@@ -100,7 +100,7 @@ impl RaftLogReader<Types> for LogStore {
         let mut entries = self.try_get_log_entries(start..end).await?;
         let mut bytes = 0;
         let fits = |entry: &Entry<Types>| {
-            bytes += carried(entry);
+            bytes += inline_pack_bytes(entry);
             bytes <= MAX_SENT_PACK_BYTES
         };
         let sent = entries.iter().map(fits).take_while(|fits| *fits).count();
@@ -127,7 +127,7 @@ impl RaftLogStorage<Types> for LogStore {
     async fn save_vote(&mut self, vote: &Vote<u64>) -> Result<(), StorageError> {
         let vote = *vote;
         self.blocking(ErrorSubject::Vote, ErrorVerb::Write, move |this| {
-            this.database.put(&[fact(VOTE, &vote)?]);
+            this.database.put(&[metadata_row(VOTE, &vote)?]);
             Ok(())
         })
         .await?;
@@ -192,7 +192,7 @@ impl RaftLogStorage<Types> for LogStore {
                 true => Vec::new(),
                 false => this.database.entries(..=log_id.index)?,
             };
-            this.database.remove(..=log_id.index, &[fact(PURGED, &Some(log_id))?]);
+            this.database.remove(..=log_id.index, &[metadata_row(PURGED, &Some(log_id))?]);
             if packs(&purged).is_empty() {
                 return Ok(());
             }
@@ -217,7 +217,7 @@ pub(crate) fn last_log_id(database: &Database) -> io::Result<Option<LogId>> {
 }
 
 /// The total size of an entry's inline packs.
-fn carried(entry: &Entry<Types>) -> usize {
+fn inline_pack_bytes(entry: &Entry<Types>) -> usize {
     match &entry.payload {
         EntryPayload::Normal(proposal) => proposal.packs.values().map(InlinePack::bytes).sum(),
         _ => 0,
@@ -254,7 +254,7 @@ mod tests {
     use super::*;
     use crate::proposal::entry::Proposal;
     use crate::raft::MemberInfo;
-    use crate::tests::decided_twice::command;
+    use crate::tests::idempotency::command;
     use crate::tests::openraft_suite::Builder;
     use crate::transport::NetworkFactory;
 
@@ -266,7 +266,7 @@ mod tests {
         LogId::new(CommittedLeaderId::new(1, 1), index)
     }
 
-    fn push_of_the_pack(index: u64) -> Entry<Types> {
+    fn push_entry(index: u64) -> Entry<Types> {
         let change = RefTransaction { pack: Some(PACK.into()), ..RefTransaction::default() };
         let proposal = Proposal::new(command("default", Operation::Move(change)));
         Entry { log_id: log_id(index), payload: EntryPayload::Normal(proposal) }
@@ -294,12 +294,12 @@ mod tests {
             (Vote::new_committed(2, id), false),
         ] {
             log.save_vote(&vote).await.unwrap();
-            assert_eq!(log.are_own_new_entries(&[push_of_the_pack(1)]), is_own, "{vote}");
+            assert_eq!(log.are_own_new_entries(&[push_entry(1)]), is_own, "{vote}");
         }
         log.save_vote(&Vote::new_committed(1, id)).await.unwrap();
         let database = log.database.clone();
-        let slow = database.keep_from_writing();
-        log.blocking_append([push_of_the_pack(1), push_of_the_pack(2)]).await.unwrap();
+        let slow = database.block_writes();
+        log.blocking_append([push_entry(1), push_entry(2)]).await.unwrap();
         assert_eq!(log.try_get_log_entries(1..).await.unwrap().len(), 2);
         assert!(timeout(SOON, log.leader_append.written(2)).await.is_err());
         drop(slow);
@@ -312,7 +312,7 @@ mod tests {
         let (_dir, mut log, mut machine) = Builder.build().await.unwrap();
         log.save_vote(&Vote::new_committed(1, log.id)).await.unwrap();
         let database = log.database.clone();
-        let slow = database.keep_from_writing();
+        let slow = database.block_writes();
         let entry = Entry { log_id: log_id(1), payload: EntryPayload::Blank };
         log.blocking_append([entry.clone()]).await.unwrap();
         let state = machine.state.clone();
@@ -338,8 +338,8 @@ mod tests {
         let vote = Vote::new_committed(1, log.id);
         log.save_vote(&vote).await.unwrap();
         let database = log.database.clone();
-        let slow = database.keep_from_writing();
-        log.blocking_append([push_of_the_pack(1)]).await.unwrap();
+        let slow = database.block_writes();
+        log.blocking_append([push_entry(1)]).await.unwrap();
         let request = |committed| AppendEntriesRequest {
             vote,
             prev_log_id: None,
@@ -365,13 +365,13 @@ mod tests {
     async fn append_request_size_is_limited() {
         let (_dir, mut log, _machine) = Builder.build().await.unwrap();
         let fat = |index| {
-            let mut entry = push_of_the_pack(index);
+            let mut entry = push_entry(index);
             if let EntryPayload::Normal(proposal) = &mut entry.payload {
                 proposal.packs.insert(PACK.into(), InlinePack::of_bytes(MAX_SENT_PACK_BYTES / 2));
             }
             entry
         };
-        log.blocking_append((1..=3).map(fat).chain((4..=9).map(push_of_the_pack))).await.unwrap();
+        log.blocking_append((1..=3).map(fat).chain((4..=9).map(push_entry))).await.unwrap();
         let mut sent = Vec::new();
         for start in [1, 3, 4] {
             sent.push(log.limited_get_log_entries(start, 10).await.unwrap().len());
@@ -386,7 +386,7 @@ mod tests {
         for ending in ["idx", "pack"] {
             std::fs::write(inbox.join(format!("{PACK}-1-100.{ending}")), "").unwrap();
         }
-        log.blocking_append([push_of_the_pack(1), push_of_the_pack(2)]).await.unwrap();
+        log.blocking_append([push_entry(1), push_entry(2)]).await.unwrap();
         log.purge(log_id(1)).await.unwrap();
         assert!(machine.inbox.find(PACK).is_some());
         log.purge(log_id(2)).await.unwrap();

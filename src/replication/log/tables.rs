@@ -17,11 +17,11 @@ use super::database::LogChange;
 /// Entries by index, as JSON with a checksum.
 const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 /// The table of the log's own metadata, such as the vote.
-pub(super) const FACTS: &str = "facts";
+pub(super) const METADATA: &str = "facts";
 
 /// How long to wait for another process to close the file. That can only be an exiting server, because opening the
 /// log requires the lock on the server's directory.
-const HANDOVER_TIME: Duration = Duration::from_secs(10);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// With redb's default of 1 GiB, the entire log would stay in memory.
 const CACHE_BYTES: usize = 2 << 20;
@@ -34,14 +34,14 @@ pub(super) fn open(path: &Path) -> Result<Database, Error> {
     let database = open_when_free(path)?;
     let write = database.begin_write()?;
     write.open_table(LOG)?;
-    write.open_table(rows_of(FACTS))?;
+    write.open_table(rows_of(METADATA))?;
     write.commit()?;
     check(&database)?;
     Ok(database)
 }
 
 fn open_when_free(path: &Path) -> Result<Database, DatabaseError> {
-    let deadline = Instant::now() + HANDOVER_TIME;
+    let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
         match Builder::new()
             .set_cache_size(CACHE_BYTES)
@@ -141,7 +141,7 @@ pub(super) fn last(database: &Database) -> Result<Option<(u64, Vec<u8>)>, Error>
 
 /// Replaces an entry without adding a checksum, to simulate damage.
 #[cfg(test)]
-pub(super) fn put_as_it_is(database: &Database, index: u64, entry: &[u8]) {
+pub(super) fn put_raw(database: &Database, index: u64, entry: &[u8]) {
     let write = database.begin_write().unwrap();
     write.open_table(LOG).unwrap().insert(index, entry).unwrap();
     write.commit().unwrap();

@@ -16,13 +16,13 @@ use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::supervisor;
 
 use super::file_identity::FileIdentity;
-use super::journal_record::{Record, SECTOR};
 use super::space_reserve::SpaceReserve;
+use super::wal_record::{Record, SECTOR};
 use crate::raft::LogId;
 
 /// The preallocated size of each file. Writes within it do not change the file size, which would cost another write.
 const FILE_LENGTH: u64 = 256 << 10;
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) fn paths(log: &Path) -> [PathBuf; 2] {
     [1, 2].map(|number| log.with_file_name(format!("journal-{number}")))
@@ -30,7 +30,7 @@ pub(crate) fn paths(log: &Path) -> [PathBuf; 2] {
 
 /// The content of the WAL at startup.
 #[derive(Default)]
-pub(crate) struct JournalContent {
+pub(crate) struct WalContent {
     /// The intact records, in write order.
     pub(super) records: Vec<Record>,
     /// Whether records are damaged or missing. A record torn by a power failure does not count, unless it was the
@@ -42,7 +42,7 @@ pub(crate) struct JournalContent {
     end: (usize, u64),
 }
 
-impl JournalContent {
+impl WalContent {
     /// Reads both files. Blocks.
     ///
     /// # Errors
@@ -98,29 +98,29 @@ impl JournalContent {
 pub(super) type OnDurable = Box<dyn FnOnce() + Send>;
 
 /// A handle to the thread that writes records.
-pub(super) struct Journal {
+pub(super) struct Wal {
     queue: mpsc::Sender<(Record, OnDurable)>,
     /// The sequence numbers of durable records.
     done: mpsc::Receiver<u64>,
 }
 
-impl Journal {
+impl Wal {
     /// Opens or creates the files and starts the writer thread, which exits when the handle is dropped. The files are
     /// truncated unless their content is intact and belongs to this log.
     pub(super) fn start(
         log: &Path,
-        found: &JournalContent,
+        found: &WalContent,
         reserve: Arc<SpaceReserve>,
     ) -> io::Result<Self> {
-        let is_kept = found.is_valid() && !found.is_damaged;
+        let keep_content = found.is_valid() && !found.is_damaged;
         let paths = paths(log);
-        let files = [open(&paths[0], is_kept)?, open(&paths[1], is_kept)?];
+        let files = [open(&paths[0], keep_content)?, open(&paths[1], keep_content)?];
         let identities = [FileIdentity::of(&paths[0])?, FileIdentity::of(&paths[1])?];
         if let Some(directory) = log.parent() {
             File::open(directory)?.sync_all()?;
         }
-        let (current, at) = if is_kept { found.end } else { (0, 0) };
-        let mut files = JournalFiles { files, paths, identities, current, at, reserve };
+        let (current, at) = if keep_content { found.end } else { (0, 0) };
+        let mut files = WalFiles { files, paths, identities, current, at, reserve };
         let (queue, records) = mpsc::channel::<(Record, OnDurable)>();
         let (durable, done) = mpsc::channel();
         thread::Builder::new().name("wal".into()).spawn(supervisor::finite_thread(
@@ -156,9 +156,9 @@ impl Journal {
     }
 }
 
-fn open(path: &Path, is_kept: bool) -> io::Result<File> {
+fn open(path: &Path, keep_content: bool) -> io::Result<File> {
     let mut options = File::options();
-    let file = options.read(true).write(true).create(true).truncate(!is_kept).open(path)?;
+    let file = options.read(true).write(true).create(true).truncate(!keep_content).open(path)?;
     let length = file.metadata()?.len();
     // On a full disk the file grows with its records instead.
     if length < FILE_LENGTH
@@ -169,7 +169,7 @@ fn open(path: &Path, is_kept: bool) -> io::Result<File> {
     Ok(file)
 }
 
-struct JournalFiles {
+struct WalFiles {
     files: [File; 2],
     paths: [PathBuf; 2],
     identities: [FileIdentity; 2],
@@ -180,7 +180,7 @@ struct JournalFiles {
     reserve: Arc<SpaceReserve>,
 }
 
-impl JournalFiles {
+impl WalFiles {
     /// Retries until the disk accepts the record.
     fn write(&mut self, mut record: Record) {
         if self.at >= FILE_LENGTH {
@@ -199,7 +199,7 @@ impl JournalFiles {
                     self.paths[self.current].display(),
                 );
             }
-            thread::sleep(RETRY_PAUSE);
+            thread::sleep(RETRY_INTERVAL);
         }
     }
 
@@ -207,9 +207,9 @@ impl JournalFiles {
         let bytes = record.bytes()?;
         let file = &self.files[self.current];
         file.write_all_at(&bytes, self.at)?;
-        let begun = std::time::Instant::now();
+        let started = std::time::Instant::now();
         file.sync_data()?;
-        METRICS.log_fsync.observe(begun.elapsed().as_secs_f64());
+        METRICS.log_fsync.observe(started.elapsed().as_secs_f64());
         self.at += bytes.len() as u64;
         Ok(())
     }

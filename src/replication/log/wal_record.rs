@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::database::LogChange;
 use super::file_identity::FileIdentity;
-use super::tables::{FACTS, Row};
+use super::tables::{METADATA, Row};
 use crate::raft::LogId;
 
 /// The unit that a disk writes atomically, in bytes.
@@ -34,10 +34,10 @@ pub(super) struct Record {
     entries: Vec<(u64, usize)>,
     /// The key and length of each metadata value written. The values follow the entries.
     #[serde(rename = "facts")]
-    facts: Vec<(String, usize)>,
+    metadata: Vec<(String, usize)>,
     /// The key and length of each metadata value that defines this member.
     #[serde(rename = "standing")]
-    member_facts: Vec<(String, usize)>,
+    member_metadata: Vec<(String, usize)>,
     /// The table, key and length of every other row written; no length for a deletion. Versions without state tables
     /// skip these rows. That is safe, because the state resumes from its applied index, which is one of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -54,7 +54,7 @@ impl Record {
         (number, last): (u64, Option<LogId>),
         change: LogChange<'_>,
         written: &[Row],
-        member_facts: &[NamedValue],
+        member_metadata: &[NamedValue],
     ) -> Self {
         let (removed, appended) = match change {
             LogChange::None => (None, &[][..]),
@@ -67,19 +67,20 @@ impl Record {
             value.len()
         };
         let entries = appended.iter().map(|(index, entry)| (*index, add(entry))).collect();
-        let (mut facts, mut rows) = (Vec::new(), Vec::new());
-        let (of_facts, others): (Vec<&Row>, Vec<&Row>) =
-            written.iter().partition(|row| row.table == FACTS && row.value.is_some());
-        for row in of_facts {
-            facts.push((row.key.clone(), row.value.as_deref().map_or(0, &mut add)));
+        let (mut metadata, mut rows) = (Vec::new(), Vec::new());
+        let (metadata_rows, others): (Vec<&Row>, Vec<&Row>) =
+            written.iter().partition(|row| row.table == METADATA && row.value.is_some());
+        for row in metadata_rows {
+            metadata.push((row.key.clone(), row.value.as_deref().map_or(0, &mut add)));
         }
-        let member_facts = member_facts.iter().map(|(name, value)| (name.clone(), add(value)));
-        let member_facts = member_facts.collect();
+        let member_metadata =
+            member_metadata.iter().map(|(name, value)| (name.clone(), add(value)));
+        let member_metadata = member_metadata.collect();
         for row in others {
             rows.push((row.table.clone(), row.key.clone(), row.value.as_deref().map(&mut add)));
         }
         let file = FileIdentity::default();
-        Self { number, file, last, removed, entries, facts, rows, member_facts, content }
+        Self { number, file, last, removed, entries, metadata, rows, member_metadata, content }
     }
 
     /// The change to the entries, the rows written with it, and the metadata that defines this member.
@@ -92,18 +93,18 @@ impl Record {
         };
         let entries = self.entries.iter().map(|(index, length)| (*index, take(length))).collect();
         let mut rows = Vec::new();
-        for (name, length) in &self.facts {
-            let (table, key) = (FACTS.to_owned(), name.clone());
+        for (name, length) in &self.metadata {
+            let (table, key) = (METADATA.to_owned(), name.clone());
             rows.push(Row { table, key, value: Some(take(length)) });
         }
-        let member_facts =
-            self.member_facts.iter().map(|(name, length)| (name.clone(), take(length)));
-        let member_facts = member_facts.collect();
+        let member_metadata =
+            self.member_metadata.iter().map(|(name, length)| (name.clone(), take(length)));
+        let member_metadata = member_metadata.collect();
         for (table, key, length) in &self.rows {
             let (table, key) = (table.clone(), key.clone());
             rows.push(Row { table, key, value: length.as_ref().map(&mut take) });
         }
-        (RecordedChange { removed: self.removed, entries }, rows, member_facts)
+        (RecordedChange { removed: self.removed, entries }, rows, member_metadata)
     }
 
     /// Encodes the record, padded to a multiple of the sector size.
@@ -174,13 +175,14 @@ mod tests {
 
     fn record() -> Record {
         let entries = vec![(7, vec![b'a'; 600]), (8, vec![b'b'; 3])];
-        let standing = [("self".to_owned(), b"me".to_vec()), ("vote".to_owned(), b"you".to_vec())];
+        let member_metadata =
+            [("self".to_owned(), b"me".to_vec()), ("vote".to_owned(), b"you".to_vec())];
         let rows = [
             row("facts", "vote", Some("you")),
             row("some", "a", Some("1")),
             row("some", "b", None),
         ];
-        Record::new((4, None), LogChange::Append(&entries), &rows, &standing)
+        Record::new((4, None), LogChange::Append(&entries), &rows, &member_metadata)
     }
 
     #[test]
@@ -189,11 +191,11 @@ mod tests {
         assert_eq!(bytes.len() % SECTOR, 0);
         let (read, length) = Record::read(&bytes).unwrap();
         assert_eq!((&read, length), (&record(), bytes.len()));
-        let (done, rows, standing) = read.parts();
+        let (done, rows, member_metadata) = read.parts();
         assert_eq!(done.entries, [(7, vec![b'a'; 600]), (8, vec![b'b'; 3])]);
         let written = [row("facts", "vote", Some("you")), row("some", "a", Some("1"))];
         assert_eq!(rows, [&written[..], &[row("some", "b", None)]].concat());
-        assert_eq!(standing[0], ("self".to_owned(), b"me".to_vec()));
+        assert_eq!(member_metadata[0], ("self".to_owned(), b"me".to_vec()));
     }
 
     #[test]

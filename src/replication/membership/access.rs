@@ -87,12 +87,12 @@ impl KeyRights {
 
     /// Inspects the newest local membership. The applied state can be briefly ahead of openraft's metrics, and is the
     /// only source until openraft has read the log.
-    pub fn with_newest<T>(&self, look: impl FnOnce(&Membership) -> T) -> T {
+    pub fn with_newest<T>(&self, inspect: impl FnOnce(&Membership) -> T) -> T {
         let state = self.state.now();
         let metrics = self.metrics.get().map(watch::Receiver::borrow);
         match metrics.as_ref().map(|metrics| &*metrics.membership_config) {
-            Some(written) if written.log_id() >= state.membership.log_id() => look(written),
-            _ => look(&state.membership),
+            Some(written) if written.log_id() >= state.membership.log_id() => inspect(written),
+            _ => inspect(&state.membership),
         }
     }
 
@@ -106,7 +106,7 @@ impl KeyRights {
     }
 
     /// Records that a request was rejected as unauthorized.
-    pub fn refused(&self) {
+    pub fn record_rejection(&self) {
         self.unknown_peer.notify_one();
     }
 
@@ -133,7 +133,7 @@ impl KnownKeys for KeyRights {
     fn knows(&self, key: &KeyId) -> bool {
         let is_known = self.right(key) > KeyRight::Nothing;
         if !is_known {
-            self.refused();
+            self.record_rejection();
         }
         is_known
     }

@@ -14,18 +14,18 @@ use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 
 /// Timeout for the leader to demote a voter and then remove it.
-const REMOVAL_TIME: Duration = Duration::from_secs(15);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long to keep probing a member that still presents its old key. A server loads a new key within a second.
-const NEW_KEY_TIME: Duration = Duration::from_secs(3);
-const ASK_INTERVAL: Duration = Duration::from_millis(200);
+const KEY_RELOAD_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Admits a server, and returns what it needs to join.
 ///
 /// # Errors
 /// [`Error::BadRef`] if another machine has its name, [`Error::Unreplicated`] without a quorum.
 pub async fn add(local: &Member, name: String, key: String) -> Result<Introduction, Error> {
-    refuse_duplicate_name(local, &name, &key).await?;
+    reject_duplicate_name(local, &name, &key).await?;
     submit(local, Command::AdmitMember { name: name.clone(), key }).await?;
     let members = local.members().into_values().map(|(member, _)| member).collect();
     Ok(Introduction { name, members })
@@ -33,7 +33,7 @@ pub async fn add(local: &Member, name: String, key: String) -> Result<Introducti
 
 /// Fails if a member with this name responds with another key. Two machines then share the name, for example
 /// because a disk was cloned.
-async fn refuse_duplicate_name(local: &Member, name: &str, key: &str) -> Result<(), Error> {
+async fn reject_duplicate_name(local: &Member, name: &str, key: &str) -> Result<(), Error> {
     let members = local.members().into_values().map(|(member, _)| member);
     for other in members.filter(|other| is_same_node(&other.name, name) && other.key != key) {
         if other.key == local.key || keeps_responding(local, &other).await {
@@ -51,12 +51,12 @@ async fn refuse_duplicate_name(local: &Member, name: &str, key: &str) -> Result<
 
 /// Whether a member continues to respond with its known key.
 async fn keeps_responding(local: &Member, other: &MemberInfo) -> bool {
-    let deadline = Instant::now() + NEW_KEY_TIME;
+    let deadline = Instant::now() + KEY_RELOAD_TIMEOUT;
     while local.machine.peers.responds(other).await {
         if Instant::now() >= deadline {
             return true;
         }
-        sleep(ASK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
     // A single lost response proves nothing.
     local.machine.peers.responds(other).await
@@ -130,7 +130,7 @@ pub async fn revoke(local: &Member, name: &str) -> Result<(), Error> {
             let _ = changed.changed().await;
         }
     };
-    timeout(REMOVAL_TIME, removed).await.map_err(|_| {
+    timeout(REMOVAL_TIMEOUT, removed).await.map_err(|_| {
         Error::Unreplicated(format!(
             "timed out waiting for {name} to leave the cluster\n\
              note: its admission is revoked, and it will be removed once a majority of the remaining members is up\n\

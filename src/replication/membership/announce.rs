@@ -23,9 +23,9 @@ const USUAL_JOIN_TIME: Duration = Duration::from_secs(10);
 const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Shorter, because a removed server hears nothing from the leader.
 const LEADERLESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const ASK_TIME: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member trusts another member's member list, unless its own log advances first.
-const LEARNED_MEMBERS_TIME: Duration = Duration::from_secs(60);
+const LEARNED_MEMBERS_TTL: Duration = Duration::from_secs(60);
 
 /// Keeps the saved member list up to date.
 pub async fn write_introduction_loop(local: Arc<Member>) {
@@ -48,22 +48,22 @@ pub async fn write_introduction_loop(local: Arc<Member>) {
 /// Announces this server to the others until it is a member.
 pub async fn announce_loop(local: Arc<Member>) {
     let state = &local.machine.state;
-    let began = Instant::now();
+    let started = Instant::now();
     let mut is_logged = false;
     // A restarted server may have already applied its own removal.
     local.membership.set_removed(state.now().applied.is_some() && !state.is_member());
     // A membership counts only once it is applied. Until then, only the members that this server has learned of may
     // replicate to it.
     while !state.is_member() {
-        let mut answers = announce_to_all(&local).await;
+        let mut responses = announce_to_all(&local).await;
         // Members that do not recognize this server's key return an empty list.
-        answers.retain(|members| !members.is_empty());
-        let is_heard = !answers.is_empty();
-        let members = majority_view(answers);
+        responses.retain(|members| !members.is_empty());
+        let is_heard = !responses.is_empty();
+        let members = majority_view(responses);
         if !members.is_empty() {
             state.learn_members(members);
         }
-        if began.elapsed() >= USUAL_JOIN_TIME && !std::mem::replace(&mut is_logged, true) {
+        if started.elapsed() >= USUAL_JOIN_TIME && !std::mem::replace(&mut is_logged, true) {
             match is_heard {
                 true => tracing::warn!(
                     "waiting to join the cluster; check that global/msgc_server.conf lists {} with a \
@@ -97,7 +97,7 @@ pub async fn detect_removal_loop(local: Arc<Member>) {
             continue;
         }
         checked = Instant::now();
-        let Some(is_removed) = ask_whether_removed(&local).await else { continue };
+        let Some(is_removed) = query_removal(&local).await else { continue };
         if !local.membership.set_removed(is_removed) && is_removed {
             tracing::warn!(
                 "this server was removed from the cluster and no longer serves requests or receives \
@@ -110,14 +110,14 @@ pub async fn detect_removal_loop(local: Arc<Member>) {
 
 /// Whether at least half of the other members respond and none of them lists this server. A lagging member may not
 /// know this server yet, so a single listing is enough. Returns `None` if too few respond.
-async fn ask_whether_removed(local: &Arc<Member>) -> Option<bool> {
+async fn query_removal(local: &Arc<Member>) -> Option<bool> {
     let others = local.machine.peers.others(&local.machine.state.members()).count();
-    let answers = announce_to_all(local).await;
+    let responses = announce_to_all(local).await;
     let names_this = |members: &Vec<MemberInfo>| members.iter().any(|m| m.key == local.key);
-    if answers.iter().any(names_this) {
+    if responses.iter().any(names_this) {
         return Some(false);
     }
-    (!answers.is_empty() && 2 * answers.len() >= others).then_some(true)
+    (!responses.is_empty() && 2 * responses.len() >= others).then_some(true)
 }
 
 /// Queries the known members for the current membership whenever an unknown key is rejected. While this server was
@@ -137,7 +137,7 @@ pub async fn resolve_unknown_peers_loop(local: Arc<Member>) {
             }
         }
         if !learned.is_empty() {
-            let end = Instant::now() + LEARNED_MEMBERS_TIME;
+            let end = Instant::now() + LEARNED_MEMBERS_TTL;
             state.learn_members_until(end, newest, learned);
         }
         sleep(ANNOUNCE_INTERVAL).await;
@@ -169,20 +169,20 @@ async fn announce_to_all(local: &Arc<Member>) -> Vec<Vec<MemberInfo>> {
     };
     let others = local.machine.peers.others(&known).cloned();
     let announced: Vec<_> = others.map(announce).collect();
-    let mut answers = Vec::new();
-    for answer in announced {
-        answers.extend(answer.await.ok().flatten());
+    let mut responses = Vec::new();
+    for response in announced {
+        responses.extend(response.await.ok().flatten());
     }
-    answers
+    responses
 }
 
 /// Returns the member's member list, which is empty if it does not recognize this server's key.
 async fn announce_to(local: &Member, member: &MemberInfo) -> Option<Vec<MemberInfo>> {
     let link = local.machine.peers.link(member, LinkPurpose::Control);
-    let answer = link.ask(ANNOUNCE, local.id.to_string().into_bytes(), ASK_TIME).await;
-    match answer {
-        Ok(answer) => serde_json::from_slice(&answer).ok(),
-        Err(PeerError::Refused { status: StatusCode::FORBIDDEN, .. }) => Some(Vec::new()),
+    let response = link.call(ANNOUNCE, local.id.to_string().into_bytes(), REQUEST_TIMEOUT).await;
+    match response {
+        Ok(response) => serde_json::from_slice(&response).ok(),
+        Err(PeerError::Rejected { status: StatusCode::FORBIDDEN, .. }) => Some(Vec::new()),
         Err(error) => {
             tracing::debug!("{error}");
             None
@@ -192,10 +192,10 @@ async fn announce_to(local: &Member, member: &MemberInfo) -> Option<Vec<MemberIn
 
 /// The members that appear in more than half of the responses, so that a removed server that still responds can
 /// neither add members nor keep itself listed.
-fn majority_view(answers: Vec<Vec<MemberInfo>>) -> Vec<MemberInfo> {
-    let count = answers.len();
+fn majority_view(responses: Vec<Vec<MemberInfo>>) -> Vec<MemberInfo> {
+    let count = responses.len();
     let mut named: BTreeMap<String, (usize, MemberInfo)> = BTreeMap::new();
-    for member in answers.into_iter().flatten() {
+    for member in responses.into_iter().flatten() {
         named.entry(member.key.clone()).or_insert((0, member)).0 += 1;
     }
     let most = named.into_values().filter(|(times, _)| 2 * times > count);

@@ -19,7 +19,7 @@ use crate::raft::MemberInfo;
 use crate::sync::{node_keys, standalone};
 
 /// Timeout for the first member to elect itself.
-const ELECTION_TIME: Duration = Duration::from_secs(30);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Initializes the log from the local repositories, accounts and node keys.
 pub async fn initialize(local: &Member) -> io::Result<()> {
@@ -35,7 +35,7 @@ pub async fn initialize(local: &Member) -> io::Result<()> {
     local.machine.state.put(state.into())?;
     let members = BTreeMap::from([(local.id, own_info(local).await)]);
     local.raft.initialize(members).await.map_err(io::Error::other)?;
-    let wait = local.raft.wait(Some(ELECTION_TIME));
+    let wait = local.raft.wait(Some(ELECTION_TIMEOUT));
     wait.current_leader(local.id, "the first start").await.map(drop).map_err(io::Error::other)
 }
 
@@ -45,7 +45,7 @@ async fn own_info(local: &Member) -> MemberInfo {
 }
 
 /// Turns a standalone server into the first member of a cluster.
-pub async fn open_to_others(local: &Member) -> Result<(), Error> {
+pub async fn convert_to_cluster(local: &Member) -> Result<(), Error> {
     // From now on, `ecconfigd passwd` queues its changes for replication.
     let introduction =
         Introduction { name: local.name.clone(), members: vec![own_info(local).await] };

@@ -49,7 +49,7 @@ impl<'a> ClusterMembers<'a> {
     /// The status of each member. A member that does not respond promptly counts as unreachable.
     pub async fn statuses(self) -> Vec<MemberStatus> {
         match self.0.cluster() {
-            Some(cluster) => cluster.members_now().await,
+            Some(cluster) => cluster.member_statuses().await,
             None => Vec::new(),
         }
     }
@@ -67,7 +67,7 @@ impl<'a> ClusterMembers<'a> {
     }
 
     /// Transfers leadership to this member, if possible.
-    pub async fn transfer_lead(self, name: &str) {
+    pub async fn transfer_leadership(self, name: &str) {
         if let Some(cluster) = self.0.cluster() {
             cluster.leadership.transfer_to(name).await;
         }
@@ -86,7 +86,7 @@ impl<'a> ClusterMembers<'a> {
         match self.0.cluster() {
             Some(cluster) => {
                 let revoked = admit::revoke(&cluster, name);
-                self.0.setting.runtime.block_on(cluster.until_stopped(revoked))
+                self.0.config.runtime.block_on(cluster.until_stopped(revoked))
             }
             None => Err(Error::NotFound(
                 "this server is standalone and has no members to remove".into(),

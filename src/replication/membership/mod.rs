@@ -13,11 +13,11 @@ pub(crate) mod announce;
 pub(crate) mod bootstrap;
 mod cluster_members;
 mod confirm_address;
-mod follow_only;
 mod introduction;
 mod listed;
 mod local;
 mod plan;
+mod read_replica;
 pub(crate) mod reconcile;
 
 pub(super) use access::{KeyRight, KeyRights};

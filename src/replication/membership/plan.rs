@@ -20,7 +20,7 @@ pub struct MembershipView {
     /// The members that have nearly caught up.
     pub current: BTreeSet<u64>,
     /// The members that must not vote.
-    pub without_vote: BTreeSet<u64>,
+    pub non_voting: BTreeSet<u64>,
     /// The members that did not respond to the last status request.
     pub silent: BTreeSet<u64>,
     pub leader: u64,
@@ -38,7 +38,7 @@ impl MembershipView {
             members: membership.nodes().map(|(id, node)| (*id, node.clone())).collect(),
             voters: membership.voter_ids().collect(),
             current: current.map(|(id, _)| *id).chain([own_id]).collect(),
-            without_vote: BTreeSet::new(),
+            non_voting: BTreeSet::new(),
             silent: BTreeSet::new(),
             leader: own_id,
         }
@@ -48,13 +48,13 @@ impl MembershipView {
 #[derive(Debug, PartialEq, Eq)]
 pub enum MembershipStep {
     /// Add a non-voting member, which starts receiving the log.
-    Learn(u64, MemberInfo),
+    AddLearner(u64, MemberInfo),
     /// Change a member's name or address.
-    Readdress(u64, MemberInfo),
+    UpdateMember(u64, MemberInfo),
     /// Replace the set of voters.
-    Vote(BTreeSet<u64>),
+    SetVoters(BTreeSet<u64>),
     /// Remove these learners.
-    Leave(BTreeSet<u64>),
+    Remove(BTreeSet<u64>),
 }
 
 /// The next step from the membership in `view` toward `wanted`, if one is needed and possible.
@@ -67,26 +67,26 @@ pub fn next_step(
     }
     for (&id, member) in wanted {
         match view.members.get(&id) {
-            None => return Some(MembershipStep::Learn(id, member.clone())),
+            None => return Some(MembershipStep::AddLearner(id, member.clone())),
             Some(known) if known != member => {
-                return Some(MembershipStep::Readdress(id, member.clone()));
+                return Some(MembershipStep::UpdateMember(id, member.clone()));
             }
             Some(_) => {}
         }
     }
     let voters = voters(wanted, view);
     if !voters.is_empty() && voters != view.voters {
-        return Some(MembershipStep::Vote(voters));
+        return Some(MembershipStep::SetVoters(voters));
     }
-    let is_left = |id: &&u64| !wanted.contains_key(id) && !view.voters.contains(id);
-    let left: BTreeSet<u64> = view.members.keys().filter(is_left).copied().collect();
-    (!left.is_empty()).then_some(MembershipStep::Leave(left))
+    let is_unwanted = |id: &&u64| !wanted.contains_key(id) && !view.voters.contains(id);
+    let unwanted: BTreeSet<u64> = view.members.keys().filter(is_unwanted).copied().collect();
+    (!unwanted.is_empty()).then_some(MembershipStep::Remove(unwanted))
 }
 
 /// The desired voters: an odd number, because one more tolerates no additional failure. With two members both vote,
 /// or losing one could lose entries. A voter keeps its vote while it is unreachable.
 fn voters(wanted: &BTreeMap<u64, MemberInfo>, view: &MembershipView) -> BTreeSet<u64> {
-    let ids = wanted.keys().copied().filter(|id| !view.without_vote.contains(id));
+    let ids = wanted.keys().copied().filter(|id| !view.non_voting.contains(id));
     let (mut old, others): (Vec<u64>, Vec<u64>) = ids.partition(|id| view.voters.contains(id));
     // If some must be demoted, prefer to keep the leader and the responsive voters.
     old.sort_by_key(|id| {
@@ -131,24 +131,27 @@ mod tests {
     fn demotion_keeps_the_leader_and_responsive_voters() {
         let all = [1, 2, 3, 4, 5];
         let view = MembershipView {
-            without_vote: [5].into(),
+            non_voting: [5].into(),
             silent: [1].into(),
             leader: 4,
             ..view(&all, &all)
         };
-        assert_eq!(next_step(&members(all), &view), Some(MembershipStep::Vote([2, 3, 4].into())));
+        assert_eq!(
+            next_step(&members(all), &view),
+            Some(MembershipStep::SetVoters([2, 3, 4].into()))
+        );
     }
 
     #[test]
     fn new_member_is_a_learner_until_it_has_caught_up() {
         let wanted = members([1, 2]);
         let alone = view(&[1], &[1]);
-        assert_eq!(next_step(&wanted, &alone), Some(MembershipStep::Learn(2, member(2))));
+        assert_eq!(next_step(&wanted, &alone), Some(MembershipStep::AddLearner(2, member(2))));
         let mut learning = view(&[1, 2], &[1]);
         learning.current.remove(&2);
         assert_eq!(next_step(&wanted, &learning), None);
         learning.current.insert(2);
-        assert_eq!(next_step(&wanted, &learning), Some(MembershipStep::Vote([1, 2].into())));
+        assert_eq!(next_step(&wanted, &learning), Some(MembershipStep::SetVoters([1, 2].into())));
         assert_eq!(next_step(&wanted, &view(&[1, 2], &[1, 2])), None);
     }
 
@@ -158,7 +161,7 @@ mod tests {
             let ids: Vec<u64> = (1..=count).collect();
             let then: BTreeSet<u64> = (1..=voters).collect();
             let step = next_step(&members(ids.clone()), &view(&ids, &[1]));
-            assert_eq!(step, (voters != 1).then_some(MembershipStep::Vote(then)), "{count}");
+            assert_eq!(step, (voters != 1).then_some(MembershipStep::SetVoters(then)), "{count}");
         }
     }
 
@@ -169,7 +172,7 @@ mod tests {
         assert_eq!(next_step(&members([1, 2, 3, 4]), &view), None);
         assert_eq!(
             next_step(&members([1, 2, 4]), &view),
-            Some(MembershipStep::Vote([1, 2, 4].into()))
+            Some(MembershipStep::SetVoters([1, 2, 4].into()))
         );
     }
 
@@ -178,11 +181,11 @@ mod tests {
         let wanted = members([1, 2, 3]);
         assert_eq!(
             next_step(&wanted, &view(&[1, 2, 3, 4], &[1, 2, 4])),
-            Some(MembershipStep::Vote([1, 2, 3].into()))
+            Some(MembershipStep::SetVoters([1, 2, 3].into()))
         );
         assert_eq!(
             next_step(&wanted, &view(&[1, 2, 3, 4], &[1, 2, 3])),
-            Some(MembershipStep::Leave([4].into()))
+            Some(MembershipStep::Remove([4].into()))
         );
         assert_eq!(next_step(&members([]), &view(&[1], &[1])), None, "an empty list is ignored");
     }
@@ -192,6 +195,6 @@ mod tests {
         let mut wanted = members([1, 2]);
         wanted.get_mut(&2).unwrap().address = "elsewhere:2027".into();
         let step = next_step(&wanted, &view(&[1, 2], &[1, 2]));
-        assert_eq!(step, Some(MembershipStep::Readdress(2, wanted[&2].clone())));
+        assert_eq!(step, Some(MembershipStep::UpdateMember(2, wanted[&2].clone())));
     }
 }

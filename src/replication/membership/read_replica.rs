@@ -14,48 +14,51 @@ use crate::member::Member;
 use crate::transport::{LinkPurpose, STATUS};
 
 /// A member may have been restarted with different options.
-const ASK_INTERVAL: Duration = Duration::from_secs(10);
-const ASK_TIME: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The leader's cache of which members are read replicas.
 #[derive(Default)]
-pub(super) struct FollowOnlyAnswers {
-    only_follows: BTreeMap<u64, bool>,
+pub(super) struct ReadReplicaTracker {
+    is_read_replica: BTreeMap<u64, bool>,
     silent: BTreeSet<u64>,
-    asked: Option<Instant>,
+    last_polled: Option<Instant>,
 }
 
-impl FollowOnlyAnswers {
+impl ReadReplicaTracker {
     /// Adds the read replicas to the view. A member that has never responded neither gains nor loses its vote.
     pub(super) async fn add_to(&mut self, view: &mut MembershipView, leader: &Member) {
-        self.only_follows.retain(|id, _| view.members.contains_key(id));
-        let is_new = |id: &u64| !view.voters.contains(id) && !self.only_follows.contains_key(id);
+        self.is_read_replica.retain(|id, _| view.members.contains_key(id));
+        let is_new = |id: &u64| !view.voters.contains(id) && !self.is_read_replica.contains_key(id);
         if view.current.iter().any(is_new)
-            || self.asked.is_none_or(|at| at.elapsed() > ASK_INTERVAL)
+            || self.last_polled.is_none_or(|at| at.elapsed() > POLL_INTERVAL)
         {
-            self.ask(view, leader).await;
+            self.call(view, leader).await;
         }
         let has_no_vote =
-            |id: &u64| self.only_follows.get(id).copied().unwrap_or(!view.voters.contains(id));
-        view.without_vote =
+            |id: &u64| self.is_read_replica.get(id).copied().unwrap_or(!view.voters.contains(id));
+        view.non_voting =
             view.members.keys().copied().filter(|id| *id != leader.id && has_no_vote(id)).collect();
         view.silent = self.silent.clone();
     }
 
-    async fn ask(&mut self, view: &MembershipView, leader: &Member) {
-        let mut asking = JoinSet::new();
+    async fn call(&mut self, view: &MembershipView, leader: &Member) {
+        let mut requests = JoinSet::new();
         for (&id, member) in view.members.iter().filter(|(id, _)| **id != leader.id) {
             let link = leader.machine.peers.link(member, LinkPurpose::Control);
-            asking.spawn(async move { (id, link.ask(STATUS, Vec::new(), ASK_TIME).await.ok()) });
+            requests.spawn(async move {
+                (id, link.call(STATUS, Vec::new(), REQUEST_TIMEOUT).await.ok())
+            });
         }
         self.silent.clear();
-        for (id, answer) in asking.join_all().await {
-            match answer.and_then(|answer| serde_json::from_slice::<OwnStatus>(&answer).ok()) {
-                Some(said) => _ = self.only_follows.insert(id, said.read_replica),
+        for (id, response) in requests.join_all().await {
+            match response.and_then(|response| serde_json::from_slice::<OwnStatus>(&response).ok())
+            {
+                Some(status) => _ = self.is_read_replica.insert(id, status.read_replica),
                 None => _ = self.silent.insert(id),
             }
         }
-        self.asked = Some(Instant::now());
+        self.last_polled = Some(Instant::now());
     }
 }
 
@@ -63,7 +66,7 @@ impl Log {
     /// The age of the data, as `behind since TIME`, if this server is a read replica that may be out of date. It keeps
     /// serving, because its site has no other server.
     pub fn behind_since(&self) -> Option<String> {
-        if !self.setting.only_follows
+        if !self.config.is_read_replica
             || !matches!(self.impairment()?, Impairment::NoLeader | Impairment::Behind)
         {
             return None;

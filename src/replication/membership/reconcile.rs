@@ -10,19 +10,19 @@ use tokio::task::{self, JoinSet};
 use tokio::time::sleep;
 
 use super::confirm_address::AddressChecks;
-use super::follow_only::FollowOnlyAnswers;
 use super::listed::{listed_addresses, listed_peers, wanted_members};
 use super::plan::{MembershipStep, MembershipView, next_step};
+use super::read_replica::ReadReplicaTracker;
 use crate::member::Member;
 use crate::transport::{LinkPurpose, STATUS};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-const ASK_TIME: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub async fn reconcile_loop(local: Arc<Member>) {
     let mut logged = String::new();
     let mut checks = AddressChecks::default();
-    let mut answers = FollowOnlyAnswers::default();
+    let mut responses = ReadReplicaTracker::default();
     loop {
         sleep(INTERVAL).await;
         let store = local.machine.store.clone();
@@ -34,13 +34,13 @@ pub async fn reconcile_loop(local: Arc<Member>) {
             continue;
         }
         let done = match peers {
-            Ok(peers) => reconcile_once(&local, &peers, &mut checks, &mut answers).await,
-            Err(fault) => Err(fault),
+            Ok(peers) => reconcile_once(&local, &peers, &mut checks, &mut responses).await,
+            Err(reason) => Err(reason),
         };
         match done {
-            Err(fault) if fault != logged => {
-                tracing::warn!("cannot change the cluster membership: {fault}");
-                logged = fault;
+            Err(reason) if reason != logged => {
+                tracing::warn!("cannot change the cluster membership: {reason}");
+                logged = reason;
             }
             Err(_) => {}
             Ok(()) => logged.clear(),
@@ -67,10 +67,10 @@ async fn reconcile_once(
     local: &Member,
     listed: &[Peer],
     checks: &mut AddressChecks,
-    answers: &mut FollowOnlyAnswers,
+    responses: &mut ReadReplicaTracker,
 ) -> Result<(), String> {
     let mut view = MembershipView::of(&local.raft.metrics().borrow(), local.id);
-    answers.add_to(&mut view, local).await;
+    responses.add_to(&mut view, local).await;
     let wanted = wanted_members(&local.machine.state.now().admissions, listed);
     let wanted = checks.confirm(&local.machine.peers, wanted, &view.members).await;
     match next_step(&wanted, &view) {
@@ -82,20 +82,20 @@ async fn reconcile_once(
 /// Fails unless a majority of these voters responds. Otherwise the membership change would never complete, and a
 /// corrected list could not be committed either.
 async fn require_quorum(local: &Member, voters: &BTreeSet<u64>) -> Result<(), String> {
-    let mut asking = JoinSet::new();
+    let mut requests = JoinSet::new();
     let members = local.members();
     for (member, _) in voters.iter().filter_map(|id| members.get(id)).cloned() {
         let (peers, is_own) = (local.machine.peers.clone(), member.key == local.key);
-        asking.spawn(async move {
+        requests.spawn(async move {
             let link = peers.link(&member, LinkPurpose::Control);
-            is_own || link.ask(STATUS, Vec::new(), ASK_TIME).await.is_ok()
+            is_own || link.call(STATUS, Vec::new(), REQUEST_TIMEOUT).await.is_ok()
         });
     }
-    let answers = asking.join_all().await.into_iter().filter(|answers| *answers).count();
-    match 2 * answers > voters.len() {
+    let responses = requests.join_all().await.into_iter().filter(|responses| *responses).count();
+    match 2 * responses > voters.len() {
         true => Ok(()),
         false => Err(format!(
-            "only {answers} of the {} voters listed in global/msgc_server.conf (or mbus.conf) are \
+            "only {responses} of the {} voters listed in global/msgc_server.conf (or mbus.conf) are \
              reachable, which is not a majority; start the others, or commit a corrected list",
             voters.len(),
         )),
@@ -103,7 +103,7 @@ async fn require_quorum(local: &Member, voters: &BTreeSet<u64>) -> Result<(), St
 }
 
 async fn take_step(local: &Member, step: MembershipStep) -> Result<(), String> {
-    if let MembershipStep::Vote(ids) = &step {
+    if let MembershipStep::SetVoters(ids) = &step {
         require_quorum(local, ids).await?;
     }
     let names = |ids: &BTreeSet<u64>| {
@@ -112,20 +112,20 @@ async fn take_step(local: &Member, step: MembershipStep) -> Result<(), String> {
         names.collect::<Vec<_>>().join(", ")
     };
     let (change, done) = match step {
-        MembershipStep::Learn(id, member) => {
+        MembershipStep::AddLearner(id, member) => {
             let done = format!("added member {} at {}", member.name, member.address);
             (ChangeMembers::AddNodes([(id, member)].into()), done)
         }
-        MembershipStep::Readdress(id, member) => {
+        MembershipStep::UpdateMember(id, member) => {
             let done =
                 format!("changed the address of member {} to {}", member.name, member.address);
             (ChangeMembers::SetNodes([(id, member)].into()), done)
         }
-        MembershipStep::Vote(ids) => {
+        MembershipStep::SetVoters(ids) => {
             let done = format!("voters are now: {}", names(&ids));
             (ChangeMembers::ReplaceAllVoters(ids), done)
         }
-        MembershipStep::Leave(ids) => {
+        MembershipStep::Remove(ids) => {
             let done = format!("removed from the cluster: {}", names(&ids));
             (ChangeMembers::RemoveNodes(ids), done)
         }

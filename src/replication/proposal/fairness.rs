@@ -12,11 +12,11 @@ use parking_lot::{Condvar, Mutex};
 use super::entry::CommandResult;
 
 /// How long a member keeps its position, and the longest that another member waits. Plain git does not retry.
-const TURN_TIME: Duration = Duration::from_millis(500);
+const MAX_WAIT: Duration = Duration::from_millis(500);
 
 /// The members whose last commit lost a race, in the order in which they lost.
 #[derive(Default)]
-pub(crate) struct MemberTurns {
+pub(crate) struct FairnessQueue {
     queue: Mutex<Vec<WaitingMember>>,
     advanced: Condvar,
 }
@@ -27,7 +27,7 @@ struct WaitingMember {
     until: Instant,
 }
 
-impl MemberTurns {
+impl FairnessQueue {
     /// Updates the queue with the result of a command.
     pub(crate) fn note(&self, command: &Command, result: &CommandResult) {
         let Command::ChangeSubclusters { changes, member } = command else { return };
@@ -49,7 +49,7 @@ impl MemberTurns {
         // Losing again does not extend the deadline, or one member could block the others forever.
         if !queue.iter().any(|it| it.subcluster == subcluster && it.name == name) {
             let (subcluster, name) = (subcluster.to_owned(), name.to_owned());
-            queue.push(WaitingMember { subcluster, name, until: now + TURN_TIME });
+            queue.push(WaitingMember { subcluster, name, until: now + MAX_WAIT });
         }
     }
 
@@ -60,7 +60,7 @@ impl MemberTurns {
 
     /// Blocks until no other member is ahead of `name`.
     pub(crate) fn wait(&self, subcluster: &str, name: &str) {
-        let (mut queue, deadline) = (self.queue.lock(), Instant::now() + TURN_TIME);
+        let (mut queue, deadline) = (self.queue.lock(), Instant::now() + MAX_WAIT);
         while let Some(until) = other_ahead(&queue, subcluster, name, Instant::now())
             && let Some(time) = until.min(deadline).checked_duration_since(Instant::now())
         {
@@ -86,26 +86,26 @@ mod tests {
 
     #[test]
     fn members_that_lost_a_race_go_next_in_order() {
-        let (turns, now) = (MemberTurns::default(), Instant::now());
+        let (fairness, now) = (FairnessQueue::default(), Instant::now());
         let waits = |subcluster| {
             ["a", "b", "c"]
-                .map(|name| other_ahead(&turns.queue.lock(), subcluster, name, now).is_some())
+                .map(|name| other_ahead(&fairness.queue.lock(), subcluster, name, now).is_some())
         };
-        ["b", "c", "b"].iter().for_each(|name| turns.enqueue("one", name));
+        ["b", "c", "b"].iter().for_each(|name| fairness.enqueue("one", name));
         assert_eq!(waits("one"), [true, false, true]);
         assert_eq!(waits("other"), [false; 3]);
-        turns.dequeue("one", "b");
+        fairness.dequeue("one", "b");
         assert_eq!(waits("one"), [true, true, false]);
-        turns.dequeue("one", "c");
+        fairness.dequeue("one", "c");
         assert_eq!(waits("one"), [false; 3]);
     }
 
     #[test]
     fn member_that_does_not_retry_leaves_the_queue() {
-        let (turns, begun) = (MemberTurns::default(), Instant::now());
-        turns.enqueue("one", "b");
-        turns.wait("one", "a");
-        assert!(begun.elapsed() >= TURN_TIME);
-        assert_eq!(other_ahead(&turns.queue.lock(), "one", "a", Instant::now()), None);
+        let (fairness, started) = (FairnessQueue::default(), Instant::now());
+        fairness.enqueue("one", "b");
+        fairness.wait("one", "a");
+        assert!(started.elapsed() >= MAX_WAIT);
+        assert_eq!(other_ahead(&fairness.queue.lock(), "one", "a", Instant::now()), None);
     }
 }

@@ -1,7 +1,7 @@
 //! Log entries, their submission to the leader, and the requests that wait for their outcome.
 
 pub(super) mod entry;
+pub(super) mod fairness;
 pub(super) mod pending;
 pub(super) mod submit;
-pub(super) mod turns;
 mod v1;

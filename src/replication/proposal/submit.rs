@@ -23,13 +23,13 @@ use crate::sync::standalone::check_for_manual_changes;
 use crate::transport::{FORWARD, LinkPurpose, PROPOSE, PeerError, Propose, Proposed};
 
 /// After this timeout, the client is told that the outcome is unknown.
-const COMMIT_TIME: Duration = Duration::from_secs(20);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for a leader to be elected.
-const LEADERLESS_TIME: Duration = Duration::from_secs(5);
-const ASK_TIME: Duration = Duration::from_secs(5);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How long to wait for a committed change to be applied locally. It is acknowledged even after the timeout.
-const APPLY_TIME: Duration = Duration::from_secs(10);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Proposes changes to subclusters as one command. Each quarantine holds the pack of its change. Blocks.
 pub(crate) fn propose(
@@ -88,13 +88,13 @@ async fn forward(
 ) -> Result<Vec<Applied>, Error> {
     let request = serde_json::to_vec(&Propose { proposal }).map_err(io::Error::other)?;
     let link = local.machine.peers.link(&master, LinkPurpose::Control);
-    let answer = link.ask(FORWARD, request, COMMIT_TIME + ASK_TIME).await;
-    let Ok(answer) = answer.inspect_err(log_failure) else {
+    let response = link.call(FORWARD, request, COMMIT_TIMEOUT + REQUEST_TIMEOUT).await;
+    let Ok(response) = response.inspect_err(log_failure) else {
         return Err(Rejection::Pinned { subcluster, master: master.name }.into());
     };
     let (result, index): (CommandResult, u64) =
-        serde_json::from_slice(&answer).map_err(io::Error::other)?;
-    applied(local, index, APPLY_TIME).await;
+        serde_json::from_slice(&response).map_err(io::Error::other)?;
+    applied(local, index, APPLY_TIMEOUT).await;
     result.into_result()
 }
 
@@ -139,21 +139,21 @@ async fn commit(local: &Member, proposal: Proposal) -> Result<(CommandResult, u6
         }
     };
     let committed = tokio::select! {
-        committed = timeout(COMMIT_TIME, committed) => committed.ok(),
-        () = cut_off(local) => None,
+        committed = timeout(COMMIT_TIMEOUT, committed) => committed.ok(),
+        () = leader_timeout(local) => None,
     };
     let (outcome, index) = committed.ok_or_else(|| {
         METRICS.proposals_failed.inc();
-        no_majority(is_sent)
+        no_quorum(is_sent)
     })?;
-    applied(local, index, APPLY_TIME).await;
+    applied(local, index, APPLY_TIMEOUT).await;
     Ok((outcome, index))
 }
 
 /// Returns when the cluster has had no leader for longer than an election takes, so that the client can fail over.
-async fn cut_off(local: &Member) {
+async fn leader_timeout(local: &Member) {
     let mut since = Instant::now();
-    while since.elapsed() < LEADERLESS_TIME {
+    while since.elapsed() < LEADER_TIMEOUT {
         sleep(RETRY_INTERVAL).await;
         if !local.has_no_leader() {
             since = Instant::now();
@@ -162,15 +162,15 @@ async fn cut_off(local: &Member) {
 }
 
 async fn submit_once(local: &Member, proposal: &Proposal) -> Option<(CommandResult, u64)> {
-    let answer = match local.leader()? {
+    let response = match local.leader()? {
         (id, _) if id == local.id => append(local, proposal.clone()).await.ok()?,
         leader => {
             let request = serde_json::to_vec(&Propose { proposal: proposal.clone() }).ok()?;
-            let answer = ask_leader(local, &leader, PROPOSE, request, COMMIT_TIME).await?;
-            serde_json::from_slice(&answer).ok()?
+            let response = call_leader(local, &leader, PROPOSE, request, COMMIT_TIMEOUT).await?;
+            serde_json::from_slice(&response).ok()?
         }
     };
-    match answer {
+    match response {
         Proposed::Decided { outcome, index } => Some((outcome, index)),
         Proposed::NotLeader(_) => None,
     }
@@ -201,7 +201,7 @@ pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Propose
 
 /// Sends a request to the leader, and stops waiting if another member becomes the leader. A connection to an
 /// unresponsive host would time out much later.
-pub(crate) async fn ask_leader(
+pub(crate) async fn call_leader(
     local: &Member,
     (id, leader): &(u64, MemberInfo),
     path: &str,
@@ -213,9 +213,9 @@ pub(crate) async fn ask_leader(
     let (link, path) = (local.machine.peers.link(leader, LinkPurpose::Control), path.to_owned());
     // The response is read even if the caller has given up, because repeatedly canceling requests would close the
     // connection (`max_local_error_reset_streams` in h2).
-    let answer = tokio::spawn(async move { link.ask(&path, request, limit).await });
+    let response = tokio::spawn(async move { link.call(&path, request, limit).await });
     tokio::select! {
-        answer = answer => answer.ok()?.inspect_err(|e| tracing::debug!("{e}")).ok(),
+        response = response => response.ok()?.inspect_err(|e| tracing::debug!("{e}")).ok(),
         _ = metrics.wait_for(|now| is_other(now.current_leader)) => None,
     }
 }
@@ -228,8 +228,8 @@ pub(crate) async fn applied(local: &Member, index: u64, limit: Duration) -> bool
 /// Waits until this member has applied the log up to `index`. Returns false if the log is closed.
 pub(crate) async fn wait_applied_to(local: &Member, index: u64) -> bool {
     let mut metrics = local.raft.metrics();
-    let come = metrics.wait_for(|now| now.last_applied.map_or(0, |id| id.index) >= index);
-    come.await.is_ok()
+    let reached = metrics.wait_for(|now| now.last_applied.map_or(0, |id| id.index) >= index);
+    reached.await.is_ok()
 }
 
 /// Sends the pack to the other members. Returns when a quorum has it on disk.
@@ -251,7 +251,7 @@ async fn send_pack(local: &Member, pack: &str) -> Result<(), Error> {
     let mut have = 0;
     while 2 * have <= voters {
         match storing.join_next().await {
-            None => return Err(no_majority(false)),
+            None => return Err(no_quorum(false)),
             Some(Ok((votes, Ok(())))) => have += votes as usize,
             Some(Ok((_, Err(error)))) => log_failure(&error),
             Some(Err(_)) => {}
@@ -267,7 +267,7 @@ fn log_failure(error: &PeerError) {
 }
 
 /// `is_sent` is whether the change may have reached another member. Scripts match the words "may or may not".
-fn no_majority(is_sent: bool) -> Error {
+fn no_quorum(is_sent: bool) -> Error {
     let (error, outcome): (fn(String) -> Error, _) = match is_sent {
         true => (
             Error::OutcomeUnknown,

@@ -21,9 +21,9 @@ use crate::state_machine::machine::StateMachine;
 use crate::transport::{COMPARE, LinkPurpose};
 
 /// Timeout for comparing one repository.
-pub const COMPARE_TIME: Duration = Duration::from_secs(60);
+pub const COMPARE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long repairs may delay startup.
-const START_TIME: Duration = Duration::from_secs(5);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delays before a failed repair is retried.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 /// A repository with suspected damage is checked at most this often.
@@ -50,7 +50,7 @@ impl Repairer {
     /// Repairs repositories that match no state in the log. Gives up after a few seconds, and the remaining repairs
     /// run while clients are served.
     pub async fn repair_before_serving(&self) {
-        let _ = timeout(START_TIME, self.repair_displaced()).await;
+        let _ = timeout(STARTUP_TIMEOUT, self.repair_diverged()).await;
     }
 
     /// Checks all repositories at startup and on request, and retries failed repairs. `has_caught_up` completes once
@@ -59,7 +59,7 @@ impl Repairer {
         let mut has_caught_up = pin!(has_caught_up);
         let mut backoff = RETRY;
         while timeout(backoff.next_delay(), &mut has_caught_up).await.is_err() {
-            self.repair_displaced().await;
+            self.repair_diverged().await;
         }
         loop {
             let mut are_intact = true;
@@ -103,11 +103,11 @@ impl Repairer {
     /// # Errors
     /// If the repository has damage that cannot be repaired.
     pub async fn compare(&self, name: &str) -> Result<(), Error> {
-        let late = |_| {
+        let timed_out = |_| {
             let text = "timed out waiting for a change to be applied; see that server's log";
             Err(Error::Corrupt(text.into()))
         };
-        timeout(COMPARE_TIME, self.check_and_repair(name)).await.unwrap_or_else(late)?;
+        timeout(COMPARE_TIMEOUT, self.check_and_repair(name)).await.unwrap_or_else(timed_out)?;
         let (store, name) = (self.machine.store.clone(), name.to_owned());
         let checked = task::spawn_blocking(move || repair::check(&*store.get(&name)?)).await;
         checked.map_err(io::Error::other)?
@@ -118,11 +118,11 @@ impl Repairer {
         self.failures.lock().len()
     }
 
-    async fn repair_displaced(&self) {
+    async fn repair_diverged(&self) {
         for name in self.names() {
             let (machine, worker) = (self.machine.clone(), name.clone());
-            let is_displaced = task::spawn_blocking(move || machine.is_displaced(&worker)).await;
-            if is_displaced.unwrap_or(true) {
+            let has_diverged = task::spawn_blocking(move || machine.has_diverged(&worker)).await;
+            if has_diverged.unwrap_or(true) {
                 let _lock = self.machine.apply_lock.lock().await;
                 self.log_failure(&name, self.machine.repair(&name).await);
             }
@@ -147,7 +147,7 @@ impl Repairer {
         }
         let _lock = self.machine.apply_lock.lock().await;
         let (machine, worker) = (self.machine.clone(), name.to_owned());
-        let is_ahead = move || machine.differs_from_log(&worker) && !machine.is_displaced(&worker);
+        let is_ahead = move || machine.differs_from_log(&worker) && !machine.has_diverged(&worker);
         // This happens after a restart, until a leader is elected. A repair would undo what readers have seen.
         if task::spawn_blocking(is_ahead).await.unwrap_or(false) {
             return Ok(());
@@ -190,7 +190,7 @@ impl StateMachine {
 
     /// Whether a repository is unreadable or matches no state in the log. A server that was killed may have applied
     /// entries beyond its last checkpoint. Blocks.
-    fn is_displaced(&self, name: &str) -> bool {
+    fn has_diverged(&self, name: &str) -> bool {
         if !self.differs_from_log(name) {
             return false;
         }
@@ -223,24 +223,24 @@ impl StateMachine {
 /// [`Error::Corrupt`], listing the members where that failed and why.
 pub async fn compare_on_all_members(local: &Member, name: &str) -> Result<(), Error> {
     let request = serde_json::to_vec(name).map_err(io::Error::other)?;
-    let mut faults = Vec::new();
+    let mut errors = Vec::new();
     for (member, _) in local.members().into_values() {
         let compared = match member.key == local.key {
             true => local.repairer.compare(name).await.map_err(|error| error.to_string()),
             false => compare_at(local, &member, request.clone()).await,
         };
-        faults.extend(compared.err().map(|error| format!("{}: {error}", member.name)));
+        errors.extend(compared.err().map(|error| format!("{}: {error}", member.name)));
     }
-    match faults.is_empty() {
+    match errors.is_empty() {
         true => Ok(()),
-        false => Err(Error::Corrupt(faults.join("; "))),
+        false => Err(Error::Corrupt(errors.join("; "))),
     }
 }
 
 async fn compare_at(local: &Member, member: &MemberInfo, request: Vec<u8>) -> Result<(), String> {
     let link = local.machine.peers.link(member, LinkPurpose::Control);
-    let answer = link.ask(COMPARE, request, COMPARE_TIME).await.map_err(|e| e.to_string())?;
-    serde_json::from_slice(&answer).map_err(|e| e.to_string())?
+    let response = link.call(COMPARE, request, COMPARE_TIMEOUT).await.map_err(|e| e.to_string())?;
+    serde_json::from_slice(&response).map_err(|e| e.to_string())?
 }
 
 #[cfg(test)]

@@ -86,24 +86,24 @@ impl StateMachine {
 
     /// Fetches the objects missing for these references. Returns the member that supplied them, if any were missing.
     async fn fetch_missing(&self, name: &str, refs: &[Ref]) -> Result<Option<String>, Error> {
-        let mut why = match self.missing_history(name, refs).await? {
+        let mut reason = match self.missing_history(name, refs).await? {
             None => return Ok(None),
             Some(missing) => missing,
         };
         let members = self.state.members();
         for member in self.peers.others(&members) {
             match self.peers.fetch_all(member, &self.store, name, refs).await {
-                Err(error) => why = format!("{why}; {}: {error}", member.name),
+                Err(error) => reason = format!("{reason}; {}: {error}", member.name),
                 Ok(()) => match self.missing_history(name, refs).await? {
                     None => return Ok(Some(member.name.clone())),
                     Some(missing) => {
-                        why = format!("{why}; after fetching from {}: {missing}", member.name)
+                        reason = format!("{reason}; after fetching from {}: {missing}", member.name)
                     }
                 },
             }
         }
         Err(Error::Corrupt(format!(
-            "cannot fetch the missing objects of subcluster {name} from any member ({why}); retrying; start \
+            "cannot fetch the missing objects of subcluster {name} from any member ({reason}); retrying; start \
              the other members, or restore the repository's objects/pack directory from a backup"
         )))
     }

@@ -19,16 +19,16 @@ impl Repairer {
     /// Checks each repository once a day. A standalone server has no copy to repair from, and only reports damage.
     pub async fn scrub_loop(&self, is_standalone: impl Fn() -> bool) {
         loop {
-            let began = Instant::now();
+            let started = Instant::now();
             sleep(INTERVAL).await;
             self.scrub_once(&is_standalone).await;
-            tracing::debug!("scrub cycle finished after {:?}", began.elapsed());
+            tracing::debug!("scrub cycle finished after {:?}", started.elapsed());
         }
     }
 
     pub(super) async fn scrub_once(&self, is_standalone: impl Fn() -> bool) {
         for name in self.names() {
-            let began = Instant::now();
+            let started = Instant::now();
             let is_intact = match is_standalone() {
                 true => self.check_only(&name).await,
                 false => self.check_and_log(&name).await,
@@ -36,7 +36,7 @@ impl Repairer {
             if !is_intact {
                 self.request_check();
             }
-            sleep(began.elapsed() * PAUSE_FACTOR).await;
+            sleep(started.elapsed() * PAUSE_FACTOR).await;
         }
     }
 
@@ -73,7 +73,7 @@ mod tests {
     use openraft::testing::StoreBuilder;
 
     use super::*;
-    use crate::tests::decided_twice::{commits, moves, outcomes};
+    use crate::tests::idempotency::{commits, moves, outcomes};
     use crate::tests::openraft_suite::Builder;
 
     #[tokio::test]

@@ -51,23 +51,23 @@ impl StateMachine {
         };
         if outcome != Outcome::Applied {
             let result = self.result_of_unapplied(proposal, outcome, attempt).await;
-            return result.unwrap_or_else(|given_up| given_up);
+            return result.unwrap_or_else(|abandoned| abandoned);
         }
         // Readers must not see one repository changed while the pack for another is still being fetched.
         for change in proposal.command.subcluster_changes().iter().skip(1) {
             self.fetch_pack(proposal, change).await;
         }
-        let (mut applied, mut given_up) = (Vec::new(), None);
+        let (mut applied, mut abandoned) = (Vec::new(), None);
         for effect in effects {
-            match self.carry_out(effect, proposal, attempt).await {
+            match self.perform_effect(effect, proposal, attempt).await {
                 Ok(done) => applied.extend(done),
                 Err(result) if attempt.may_abort => return result,
                 // This repository is missing or beyond repair, but the others may already have the change.
-                Err(result) => given_up = Some(result),
+                Err(result) => abandoned = Some(result),
             }
             attempt.may_abort = false;
         }
-        let result = match given_up {
+        let result = match abandoned {
             None => CommandResult::Applied(applied),
             Some(result) if applied.is_empty() => return result,
             Some(_) => CommandResult::Failed,
@@ -112,7 +112,7 @@ impl StateMachine {
     }
 
     /// Returns the result of a repository change. The error is the result of an abandoned command.
-    async fn carry_out(
+    async fn perform_effect(
         &self,
         effect: Effect,
         proposal: &Proposal,

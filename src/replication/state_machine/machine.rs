@@ -28,8 +28,8 @@ use super::state::{AppliedState, SNAPSHOT_VERSION, SnapshotManifest};
 use super::state_store::StateStore;
 use crate::log::{CommittedEntries, LeaderAppend, LogStore};
 use crate::proposal::entry::CommandResult;
+use crate::proposal::fairness::FairnessQueue;
 use crate::proposal::pending::PendingProposals;
-use crate::proposal::turns::MemberTurns;
 use crate::raft::{LogId, MemberInfo, Membership, StorageError, Types};
 use crate::transport::Peers;
 
@@ -48,7 +48,7 @@ pub(crate) struct StateMachine {
     pub(crate) state: Arc<StateStore>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) pending: Arc<PendingProposals>,
-    pub(crate) turns: Arc<MemberTurns>,
+    pub(crate) fairness: Arc<FairnessQueue>,
     pub(crate) leader_append: Arc<LeaderAppend>,
     pub(crate) committed: CommittedEntries,
     /// Held while an entry is applied, and while a repository is compared with the state.
@@ -72,7 +72,7 @@ impl StateMachine {
             state,
             peers,
             pending: Arc::default(),
-            turns: Arc::default(),
+            fairness: Arc::default(),
             leader_append: log.leader_append.clone(),
             committed: log.committed(),
             apply_lock: Arc::default(),
@@ -170,7 +170,7 @@ impl RaftStateMachine<Types> for StateMachine {
                     let (is_replay, next) = (self.state.may_be_applied(&log_id), &mut state.state);
                     result = self.apply_entry(next, log_id.index, &proposal, is_replay).await;
                     if !is_replay {
-                        self.turns.note(&proposal.command, &result);
+                        self.fairness.note(&proposal.command, &result);
                     }
                 }
             }
@@ -182,7 +182,7 @@ impl RaftStateMachine<Types> for StateMachine {
             if is_due || self.state.unsaved_entries() >= MAX_UNSAVED {
                 self.checkpoint().await.map_err(write_error)?;
             }
-            self.state.must_be_synced().map_err(write_error)?;
+            self.state.check_sync_failure().map_err(write_error)?;
             results.push(result);
         }
         Ok(results)
@@ -204,10 +204,10 @@ impl RaftStateMachine<Types> for StateMachine {
         snapshot: Box<SnapshotManifest>,
     ) -> Result<(), StorageError> {
         let (this, meta) = (self.clone(), meta.clone());
-        let begun = std::time::Instant::now();
+        let started = std::time::Instant::now();
         let installed = task::spawn_blocking(move || this.install(meta, snapshot.state)).await;
         installed.map_err(io::Error::other).flatten().map_err(write_error)?;
-        METRICS.snapshot_install.observe(begun.elapsed().as_secs_f64());
+        METRICS.snapshot_install.observe(started.elapsed().as_secs_f64());
         self.has_snapshot = true;
         Ok(())
     }

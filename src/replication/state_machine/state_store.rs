@@ -13,11 +13,11 @@ use tokio::sync::{Notify, watch};
 
 use super::member_directory::AnnouncedMembers;
 use super::state::AppliedState;
-use crate::log::{Database, Row, fact};
+use crate::log::{Database, Row, metadata_row};
 use crate::raft::{LogId, MemberInfo, Types};
 
 /// The metadata key for the names in the original's password file.
-const OLD_NAMES: &str = "old-names";
+const HTDIGEST_NAMES: &str = "old-names";
 
 /// The replicated state, its watchers, and related state that is local to this member.
 pub(crate) struct StateStore {
@@ -36,13 +36,13 @@ pub(crate) struct StateStore {
     /// The index of the last entry whose effects are durable.
     saved_index: AtomicU64,
     /// Whether syncing the repositories has ever failed.
-    unsyncable: AtomicBool,
+    has_sync_failed: AtomicBool,
     /// Notified when an entry has been applied.
     advanced: Notify,
     accounts_changed: watch::Sender<()>,
     node_keys_changed: watch::Sender<()>,
     /// See [`ecconfigd_accounts::ClusterAccounts`].
-    old_names: ArcSwap<BTreeSet<String>>,
+    htdigest_names: ArcSwap<BTreeSet<String>>,
     /// Triggers an immediate retry of an entry that could not be applied.
     pub(crate) retry_now: Notify,
 }
@@ -76,7 +76,7 @@ impl StateStore {
             unsaved: Mutex::default(),
             saving: Mutex::default(),
             saved_index: state.applied.map_or(0, |id| id.index).into(),
-            unsyncable: AtomicBool::default(),
+            has_sync_failed: AtomicBool::default(),
             advanced: Notify::default(),
             now: ArcSwap::new(state),
             id,
@@ -86,7 +86,7 @@ impl StateStore {
             stuck: AtomicBool::default(),
             accounts_changed: watch::Sender::default(),
             node_keys_changed: watch::Sender::default(),
-            old_names: ArcSwap::default(),
+            htdigest_names: ArcSwap::default(),
             retry_now: Notify::default(),
         }
     }
@@ -140,14 +140,14 @@ impl StateStore {
     /// # Errors
     /// If `sync` fails, or has failed before: a second attempt would succeed even though data was lost (fsync(2)).
     pub(super) fn save(&self, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        let _one_at_a_time = self.saving.lock();
-        self.must_be_synced()?;
+        let _guard = self.saving.lock();
+        self.check_sync_failure()?;
         let (rows, index) = {
             let mut unsaved = self.unsaved.lock();
             let applied = self.now.load().applied.map_or(0, |id| id.index);
             (std::mem::take(&mut *unsaved), applied)
         };
-        sync().inspect_err(|_| self.unsyncable.store(true, Ordering::Relaxed))?;
+        sync().inspect_err(|_| self.has_sync_failed.store(true, Ordering::Relaxed))?;
         let rows: Vec<Row> = rows.into_values().collect();
         if !rows.is_empty() {
             self.database.put(&rows);
@@ -156,8 +156,8 @@ impl StateStore {
         Ok(())
     }
 
-    pub(super) fn must_be_synced(&self) -> io::Result<()> {
-        match self.unsyncable.load(Ordering::Relaxed) {
+    pub(super) fn check_sync_failure(&self) -> io::Result<()> {
+        match self.has_sync_failed.load(Ordering::Relaxed) {
             false => Ok(()),
             true => Err(io::Error::other(
                 "an earlier fsync of a repository failed, so written data may be lost",
@@ -183,7 +183,7 @@ impl StateStore {
     /// # Errors
     /// If a row cannot be serialized.
     pub(crate) fn put(&self, mut state: AppliedState) -> io::Result<()> {
-        let _one_at_a_time = self.saving.lock();
+        let _guard = self.saving.lock();
         let before = self.now();
         state.state.supersede(before.state.clone());
         // The unsaved rows are superseded too.
@@ -231,8 +231,8 @@ impl StateStore {
     }
 
     /// See [`ecconfigd_accounts::ClusterAccounts`].
-    pub(crate) fn old_names(&self) -> BTreeSet<String> {
-        (**self.old_names.load()).clone()
+    pub(crate) fn htdigest_names(&self) -> BTreeSet<String> {
+        (**self.htdigest_names.load()).clone()
     }
 
     /// Records the names that were in the original's password file when this server became a member, minus any that
@@ -240,14 +240,14 @@ impl StateStore {
     ///
     /// # Errors
     /// If the stored names cannot be deserialized.
-    pub(crate) fn store_old_names(&self, in_file: BTreeSet<String>) -> io::Result<()> {
-        let known: Option<BTreeSet<String>> = self.database.get(OLD_NAMES)?;
+    pub(crate) fn store_htdigest_names(&self, in_file: BTreeSet<String>) -> io::Result<()> {
+        let known: Option<BTreeSet<String>> = self.database.get(HTDIGEST_NAMES)?;
         let mut names = known.clone().unwrap_or(in_file);
         names.retain(|name| !self.now.load().accounts.contains_key(name));
         if known.as_ref() != Some(&names) {
-            self.database.put(&[fact(OLD_NAMES, &names)?]);
+            self.database.put(&[metadata_row(HTDIGEST_NAMES, &names)?]);
         }
-        self.old_names.store(Arc::new(names));
+        self.htdigest_names.store(Arc::new(names));
         Ok(())
     }
 
@@ -290,7 +290,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::tests::decided_twice::command;
+    use crate::tests::idempotency::command;
 
     fn of_subcluster(change: Operation) -> Command {
         command("default", change)
@@ -302,9 +302,9 @@ mod tests {
         RefTransaction { updates: vec![update], ..Default::default() }
     }
 
-    fn account(name: &str, is_there: bool) -> Command {
+    fn account(name: &str, exists: bool) -> Command {
         let record = || StoredAccount { role: Role::Reader, hash: String::new() };
-        let (from, account) = ((!is_there).then(record), is_there.then(record));
+        let (from, account) = ((!exists).then(record), exists.then(record));
         Command::ChangeAccount(AccountChange { name: name.into(), from, account })
     }
 

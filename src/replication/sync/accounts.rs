@@ -15,15 +15,15 @@ use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::state_machine::AppliedState;
 
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The cluster's accounts with the pending local changes applied; `None` until they have been received. Blocks.
-pub(crate) fn of_cluster(local: &Member) -> Option<ClusterAccounts> {
+pub(crate) fn cluster_accounts(local: &Member) -> Option<ClusterAccounts> {
     let state = local.machine.state.now();
-    let noted = local.machine.accounts.pending_changes().unwrap_or_default();
+    let pending = local.machine.accounts.pending_changes().unwrap_or_default();
     (!state.accounts.is_empty()).then(|| ClusterAccounts {
-        accounts: with_local_changes(&state, &noted),
-        htdigest_names: local.machine.state.old_names(),
+        accounts: with_local_changes(&state, &pending),
+        htdigest_names: local.machine.state.htdigest_names(),
     })
 }
 
@@ -46,7 +46,7 @@ pub(crate) async fn sync_loop(local: Arc<Member>) {
             Err(_) => {}
         }
         match has_failed {
-            true => sleep(PAUSE).await,
+            true => sleep(RETRY_INTERVAL).await,
             false => tokio::select! {
                 _ = changed_here.changed() => {}
                 _ = moved.changed() => {}
@@ -63,27 +63,28 @@ async fn sync_once(local: &Member, copied: &mut Option<StoredAccounts>) -> Resul
     let (file, before) = (local.machine.accounts.clone(), copied.take());
     let store = local.machine.state.clone();
     let written = task::spawn_blocking(move || {
-        if let Err(error) = store.store_old_names(Default::default()) {
+        if let Err(error) = store.store_htdigest_names(Default::default()) {
             tracing::warn!(
                 "cannot record the account names from the original's password file: {error}"
             );
         }
         write_copy(&file, &state, before)
     });
-    let (now, noted) = written.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
+    let (now, pending) = written.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
     *copied = Some(now);
-    if noted.is_empty() {
+    if pending.is_empty() {
         return Ok(());
     }
-    for change in noted.iter().filter(|change| !change.is_empty()).cloned() {
+    for change in pending.iter().filter(|change| !change.is_empty()).cloned() {
         submit_change(local, change).await?;
     }
     let (file, state) = (local.machine.accounts.clone(), local.machine.state.now());
     let accounts: StoredAccounts = state.accounts.clone().into();
-    let (unapplied, settled): (Vec<_>, Vec<_>) =
-        noted.into_iter().partition(|noted| !noted.is_empty() && noted.applies_to(&accounts));
+    let (unapplied, settled): (Vec<_>, Vec<_>) = pending
+        .into_iter()
+        .partition(|pending| !pending.is_empty() && pending.applies_to(&accounts));
     let remove = move || {
-        settled.iter().for_each(|noted| warn_if_overridden(noted, &state));
+        settled.iter().for_each(|pending| warn_if_overridden(pending, &state));
         file.lock()?.remove_changes(&settled)
     };
     let removed = task::spawn_blocking(remove).await.map_err(io::Error::other)?;
@@ -107,11 +108,14 @@ pub(super) async fn submit_change(local: &Member, change: AccountChange) -> Resu
 }
 
 /// The cluster's accounts with the pending local changes applied.
-pub(crate) fn with_local_changes(state: &AppliedState, noted: &[AccountChange]) -> StoredAccounts {
+pub(crate) fn with_local_changes(
+    state: &AppliedState,
+    pending: &[AccountChange],
+) -> StoredAccounts {
     let before: StoredAccounts = state.accounts.clone().into();
     let mut accounts = before.clone();
-    let applicable = noted.iter().filter(|noted| noted.applies_to(&before));
-    applicable.for_each(|noted| noted.apply(&mut accounts));
+    let applicable = pending.iter().filter(|pending| pending.applies_to(&before));
+    applicable.for_each(|pending| pending.apply(&mut accounts));
     accounts
 }
 
@@ -123,15 +127,15 @@ fn write_copy(
     before: Option<StoredAccounts>,
 ) -> Result<(StoredAccounts, Vec<AccountChange>), accounts::Error> {
     let locked = file.lock()?;
-    let noted = file.pending_changes()?;
-    let now = with_local_changes(state, &noted);
+    let pending = file.pending_changes()?;
+    let now = with_local_changes(state, &pending);
     let here = file.read();
     if here.as_ref().ok() != Some(&now) {
         // Expected: the file is unchanged, or was changed only by `passwd`, while the log advanced.
         let is_expected = |here: &StoredAccounts| {
             let Some(mut expected) = before else { return false };
             let is_unchanged = *here == expected;
-            noted.iter().for_each(|noted| noted.apply(&mut expected));
+            pending.iter().for_each(|pending| pending.apply(&mut expected));
             is_unchanged || *here == expected
         };
         let path = file.path().display();
@@ -147,12 +151,12 @@ fn write_copy(
         }
         locked.write(&now)?;
     }
-    Ok((now, noted))
+    Ok((now, pending))
 }
 
-fn warn_if_overridden(noted: &AccountChange, state: &AppliedState) {
-    let name = &noted.name;
-    if state.accounts.get(name) != noted.account.as_ref() {
+fn warn_if_overridden(pending: &AccountChange, state: &AppliedState) {
+    let name = &pending.name;
+    if state.accounts.get(name) != pending.account.as_ref() {
         tracing::warn!(
             account = name,
             "discarded the local change to account {name} because another member changed it first; to set \

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::member::Member;
 
-const RETRY_PAUSE: Duration = Duration::from_secs(10);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) async fn copy_loop(local: Arc<Member>) {
     let mut changed = local.machine.state.watch_node_keys();
@@ -28,7 +28,7 @@ pub(crate) async fn copy_loop(local: Arc<Member>) {
                     "cannot write {}, so backups will lack the newest node keys: {error}",
                     local.node_keys_file.display(),
                 );
-                sleep(RETRY_PAUSE).await;
+                sleep(RETRY_INTERVAL).await;
                 continue;
             }
             written = state.node_keys.clone();

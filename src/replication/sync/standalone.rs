@@ -21,8 +21,8 @@ use crate::proposal::entry::Proposal;
 use crate::proposal::submit::wait_applied_to;
 
 /// How long startup waits for the log to be replayed.
-const START_TIME: Duration = Duration::from_secs(5);
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Initializes the log, or replays the changes lost in a crash or power failure and then adopts the manual changes
 /// made while the server was down.
@@ -35,7 +35,7 @@ pub(crate) async fn start(local: &Member) -> io::Result<()> {
         adopt_differences(local).await;
     };
     // After the timeout, the replay continues while clients are served.
-    let _ = timeout(START_TIME, caught_up).await;
+    let _ = timeout(STARTUP_TIMEOUT, caught_up).await;
     Ok(())
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn check_for_manual_changes(
         return Ok(());
     }
     local.runtime.block_on(async {
-        let _ = timeout(START_TIME, adopt_manual_changes(local)).await;
+        let _ = timeout(STARTUP_TIMEOUT, adopt_manual_changes(local)).await;
     });
     Ok(())
 }
@@ -141,7 +141,7 @@ pub(crate) async fn copy_accounts_loop(local: Arc<Member>) {
             Ok(()) => _ = changed_here.changed().await,
             Err(error) => {
                 tracing::debug!("cannot copy the accounts into the replication log: {error}");
-                sleep(RETRY_PAUSE).await;
+                sleep(RETRY_INTERVAL).await;
             }
         }
     }

@@ -6,7 +6,7 @@ use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;
 use openraft::{RaftSnapshotBuilder, Snapshot};
 
-use super::decided_twice::{command, decide};
+use super::idempotency::{apply_commands, command};
 use super::openraft_suite::Builder;
 
 fn create(name: &str) -> Command {
@@ -16,12 +16,12 @@ fn create(name: &str) -> Command {
 #[tokio::test]
 async fn snapshot_removes_subclusters_that_it_does_not_contain() {
     let (_dir, _log, mut leader) = Builder.build().await.unwrap();
-    decide(&mut leader, [create("east")].into_iter()).await;
+    apply_commands(&mut leader, [create("east")].into_iter()).await;
     let mut builder = leader.get_snapshot_builder().await;
     let Snapshot { meta, snapshot } = builder.build_snapshot().await.unwrap();
 
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
-    decide(&mut machine, [create("east"), create("west")].into_iter()).await;
+    apply_commands(&mut machine, [create("east"), create("west")].into_iter()).await;
     // This repository is not in the log.
     git2::Repository::init_bare(machine.store.dir().join("own")).unwrap();
     machine.store.rescan().unwrap();
@@ -36,12 +36,12 @@ async fn snapshot_removes_subclusters_that_it_does_not_contain() {
 async fn subcluster_damaged_right_after_its_creation_is_recreated() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let before = machine.state.now();
-    decide(&mut machine, [create("west")].into_iter()).await;
+    apply_commands(&mut machine, [create("west")].into_iter()).await;
     std::fs::write(machine.store.dir().join("west/packed-refs"), "damaged").unwrap();
     machine.store.rescan().unwrap();
     machine.store.reopen("west");
     machine.state = machine.state.restarted(before, u64::MAX).into();
-    decide(&mut machine, [create("west")].into_iter()).await;
+    apply_commands(&mut machine, [create("west")].into_iter()).await;
     assert!(machine.store.get("west").is_ok());
     assert!(!machine.store.dir().join("west/packed-refs").exists());
 }

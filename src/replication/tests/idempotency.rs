@@ -24,7 +24,7 @@ pub(crate) async fn outcomes(
     machine: &mut StateMachine,
     changes: &[repository::Operation],
 ) -> Vec<CommandResult> {
-    decide(machine, changes.iter().map(|change| command("default", change.clone()))).await
+    apply_commands(machine, changes.iter().map(|change| command("default", change.clone()))).await
 }
 
 /// A change to a subcluster, submitted by `m0`.
@@ -41,7 +41,7 @@ fn stale() -> CommandResult {
     })
 }
 
-pub(super) async fn decide(
+pub(super) async fn apply_commands(
     machine: &mut StateMachine,
     changes: impl Iterator<Item = Command>,
 ) -> Vec<CommandResult> {
@@ -107,11 +107,11 @@ async fn resubmitted_change_does_not_undo_later_commits() {
 async fn second_of_two_concurrent_rollout_updates_is_rejected() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
-    let decides = |attempt| {
+    let update = |attempt| {
         let target = Target { commit: Id::ZERO, revision: attempt };
         repository::Operation::UpdateRollouts(Rollouts::default().all_at(Some(target)))
     };
-    let log = [repository::Operation::Create(none.clone()), decides(1), decides(2), decides(1)];
+    let log = [repository::Operation::Create(none.clone()), update(1), update(2), update(1)];
     let outcomes = outcomes(&mut machine, &log).await;
     assert_eq!(outcomes[2], CommandResult::Rejected(Rejection::StaleRollouts("default".into())));
     assert!(matches!(outcomes[3], CommandResult::Applied(_)), "a retry succeeds");
@@ -150,13 +150,13 @@ async fn resubmitted_password_change_does_not_undo_a_later_one() {
     };
     let log =
         [change(&None, &old), change(&old, &mine), change(&mine, &newer), change(&old, &mine)];
-    decide(&mut machine, log.into_iter()).await;
+    apply_commands(&mut machine, log.into_iter()).await;
     assert_eq!(machine.state.now().accounts.get("jane").cloned(), newer);
 }
 
 /// Applies the changes, simulates a restart, and replays the last `again` of them. Returns their results and the
 /// state of the repository, both before and after the restart.
-async fn made_again(
+async fn apply_and_replay(
     machine: &mut StateMachine,
     changes: &[repository::Operation],
     again: usize,
@@ -175,7 +175,7 @@ async fn made_again(
     results.try_into().unwrap()
 }
 
-fn without_was_so(outcomes: &[CommandResult]) -> Vec<CommandResult> {
+fn ignoring_unchanged(outcomes: &[CommandResult]) -> Vec<CommandResult> {
     let normalize = |outcome: &CommandResult| match outcome {
         CommandResult::Applied(applied) => CommandResult::Applied(
             applied.iter().map(|it| Applied { unchanged: false, ..*it }).collect(),
@@ -194,17 +194,17 @@ async fn replay_gives_the_same_results_despite_later_overrides() {
         let none = RefTransaction::default();
         outcomes(&mut machine, &[repository::Operation::Create(none)]).await;
         let [first, second, third, _] = commits(&machine.store);
-        let (made, refused) = (moves(first, second), moves(second, third));
-        let log = [moves(Id::ZERO, first), made, start.clone(), refused.clone()];
-        let [before, after] = made_again(&mut machine, &log, 3).await;
+        let (accepted, rejected) = (moves(first, second), moves(second, third));
+        let log = [moves(Id::ZERO, first), accepted, start.clone(), rejected.clone()];
+        let [before, after] = apply_and_replay(&mut machine, &log, 3).await;
         assert!(matches!(before.0[..], [CommandResult::Applied(_), _, CommandResult::Rejected(_)]));
-        assert_eq!(without_was_so(&before.0), without_was_so(&after.0), "{start:?}");
+        assert_eq!(ignoring_unchanged(&before.0), ignoring_unchanged(&after.0), "{start:?}");
         assert_eq!((before.1, before.2), (after.1, after.2), "{start:?}");
 
         // The replay rejects the change again, even though the override has since been lifted.
-        let [before, after] = made_again(&mut machine, &[refused, end], 2).await;
+        let [before, after] = apply_and_replay(&mut machine, &[rejected, end], 2).await;
         assert!(matches!(before.0[..], [CommandResult::Rejected(_), _]));
-        assert_eq!(without_was_so(&before.0), without_was_so(&after.0), "{start:?}");
+        assert_eq!(ignoring_unchanged(&before.0), ignoring_unchanged(&after.0), "{start:?}");
         assert_eq!((before.1, before.2), (after.1, after.2), "{start:?}");
     }
 }

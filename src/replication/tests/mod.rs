@@ -1,7 +1,7 @@
 //! Tests that span several modules.
 
-pub(super) mod decided_twice;
 mod deleted_subclusters;
 mod formats;
+pub(super) mod idempotency;
 pub(super) mod openraft_suite;
 mod several_subclusters;

@@ -17,7 +17,7 @@ use git2::{Buf, Repository, Signature};
 use tokio::runtime::Runtime;
 use tokio_rustls::TlsAcceptor;
 
-use crate::{Log, Setting};
+use crate::{Log, LogConfig};
 
 const BOTH: [&str; 2] = ["global", "west"];
 
@@ -54,17 +54,17 @@ impl Server {
             .for_each(|it| fs::create_dir_all(it).unwrap());
         let store = Arc::new(Store::open(layout.repositories()).unwrap());
         let runtime = Runtime::new().unwrap();
-        let setting = Setting {
+        let config = LogConfig {
             layout,
             store: store.clone(),
             tls: tls(root),
             runtime: runtime.handle().clone(),
-            only_votes: false,
-            only_follows: false,
+            is_witness: false,
+            is_read_replica: false,
             has_lost_log: false,
             port: Arc::new(AtomicU16::new(0)),
         };
-        Self { log: Arc::new(Log::start(setting, name.into()).unwrap()), store, runtime }
+        Self { log: Arc::new(Log::start(config, name.into()).unwrap()), store, runtime }
     }
 
     /// A standalone server with both subclusters, which are empty.

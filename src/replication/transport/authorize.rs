@@ -10,17 +10,17 @@ use serde::de::DeserializeOwned;
 
 use super::server::ErrorResponse;
 use super::wire::{
-    ADMITTED, ANNOUNCE, APPEND, AUDIT, IMPORT, MAX_QUESTION, MEMBERS, NODE_KEY, OF_FORMAT_1,
-    REVOKE, SNAPSHOT, TRY_ADDRESS, VOTE,
+    ADMITTED, ANNOUNCE, APPEND, AUDIT, FORMAT_1_PATHS, IMPORT, MAX_REQUEST_BYTES, MEMBERS,
+    NODE_KEY, REVOKE, SNAPSHOT, TRY_ADDRESS, VOTE,
 };
 use crate::membership::{KeyRight, KeyRights};
 
 /// Requests addressed to a specific log, whose ID follows the path.
-const TO_LOG: [&str; 3] = [APPEND, VOTE, SNAPSHOT];
+const LOG_PATHS: [&str; 3] = [APPEND, VOTE, SNAPSHOT];
 /// Requests that local subcommands may make.
-const OF_COMMANDS: [&str; 7] = [AUDIT, IMPORT, MEMBERS, ADMITTED, REVOKE, TRY_ADDRESS, NODE_KEY];
+const LOCAL_PATHS: [&str; 7] = [AUDIT, IMPORT, MEMBERS, ADMITTED, REVOKE, TRY_ADDRESS, NODE_KEY];
 /// Requests that only local subcommands may make, not other members.
-const OF_COMMANDS_ONLY: [&str; 4] = [IMPORT, REVOKE, TRY_ADDRESS, NODE_KEY];
+const LOCAL_ONLY_PATHS: [&str; 4] = [IMPORT, REVOKE, TRY_ADDRESS, NODE_KEY];
 
 pub struct AuthorizedRequest<'a> {
     access: &'a KeyRights,
@@ -41,11 +41,11 @@ impl<'a> AuthorizedRequest<'a> {
         request: &Request<Incoming>,
     ) -> Result<Self, ErrorResponse> {
         let path = request.uri().path();
-        let is_outdated = path.split('/').nth(1).is_some_and(|it| OF_FORMAT_1.contains(&it));
+        let is_outdated = path.split('/').nth(1).is_some_and(|it| FORMAT_1_PATHS.contains(&it));
         if is_outdated && access.right(&key) != KeyRight::Nothing {
             return Err(reject_outdated(key));
         }
-        let to_log = path.rsplit_once('/').filter(|(path, _)| TO_LOG.contains(path));
+        let to_log = path.rsplit_once('/').filter(|(path, _)| LOG_PATHS.contains(path));
         let path = to_log.map_or(path, |(path, _)| path).to_owned();
         let authorized = Self { access, key, path };
         authorized.check()?;
@@ -62,7 +62,7 @@ impl<'a> AuthorizedRequest<'a> {
         &self,
         request: Request<Incoming>,
     ) -> Result<T, ErrorResponse> {
-        let body = Limited::new(request.into_body(), MAX_QUESTION).collect().await;
+        let body = Limited::new(request.into_body(), MAX_REQUEST_BYTES).collect().await;
         let body = body.map_err(|e| (StatusCode::BAD_REQUEST, e.to_string()))?;
         self.check()?;
         serde_json::from_slice(&body.to_bytes())
@@ -76,7 +76,7 @@ impl<'a> AuthorizedRequest<'a> {
             return Ok(());
         }
         // The key may belong to a leader that this server does not know yet.
-        access.refused();
+        access.record_rejection();
         Err((
             StatusCode::FORBIDDEN,
             "the client's key does not belong to a member of this cluster".into(),
@@ -97,8 +97,8 @@ fn reject_outdated(key: KeyId) -> ErrorResponse {
 
 fn may_request(right: KeyRight, is_own: bool, path: &str) -> bool {
     match right {
-        KeyRight::Member => is_own || !OF_COMMANDS_ONLY.contains(&path),
-        KeyRight::Command => OF_COMMANDS.contains(&path),
+        KeyRight::Member => is_own || !LOCAL_ONLY_PATHS.contains(&path),
+        KeyRight::Command => LOCAL_PATHS.contains(&path),
         KeyRight::Announce => path == ANNOUNCE,
         KeyRight::Nothing => false,
     }

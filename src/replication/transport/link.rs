@@ -22,16 +22,16 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::body;
-use super::wire::{MAX_ANSWER, MemberBody, PORT};
+use super::wire::{MAX_RESPONSE_BYTES, MemberBody, PORT};
 use crate::membership::Addresses;
 use crate::raft::MemberInfo;
 
-const CONNECT_TIME: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// A timeout replaces the connection only if nothing was received for this long. Otherwise the member's disk may be
 /// slow, and a new connection would not help.
 pub const SUSPECT_AFTER: Duration = Duration::from_secs(1);
 /// The interval and the timeout of HTTP/2 pings.
-const KEEP_ALIVE_TIME: Duration = Duration::from_secs(5);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why a request to a member failed.
 #[derive(Debug, thiserror::Error)]
@@ -40,9 +40,9 @@ pub enum PeerError {
     #[error("cannot reach {0}: {1}")]
     Unreachable(String, io::Error),
     #[error("request to {0} timed out")]
-    TooLate(String),
+    Timeout(String),
     #[error("{member} responded with {status}: {text}")]
-    Refused { member: String, status: StatusCode, text: String },
+    Rejected { member: String, status: StatusCode, text: String },
 }
 
 /// The connection to one member.
@@ -73,30 +73,30 @@ impl PeerLink {
     ///
     /// # Errors
     /// If the member is unreachable, rejects the request, or does not respond within `limit`.
-    pub async fn ask(
+    pub async fn call(
         &self,
         path: &str,
         request: Vec<u8>,
         limit: Duration,
     ) -> Result<Bytes, PeerError> {
         let (name, bytes) = (&self.0.member.name, request.len());
-        let answered = async {
+        let exchange = async {
             let response = self.send(Method::POST, path, body::bytes(request)).await?;
-            let body = Limited::new(response.into_body(), MAX_ANSWER).collect().await;
+            let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
             let body = body.map_err(|e| self.0.unreachable(io::Error::other(e)))?;
             Ok(body.to_bytes())
         };
-        match timeout(limit, answered).await {
-            Ok(answer) => {
-                tracing::trace!("{path} to {name}, {bytes} bytes: {}", summary(&answer));
-                answer
+        match timeout(limit, exchange).await {
+            Ok(response) => {
+                tracing::trace!("{path} to {name}, {bytes} bytes: {}", summary(&response));
+                response
             }
             Err(_) => {
                 // The next request gets a new connection.
                 if self.0.is_silent() {
-                    self.0.forget_connection();
+                    self.0.drop_connection();
                 }
-                Err(PeerError::TooLate(self.0.member.name.clone()))
+                Err(PeerError::Timeout(self.0.member.name.clone()))
             }
         }
     }
@@ -123,10 +123,10 @@ impl PeerLink {
         if status.is_success() {
             return Ok(response);
         }
-        let text = Limited::new(response.into_body(), MAX_ANSWER).collect().await;
+        let text = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
         let text = text.map(|text| text.to_bytes()).unwrap_or_default();
         let text = String::from_utf8_lossy(&text).into_owned();
-        Err(PeerError::Refused { member: link.member.name.clone(), status, text })
+        Err(PeerError::Rejected { member: link.member.name.clone(), status, text })
     }
 
     /// The open connection, or a new one. Connecting continues even if this request is canceled, because on a slow
@@ -148,7 +148,7 @@ impl SharedLink {
     }
 
     /// Makes the next request reconnect, unless a connection attempt is in progress.
-    fn forget_connection(&self) {
+    fn drop_connection(&self) {
         if let Ok(mut connection) = self.connection.try_lock() {
             connection.take();
         }
@@ -160,7 +160,7 @@ impl SharedLink {
         if let Some(connection) = current.as_ref().filter(|connection| !connection.is_closed()) {
             return Ok(connection.clone());
         }
-        let result = timeout(CONNECT_TIME, self.connect()).await;
+        let result = timeout(CONNECT_TIMEOUT, self.connect()).await;
         let timed_out = |_| io::Error::from(io::ErrorKind::TimedOut);
         let connection = result.map_err(timed_out).flatten().map_err(|e| self.unreachable(e))?;
         self.note_heard();
@@ -171,8 +171,8 @@ impl SharedLink {
         let stream = self.dial_all().await?;
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
-            .keep_alive_interval(KEEP_ALIVE_TIME)
-            .keep_alive_timeout(KEEP_ALIVE_TIME)
+            .keep_alive_interval(KEEP_ALIVE_INTERVAL)
+            .keep_alive_timeout(KEEP_ALIVE_INTERVAL)
             .handshake(TokioIo::new(stream))
             .await
             .map_err(io::Error::other)?;
@@ -198,8 +198,8 @@ impl SharedLink {
             dialing.spawn(async move { (dial(&address, tls).await, address) });
         }
         let mut failed = io::Error::from(io::ErrorKind::NotFound);
-        while let Some(dialled) = dialing.join_next().await {
-            match dialled {
+        while let Some(dialed) = dialing.join_next().await {
+            match dialed {
                 Ok((Ok(stream), address)) => {
                     self.addresses.worked(&self.member.key, &address);
                     return Ok(stream);
@@ -221,8 +221,8 @@ impl SharedLink {
 
     fn unreachable(&self, error: io::Error) -> PeerError {
         let member = self.member.name.clone();
-        match is_refused_by_tls(&error) {
-            true => PeerError::Refused {
+        match is_rejected_by_tls(&error) {
+            true => PeerError::Rejected {
                 member,
                 status: StatusCode::FORBIDDEN,
                 text: "this server's key is not recognized".into(),
@@ -233,15 +233,15 @@ impl SharedLink {
 }
 
 /// Summarizes a response for the trace log.
-fn summary(answer: &Result<Bytes, PeerError>) -> impl fmt::Display {
-    fmt::from_fn(move |f| match answer {
-        Ok(answer) => write!(f, "received {} bytes", answer.len()),
+fn summary(response: &Result<Bytes, PeerError>) -> impl fmt::Display {
+    fmt::from_fn(move |f| match response {
+        Ok(response) => write!(f, "received {} bytes", response.len()),
         Err(error) => write!(f, "{error}"),
     })
 }
 
 /// Whether the peer closed the TLS connection because it rejected this server's certificate.
-fn is_refused_by_tls(error: &io::Error) -> bool {
+fn is_rejected_by_tls(error: &io::Error) -> bool {
     let mut next: Option<&(dyn std::error::Error + 'static)> = Some(error);
     while let Some(error) = next {
         if let Some(rustls::Error::AlertReceived(AlertDescription::AccessDenied)) =

@@ -20,9 +20,9 @@ pub(super) use link::{PeerError, PeerLink};
 pub(super) use peers::{LinkPurpose, Peers};
 pub(super) use rpc::NetworkFactory;
 pub(super) use server::{ErrorResponse, unavailable};
-pub use wire::MAX_ANSWER;
+pub use wire::MAX_RESPONSE_BYTES;
 pub(super) use wire::{
-    ADMITTED, ANNOUNCE, APPEND, AUDIT, COMPARE, FORGET_NODE, FORWARD, HAND_OVER, IMPORT, LEAD,
-    LOG_POSITION, LogPosition, MEMBERS, NODE_KEY, NODE_REPORTS, PROPOSE, Propose, Proposed, READ,
-    REVOKE, ReadIndex, STATUS, TRY_ADDRESS,
+    ADMITTED, ANNOUNCE, APPEND, AUDIT, COMPARE, FORWARD, IMPORT, LEAD, LOG_POSITION, LogPosition,
+    MEMBERS, NODE_KEY, NODE_REPORTS, PROPOSE, Propose, Proposed, READ, REMOVE_NODE, REVOKE,
+    ReadIndex, STATUS, TRANSFER_LEADERSHIP, TRY_ADDRESS,
 };

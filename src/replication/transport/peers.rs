@@ -24,9 +24,9 @@ use crate::membership::Addresses;
 use crate::raft::MemberInfo;
 
 /// Timeout for transferring a pack or a repository's objects.
-const TRANSFER_TIME: Duration = Duration::from_secs(15 * 60);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Timeout for checking whether a member is up.
-const ANSWER_TIME: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What a link is used for: heartbeats must not wait behind packs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -80,9 +80,9 @@ impl Peers {
     /// a server whose key has changed since.
     pub async fn responds(&self, member: &MemberInfo) -> bool {
         let link = PeerLink::new(member.clone(), Arc::default(), self.tls.clone());
-        match link.ask(STATUS, Vec::new(), ANSWER_TIME).await {
+        match link.call(STATUS, Vec::new(), PROBE_TIMEOUT).await {
             // A rejection means that the member is up but does not know this server yet.
-            Ok(_) | Err(PeerError::Refused { .. }) => true,
+            Ok(_) | Err(PeerError::Rejected { .. }) => true,
             Err(_) => false,
         }
     }
@@ -114,14 +114,14 @@ impl Peers {
         let path = format!("{PACKS}{pack}?objects={objects}&length={length}");
         let link = self.link(member, LinkPurpose::Bulk);
         let sent = link.send(Method::PUT, &path, body::file(file));
-        let late = |_| Err(PeerError::TooLate(member.name.clone()));
-        timeout(TRANSFER_TIME, sent).await.unwrap_or_else(late).map(drop)
+        let timed_out = |_| Err(PeerError::Timeout(member.name.clone()));
+        timeout(TRANSFER_TIMEOUT, sent).await.unwrap_or_else(timed_out).map(drop)
     }
 
     /// Fetches a pack from the first of these members that has it. Returns whether any did.
     pub async fn fetch_pack(&self, members: &[MemberInfo], pack: &str, inbox: &Arc<Inbox>) -> bool {
         for member in self.others(members) {
-            let fetched = timeout(TRANSFER_TIME, self.fetch_from(member, pack, inbox)).await;
+            let fetched = timeout(TRANSFER_TIMEOUT, self.fetch_from(member, pack, inbox)).await;
             match fetched {
                 Ok(Ok(())) => return true,
                 Ok(Err(error)) => tracing::debug!("cannot fetch pack {pack}: {error}"),
@@ -171,9 +171,9 @@ impl Peers {
         if wants.is_empty() {
             return Ok(());
         }
-        let asked = MissingObjects { subcluster: wanted.name.clone(), wants, haves };
+        let missing = MissingObjects { subcluster: wanted.name.clone(), wants, haves };
         let (store, name) = (store.clone(), wanted.name.clone());
-        self.get_objects(member, &asked, move |input| repair::import_pack(&store, &name, input))
+        self.get_objects(member, &missing, move |input| repair::import_pack(&store, &name, input))
             .await
     }
 
@@ -187,9 +187,9 @@ impl Peers {
     ) -> io::Result<()> {
         let wants: BTreeSet<Id> = refs.iter().map(|(_, id)| *id).collect();
         let wants = wants.into_iter().collect();
-        let asked = MissingObjects { subcluster: name.to_owned(), wants, haves: Vec::new() };
+        let missing = MissingObjects { subcluster: name.to_owned(), wants, haves: Vec::new() };
         let (store, name) = (store.clone(), name.to_owned());
-        self.get_objects(member, &asked, move |input| {
+        self.get_objects(member, &missing, move |input| {
             repair::import_pack_offline(&store, &name, input)
         })
         .await
@@ -198,17 +198,17 @@ impl Peers {
     async fn get_objects(
         &self,
         member: &MemberInfo,
-        asked: &MissingObjects,
+        missing: &MissingObjects,
         import: impl FnOnce(&mut dyn BufRead) -> Result<(), Error> + Send + 'static,
     ) -> io::Result<()> {
-        let request = serde_json::to_vec(asked)?;
+        let request = serde_json::to_vec(missing)?;
         let link = self.link(member, LinkPurpose::Bulk);
         let fetched = async {
             let response = link.send(Method::POST, OBJECTS, body::bytes(request)).await;
             let body = response.map_err(io::Error::other)?.into_body();
             body::spool_and_read(body, &self.spool_dir, import).await
         };
-        let late = |_| Err(io::Error::from(io::ErrorKind::TimedOut));
-        timeout(TRANSFER_TIME, fetched).await.unwrap_or_else(late)
+        let timed_out = |_| Err(io::Error::from(io::ErrorKind::TimedOut));
+        timeout(TRANSFER_TIMEOUT, fetched).await.unwrap_or_else(timed_out)
     }
 }

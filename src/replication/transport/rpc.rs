@@ -21,8 +21,8 @@ use super::link::PeerError;
 use super::peers::{LinkPurpose, Peers};
 use super::wire::{APPEND, SNAPSHOT, SnapshotSent, VOTE};
 use crate::log::LeaderAppend;
-use crate::raft::{MemberInfo, SNAPSHOT_TIME, Types};
-use crate::raft_runtime::RPC_TIME;
+use crate::raft::{MemberInfo, SNAPSHOT_TIMEOUT_MILLIS, Types};
+use crate::raft_runtime::RPC_TIMEOUT;
 
 /// Creates openraft's connections to members.
 pub struct NetworkFactory {
@@ -48,7 +48,7 @@ impl RaftNetworkFactory<Types> for NetworkFactory {
     }
 }
 
-type Answer<T> = Result<T, RPCError<u64, MemberInfo, RaftError<u64>>>;
+type RpcResult<T> = Result<T, RPCError<u64, MemberInfo, RaftError<u64>>>;
 
 impl PeerNetwork {
     /// Appends the target's log ID, because the server may have started a new log.
@@ -56,19 +56,19 @@ impl PeerNetwork {
         format!("{path}/{}", self.id)
     }
 
-    async fn ask<T: DeserializeOwned>(
+    async fn call<T: DeserializeOwned>(
         &self,
         path: &str,
         request: &impl Serialize,
         limit: Duration,
-    ) -> Answer<T> {
+    ) -> RpcResult<T> {
         let request =
             serde_json::to_vec(request).map_err(|e| RPCError::Network(NetworkError::new(&e)))?;
         let link = self.peers.link(&self.member, LinkPurpose::Control);
-        let answer = link.ask(&self.path_of(path), request, limit).await.map_err(rpc_error)?;
-        let answer: Result<T, RaftError<u64>> = serde_json::from_slice(&answer)
+        let response = link.call(&self.path_of(path), request, limit).await.map_err(rpc_error)?;
+        let response: Result<T, RaftError<u64>> = serde_json::from_slice(&response)
             .map_err(|e| RPCError::Network(NetworkError::new(&e)))?;
-        answer.map_err(|e| RPCError::RemoteError(RemoteError::new(self.id, e)))
+        response.map_err(|e| RPCError::RemoteError(RemoteError::new(self.id, e)))
     }
 }
 
@@ -76,7 +76,7 @@ impl PeerNetwork {
 /// unreachable.
 fn rpc_error<E: std::error::Error>(error: PeerError) -> RPCError<u64, MemberInfo, E> {
     match error {
-        PeerError::TooLate(_) => RPCError::Network(NetworkError::new(&error)),
+        PeerError::Timeout(_) => RPCError::Network(NetworkError::new(&error)),
         _ => RPCError::Unreachable(Unreachable::new(&error)),
     }
 }
@@ -86,27 +86,27 @@ impl RaftNetwork<Types> for PeerNetwork {
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Answer<AppendEntriesResponse<u64>> {
+    ) -> RpcResult<AppendEntriesResponse<u64>> {
         if let Some(committed) = request.leader_commit {
             // An entry must be on the leader's own disk before the leader reports it as committed.
             self.leader_append.written(committed.index).await;
         }
-        let begun = std::time::Instant::now();
-        let answer = self.ask(APPEND, &request, option.hard_ttl().max(RPC_TIME)).await?;
+        let started = std::time::Instant::now();
+        let response = self.call(APPEND, &request, option.hard_ttl().max(RPC_TIMEOUT)).await?;
         // With entries, the time would include the peer's disk write.
         if request.entries.is_empty() {
             let peer = [("peer", self.member.name.escape_default().to_string())];
-            METRICS.peer_round_trip.get_or_create(&peer).observe(begun.elapsed().as_secs_f64());
+            METRICS.peer_round_trip.get_or_create(&peer).observe(started.elapsed().as_secs_f64());
         }
-        Ok(answer)
+        Ok(response)
     }
 
     async fn vote(
         &mut self,
         request: VoteRequest<u64>,
         option: RPCOption,
-    ) -> Answer<VoteResponse<u64>> {
-        self.ask(VOTE, &request, option.hard_ttl().max(RPC_TIME)).await
+    ) -> RpcResult<VoteResponse<u64>> {
+        self.call(VOTE, &request, option.hard_ttl().max(RPC_TIMEOUT)).await
     }
 
     async fn full_snapshot(
@@ -122,17 +122,18 @@ impl RaftNetwork<Types> for PeerNetwork {
             .map_err(|e| StreamingError::Network(NetworkError::new(&e)))?;
         // The member responds only after fetching all objects. Heartbeats use another connection.
         let link = self.peers.link(&self.member, LinkPurpose::Bulk);
-        let (path, limit) = (self.path_of(SNAPSHOT), Duration::from_millis(SNAPSHOT_TIME));
+        let (path, limit) =
+            (self.path_of(SNAPSHOT), Duration::from_millis(SNAPSHOT_TIMEOUT_MILLIS));
         METRICS.snapshots_sent.inc();
-        let answer = tokio::select! {
+        let response = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            answer = link.ask(&path, request, limit) => answer,
+            response = link.call(&path, request, limit) => response,
         };
-        let answer = answer.map_err(|error| match error {
-            PeerError::TooLate(_) => StreamingError::Network(NetworkError::new(&error)),
+        let response = response.map_err(|error| match error {
+            PeerError::Timeout(_) => StreamingError::Network(NetworkError::new(&error)),
             _ => StreamingError::Unreachable(Unreachable::new(&error)),
         })?;
-        let vote: Result<Vote<u64>, String> = serde_json::from_slice(&answer)
+        let vote: Result<Vote<u64>, String> = serde_json::from_slice(&response)
             .map_err(|e| StreamingError::Network(NetworkError::new(&e)))?;
         let failed = |text| StreamingError::Network(NetworkError::new(&io::Error::other(text)));
         Ok(SnapshotResponse::new(vote.map_err(failed)?))

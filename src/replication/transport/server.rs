@@ -20,9 +20,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::authorize::AuthorizedRequest;
 use super::wire::{
-    ADMITTED, ANNOUNCE, APPEND, AUDIT, COMPARE, FORGET_NODE, FORWARD, HAND_OVER, IMPORT, LEAD,
-    LOG_POSITION, MEMBERS, MemberBody, NODE_KEY, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE,
-    Propose, READ, REVOKE, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
+    ADMITTED, ANNOUNCE, APPEND, AUDIT, COMPARE, FORWARD, IMPORT, LEAD, LOG_POSITION, MEMBERS,
+    MemberBody, NODE_KEY, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE, Propose, READ, REMOVE_NODE,
+    REVOKE, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRANSFER_LEADERSHIP, TRY_ADDRESS, VOTE,
 };
 use super::{body, transfer};
 use crate::member::Member;
@@ -88,10 +88,10 @@ async fn respond(
             let append: AppendEntriesRequest<Types> = authorized.json(request).await?;
             require_complete_log(stale_log::may_follow(local, &append.vote).await)?;
             let committed = append.leader_commit.map_or(0, |id| id.index);
-            let answer = local.raft.append_entries(append).await;
+            let response = local.raft.append_entries(append).await;
             let applied = local.machine.state.now().applied.map_or(0, |id| id.index);
-            local.observation.heard_of_commit(committed, applied);
-            json(&answer)
+            local.observation.record_leader_commit(committed, applied);
+            json(&response)
         }
         (Method::POST, VOTE) => {
             let vote: VoteRequest<u64> = authorized.json(request).await?;
@@ -112,7 +112,7 @@ async fn respond(
         }
         (Method::POST, READ) if local.is_leader() => json(&ReadIndex(local.read_index().await)),
         (Method::POST, READ) => json(&ReadIndex(None)),
-        (Method::POST, MEMBERS) => json(&local.members_now().await),
+        (Method::POST, MEMBERS) => json(&local.member_statuses().await),
         (Method::POST, AUDIT) => json(&local.machine.state.now().audit.records()),
         (Method::POST, ADMITTED) => json(&admit::waiting(local)),
         (Method::POST, TRY_ADDRESS) => {
@@ -140,15 +140,15 @@ async fn respond(
             json(&done.map_err(unavailable)?.map_err(|error| error.to_string()))
         }
         (Method::POST, STATUS) => json(&local.own_status()),
-        (Method::POST, FORGET_NODE) => {
+        (Method::POST, REMOVE_NODE) => {
             let node: String = authorized.json(request).await?;
             // No receiver exists until the server is serving.
-            let _ = local.forgotten_nodes.send(node);
+            let _ = local.removed_nodes.send(node);
             json(&())
         }
         (Method::POST, NODE_REPORTS) => {
-            let question = authorized.json(request).await?;
-            node_reports::own_node_reports(local, question)
+            let query = authorized.json(request).await?;
+            node_reports::own_node_reports(local, query)
                 .await
                 .map(|it| Response::new(body::bytes(it)))
         }
@@ -164,7 +164,7 @@ async fn respond(
             authorized.check()?;
             json(&submit::submit_forwarded(local, proposal).await.map_err(unavailable)?)
         }
-        (Method::POST, HAND_OVER) => {
+        (Method::POST, TRANSFER_LEADERSHIP) => {
             let name: String = authorized.json(request).await?;
             let is_named = |_, member: &MemberInfo| is_same_node(&member.name, &name);
             local.leadership.transfer_to_any(is_named).await;
@@ -173,7 +173,7 @@ async fn respond(
         (Method::POST, LEAD) if local.stale_log.is_suspect() => Err(unavailable(STALE_LOG)),
         // A new election would needlessly depose this leader.
         (Method::POST, LEAD) if local.is_leader() => json(&()),
-        (Method::POST, LEAD) => json(&local.leadership.candidacy.stand_now().await),
+        (Method::POST, LEAD) => json(&local.leadership.candidacy.start_election().await),
         (Method::POST, ANNOUNCE) => {
             let id: u64 = authorized.json(request).await?;
             announce::accept_announcement(local, key.to_string(), id).await.map_err(unavailable)?;
@@ -204,8 +204,8 @@ fn require_complete_log(is_allowed: bool) -> Result<(), ErrorResponse> {
     if is_allowed { Ok(()) } else { Err(unavailable(STALE_LOG)) }
 }
 
-fn json(answer: &impl Serialize) -> Result<Response<MemberBody>, ErrorResponse> {
-    let content = serde_json::to_vec(answer).map_err(unavailable)?;
+fn json(response: &impl Serialize) -> Result<Response<MemberBody>, ErrorResponse> {
+    let content = serde_json::to_vec(response).map_err(unavailable)?;
     Ok(Response::new(body::bytes(content)))
 }
 

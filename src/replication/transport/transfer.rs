@@ -62,7 +62,7 @@ pub async fn send_objects(
         let dir: PathBuf = spool_dir.to_owned();
         let work = move || subcluster.fetch(&request, None, &dir, &|| true);
         match task::spawn_blocking(work).await.map_err(unavailable)? {
-            Err(Error::InProgress(making)) => making.finished().await,
+            Err(Error::InProgress(in_progress)) => in_progress.finished().await,
             Ok(FetchResponse { pack, .. }) => {
                 let pack = pack.unwrap_or(Spool::Memory(Default::default()));
                 return Ok(Response::new(body::spool(pack)));

@@ -37,7 +37,7 @@ pub const COMPARE: &str = "/compare";
 /// A change to a subcluster that is pinned to the responding member, as [`Propose`].
 pub const FORWARD: &str = "/v2/forward";
 /// Makes the leader transfer leadership to the named member.
-pub const HAND_OVER: &str = "/hand-over";
+pub const TRANSFER_LEADERSHIP: &str = "/hand-over";
 /// Makes the member start an election, as part of a leadership transfer.
 pub const LEAD: &str = "/lead";
 /// An admitted server announces its log ID, in decimal. The response lists the members.
@@ -55,7 +55,7 @@ pub const IMPORT: &str = "/import";
 /// Makes the member try another address for the named member.
 pub const TRY_ADDRESS: &str = "/look-at";
 /// Removes the reports of the named node.
-pub const FORGET_NODE: &str = "/forget-node";
+pub const REMOVE_NODE: &str = "/forget-node";
 /// The node reports that the member has received.
 pub const NODE_REPORTS: &str = "/node-reports";
 /// A pack, to be stored (`PUT`) or fetched (`GET`): `/packs/NAME`.
@@ -64,15 +64,15 @@ pub const PACKS: &str = "/packs/";
 pub const OBJECTS: &str = "/objects";
 
 /// The first path segments that versions up to 4.2 use for the versioned requests.
-pub const OF_FORMAT_1: [&str; 6] = ["append", "vote", "snapshot", "propose", "bring", "came"];
+pub const FORMAT_1_PATHS: [&str; 6] = ["append", "vote", "snapshot", "propose", "bring", "came"];
 
 /// The request header that advertises the sender's listening port.
 pub const PORT: &str = "ecconfigd-port";
 
 /// Maximum size of a JSON response, in bytes.
-pub const MAX_ANSWER: usize = 16 << 20;
+pub const MAX_RESPONSE_BYTES: usize = 16 << 20;
 /// Maximum size of a JSON request, in bytes. It must fit entries, and snapshots with all references.
-pub const MAX_QUESTION: usize = 64 << 20;
+pub const MAX_REQUEST_BYTES: usize = 64 << 20;
 
 pub type MemberBody = UnsyncBoxBody<Bytes, io::Error>;
 

@@ -109,7 +109,7 @@ pub(super) fn of_server(registry: &mut Registry, app: &App) {
         "Number of open long polls and event streams",
         app.quotas.long_polls.taken() as u64,
     );
-    let waiting = app.log.state().outbox.notifications().filter(|(_, it)| !it.is_over).count();
+    let waiting = app.log.state().outbox.notifications().filter(|(_, it)| !it.is_finished).count();
     gauge(
         registry,
         "notifications_pending",

@@ -12,7 +12,7 @@ pub(crate) fn live() -> Response<Body> {
 
 /// `/readyz`: whether the server can serve up-to-date reads, and accept or forward changes.
 pub(crate) fn ready(app: &App) -> Response<Body> {
-    if app.log.only_votes() {
+    if app.log.is_witness() {
         return text(
             StatusCode::SERVICE_UNAVAILABLE,
             "this server is a witness and does not serve clients",

@@ -12,15 +12,15 @@ use crate::fixture::{Raw, Reply};
 use crate::machines::Machines;
 
 /// A member as clients see it.
-pub(super) struct Door {
+pub(super) struct Endpoint {
     address: SocketAddr,
     certificate: PathBuf,
     authorization: String,
     /// Incremented at each stop and start, so it is odd while the member is down.
-    turns: AtomicUsize,
+    generation: AtomicUsize,
 }
 
-impl Door {
+impl Endpoint {
     pub(super) fn of(machines: &Machines, number: usize) -> Self {
         let server = machines.all[number].running();
         let Authorization(basic) = Authorization::basic("admin", &machines.password);
@@ -28,23 +28,23 @@ impl Door {
             address: server.address,
             certificate: server.certificate(),
             authorization: basic.encode().to_str().unwrap().to_owned(),
-            turns: AtomicUsize::new(0),
+            generation: AtomicUsize::new(0),
         }
     }
 
-    pub(super) fn closed_while<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.turns.fetch_add(1, Ordering::SeqCst);
-        let done = work();
-        self.turns.fetch_add(1, Ordering::SeqCst);
-        done
+    pub(super) fn down_while<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.generation.fetch_add(1, Ordering::SeqCst);
+        let result = work();
+        self.generation.fetch_add(1, Ordering::SeqCst);
+        result
     }
 
-    pub(super) fn turns(&self) -> usize {
-        self.turns.load(Ordering::SeqCst)
+    pub(super) fn generation(&self) -> usize {
+        self.generation.load(Ordering::SeqCst)
     }
 
-    pub(super) fn is_open(&self) -> bool {
-        self.turns().is_multiple_of(2)
+    pub(super) fn is_up(&self) -> bool {
+        self.generation().is_multiple_of(2)
     }
 }
 
@@ -54,15 +54,20 @@ pub(super) struct Connection(Option<Raw>);
 
 impl Connection {
     /// Fails if the member does not respond.
-    pub(super) fn ask(&mut self, door: &Door, line: &str, body: &[u8]) -> Result<Reply> {
+    pub(super) fn request(
+        &mut self,
+        endpoint: &Endpoint,
+        line: &str,
+        body: &[u8],
+    ) -> Result<Reply> {
         let mut raw = match self.0.take() {
             Some(raw) => raw,
             None => {
-                let socket = TcpStream::connect(door.address)?;
-                Raw::trusting(&door.certificate, socket, b"http/1.1")?
+                let socket = TcpStream::connect(endpoint.address)?;
+                Raw::trusting(&endpoint.certificate, socket, b"http/1.1")?
             }
         };
-        let (authorization, length) = (&door.authorization, body.len());
+        let (authorization, length) = (&endpoint.authorization, body.len());
         let head = format!(
             "{line} HTTP/1.1\r\nhost: localhost\r\nauthorization: {authorization}\r\n\
              content-type: application/x-git-receive-pack-request\r\ncontent-length: {length}\r\n\r\n"

@@ -1,18 +1,18 @@
 //! Clients that commit and read continuously while a test changes the cluster.
 
-mod done;
-mod door;
+mod endpoint;
 mod pusher;
 mod reader;
+mod report;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
 
-pub use done::Done;
-use door::Door;
+use endpoint::Endpoint;
 use pusher::Pusher;
 use reader::Reader;
+pub use report::LoadReport;
 
 use crate::fixture::eventually;
 use crate::machines::Machines;
@@ -28,16 +28,16 @@ pub struct Load {
 }
 
 struct Shared {
-    doors: Vec<Door>,
+    endpoints: Vec<Endpoint>,
     subclusters: Vec<String>,
     /// The number of acknowledged commits.
     commits: AtomicUsize,
-    is_over: AtomicBool,
+    is_stopped: AtomicBool,
 }
 
 impl Shared {
-    fn is_over(&self) -> bool {
-        self.is_over.load(Ordering::SeqCst)
+    fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::SeqCst)
     }
 }
 
@@ -46,10 +46,10 @@ impl Load {
     #[track_caller]
     pub fn through(machines: &Machines, members: &[usize], subclusters: &[&str]) -> Self {
         let shared = Arc::new(Shared {
-            doors: members.iter().map(|number| Door::of(machines, *number)).collect(),
+            endpoints: members.iter().map(|number| Endpoint::of(machines, *number)).collect(),
             subclusters: subclusters.iter().map(|name| (*name).to_owned()).collect(),
             commits: AtomicUsize::new(0),
-            is_over: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
         });
         let new = |(number, name): (usize, &&str)| {
             let clone = machines.git(members[0]).clone_with(name, &["--depth=1"]);
@@ -57,7 +57,7 @@ impl Load {
         };
         let pushers: Vec<Pusher> = subclusters.iter().enumerate().map(new).collect();
         let pushers = pushers.into_iter().map(|pusher| thread::spawn(|| pusher.run())).collect();
-        let readers = (0..members.len()).map(|door| Reader::new(shared.clone(), door));
+        let readers = (0..members.len()).map(|endpoint| Reader::new(shared.clone(), endpoint));
         let readers = readers.map(|reader| thread::spawn(|| reader.run())).collect();
         Self { shared, pushers, readers }
     }
@@ -71,14 +71,14 @@ impl Load {
 
     /// Runs `work`, during which clients tolerate this member being down.
     pub fn without<T>(&self, member: usize, work: impl FnOnce() -> T) -> T {
-        self.shared.doors[member].closed_while(work)
+        self.shared.endpoints[member].down_while(work)
     }
 
     #[track_caller]
-    pub fn end(self) -> Done {
-        self.shared.is_over.store(true, Ordering::SeqCst);
+    pub fn end(self) -> LoadReport {
+        self.shared.is_stopped.store(true, Ordering::SeqCst);
         let pushers = self.pushers.into_iter().map(|pusher| pusher.join().unwrap());
         let readers = self.readers.into_iter().map(|reader| reader.join().unwrap());
-        Done::of(pushers.collect(), readers.collect())
+        LoadReport::of(pushers.collect(), readers.collect())
     }
 }

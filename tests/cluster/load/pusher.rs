@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use git2::{Oid, Repository, Signature};
 
-use super::done::Commit;
-use super::door::Connection;
+use super::endpoint::Connection;
+use super::report::Commit;
 use super::{FILE, Shared};
 use crate::fixture::post::push_body;
 use crate::fixture::{Clone, TIMEOUT};
 
 const BOOT: &str = "refs/heads/boot";
 /// The delay after a failed push.
-const PAUSE: Duration = Duration::from_millis(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Repeatedly commits one more line, and fails over when a member is down or rejects the push.
 pub(super) struct Pusher {
@@ -28,7 +28,7 @@ pub(super) struct Pusher {
     pub(super) content: String,
     pub(super) commits: Vec<Commit>,
     /// The errors of failed attempts.
-    pub(super) refusals: Vec<String>,
+    pub(super) failures: Vec<String>,
 }
 
 /// A commit, its parent, and its new objects.
@@ -49,13 +49,13 @@ impl Pusher {
             connection: Connection::default(),
             content: String::new(),
             commits: Vec::new(),
-            refusals: Vec::new(),
+            failures: Vec::new(),
         }
     }
 
     pub(super) fn run(mut self) -> Self {
         let repository = Repository::open(&self.clone.path).unwrap();
-        while !self.shared.is_over() {
+        while !self.shared.is_stopped() {
             self.content += &format!("{}\n", self.commits.len());
             let push = commit(&repository, &self.content).unwrap();
             let acknowledged = self.acknowledged(&push);
@@ -68,24 +68,24 @@ impl Pusher {
 
     /// Pushes the same commit until a member acknowledges it.
     fn acknowledged(&mut self, push: &Push) -> Commit {
-        let began = Instant::now();
+        let started = Instant::now();
         loop {
             match self.push(push) {
                 Ok(()) => return Commit { when: Instant::now(), through: self.at },
-                Err(error) => self.refusals.push(format!("member {}: {error}", self.at)),
+                Err(error) => self.failures.push(format!("member {}: {error}", self.at)),
             }
-            let refusals = &self.refusals;
-            assert!(began.elapsed() < TIMEOUT, "no member accepts the commit: {refusals:?}");
-            self.go_to((self.at + 1) % self.shared.doors.len());
-            sleep(PAUSE);
+            let failures = &self.failures;
+            assert!(started.elapsed() < TIMEOUT, "no member accepts the commit: {failures:?}");
+            self.go_to((self.at + 1) % self.shared.endpoints.len());
+            sleep(RETRY_INTERVAL);
         }
     }
 
     fn push(&mut self, Push { old, new, pack }: &Push) -> Result<(), String> {
         let line = format!("POST /config/{}/git-receive-pack", self.subcluster);
         let body = push_body(old, new, BOOT, pack);
-        let door = &self.shared.doors[self.at];
-        let reply = self.connection.ask(door, &line, &body).map_err(|e| e.to_string())?;
+        let endpoint = &self.shared.endpoints[self.at];
+        let reply = self.connection.request(endpoint, &line, &body).map_err(|e| e.to_string())?;
         let text = reply.text();
         match text.contains(&format!("ok {BOOT}")) {
             true => Ok(()),
@@ -94,7 +94,7 @@ impl Pusher {
     }
 
     fn go_home(&mut self) {
-        if self.at != self.home && self.shared.doors[self.home].is_open() {
+        if self.at != self.home && self.shared.endpoints[self.home].is_up() {
             self.go_to(self.home);
         }
     }

@@ -16,24 +16,24 @@ pub(super) struct Commit {
     pub(super) through: usize,
 }
 
-pub struct Done {
+pub struct LoadReport {
     commits: Vec<Commit>,
     reads: usize,
-    refusals: Vec<String>,
-    faults: Vec<String>,
+    failures: Vec<String>,
+    errors: Vec<String>,
     /// The expected content of each subcluster's file.
     contents: Vec<(String, String)>,
 }
 
-impl Done {
+impl LoadReport {
     pub(super) fn of(pushers: Vec<Pusher>, readers: Vec<Reader>) -> Self {
         let mut commits: Vec<Commit> = pushers.iter().flat_map(|p| p.commits.clone()).collect();
         commits.sort_by_key(|commit| commit.when);
         Self {
             commits,
             reads: readers.iter().map(|reader| reader.reads).sum(),
-            refusals: pushers.iter().flat_map(|pusher| pusher.refusals.clone()).collect(),
-            faults: readers.into_iter().flat_map(|reader| reader.faults).collect(),
+            failures: pushers.iter().flat_map(|pusher| pusher.failures.clone()).collect(),
+            errors: readers.into_iter().flat_map(|reader| reader.errors).collect(),
             contents: pushers.into_iter().map(|p| (p.subcluster, p.content)).collect(),
         }
     }
@@ -41,7 +41,7 @@ impl Done {
     /// Asserts that every member has every acknowledged commit, and that no read failed or went backward.
     #[track_caller]
     pub fn assert_nothing_lost(&self, machines: &Machines) {
-        assert!(self.faults.is_empty(), "{:#?}", self.faults);
+        assert!(self.errors.is_empty(), "{:#?}", self.errors);
         for (subcluster, content) in &self.contents {
             for number in 0..machines.all.len() {
                 let there = machines.read(number, &format!("{subcluster}/boot/{FILE}"));
@@ -69,9 +69,9 @@ impl Done {
     }
 }
 
-impl fmt::Display for Done {
+impl fmt::Display for LoadReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (commits, reads, refusals) = (self.commits.len(), self.reads, self.refusals.len());
-        write!(f, "{commits} commits, {refusals} failed attempts, {reads} reads")
+        let (commits, reads, failures) = (self.commits.len(), self.reads, self.failures.len());
+        write!(f, "{commits} commits, {failures} failed attempts, {reads} reads")
     }
 }

@@ -15,9 +15,9 @@ use openraft::testing::StoreBuilder;
 use openraft::{RaftSnapshotBuilder, Snapshot, Vote};
 use tokio::runtime::Runtime;
 
-use crate::Setting;
+use crate::LogConfig;
 use crate::membership::bootstrap;
-use crate::tests::decided_twice::commits;
+use crate::tests::idempotency::commits;
 use crate::tests::openraft_suite::Builder;
 use crate::transport::snapshot;
 use crate::transport::wire::SnapshotSent;
@@ -54,17 +54,17 @@ fn snapshot_from_a_deposed_leader_is_rejected_before_fetching() {
     set_boot(&store, first);
     store.get("default").unwrap().reread().unwrap();
     let runtime = Runtime::new().unwrap();
-    let setting = Setting {
+    let config = LogConfig {
         layout,
         store: store.clone(),
         tls: Arc::new(ServerTls::new(pair).unwrap()),
         runtime: runtime.handle().clone(),
-        only_votes: false,
-        only_follows: false,
+        is_witness: false,
+        is_read_replica: false,
         has_lost_log: false,
         port: Arc::default(),
     };
-    let member = setting.start("m0").unwrap();
+    let member = config.start("m0").unwrap();
     runtime.block_on(async {
         bootstrap::initialize(&member).await.unwrap();
         let mut builder = member.machine.clone().get_snapshot_builder().await;
@@ -73,10 +73,10 @@ fn snapshot_from_a_deposed_leader_is_rejected_before_fetching() {
         set_boot(&store, second);
         repair::take_offline(&store, "default").unwrap();
         let vote = Vote::new_committed(0, member.id);
-        let answer =
+        let response =
             snapshot::receive_snapshot(&member, SnapshotSent { vote, meta, manifest: *snapshot })
                 .await;
-        assert!(answer.unwrap() > vote);
+        assert!(response.unwrap() > vote);
         assert_eq!(boot(&store), second);
         member.stop().await;
     });

@@ -1,4 +1,4 @@
 //! Delayed responses and snapshots.
 
-mod late_answers;
 mod late_snapshot;
+mod timeouts;

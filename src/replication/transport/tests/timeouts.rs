@@ -57,8 +57,8 @@ impl Other {
         Self { link, connections, _dir: dir }
     }
 
-    async fn asked(&self, path: &str, limit: Duration) -> Result<Bytes, PeerError> {
-        self.link.ask(path, Vec::new(), limit).await
+    async fn request(&self, path: &str, limit: Duration) -> Result<Bytes, PeerError> {
+        self.link.call(path, Vec::new(), limit).await
     }
 
     fn connections(&self) -> usize {
@@ -70,13 +70,13 @@ async fn serve(listener: TcpListener, tls: TlsAcceptor, connections: Arc<AtomicU
     while let Ok((stream, _)) = listener.accept().await {
         let stream = tls.accept(stream).await.unwrap();
         connections.fetch_add(1, Ordering::SeqCst);
-        let service = service_fn(answer);
+        let service = service_fn(respond);
         let io = TokioIo::new(stream);
         tokio::spawn(http2::Builder::new(TokioExecutor::new()).serve_connection(io, service));
     }
 }
 
-async fn answer(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+async fn respond(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
     if request.uri().path() == "/never" {
         std::future::pending::<()>().await;
     }
@@ -86,20 +86,20 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Inf
 #[tokio::test]
 async fn connection_survives_a_single_timeout() {
     let other = Other::start().await;
-    other.asked("/soon", LONG).await.unwrap();
-    assert!(matches!(other.asked("/never", SHORT).await, Err(PeerError::TooLate(_))));
-    other.asked("/soon", LONG).await.unwrap();
+    other.request("/soon", LONG).await.unwrap();
+    assert!(matches!(other.request("/never", SHORT).await, Err(PeerError::Timeout(_))));
+    other.request("/soon", LONG).await.unwrap();
     assert_eq!(other.connections(), 1);
 }
 
 #[tokio::test]
 async fn silent_connection_is_replaced() {
     let other = Other::start().await;
-    other.asked("/soon", LONG).await.unwrap();
+    other.request("/soon", LONG).await.unwrap();
     assert!(matches!(
-        other.asked("/never", SUSPECT_AFTER + SHORT).await,
-        Err(PeerError::TooLate(_))
+        other.request("/never", SUSPECT_AFTER + SHORT).await,
+        Err(PeerError::Timeout(_))
     ));
-    other.asked("/soon", LONG).await.unwrap();
+    other.request("/soon", LONG).await.unwrap();
     assert_eq!(other.connections(), 2);
 }
