@@ -230,7 +230,7 @@ impl From<backup::Error> for Failure {
             File { source, .. } | Write(source) => {
                 Self::cannot_create(format!("{error}{}", advice(source)))
             }
-Self::usage(error), =>             Rejected(_) => Self::usage(error), => Self::usage(error),
+            Rejected(_) => Self::usage(error),
             _ if error.is_content_error() => Self::data(error),
             _ => Self::system(error),
         }
