@@ -53,7 +53,7 @@ fn notify(state: &str) {
 fn send(states: &[NotifyState<'_>]) {
     let lines: Vec<String> = states.iter().map(|state| single_line(state.to_string())).collect();
     if SENDER.try_send(Message::Send(lines.join("\n"))).is_err() {
-        tracing::debug!("systemd reads no messages, and was not told {}", lines.join(" "));
+        tracing::debug!("systemd is not reading notifications; dropped {}", lines.join(" "));
     }
 }
 
