@@ -1,23 +1,23 @@
-//! The author, the date and the message of a revision, as a commit has them.
+//! Converts a revision's author, date and message for a commit.
 
 use std::collections::BTreeMap;
 
 use super::Error;
 use super::dump::SvnRevision;
 
-/// Maximum number of characters of a message: no commit may have more than 1 MiB.
+/// Maximum length of a message in characters, because commits are limited to 1 MiB.
 const MAX_MESSAGE: usize = 250_000;
 
-/// Names and addresses for Subversion's accounts. Any other account keeps its name.
+/// Maps Subversion accounts to names and email addresses. Unmapped accounts keep their names.
 #[derive(Default)]
 pub struct AuthorMap(BTreeMap<String, String>);
 
 impl AuthorMap {
-    /// Reads lines `ACCOUNT = NAME <ADDRESS>`, as git-svn(1) does. The file is UTF-8, unless a
-    /// byte order mark says UTF-16.
+    /// Parses lines of the form `ACCOUNT = NAME <ADDRESS>`, as git-svn(1) does. The file is UTF-8, or UTF-16 with a
+    /// byte order mark.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the number of a line of another form, or for another encoding.
+    /// [`Error::Refused`] for a malformed line or another encoding.
     pub fn parse(content: &[u8]) -> Result<Self, Error> {
         let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(content);
         if is_malformed {
@@ -26,7 +26,7 @@ impl AuthorMap {
                 encoding.name()
             )));
         }
-        // Files that were concatenated have further marks.
+        // Concatenated files contain additional byte order marks.
         let text = text.replace('\u{feff}', "");
         let author = |line: &str| {
             let (account, rest) = line.split_once('=')?;
@@ -38,7 +38,7 @@ impl AuthorMap {
             |(number, line)| {
                 author(line).ok_or_else(|| {
                     Error::Refused(format!(
-                        "line {number} of the file of authors is not ACCOUNT = NAME <ADDRESS>"
+                        "authors file, line {number}: expected ACCOUNT = NAME <ADDRESS>"
                     ))
                 })
             },
@@ -46,7 +46,7 @@ impl AuthorMap {
         authors.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Who has made a revision, and when.
+    /// A revision's author and time, formatted for a commit header.
     pub(super) fn signature(&self, revision: &SvnRevision) -> String {
         let account = property(revision, "svn:author");
         let account = if account.is_empty() { NOBODY } else { &account };
@@ -62,7 +62,7 @@ impl AuthorMap {
 /// What `svn log` shows for a revision without an author.
 const NOBODY: &str = "(no author)";
 
-/// The message of a revision, with an end of its last line.
+/// A revision's message, with a trailing newline.
 pub(super) fn message(revision: &SvnRevision) -> String {
     let text: String =
         property(revision, "svn:log").chars().filter(|c| *c != '\0').take(MAX_MESSAGE).collect();
@@ -74,14 +74,14 @@ fn person(name: &str, address: &str) -> String {
     format!("{} <{}>", plain(name), plain(address))
 }
 
-/// Before version 1.6 Subversion did not insist on UTF-8.
+/// Subversion did not enforce UTF-8 before version 1.6.
 fn property(revision: &SvnRevision, name: &str) -> String {
     let bytes = revision.properties.get(name).cloned().unwrap_or_default();
     String::from_utf8(bytes)
         .unwrap_or_else(|error| encoding_rs::WINDOWS_1252.decode(error.as_bytes()).0.into_owned())
 }
 
-/// Reads a time such as `2015-03-04T05:06:07.123456Z`.
+/// Parses a time such as `2015-03-04T05:06:07.123456Z`.
 fn seconds(text: &str) -> Option<i64> {
     text.parse().ok().map(jiff::Timestamp::as_second)
 }

@@ -1,4 +1,4 @@
-//! Which directories are branches and tags, and their commits.
+//! Maps directories to branches and tags, and creates their commits.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use super::{Error, ImportSettings, authors};
 /// By Subversion's convention, each directory in one of these is a branch or a tag.
 pub const CONTAINERS: [&str; 2] = ["branches", "tags"];
 
-/// A directory with a history of its own. It only moves forward, and stays when the directory is deleted.
+/// A directory with its own history. The branch only moves forward, and survives the directory's deletion.
 pub struct SvnBranch {
     pub reference: String,
     pub commits: Vec<ConvertedRevision>,
@@ -31,7 +31,7 @@ pub struct ConvertedRevision {
 }
 
 impl SvnBranch {
-    /// Its newest commit at the time of a revision.
+    /// The branch's latest commit as of a revision.
     pub fn at(&self, revision: u64) -> Option<Oid> {
         let end = self.commits.partition_point(|it| it.number <= revision);
         self.commits[..end].last().map(|it| it.commit)
@@ -42,7 +42,7 @@ pub struct SvnBranches {
     /// The directory that becomes the branch `boot`.
     pub live: LiveDirectory,
     pub by_path: BTreeMap<String, SvnBranch>,
-    /// The entries of the root in the revision before.
+    /// The root's entries in the previous revision.
     top: SvnDirectory,
 }
 
@@ -51,7 +51,7 @@ impl SvnBranches {
         Self { live, by_path: BTreeMap::new(), top: SvnDirectory::new() }
     }
 
-    /// Makes the commits of the newest revision.
+    /// Creates the commits for the latest revision.
     pub fn commit(
         &mut self,
         files: &FileSystem,
@@ -83,8 +83,8 @@ impl SvnBranches {
         Ok(())
     }
 
-    /// The branches that the newest revision has changed, and `boot` in any case, whose commits are counted
-    /// as revisions.
+    /// The branches that the latest revision changed. Always includes `boot`, because its commit count is the revision
+    /// number.
     fn changed(&mut self, files: &FileSystem) -> Result<SvnDirectory, Error> {
         let before = std::mem::replace(&mut self.top, files.root().entries(&files.texts)?);
         let mut changed = SvnDirectory::new();
@@ -117,7 +117,7 @@ impl SvnBranches {
         self.by_path.get(self.live.as_str())?.at(revision)
     }
 
-    /// A name that git does not take, or that has a meaning here or is taken, is spelt out below `svn/`.
+    /// A name that is invalid in git, reserved, or already in use is percent-encoded under `svn/`.
     fn name_for(&self, path: &str, running: &str) -> String {
         let (kind, name) = match path.split_once('/') {
             _ if path == self.live.as_str() => return BOOT.into(),
@@ -130,8 +130,8 @@ impl SvnBranches {
         let is_taken = name == "svn"
             || plain == IMPORT_TAG
             || self.by_path.values().any(|it| it.reference == plain);
-        let spelt = format!("refs/{kind}/svn/{}", utf8_percent_encode(path, NON_ALPHANUMERIC));
-        let mut names = (!is_taken).then_some(plain).into_iter().chain([spelt]);
+        let encoded = format!("refs/{kind}/svn/{}", utf8_percent_encode(path, NON_ALPHANUMERIC));
+        let mut names = (!is_taken).then_some(plain).into_iter().chain([encoded]);
         names
             .find(|name| is_ordinary_ref(name))
             .unwrap_or_else(|| format!("refs/{kind}/svn/number-{}", self.by_path.len()))

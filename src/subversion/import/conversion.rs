@@ -1,4 +1,4 @@
-//! Converts one dump, and finds what that changes in a subcluster. Nothing is changed here.
+//! Converts a dump and computes the resulting reference updates, without applying them.
 
 use std::io::BufRead;
 use std::path::Path;
@@ -21,21 +21,21 @@ use super::{AuthorMap, Error};
 
 /// How a dump is converted, and for which subcluster.
 pub struct ImportSettings<'a> {
-    /// The name of the subcluster.
+    /// The subcluster name.
     pub subcluster: &'a str,
     /// Its repository, which need not exist.
     pub repository: &'a Path,
     /// The directory for the pack and other temporary files.
     pub temporary: &'a Path,
-    /// Who the accounts are.
+    /// Maps accounts to commit authors.
     pub authors: &'a AuthorMap,
     /// The directory in Subversion that nodes check out.
     pub live: &'a LiveDirectory,
-    /// The directory in Subversion that has the running configurations.
+    /// The directory in Subversion that holds the running configurations.
     pub running: &'a str,
-    /// Whether the history takes the place of another one.
+    /// Whether to replace a different existing history.
     pub replaces: bool,
-    /// Whether every file is read back.
+    /// Whether to read back and verify every file.
     pub verifies: bool,
 }
 
@@ -43,22 +43,22 @@ pub struct ImportSettings<'a> {
 pub struct Conversion {
     /// The new objects.
     pub pack: NamedTempFile,
-    /// The references that change; none if there is nothing new.
+    /// The reference updates. Empty if there are no new revisions.
     pub updates: Vec<RefUpdate>,
     /// The newest revision that was imported before, or 0.
     pub known: u64,
     /// The newest revision of the dump.
     pub newest: u64,
-    /// Lines for people.
+    /// The lines of the import report.
     pub report: Vec<String>,
 }
 
 impl Conversion {
-    /// Reads a whole dump. `progress` is told the number of each revision.
+    /// Converts an entire dump, calling `progress` with each revision number.
     ///
     /// # Errors
-    /// [`Error::Damaged`] with revision and offset, [`Error::Refused`] if the subcluster has another history
-    /// or could not have this one.
+    /// [`Error::Damaged`] with the revision and offset, or [`Error::Refused`] if the subcluster has a different history
+    /// or cannot accept this one.
     pub fn of(
         dump: impl BufRead,
         settings: &ImportSettings<'_>,
@@ -77,7 +77,7 @@ impl Conversion {
             progress(revision.number);
             last = Some(revision);
         }
-        let last = last.ok_or_else(|| Error::Refused("there is no revision in it".into()))?;
+        let last = last.ok_or_else(|| Error::Refused("the source has no revisions".into()))?;
         let survey = Survey::of(&files, &branches, &trees)?;
         let (mut report, newest) = (survey.lines(), last.number);
         let commit = branches.boot_at(newest).expect("each revision has a commit of boot");
@@ -101,7 +101,7 @@ impl Conversion {
                 seen: Default::default(),
             };
             let count = verification.run(&branches, pack.path(), settings)?;
-            report.push(format!("Verified: {count} versions of files in {newest} revisions have Subversion's checksums."));
+            report.push(format!("Verified: {count} file versions in {newest} revisions match Subversion's checksums."));
         }
         Ok(Self { pack, updates, known, newest, report })
     }

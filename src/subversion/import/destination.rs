@@ -1,4 +1,4 @@
-//! What a subcluster has before an import, and which of its references the import may move.
+//! A subcluster's state before an import, and the references that the import may move.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ pub struct Destination {
     refs: BTreeMap<String, Id>,
     /// The earlier import that this one continues.
     earlier: Option<ImportTag>,
-    /// Whether its only revision has the templates, as `default` and `global` have after an installation.
+    /// Whether its only revision is the sample configuration, as in `default` and `global` after installation.
     is_unused: bool,
 }
 
@@ -47,7 +47,7 @@ impl Destination {
         self.earlier.as_ref().map_or(0, |tag| tag.revision)
     }
 
-    /// The changes of references. A history that is replaced gets a tag, of which `report` tells.
+    /// The reference updates. A replaced history is kept in a tag, which is noted in `report`.
     pub fn updates(
         &self,
         branches: &SvnBranches,
@@ -58,7 +58,8 @@ impl Destination {
         let known = self.known();
         if branches.boot_at(known) != self.earlier.as_ref().map(|tag| tag.commit) {
             return Err(other_history(&format!(
-                "the {known} revisions that were imported before are not the first ones of this source: it is older or another one, or authors or messages differ"
+                "the {known} previously imported revisions do not match this source\n\
+                 the source is older or a different repository, or its authors or messages differ"
             )));
         }
         let mut values = BTreeMap::from([(IMPORT_TAG.to_owned(), Id::from(tag))]);
@@ -72,11 +73,11 @@ impl Destination {
             if here != before && !(name == BOOT && self.is_unused) {
                 if self.earlier.is_some() {
                     return Err(other_history(&format!(
-                        "since revision {known}, {name} was changed both here and in Subversion"
+                        "{name} has changed both here and in Subversion since revision {known}"
                     )));
                 }
                 let kept = format!("before-import/{here}");
-                report.push(format!("What {name} was before is in the tag {kept}."));
+                report.push(format!("The previous {name} is saved in the tag {kept}."));
                 values.insert(format!("refs/tags/{kept}"), here);
             }
             values.insert(name.clone(), after);
@@ -93,6 +94,6 @@ impl Destination {
 
 fn other_history(why: &str) -> Error {
     Error::Refused(format!(
-        "{why}; with --replace Subversion's history goes live, and the present one is kept in a tag"
+        "{why}\nhint: to replace the current history, which is then kept in a tag, add `--replace`"
     ))
 }

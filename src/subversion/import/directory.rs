@@ -1,4 +1,4 @@
-//! Subversion's files and directories, as they are kept in the [`TextStore`].
+//! Subversion's files and directories, as stored in the [`TextStore`].
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,7 +16,7 @@ pub struct SvnNode {
     /// The content of a file, or the entries of a directory.
     pub text: TextId,
     pub properties: TextId,
-    /// The checksum of a file. A directory has none.
+    /// A file's checksum. `None` for a directory.
     pub md5: Option<[u8; 16]>,
 }
 
@@ -50,14 +50,14 @@ impl SvnNode {
         Ok(style.and_then(|style| LineEnding::of_style(style)))
     }
 
-    /// What is in a directory. Nothing is in a file.
+    /// A directory's entries. Empty for a file.
     pub fn entries(self, texts: &TextStore) -> io::Result<SvnDirectory> {
         let text = texts.get(if self.is_directory() { self.text } else { TextId::EMPTY })?;
         let mut rest = &text[..];
         Ok(std::iter::from_fn(|| decode_entry(&mut rest)).collect())
     }
 
-    /// This directory with other entries.
+    /// Stores a new version of this directory with these entries.
     pub fn with_entries(self, entries: &SvnDirectory, texts: &mut TextStore) -> io::Result<Self> {
         let mut text = Vec::new();
         for (name, node) in entries {
@@ -80,7 +80,7 @@ fn decode_entry(input: &mut &[u8]) -> Option<(String, SvnNode)> {
     Some((name, SvnNode { text, properties, md5 }))
 }
 
-/// The path of an entry. That of the root is empty.
+/// The path of an entry. The root's path is empty.
 pub fn join(directory: &str, name: &str) -> String {
     if directory.is_empty() { name.to_owned() } else { format!("{directory}/{name}") }
 }

@@ -1,4 +1,4 @@
-//! Errors of imports and exports.
+//! Import and export errors.
 
 use std::io;
 
@@ -7,10 +7,10 @@ use ecconfigd_momentum::LiveDirectory;
 /// Why a history cannot be converted.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The dump contradicts its format or itself, or cannot be read to its end.
+    /// The dump is malformed, inconsistent or truncated.
     #[error("{0}")]
     Damaged(String),
-    /// The administrator has to do something first.
+    /// The administrator must resolve something first.
     #[error("{0}")]
     Refused(String),
     /// The newest revision lacks the directory that nodes check out.
@@ -21,11 +21,11 @@ pub enum Error {
         /// The top-level entries that the revision has.
         found: Vec<String>,
     },
-    /// A file on this host failed.
-    #[error("a file cannot be written or read: {0}")]
+    /// A local file cannot be read or written.
+    #[error("I/O error: {0}")]
     Io(#[from] io::Error),
-    /// The repository failed.
-    #[error("the repository cannot be read: {}", .0.message())]
+    /// libgit2 reported an error.
+    #[error("cannot read the repository: {}", .0.message())]
     Git(#[from] git2::Error),
 }
 

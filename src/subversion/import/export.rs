@@ -1,4 +1,4 @@
-//! The revisions that were committed after an import, as a dump that `svnadmin load` adds to the old repository.
+//! Exports the revisions committed after an import as a dump, which `svnadmin load` adds to the old repository.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -21,7 +21,7 @@ use super::trees::LINK_PREFIX;
 /// Writes the revisions of `boot` after this one, or after the last imported one, and returns their numbers.
 ///
 /// # Errors
-/// [`Error::Refused`] if the old repository could not go on from there with the same numbers.
+/// [`Error::Refused`] if the old repository could not continue from there with the same revision numbers.
 pub fn export(
     repository: &Path,
     after: Option<u64>,
@@ -34,13 +34,14 @@ pub fn export(
     let (after, newest) = (after.unwrap_or(first), first + commits.len() as u64);
     if !(first..=newest).contains(&after) {
         return Err(Error::Refused(format!(
-            "Subversion's repository must be at a revision from {first} to {newest}, and not at {after}"
+            "cannot export after revision {after}: the Subversion repository must be at a revision from \
+             {first} to {newest}"
         )));
     }
     to.write_all(b"SVN-fs-dump-format-version: 3\n\n")?;
     let (live, mut empty) = tag.map(|tag| (tag.live, tag.empty_directories)).unwrap_or_default();
     for (number, commit) in (first + 1..).zip(commits) {
-        // Earlier revisions tell which directories are still empty.
+        // Earlier revisions are replayed to track which directories are still empty.
         let to: &mut dyn Write = if number > after { to } else { &mut io::sink() };
         Writer { repository: &repository, live: &live, empty: &mut empty, to }
             .revision(number, &repository.find_commit(commit)?)?;
@@ -48,12 +49,14 @@ pub fn export(
     Ok(after + 1..=newest)
 }
 
-/// The later revisions, the oldest first.
+/// The commits after `last`, oldest first.
 fn commits_since(repository: &Repository, last: Option<Oid>) -> Result<Vec<Oid>, Error> {
     let (mut commits, mut next) = (Vec::new(), Some(repository.refname_to_id(BOOT)?));
     while next != last {
         let id = next.ok_or_else(|| {
-            Error::Refused("a merge has given the imported revisions other numbers".into())
+            Error::Refused(
+                "cannot export, because a merge has renumbered the imported revisions".into(),
+            )
         })?;
         commits.push(id);
         next = repository.find_commit(id)?.parent_ids().next();
@@ -76,7 +79,7 @@ type Entry = (i32, Oid);
 impl Writer<'_> {
     fn revision(&mut self, number: u64, commit: &Commit<'_>) -> Result<(), Error> {
         let date = time::format_utc("%FT%T.000000Z", commit.time().seconds());
-        // Subversion refuses other line ends.
+        // Subversion rejects other line endings.
         let text = |bytes| String::from_utf8_lossy(bytes).trim_end().replace('\r', "");
         let author = commit.author();
         let values = [
@@ -157,7 +160,7 @@ impl Writer<'_> {
         )
     }
 
-    /// Ends the headers of a record, and writes its block of properties and its text.
+    /// Completes a record's headers, and writes its property block and text.
     fn content(&mut self, block: &[u8], text: &[u8]) -> io::Result<()> {
         if !block.is_empty() {
             writeln!(self.to, "Prop-content-length: {}", block.len())?;

@@ -1,4 +1,4 @@
-//! Applies the records of a dump, and so knows the files of every revision.
+//! Replays a dump's records to reconstruct the files of every revision.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::{self, BufRead};
@@ -13,20 +13,20 @@ use super::dump::properties::{self, Properties};
 use super::dump::{DumpReader, Headers, NodeRecord, NodeText, SvnRevision, svndiff};
 use super::text_store::{TextId, TextStore};
 
-/// Maximum number of names in a path of a dump.
+/// Maximum number of components in a path.
 const MAX_NAMES: usize = 256;
-const MISSING: &str = "it is not there; was the dump filtered?";
+const MISSING: &str = "the path does not exist (was the dump filtered?)";
 
 /// All revisions so far.
 pub struct FileSystem {
     pub texts: TextStore,
-    /// The root of each revision, from revision 0 on.
+    /// The root of each revision, starting at revision 0.
     roots: Vec<SvnNode>,
-    /// The directories that the newest revision has copied, each with the path and the revision of its source.
+    /// The directories that the latest revision copied, each with its source path and revision.
     pub copies: HashMap<String, (String, u64)>,
 }
 
-/// A directory that the present revision changes.
+/// A directory that the current revision is changing.
 struct OpenDirectory {
     entries: SvnDirectory,
     open: BTreeMap<String, OpenDirectory>,
@@ -49,8 +49,8 @@ impl FileSystem {
     /// The file or directory at a path below `node`.
     pub fn find(&self, mut node: SvnNode, path: &str) -> io::Result<Option<SvnNode>> {
         for name in names_of(path) {
-            let Some(below) = node.entries(&self.texts)?.remove(name) else { return Ok(None) };
-            node = below;
+            let Some(child) = node.entries(&self.texts)?.remove(name) else { return Ok(None) };
+            node = child;
         }
         Ok(Some(node))
     }
@@ -68,7 +68,7 @@ impl FileSystem {
         let Some(revision) = revision else { return Ok(None) };
         if revision.number != expected {
             return Err(Error::damaged(format!(
-                "revision {expected} should come here; all revisions are needed, for a second import too"
+                "expected revision {expected}\nnote: the dump must contain all revisions, even for a repeated import"
             )));
         }
         self.copies.clear();
@@ -94,12 +94,12 @@ impl FileSystem {
     ) -> Result<(), Error> {
         let mut names: Vec<&str> = names_of(path).collect();
         if names.len() > MAX_NAMES {
-            return Err(Error::damaged("it lies too deep"));
+            return Err(Error::damaged("the path is nested too deeply"));
         }
         // The root is in no branch, so its properties do not matter.
         let Some(name) = names.pop() else { return Ok(()) };
         let parent =
-            names.into_iter().try_fold(root, |above, name| above.open(name, &self.texts))?;
+            names.into_iter().try_fold(root, |parent, name| parent.open(name, &self.texts))?;
         let node = match (record.headers.get("Node-action"), parent.entries.remove(name)) {
             (Some("change"), Some(node)) => node,
             (Some("add"), None) | (Some("replace"), Some(_)) => {
@@ -128,12 +128,10 @@ impl FileSystem {
             (Some(source), Some(revision), _) => (source.trim_matches('/'), revision),
             (None, None, Some("dir")) => return Ok(SvnNode::EMPTY_DIRECTORY),
             (None, None, Some("file")) => return Ok(SvnNode::empty_file()),
-            _ => return Err(Error::damaged("it is neither a file, a directory nor a copy")),
+            _ => return Err(Error::damaged("the node is not a file, a directory or a copy")),
         };
         let missing = || {
-            Error::damaged(format!(
-                "it is a copy of {source:?} in revision {revision}, but {MISSING}"
-            ))
+            Error::damaged(format!("cannot copy from {source:?} in revision {revision}: {MISSING}"))
         };
         let root = *self.roots.get(revision as usize).ok_or_else(missing)?;
         let node = self.find(root, source)?.ok_or_else(missing)?;
@@ -156,10 +154,10 @@ impl FileSystem {
         let text = match record.text {
             NodeText::Unchanged => return Ok(node),
             _ if node.is_directory() => {
-                return Err(Error::damaged("it is a directory, and has a text"));
+                return Err(Error::damaged("a directory cannot have text content"));
             }
             NodeText::New(text) if !record.headers.is_true("Text-delta") => Some(text),
-            // Such a delta is of use if it takes nothing from the version before.
+            // The delta is still usable if it copies nothing from the previous version.
             NodeText::New(delta) if node.text == TextId::TOO_LARGE => {
                 svndiff::apply(b"", &delta).unwrap_or(None)
             }
@@ -175,7 +173,7 @@ impl FileSystem {
 fn checked(node: SvnNode, expected: Option<&str>) -> Result<SvnNode, Error> {
     match node.md5.zip(expected).filter(|_| node.text != TextId::TOO_LARGE) {
         Some((md5, expected)) if HEXLOWER.encode(&md5) != expected => {
-            Err(Error::damaged("its content does not match its checksum"))
+            Err(Error::damaged("checksum mismatch"))
         }
         _ => Ok(node),
     }

@@ -1,5 +1,5 @@
-//! The tag `svn-import`: it is on the last revision that came from Subversion, and names the directories that
-//! Subversion has there and git has not, as there are no files in them.
+//! The tag `svn-import`. It marks the last revision from Subversion, and lists the empty directories, which git cannot
+//! store.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ impl ImportTag {
         }))
     }
 
-    /// The content of the object.
+    /// Serializes the tag object.
     pub fn encode(&self, tagger: &str) -> String {
         let Self { revision, commit, live, empty_directories } = self;
         let live = (*live != LiveDirectory::default()).then(|| format!("{LIVE_DIRECTORY}{live}\n"));

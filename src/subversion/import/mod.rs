@@ -1,19 +1,19 @@
-//! Subversion's histories as git's, and back.
+//! Converts Subversion history to git and back.
 //!
-//! | module | what it knows |
+//! | module | purpose |
 //! |---|---|
-//! | `source` | where a dump comes from: a file, `svnadmin dump` or `svnrdump dump` |
-//! | `dump` | the format of a dump: records, properties, deltas |
-//! | `text_store`, `directory`, `file_system` | the files of every revision, on disk, since any may be copied later |
-//! | `trees`, `branches`, `authors` | what files, directories and revisions become |
-//! | `pack_writer` | the pack of the new objects |
-//! | `conversion`, `destination` | all of that for one dump, and what it changes in a subcluster |
-//! | `survey`, `import_tag` | what git does not keep, for people and for `export` |
-//! | `verify` | whether the commits have the files of the dump |
-//! | `export` | later commits as a dump |
+//! | `source` | opens a dump: a file, `svnadmin dump` or `svnrdump dump` |
+//! | `dump` | parses records, properties and deltas |
+//! | `text_store`, `directory`, `file_system` | keep every revision's files on disk, since any may be copied later |
+//! | `trees`, `branches`, `authors` | convert files, directories and revisions to git objects |
+//! | `pack_writer` | writes the new objects to a pack |
+//! | `conversion`, `destination` | run the conversion and compute the subcluster's reference updates |
+//! | `survey`, `import_tag` | record what git cannot store, for the report and for `export` |
+//! | `verify` | compares the commits with the dump |
+//! | `export` | writes later commits as a dump |
 //!
-//! The same dump always gives the same commits. So a second import needs no state of its own: it converts
-//! the known revisions again, compares, and writes the objects of the later ones.
+//! Conversion is deterministic, so a repeated import needs no saved state. It converts the known revisions again,
+//! compares them, and writes only the objects of later revisions.
 
 mod authors;
 mod branches;
@@ -39,7 +39,7 @@ pub use export::export;
 pub use import_tag::IMPORT_TAG;
 pub use source::DumpSource;
 
-/// Reads any bytes as a dump, and builds the files of its revisions.
+/// The fuzz target: parses arbitrary bytes as a dump and replays its revisions.
 #[doc(hidden)]
 pub fn svn_dump(data: &[u8]) {
     let Ok(mut dump) = dump::DumpReader::new(data) else { return };

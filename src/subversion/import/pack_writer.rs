@@ -1,5 +1,5 @@
-//! Writes objects into a pack (gitformat-pack(5)) as they come. libgit2 makes packs only of objects that are
-//! stored already, which would take a file for each.
+//! Streams objects into a pack (gitformat-pack(5)). libgit2 can pack only objects that are already stored, which would
+//! need one file per object.
 
 use std::collections::{HashMap, HashSet};
 use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
@@ -16,22 +16,22 @@ use tempfile::NamedTempFile;
 use super::Error;
 use super::text_store::{TextId, TextStore, common_ends};
 
-/// Maximum length of a chain of deltas.
+/// Maximum length of a delta chain.
 const MAX_DEPTH: u8 = 20;
-/// Larger objects, in bytes, are stored whole. One instruction of a delta can copy twice as much.
+/// Larger objects, in bytes, are stored without a delta. One delta instruction can copy twice as much.
 const MAX_WITH_DELTA: usize = 8 << 20;
 
 pub struct DeltaPackWriter {
     file: BufWriter<NamedTempFile>,
     offset: u64,
     count: u32,
-    /// It is used again for each object, because making one takes longer than most objects do.
+    /// Reused, because creating an encoder takes longer than compressing most objects.
     encoder: ZlibEncoder<Vec<u8>>,
     seen: HashSet<Oid>,
     texts: TextStore,
     /// The last object of each kind at each path.
     bases: HashMap<(u8, String), Base>,
-    /// Whether the repository has the objects that are added now.
+    /// Whether the repository already has the objects being added.
     pub is_skipping: bool,
 }
 
@@ -59,7 +59,7 @@ impl DeltaPackWriter {
         })
     }
 
-    /// Adds an object, unless it was added before. The last one at the same `path` may be its base.
+    /// Adds an object unless it is a duplicate. The previous object at the same `path` may serve as its delta base.
     pub fn add(
         &mut self,
         kind: ObjectType,
@@ -91,7 +91,7 @@ impl DeltaPackWriter {
     }
 
     fn write(&mut self, kind: u8, base: &[u8], content: &[u8]) -> io::Result<()> {
-        // The kind stands between the lowest four bits of the length and the others.
+        // The type goes between the low four bits of the length and the remaining bits.
         let header =
             number((content.len() >> 4) << 7 | usize::from(kind) << 4 | content.len() & 0xf);
         self.encoder.write_all(content)?;
@@ -103,7 +103,7 @@ impl DeltaPackWriter {
         Ok(())
     }
 
-    /// Completes the pack with the number of its objects and its checksum.
+    /// Completes the pack with its object count and checksum.
     pub fn finish(self) -> io::Result<NamedTempFile> {
         let mut file = self.file.into_inner()?;
         file.as_file().write_all_at(&self.count.to_be_bytes(), 8)?;
@@ -118,7 +118,7 @@ impl DeltaPackWriter {
     }
 }
 
-/// A delta that takes the beginning and the end from `old`; `None` if that saves too little.
+/// A delta that copies the common prefix and suffix from `old`. `None` if that saves too little.
 fn delta(old: &[u8], new: &[u8]) -> Option<Vec<u8>> {
     let (prefix, suffix) = common_ends(old, new);
     if prefix + suffix <= new.len() / 4 {
@@ -137,7 +137,7 @@ fn delta(old: &[u8], new: &[u8]) -> Option<Vec<u8>> {
     Some(delta)
 }
 
-/// Seven bits in each byte, the lowest first.
+/// Encodes a little-endian base-128 integer.
 fn number(mut number: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     while number >= 0x80 {

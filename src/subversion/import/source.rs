@@ -1,4 +1,4 @@
-//! Where a dump comes from.
+//! The sources of dumps.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -14,25 +14,24 @@ use flate2::read::MultiGzDecoder;
 
 use super::Error;
 
-/// Where Momentum has its own Subversion, which can read its repositories in any case.
+/// The location of Momentum's bundled Subversion, which is certain to understand its repositories.
 const VENDOR_PROGRAMS: &str = "/opt/msys/3rdParty/bin";
 
 /// A dump that is ready to be read.
 pub struct DumpSource {
     /// The dump itself.
     pub dump: Box<dyn BufRead>,
-    /// How many revisions it has, if that is known in advance.
+    /// The number of revisions, if known in advance.
     pub revisions: Option<u64>,
 }
 
 impl DumpSource {
-    /// Opens a repository, a URL, a file, or `-` for the standard input. `options` are for Subversion's program.
+    /// Opens a repository, a URL, a file, or `-` for standard input. `options` are passed to svnadmin or svnrdump.
     ///
     /// # Errors
-    /// [`Error::Refused`] if there is no such thing, or no program to read it.
+    /// [`Error::Refused`] if the source does not exist, or the program to read it is missing.
     pub fn open(source: &Path, options: &[String]) -> Result<Self, Error> {
-        let refused =
-            |error| Error::Refused(format!("{} cannot be read: {error}", source.display()));
+        let refused = |error| Error::Refused(format!("cannot read {}: {error}", source.display()));
         let input: Box<dyn Read> = if source == Path::new("-") {
             Box::new(io::stdin())
         } else if source.to_string_lossy().contains("://") {
@@ -46,9 +45,7 @@ impl DumpSource {
                 first_non_root_ancestor(&source),
             )?)
         } else if source.is_dir() {
-            return Err(refused(io::Error::other(
-                "it is a directory, and no repository of Subversion",
-            )));
+            return Err(refused(io::Error::other("the directory is not a Subversion repository")));
         } else {
             let file = File::open(source).map_err(refused)?;
             match source.extension().and_then(OsStr::to_str) {
@@ -63,7 +60,7 @@ impl DumpSource {
         })
     }
 
-    /// The newest revision of a repository in the format FSFS.
+    /// The latest revision of an FSFS repository.
     pub fn newest_revision(repository: &Path) -> Option<u64> {
         let text =
             io::read_to_string(File::open(repository.join("db/current")).ok()?.take(64)).ok()?;
@@ -71,7 +68,7 @@ impl DumpSource {
     }
 }
 
-/// A program that writes a dump. If it fails, so does reading: its output may end between two records.
+/// A program that writes a dump. Its failure becomes a read error, because its output may end between two records.
 struct Program {
     name: &'static str,
     output: ChildStdout,
@@ -85,15 +82,18 @@ impl Program {
         options: &[String],
         owned: Option<&Path>,
     ) -> Result<Self, Error> {
-        let vendors = Path::new(VENDOR_PROGRAMS).join(name);
-        let has_vendors = vendors.exists() && is_controlled_by_root(&vendors)?;
-        let mut command = Command::new(if has_vendors { &vendors } else { Path::new(name) });
+        let bundled = Path::new(VENDOR_PROGRAMS).join(name);
+        let has_bundled = bundled.exists() && is_controlled_by_root(&bundled)?;
+        let mut command = Command::new(if has_bundled { &bundled } else { Path::new(name) });
         command.args(["dump", "--quiet"]).args(options).arg(source).stdout(Stdio::piped());
         if let Some(owner) = owned.map(fs::symlink_metadata).transpose()? {
             command.uid(owner.uid()).gid(owner.gid()).current_dir("/").stdin(Stdio::null());
         }
         let mut child = command.spawn().map_err(|error| {
-            Error::Refused(format!("{name} cannot be run ({error}): install the package subversion, or name a dump that was made elsewhere"))
+            Error::Refused(format!(
+                "cannot run {name}: {error}\n\
+                 hint: install the subversion package, or import a dump created on another host"
+            ))
         })?;
         Ok(Self { name, output: child.stdout.take().expect("the output is a pipe"), child })
     }
@@ -103,7 +103,7 @@ impl Read for Program {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self.output.read(buffer)? {
             0 if !buffer.is_empty() && !self.child.wait()?.success() => {
-                Err(io::Error::other(format!("{} has failed", self.name)))
+                Err(io::Error::other(format!("{} failed", self.name)))
             }
             length => Ok(length),
         }

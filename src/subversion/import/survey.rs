@@ -1,4 +1,4 @@
-//! What Subversion has in the newest revision and git keeps otherwise or not at all: the report of an import.
+//! The import report: everything in the latest revision that git stores differently or not at all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,14 +14,14 @@ use super::trees::Trees;
 
 /// Maximum number of paths that are listed for one finding.
 const MAX_LISTED: usize = 20;
-/// Maximum number of files and directories: a few copies of copies would make billions.
+/// Maximum number of files and directories. A few nested copies could otherwise produce billions.
 const MAX_NODES: usize = 500_000;
 
 #[derive(Default)]
 pub struct Survey {
     /// The path of the live directory.
     live: String,
-    /// Paths, by what became of them.
+    /// Paths, grouped by the heading that describes what happened to them.
     findings: BTreeMap<String, Vec<String>>,
     pub empty_directories: BTreeSet<String>,
     /// The files that stop the import, each with the reason.
@@ -40,20 +40,20 @@ impl Survey {
         survey.visit(&files.texts, trees, boot, "")?;
         if !survey.obstacles.is_empty() {
             return Err(Error::Refused(format!(
-                "some files cannot be imported; delete or rename them in Subversion\n  {}",
+                "some files cannot be imported\n  {}\nhint: delete or rename them in Subversion, and try again",
                 survey.obstacles.join("\n  ")
             )));
         }
         for (path, branch) in &branches.by_path {
             survey.note(
-                "Directories that are branches and tags now",
+                "Directories converted to branches and tags",
                 format!("{} -> {}", if path.is_empty() { "/" } else { path }, branch.reference),
             );
         }
         for (path, why) in &trees.left_out {
             let heading = match is_subversion_metadata(path.as_bytes()) {
-                true => "Left out of all revisions",
-                false => "Left out of earlier revisions or of other branches",
+                true => "Omitted from all revisions",
+                false => "Omitted from earlier revisions or other branches",
             };
             survey.note(heading, format!("{path} {why}"));
         }
@@ -63,7 +63,6 @@ impl Survey {
         Ok(survey)
     }
 
-    /// The lines of the report.
     pub fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for (what, paths) in &self.findings {
@@ -81,7 +80,7 @@ impl Survey {
         self.findings.entry(what.to_owned()).or_default().push(path);
     }
 
-    /// Returns whether this is a file, or there is one below it.
+    /// Returns whether this node is a file or contains one.
     fn visit(
         &mut self,
         texts: &TextStore,
@@ -103,11 +102,11 @@ impl Survey {
             );
         }
         let mut has_files = !node.is_directory();
-        for (name, below) in node.entries(texts)? {
+        for (name, child) in node.entries(texts)? {
             let path = join(path, &name);
-            let is_empty = below.is_directory() && below.entries(texts)?.is_empty();
-            match trees.obstacle(texts, below, &path)? {
-                None => has_files |= self.visit(texts, trees, below, &path)?,
+            let is_empty = child.is_directory() && child.entries(texts)?.is_empty();
+            match trees.obstacle(texts, child, &path)? {
+                None => has_files |= self.visit(texts, trees, child, &path)?,
                 Some(_) if is_empty || is_subversion_metadata(name.as_bytes()) => {}
                 Some(why) => self
                     .obstacles
@@ -117,7 +116,7 @@ impl Survey {
         if !has_files && !path.is_empty() {
             self.empty_directories.insert(path.to_owned());
             self.note(
-                "Empty directories are not kept; commit a file .keep in one that new nodes need",
+                "Empty directories are not kept (commit a .keep file in any that new nodes need)",
                 join(&self.live, path),
             );
         }
@@ -149,10 +148,10 @@ fn fate_of(property: &str) -> &'static str {
         "svn:eol-style" => "was applied as in a checkout on Linux; later commits are not converted",
         "svn:keywords" => "is not kept; words such as $Id$ are no longer expanded",
         "svn:externals" => {
-            "is not kept; nodes get global by themselves, anything else has to be committed"
+            "is not kept; nodes fetch global automatically, but other externals must be committed"
         }
         "svn:ignore" | "svn:global-ignores" => {
-            "is not kept; commit these patterns in a file .gitignore there"
+            "is not kept; commit these patterns to a .gitignore file instead"
         }
         "svn:mime-type" => "is not kept; binary files are known by their content",
         _ => "is not kept",

@@ -1,26 +1,26 @@
-//! A temporary file for every version of every file and directory, so that memory need not hold them.
+//! A temporary file that holds every version of every file and directory, to keep them out of memory.
 
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// Maximum number of earlier versions that are read for one text.
+/// Maximum length of a delta chain.
 const MAX_DEPTH: u64 = 12;
 
-/// Where a text is stored.
+/// The offset of a stored text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TextId(pub u64);
 
 impl TextId {
-    /// The empty text, which takes no room.
+    /// The empty text, which is not stored.
     pub const EMPTY: Self = Self(0);
-    /// Stands for a file that was too large to be kept.
+    /// A placeholder for a file that was too large to store.
     pub const TOO_LARGE: Self = Self(u64::MAX);
 }
 
-/// Texts that never change. Of each, only what differs from an earlier one is written, behind five numbers:
-/// that earlier text, the length of the chain, and the lengths of the beginning, the middle and the end.
+/// Immutable texts, each stored as a delta against an earlier one. A header of five numbers gives the base, the chain
+/// length, and the lengths of the common prefix, the stored middle and the common suffix.
 pub struct TextStore {
     file: File,
     end: u64,
@@ -54,7 +54,7 @@ impl TextStore {
         Ok(id)
     }
 
-    /// A text. That of [`TextId::TOO_LARGE`] is empty.
+    /// Reads a text. [`TextId::TOO_LARGE`] reads as empty.
     pub fn get(&self, id: TextId) -> io::Result<Vec<u8>> {
         let Some([base, _, prefix, middle, suffix]) = self.header(id)? else {
             return Ok(Vec::new());
@@ -77,7 +77,7 @@ impl TextStore {
     }
 }
 
-/// How many bytes two texts have in common at their beginnings and at their ends, in whole blocks.
+/// The lengths of the common prefix and suffix of two texts, rounded down to full blocks.
 pub fn common_ends(old: &[u8], new: &[u8]) -> (usize, usize) {
     const BLOCK: usize = 16;
     let is_same = |(one, other): &(&[u8], &[u8])| one == other;
@@ -93,7 +93,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn every_version_is_read_as_it_was_stored(texts in proptest::collection::vec("a{0,70}b?a{0,70}", 0..30)) {
+        fn every_version_round_trips(texts in proptest::collection::vec("a{0,70}b?a{0,70}", 0..30)) {
             let mut store = TextStore::new(&std::env::temp_dir()).unwrap();
             let mut ids = vec![TextId::EMPTY];
             for text in &texts {

@@ -6,5 +6,5 @@ pub(super) mod svndiff;
 
 pub(super) use reader::{DumpReader, Headers, NodeRecord, NodeText, SvnRevision};
 
-/// Maximum size of a file that is kept, in bytes.
+/// Maximum size of an imported file, in bytes.
 pub(super) const MAX_TEXT: usize = ecconfigd_git::libgit2::MAX_OBJECT;

@@ -1,4 +1,4 @@
-//! Blocks of properties: `K length`, the name, `V length`, the value; or `D length` and a name that is deleted.
+//! Property blocks: `K length`, name, `V length`, value; or `D length` and the name of a deleted property.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,12 @@ use crate::import::Error;
 
 const END: &[u8] = b"PROPS-END\n";
 
-/// Values by their names.
+/// Property values by name.
 pub type Properties = BTreeMap<String, Vec<u8>>;
 
-/// Sets and deletes properties as a block says.
+/// Applies a property block.
 pub fn apply(mut properties: Properties, mut block: &[u8]) -> Result<Properties, Error> {
-    let damaged = || Error::damaged("a block of properties is malformed");
+    let damaged = || Error::damaged("malformed property block");
     while block != END {
         let is_deleted = block.starts_with(b"D ");
         let name = field(&mut block, if is_deleted { "D " } else { "K " }).ok_or_else(damaged)?;
@@ -50,7 +50,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn a_block_is_read_as_it_was_written_and_not_if_it_is_cut(properties: Properties, cut: usize) {
+        fn blocks_round_trip_and_truncation_is_detected(properties: Properties, cut: usize) {
             let block = encode(&properties);
             assert_eq!(apply(Properties::new(), &block).unwrap(), properties);
             assert!(apply(Properties::new(), &block[..cut % block.len()]).is_err());

@@ -8,21 +8,21 @@ use crate::import::Error;
 
 /// Maximum length of a header, in bytes.
 const MAX_LINE: u64 = 16 << 10;
-/// Maximum size of a block of properties, in bytes.
+/// Maximum size of a property block, in bytes.
 const MAX_PROPERTIES: u64 = 16 << 20;
 const VERSION: &str = "SVN-fs-dump-format-version";
-const CUT: &str = "it ends in the middle of a record";
+const CUT: &str = "truncated record";
 
-/// A revision, without what it changes.
+/// A revision's metadata, without its changes.
 pub struct SvnRevision {
     pub number: u64,
     pub properties: Properties,
 }
 
-/// What a revision does to one path.
+/// A revision's change to one path.
 pub struct NodeRecord {
     pub headers: Headers,
-    /// The block of properties, if they change.
+    /// The property block, if properties change.
     pub properties: Option<Vec<u8>>,
     pub text: NodeText,
 }
@@ -31,11 +31,10 @@ pub struct NodeRecord {
 pub enum NodeText {
     Unchanged,
     New(Vec<u8>),
-    /// It is larger than [`MAX_TEXT`], and was skipped.
+    /// Skipped because it exceeds [`MAX_TEXT`].
     TooLarge,
 }
 
-/// A dump that is being read.
 pub struct DumpReader<R> {
     input: R,
     /// The headers that ended the last revision.
@@ -51,25 +50,23 @@ impl<R: BufRead> DumpReader<R> {
         let first = reader.headers().ok().flatten().unwrap_or_default();
         match first.get(VERSION) {
             Some("2" | "3") => Ok(reader),
-            Some(other) => Err(Error::damaged(format!(
-                "the dump is of format {other:?}, and only 2 and 3 can be read"
-            ))),
+            Some(other) => {
+                Err(Error::damaged(format!("unsupported dump format {other:?} (expected 2 or 3)")))
+            }
             None => Err(Error::damaged(
-                "this is no dump of Subversion (the name of a compressed one must end in .gz or .zst)",
+                "not a Subversion dump\nhint: if it is compressed, its name must end in .gz or .zst",
             )),
         }
     }
 
-    /// Adds the present place in the dump to an error about its content.
+    /// Adds the current position in the dump to an error about its content.
     pub fn locate(&self, error: Error) -> Error {
         let Error::Damaged(what) = error else { return error };
         let Self { revision, offset, .. } = self;
-        Error::Damaged(format!(
-            "the dump cannot be read in revision {revision}, at offset {offset}: {what}"
-        ))
+        Error::Damaged(format!("invalid dump in revision {revision}, at offset {offset}: {what}"))
     }
 
-    /// The next revision, when all nodes of the one before have been read.
+    /// The next revision. All nodes of the previous one must have been read.
     pub fn revision(&mut self) -> Result<Option<SvnRevision>, Error> {
         while let Some(headers) = self.headers()? {
             if let Some(number) = headers.number("Revision-number")? {
@@ -81,9 +78,9 @@ impl<R: BufRead> DumpReader<R> {
                     properties: properties.transpose()?.unwrap_or_default(),
                 }));
             }
-            // These stand between incremental dumps that were joined, too.
+            // These headers also appear between concatenated incremental dumps.
             if headers.get("UUID").or(headers.get(VERSION)).is_none() {
-                return Err(Error::damaged("a revision should begin here, and does not"));
+                return Err(Error::damaged("expected a revision record"));
             }
         }
         Ok(None)
@@ -111,7 +108,7 @@ impl<R: BufRead> DumpReader<R> {
                 Some(line) => headers.push(line)?,
                 None if line.is_empty() && headers.is_empty() => return Ok(None),
                 None if line.len() as u64 == MAX_LINE => {
-                    return Err(Error::damaged("a header has no end"));
+                    return Err(Error::damaged("header line too long"));
                 }
                 None => return Err(Error::damaged(CUT)),
             }
@@ -122,7 +119,7 @@ impl<R: BufRead> DumpReader<R> {
         let start = self.offset;
         let properties = match headers.number("Prop-content-length")? {
             Some(MAX_PROPERTIES..) => {
-                return Err(Error::damaged("a block of properties is too large"));
+                return Err(Error::damaged("property block too large"));
             }
             length => length.map(|length| self.copy(length, Vec::new())).transpose()?,
         };
@@ -135,7 +132,7 @@ impl<R: BufRead> DumpReader<R> {
         };
         match headers.number("Content-length")? {
             Some(length) if length != self.offset - start => {
-                Err(Error::damaged("the lengths of a record do not add up"))
+                Err(Error::damaged("record lengths do not add up"))
             }
             _ => Ok(NodeRecord { headers, properties, text }),
         }
@@ -153,7 +150,7 @@ fn unreadable(error: io::Error) -> Error {
     Error::Damaged(error.to_string())
 }
 
-/// The lines `Name: value` with which a record begins.
+/// The `Name: value` lines at the start of a record.
 #[derive(Default)]
 pub struct Headers(Vec<(String, String)>);
 
@@ -161,11 +158,11 @@ impl Headers {
     /// Maximum number of headers of one record. Subversion writes fewer than twenty.
     const MAX: usize = 64;
 
-    /// Adds a line, which is given without its end.
+    /// Adds a line, given without its newline.
     pub(super) fn push(&mut self, line: &[u8]) -> Result<(), Error> {
         let parts = str::from_utf8(line).ok().and_then(|line| line.split_once(": "));
         let Some((name, value)) = parts.filter(|_| self.0.len() < Self::MAX) else {
-            return Err(Error::damaged("a record should begin here, and does not"));
+            return Err(Error::damaged("expected a record header"));
         };
         self.0.push((name.to_owned(), value.to_owned()));
         Ok(())
@@ -185,6 +182,6 @@ impl Headers {
 
     pub fn number(&self, name: &str) -> Result<Option<u64>, Error> {
         let number = self.get(name).map(str::parse).transpose();
-        number.map_err(|_| Error::damaged(format!("{name} is no number")))
+        number.map_err(|_| Error::damaged(format!("{name} is not a number")))
     }
 }

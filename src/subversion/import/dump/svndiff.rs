@@ -1,15 +1,14 @@
-//! Deltas of files, as `notes/svndiff` in Subversion's sources describes them. Dumps have version 0, which is
-//! not compressed.
+//! File deltas, as described in `notes/svndiff` in Subversion's sources. Dumps use version 0, which is uncompressed.
 
 use super::MAX_TEXT;
 use crate::import::Error;
 
-/// Maximum size of what one window produces, in bytes. Subversion's own limit is 100 KiB.
+/// Maximum output of one window, in bytes. Subversion's own limit is 100 KiB.
 const MAX_WINDOW: usize = 1 << 20;
 
-/// The text that a delta makes of `base`; `None` if it is larger than [`MAX_TEXT`].
+/// Applies a delta to `base`. Returns `None` if the result exceeds [`MAX_TEXT`].
 pub fn apply(base: &[u8], delta: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-    let damaged = || Error::damaged("its delta is malformed");
+    let damaged = || Error::damaged("malformed delta");
     let mut windows = delta.strip_prefix(b"SVN\0").ok_or_else(damaged)?;
     let mut text = Vec::new();
     while !windows.is_empty() {
@@ -47,7 +46,7 @@ fn window(base: &[u8], input: &mut &[u8]) -> Option<Vec<u8>> {
     (target.len() == length).then_some(target)
 }
 
-/// Appends a part of the target itself, which may reach into what is appended.
+/// Appends a range of the target to itself. The range may overlap the appended bytes.
 fn repeat(target: &mut Vec<u8>, from: usize, count: usize) -> Option<()> {
     target.get(from)?;
     let end = target.len() + count;
@@ -58,7 +57,7 @@ fn repeat(target: &mut Vec<u8>, from: usize, count: usize) -> Option<()> {
     Some(())
 }
 
-/// Seven bits in each byte, the highest first.
+/// Reads a big-endian base-128 integer.
 fn number(input: &mut &[u8]) -> Option<usize> {
     let mut number: usize = 0;
     loop {
@@ -75,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_window_copies_from_the_base_from_itself_and_from_new_bytes() {
+    fn window_copies_from_source_target_and_new_data() {
         let delta = b"SVN\0\x01\x03\x0b\x05\x02\x02\x01\x82\x47\x02xy";
         assert_eq!(apply(b"abcd", delta).unwrap().unwrap(), b"cdxyxyxyxyx");
         assert!(apply(b"abc", delta).is_err());
