@@ -1,4 +1,4 @@
-//! What Subversion's files and directories become in git.
+//! Converts Subversion's files and directories to git blobs and trees.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -12,7 +12,7 @@ use super::dump::MAX_TEXT;
 use super::pack_writer::DeltaPackWriter;
 use super::text_store::{TextId, TextStore};
 
-/// What stands before the target of a link in a file with the property `svn:special`.
+/// The prefix of the link target in a file with the property `svn:special`.
 pub const LINK_PREFIX: &[u8] = b"link ";
 
 /// Converts each version of a file or directory once.
@@ -21,7 +21,7 @@ pub struct Trees {
     subcluster: String,
     /// `None` for a directory without files.
     converted: HashMap<SvnNode, Option<(FileMode, Oid)>>,
-    /// The paths that were left out of any revision, each with the reason.
+    /// The paths omitted from any revision, each with the reason.
     pub left_out: BTreeMap<String, String>,
 }
 
@@ -35,13 +35,13 @@ impl Trees {
         }
     }
 
-    /// The tree of a commit, from the directory of a branch.
+    /// Converts a branch's directory to the root tree of a commit.
     pub fn of_branch(&mut self, texts: &TextStore, root: SvnNode) -> Result<Oid, Error> {
         let content = self.tree_content(texts, root, "")?;
         self.pack.add(ObjectType::Tree, &content, Some(""))
     }
 
-    /// Why no revision can have this at this path of a branch.
+    /// The reason, if any, why this node is not allowed at this path of a branch.
     pub fn obstacle(
         &self,
         texts: &TextStore,
@@ -52,7 +52,7 @@ impl Trees {
             return Ok(Some("is Subversion metadata".into()));
         }
         if node.text == TextId::TOO_LARGE {
-            return Ok(Some("has more than 128 MiB, or is a delta of such a file".into()));
+            return Ok(Some("is larger than 128 MiB, or is a delta against such a file".into()));
         }
         let may_be_link = node.properties != TextId::EMPTY && !self.converted.contains_key(&node);
         let (mode, content) = match may_be_link || path.ends_with(".gitattributes") {
@@ -60,7 +60,7 @@ impl Trees {
             _ => (FileMode::Blob, Vec::new()),
         };
         if content.len() > MAX_TEXT {
-            return Ok(Some("has more than 128 MiB with its line endings converted".into()));
+            return Ok(Some("is larger than 128 MiB after line ending conversion".into()));
         }
         Ok(entry_rejection_reason(&self.subcluster, path, mode, &content))
     }
@@ -87,7 +87,7 @@ impl Trees {
             true => None,
             false => Some((mode, self.pack.add(kind, &content, Some(path))?)),
         };
-        // What lies too deep here may be kept when the directory is moved.
+        // Do not cache a partial result: entries that are too deep here may be allowed after a move.
         if self.left_out.len() == left_out {
             self.converted.insert(node, converted);
         }

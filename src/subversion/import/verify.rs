@@ -17,12 +17,12 @@ use super::{Error, ImportSettings};
 pub struct Verification<'a> {
     pub texts: &'a TextStore,
     pub left_out: &'a BTreeMap<String, String>,
-    /// What has been compared with what.
+    /// The pairs that have already been compared.
     pub seen: HashSet<(SvnNode, Option<Oid>)>,
 }
 
 impl Verification<'_> {
-    /// Returns how many versions of files there are. The objects are in `pack` and in the subcluster.
+    /// Returns the number of file versions. Objects are read from `pack` and from the subcluster's repository.
     pub fn run(
         mut self,
         branches: &SvnBranches,
@@ -48,7 +48,7 @@ impl Verification<'_> {
             let tree = (FileMode::Tree.into(), repository.find_commit(revision.commit)?.tree_id());
             if let Some(path) = self.difference(&repository, revision.directory, Some(tree), "")? {
                 return Err(Error::damaged(format!(
-                    "{:?} of revision {} is not as in Subversion",
+                    "verification failed: {:?} in revision {} differs from Subversion",
                     join(branch, &path),
                     revision.number
                 )));
@@ -57,8 +57,7 @@ impl Verification<'_> {
         Ok(self.seen.iter().filter(|(node, _)| !node.is_directory()).count())
     }
 
-    /// The checksum of a file in a checkout. The dump has that of the text before its line endings
-    /// are converted.
+    /// A file's checksum in a checkout. The dump's checksum covers the text before line ending conversion.
     fn expected_checksum(&self, file: SvnNode) -> Result<Option<[u8; 16]>, Error> {
         let Some(ending) = file.line_ending(self.texts)? else { return Ok(file.md5) };
         let stored = self.texts.get(file.text)?;
@@ -87,13 +86,13 @@ impl Verification<'_> {
         }
         let tree = found.map(|(_, id)| repository.find_tree(id)).transpose()?;
         let mut unmatched = tree.as_ref().map_or(0, git2::Tree::len);
-        for (name, below) in node.entries(self.texts)? {
+        for (name, child) in node.entries(self.texts)? {
             let found = tree
                 .as_ref()
                 .and_then(|tree| tree.get_name(&name))
                 .map(|it| (it.filemode(), it.id()));
             unmatched -= usize::from(found.is_some());
-            if let Some(path) = self.difference(repository, below, found, &join(path, &name))? {
+            if let Some(path) = self.difference(repository, child, found, &join(path, &name))? {
                 return Ok(Some(path));
             }
         }

@@ -1,6 +1,6 @@
-//! The original's `ecconfigd.conf`, which has Apache's syntax. It has one application, so sections do not matter.
+//! The original's `ecconfigd.conf`, in Apache syntax. It configures a single application, so sections are ignored.
 
-/// The directives: the number of the line, the name in lower case, and the arguments.
+/// Each directive's line number, lowercase name and arguments.
 pub(super) struct ApacheConf(Vec<(usize, String, String)>);
 
 impl ApacheConf {
@@ -21,26 +21,26 @@ impl ApacheConf {
         found.map(|(.., value)| value.as_str())
     }
 
-    /// What somebody may rely on and this server does not do. Values are not told: they may be passwords.
+    /// Directives that this server does not support. Their values are omitted, because they may contain passwords.
     pub(super) fn not_carried(&self) -> impl Iterator<Item = String> {
         self.0.iter().filter_map(|(number, name, value)| {
             let what = match (name.as_str(), value.to_ascii_lowercase().as_str()) {
-                ("authldapurl", _) => "users of LDAP; make accounts with ecconfigd users add",
+                ("authldapurl", _) => "LDAP users (create accounts with `ecconfigd users add NAME`)",
                 ("authdbduserpwquery" | "authdbduserrealmquery", _) => {
-                    "users of the web console's database; make accounts with ecconfigd users add"
+                    "users in the web console's database (create accounts with `ecconfigd users add NAME`)"
                 }
                 ("listen", "2027" | "*:2027" | "2027 https")
                 | ("require", "valid-user" | "all granted")
                 | ("allow", "from all") => return None,
                 ("listen", _) => {
-                    "another address than port 2027 of all; see systemctl edit ecconfigd.socket"
+                    "a custom listen address (set it with `systemctl edit ecconfigd.socket`)"
                 }
                 ("require" | "allow" | "deny" | "sslverifyclient", _) => {
-                    "a limit on who may come; every account can log in from anywhere"
+                    "an access restriction (every account can now log in from anywhere)"
                 }
-                ("svnpath", _) => "a single repository; import it with ecconfigd import-svn",
+                ("svnpath", _) => "a single repository (import it with `ecconfigd import-svn SOURCE NAME`)",
                 ("sslcertificatechainfile", _) => {
-                    "a chain of certificates; append it to server.crt"
+                    "a certificate chain (append it to server.crt)"
                 }
                 (
                     "include"
@@ -48,7 +48,7 @@ impl ApacheConf {
                     | "authzsvngroupsfile"
                     | "authzsvnreposrelativeaccessfile",
                     _,
-                ) => "another file, which is not read",
+                ) => "a reference to another file, which is not read",
                 _ => return None,
             };
             Some(format!("ecconfigd.conf, line {number}: {what}"))

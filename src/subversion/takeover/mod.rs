@@ -1,8 +1,8 @@
-//! What the original ecconfigd has on this host, and what each part of it becomes.
+//! Migrates the original ecconfigd's data on this host.
 //!
-//! `original_site` finds it, with the help of `apache_conf`, and `rights` makes accounts and rules of its users.
-//! `staging` holds the new server's files while the original still serves. `record` exchanges the two, and knows
-//! the way back. The order of the steps is in `daemon/commands/takeover`.
+//! `original_site` locates it with the help of `apache_conf`, and `rights` converts its users to accounts and rules.
+//! `staging` holds the new server's files while the original is still serving. `record` swaps the two and can undo the
+//! swap. `daemon/commands/takeover` runs the steps in order.
 
 mod apache_conf;
 mod original_site;
@@ -18,14 +18,14 @@ pub use record::TakeoverRecord;
 pub use rights::{CarriedRights, RoleSource};
 pub use staging::Staging;
 
-/// Why a step of a takeover has failed.
+/// Why a takeover step failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A file cannot be read, written or moved.
     #[error("{}: {}", .0.display(), .1)]
     File(PathBuf, io::Error),
     /// An option names a repository or an account that the original does not have.
-    #[error("unknown {kind} {name:?}\n  the original has: {known:?}")]
+    #[error("unknown {kind} {name:?}\nnote: the original has {known:?}")]
     UnknownName {
         /// `repository` or `account`.
         kind: &'static str,
@@ -37,11 +37,11 @@ pub enum Error {
     /// The accounts cannot be written.
     #[error(transparent)]
     Accounts(#[from] ecconfigd_accounts::Error),
-    /// No certificate can be made.
+    /// A certificate cannot be created.
     #[error(transparent)]
     Tls(#[from] ecconfigd_tls::Error),
     /// A new repository cannot be read or written.
-    #[error("a repository cannot be used: {}", .0.message())]
+    #[error("cannot access a repository: {}", .0.message())]
     Git(#[from] git2::Error),
 }
 

@@ -16,12 +16,12 @@ use super::apache_conf::ApacheConf;
 use super::{CarriedRights, Error};
 use crate::import::DumpSource;
 
-/// Whether the directory of the server has the original's repositories, and this server has never run there.
+/// Whether the state directory holds the original's repositories, and this server has never run there.
 pub fn is_original_in_place(layout: &Layout) -> bool {
     !layout.accounts().exists() && !subversion_repositories(&layout.repositories()).is_empty()
 }
 
-/// What the administrator states about a site, because its files do not.
+/// Facts about the site that the administrator supplies, because its files do not record them.
 pub struct SiteOptions {
     /// The repositories that are not imported.
     pub skipped: Vec<String>,
@@ -31,17 +31,17 @@ pub struct SiteOptions {
     pub administrators: Vec<String>,
 }
 
-/// What the original has.
+/// The original's installation.
 pub struct OriginalSite {
     /// Its subclusters.
     pub repositories: Vec<OriginalRepository>,
-    /// What becomes of its users.
+    /// Its users, converted to accounts and rules.
     pub rights: CarriedRights,
-    /// The content of its key and of its certificate.
+    /// The contents of its key and certificate files.
     pub pair: Option<[String; 2]>,
-    /// What a backup has to hold.
+    /// The paths to back up.
     pub paths: Vec<PathBuf>,
-    /// What is not carried over, a line for each.
+    /// One line for each item that is not migrated.
     pub not_carried: Vec<String>,
 }
 
@@ -52,22 +52,22 @@ pub struct OriginalRepository {
     pub name: SubclusterName,
     /// Its directory.
     pub path: PathBuf,
-    /// What nodes check out of it.
+    /// The directory that nodes check out.
     pub live: LiveDirectory,
 }
 
 impl OriginalRepository {
-    /// Its newest revision now, unless it is one of Berkeley DB.
+    /// Its current latest revision. `None` for a Berkeley DB repository.
     pub fn newest(&self) -> Option<u64> {
         DumpSource::newest_revision(&self.path)
     }
 }
 
 impl OriginalSite {
-    /// Looks where `ecconfigd.conf` says, or else where the manual does.
+    /// Looks at the paths in `ecconfigd.conf`, falling back to the documented defaults.
     ///
     /// # Errors
-    /// If that file, the passwords or the rights cannot be read, or an option names something unknown.
+    /// If that file, the password file or the access file cannot be read, or an option names something unknown.
     pub fn find(layout: &Layout, options: &SiteOptions) -> Result<Self, Error> {
         let conf_path = layout.etc().join("ecconfigd.conf");
         let conf = ApacheConf::parse(&read(&conf_path, &conf_path)?.unwrap_or_default());
@@ -118,7 +118,7 @@ impl OriginalSite {
         self.repositories == other.repositories && self.rights == other.rights
     }
 
-    /// The room that all of it takes on the disk, in bytes.
+    /// The total disk usage in bytes.
     pub fn bytes(&self) -> u64 {
         self.paths.iter().map(|path| bytes_below(path)).sum()
     }
@@ -145,15 +145,15 @@ fn repositories(
         let hooks =
             fs::read_dir(path.join("hooks")).into_iter().flatten().flatten().map(|it| it.path());
         not_carried.extend(hooks.filter(|it| it.extension().is_none()).map(|hook| {
-            format!("{}: hooks are not run; see approvals.md and notifications.md", hook.display())
+            format!("{}: hooks are not run (see approvals.md and notifications.md)", hook.display())
         }));
         match SubclusterName::new(&name) {
             _ if DumpSource::newest_revision(&path) == Some(0) => {
-                not_carried.push(format!("{}: it has no revision", path.display()))
+                not_carried.push(format!("{}: no revisions", path.display()))
             }
             Some(name) => found.push(OriginalRepository { name, path, live }),
             None => not_carried.push(format!(
-                "{}: no subcluster can have this name; ecconfigd import-svn can give it another",
+                "{}: invalid subcluster name (import it under another name with `ecconfigd import-svn SOURCE NAME`)",
                 path.display()
             )),
         }
@@ -161,7 +161,7 @@ fn repositories(
     Ok(found)
 }
 
-/// Reads a file with the rights of whoever could have chosen another one, by a link or in `conf`.
+/// Reads a file with the privileges of any non-root user who could redirect it, through a link or through `conf`.
 fn read(path: &Path, conf: &Path) -> Result<Option<String>, Error> {
     let read = || -> io::Result<Vec<u8>> {
         let owned = files::first_non_root_ancestor(conf).or(files::first_non_root_ancestor(path));
@@ -176,7 +176,7 @@ fn read(path: &Path, conf: &Path) -> Result<Option<String>, Error> {
     }
 }
 
-/// Where these paths lead, without those that lie in others.
+/// Canonicalizes the paths, and drops those that are inside others.
 fn outermost(paths: impl Iterator<Item = PathBuf>) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> = paths.filter_map(|path| path.canonicalize().ok()).collect();
     paths.sort();

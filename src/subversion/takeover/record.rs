@@ -1,7 +1,7 @@
-//! Exchanges the original's data with the new server's, and back. The record is on the disk before the first
-//! rename, and the way back can begin anywhere.
+//! Swaps the original's data with the new server's, and back. The record is durable before the first rename, and an
+//! undo can start from any intermediate state.
 //!
-//! Root works in a directory of the service's user here. So it only renames, and between opened directories.
+//! Root works in a directory that the service user owns, so it only renames, and only between open directories.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -20,16 +20,16 @@ use serde::{Deserialize, Serialize};
 use super::staging::create_private;
 use super::{Error, Staging};
 
-/// The directories that both servers may have. Those of the original get [`ORIGINAL`] behind their names.
+/// The directories that both servers may have. The original's get the suffix [`ORIGINAL`].
 const SHARED: [&str; 3] = ["repo", "apache", "tmp"];
 const ORIGINAL: &str = ".original";
 
 /// A takeover that can be undone.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct TakeoverRecord {
-    /// Whether its last step has succeeded.
+    /// Whether the last step succeeded.
     pub is_complete: bool,
-    /// What was in the server's directory before; `None` if no data was exchanged.
+    /// The previous entries of the state directory. `None` if no data was swapped.
     names: Option<BTreeSet<String>>,
     /// The newest commit of each subcluster when it was taken over.
     heads: BTreeMap<String, String>,
@@ -47,7 +47,7 @@ impl TakeoverRecord {
         }
     }
 
-    /// Every reason why the directories could not be exchanged.
+    /// Every problem that would prevent swapping the directories.
     pub fn obstacles(layout: &Layout) -> Vec<String> {
         let Ok(state) = layout.state().canonicalize() else { return Vec::new() };
         let mounts = files::mount_points_below(&state).unwrap_or_default();
@@ -55,20 +55,22 @@ impl TakeoverRecord {
             .iter()
             .map(|name| aside(&state, name))
             .filter(|aside| aside.symlink_metadata().is_ok());
-        let in_the_way =
-            in_the_way.map(|aside| format!("{} is in the way: move it away", aside.display()));
+        let in_the_way = in_the_way
+            .map(|aside| format!("{} already exists\nhint: move it elsewhere", aside.display()));
         let mounted =
             SHARED.iter().map(|name| state.join(name)).filter(|path| mounts.contains(path));
         let mounted = mounted.map(|path| {
             format!(
-                "{} is a mount point: mount that disk elsewhere, and put a link in its place",
+                "{} is a mount point\n\
+                 hint: mount that file system elsewhere, and replace the directory with a symbolic link to \
+                 it",
                 path.display()
             )
         });
         in_the_way.chain(mounted).collect()
     }
 
-    /// Writes the record, and puts the staged files in place. No server may run.
+    /// Writes the record and moves the staged files into place. Both servers must be stopped.
     ///
     /// # Errors
     /// If a directory cannot be renamed. [`TakeoverRecord::put_back`] undoes what was done.
@@ -93,7 +95,7 @@ impl TakeoverRecord {
         exchange().map_err(Error::file(&state))
     }
 
-    /// The subclusters that have got revisions since.
+    /// The subclusters that have new revisions since the takeover.
     ///
     /// # Errors
     /// If a repository cannot be read.
@@ -110,10 +112,10 @@ impl TakeoverRecord {
             .collect())
     }
 
-    /// Gives the original its directories back. Returns where the new server's files are then. No server may run.
+    /// Restores the original's directories, and returns the new server's files' location. Both servers must be stopped.
     ///
     /// # Errors
-    /// If something cannot be renamed. This can be called again.
+    /// If a rename fails. It is safe to call this again.
     pub fn put_back(&self, layout: &Layout) -> Result<Option<PathBuf>, Error> {
         let (state, Some(before)) = (layout.state(), &self.names) else { return Ok(None) };
         let now = names(&state)?;
@@ -138,7 +140,7 @@ impl TakeoverRecord {
         exchange().map_err(Error::file(&state)).map(|()| Some(undone))
     }
 
-    /// Notes that the original is about to be stopped.
+    /// Records that the original is about to be stopped.
     ///
     /// # Errors
     /// If the record cannot be written.
@@ -146,7 +148,7 @@ impl TakeoverRecord {
         Self::default().write(layout)
     }
 
-    /// Notes that the new server runs.
+    /// Records that the new server is running.
     ///
     /// # Errors
     /// If the record cannot be written.
@@ -154,7 +156,7 @@ impl TakeoverRecord {
         Self { is_complete: true, ..Self::read(layout)?.unwrap_or_default() }.write(layout)
     }
 
-    /// Where the original's repositories should be, if somebody has taken them away.
+    /// The expected path of the original's repositories, if they are missing from it.
     pub fn missing_original(&self, layout: &Layout) -> Option<PathBuf> {
         let had_them = self.names.as_ref().is_some_and(|names| names.contains("repo"));
         let has_ours =
@@ -162,7 +164,7 @@ impl TakeoverRecord {
         Some(aside(&layout.state(), "repo")).filter(|aside| had_them && has_ours && !aside.exists())
     }
 
-    /// Ends the takeover.
+    /// Removes the record, after which the takeover cannot be undone.
     ///
     /// # Errors
     /// If the record cannot be removed.
@@ -193,7 +195,7 @@ fn names(directory: &Path) -> Result<BTreeSet<String>, Error> {
         .collect())
 }
 
-/// The newest commits of the subclusters that have more than the templates.
+/// The head commits of the subclusters that contain more than the sample configuration.
 fn heads(layout: &Layout) -> Result<BTreeMap<String, String>, Error> {
     let mut heads = BTreeMap::new();
     for name in names(&layout.repositories())? {

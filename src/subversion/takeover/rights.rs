@@ -1,4 +1,4 @@
-//! What the original's users and their rights become: accounts with roles, and `writers` for directories.
+//! Converts the original's users and permissions to accounts with roles, and to `writers` rules for directories.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,23 +11,23 @@ use ecconfigd_momentum::GLOBAL;
 
 use super::Error;
 
-/// Accounts and rules.
+/// The migrated accounts and rules.
 #[derive(PartialEq)]
 pub struct CarriedRights {
     /// The accounts, by name.
     pub accounts: Vec<(HtDigestLine, Role)>,
-    /// Lines for the settings in `global`; none if every administrator could change everything.
+    /// Lines for the settings in `global`. Empty if every administrator could change everything.
     pub writers: Vec<String>,
-    /// What has decided who is an administrator.
+    /// How the administrators were chosen.
     pub source: RoleSource,
 }
 
-/// What decides who is an administrator.
+/// How the administrators are chosen.
 #[derive(Clone, Copy, PartialEq)]
 pub enum RoleSource {
-    /// The command line.
+    /// Named on the command line.
     Named,
-    /// Who may commit according to `svn-access`.
+    /// The users that `svn-access` lets commit.
     SvnAccess,
     /// Neither, so `admin` is the only one.
     Default,
@@ -60,9 +60,8 @@ impl fmt::Display for Place<'_> {
 }
 
 impl CarriedRights {
-    /// `realm` is that of Apache, if it is known. Each subcluster comes with its live directory.
-    /// If any accounts are `named`, exactly those become administrators. What has no counterpart is
-    /// added to `not_carried`.
+    /// `realm` is Apache's realm, if known. Each subcluster is paired with its live directory. If any accounts are
+    /// `named`, exactly those become administrators. Rules without an equivalent are added to `not_carried`.
     pub(super) fn new(
         (passwords, realm): (&str, Option<&str>),
         access: Option<&SvnAccess>,
@@ -100,7 +99,7 @@ impl CarriedRights {
                 .iter()
                 .map(|(number, line)| format!("svn-access, line {number}: {line}")),
         );
-        // The rules are in `global`, so it needs one itself, also where the original had no such repository.
+        // The rules live in `global`, so it needs a rule too, even if the original had no such repository.
         let global = subclusters
             .iter()
             .all(|(name, _)| *name != GLOBAL)
@@ -116,7 +115,7 @@ impl CarriedRights {
                 },
             );
         let mut places: Vec<Place<'_>> = places.collect();
-        // The last pattern that fits counts, and `default` is a directory of every other subcluster, too.
+        // The last matching pattern wins, and `default` is also a directory in every other subcluster.
         places.sort_by_key(|place| place.subcluster != "default");
         let accounts: Vec<_> = users
             .filter_map(|line| {
@@ -125,7 +124,7 @@ impl CarriedRights {
             .collect();
         let mut rights = Self { accounts, writers: Vec::new(), source };
         let administrators: Vec<&str> = rights.with_role(Role::Administrator).collect();
-        // A rule has to name somebody.
+        // A rule must name at least one account.
         let fallback = match rights.lacks_admin() || administrators.contains(&ADMIN) {
             true => ADMIN,
             false => administrators.first().copied().unwrap_or(ADMIN),
@@ -133,9 +132,9 @@ impl CarriedRights {
         let closed = places
             .iter()
             .filter(|place| allowed(&administrators, access, &places, place).is_empty());
-        not_carried.extend(
-            closed.map(|place| format!("that no administrator may change {place}: {fallback} may")),
-        );
+        not_carried.extend(closed.map(|place| {
+            format!("the rule that no one may change {place} ({fallback} can now change it)")
+        }));
         rights.writers = writers(&administrators, fallback, access, &places);
         Ok(rights)
     }
@@ -167,9 +166,12 @@ fn users(passwords: &str, realm: Option<&str>, not_carried: &mut Vec<String>) ->
         .filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'))
     {
         match htdigest_lines(line).find(|it| check_name(&it.user).is_ok()) {
-            Some(it) if realm.is_some_and(|realm| it.realm != realm) => not_carried.push(format!("the file of passwords, line {number}: Apache has another realm, and did not take this password of {}", it.user)),
-Some(user) => users.push(user),
-            None => not_carried.push(format!("the file of passwords, line {number}: it is no digest, or no account can have that name")),
+            Some(it) if realm.is_some_and(|realm| it.realm != realm) => not_carried.push(format!(
+                "password file, line {number}: the password for {} is for a realm that Apache did not use",
+                it.user
+            )),
+            Some(user) => users.push(user),
+            None => not_carried.push(format!("password file, line {number}: invalid digest or account name")),
         }
     }
     users.sort_by_key(|line| (line.user.clone(), line.realm != REALM));
@@ -187,7 +189,7 @@ fn role(
     let rights: Vec<SvnRight> = places.iter().map(|place| place.right(user, access)).collect();
     let role = match rights.iter().max()? {
         SvnRight::Nothing if !named.iter().any(|name| name == user) => {
-            not_carried.push(format!("the account {user}: svn-access gives it no right"));
+            not_carried.push(format!("account {user}, which has no access in svn-access"));
             return None;
         }
         _ if user == SERVICE => Role::Service,
@@ -197,18 +199,19 @@ fn role(
     let role = chosen_role(user, role, named);
     let hidden = places.iter().zip(&rights).filter(|(_, right)| **right == SvnRight::Nothing);
     not_carried.extend(hidden.map(|(place, _)| {
-        format!("that {user} may not read {place}: every account reads everything")
+        format!("the rule that {user} may not read {place} (every account can read everything)")
     }));
     if named.is_empty()
         && role == Role::Administrator
         && rights.iter().any(|right| *right != SvnRight::Write)
     {
-        not_carried.push(format!("that {user} may only commit: whoever may is an administrator, and can also manage subclusters, nodes and servers"));
+        not_carried.push(format!("the commit-only access of {user} (committers become administrators, who can also manage \
+             subclusters, nodes and servers)"));
     }
     Some(role)
 }
 
-/// The administrators who may change `place`. One whom svn-access lets write nowhere was named on the
+/// The administrators who may change `place`. An administrator without any write access in svn-access was named on the
 /// command line, and may change everything.
 fn allowed<'a>(
     administrators: &[&'a str],
@@ -237,7 +240,7 @@ fn writers(
         let accounts: Vec<String> = users.iter().map(|user| format!("{user:?}")).collect();
         format!("writers {:?} {{ accounts = ( {} ) }}", place.pattern(), accounts.join(" "))
     };
-    // The first is for subclusters that are made later.
+    // The first rule covers subclusters that are created later.
     let later = Place { subcluster: "", live: "/boot".as_ref(), path: "/boot".as_ref() };
     [later].iter().chain(places).map(stanza).collect()
 }
@@ -279,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_named_administrator_keeps_the_limits_of_svn_access_if_it_lets_them_write() {
+    fn named_administrator_with_write_access_keeps_svn_access_limits() {
         let rights = rights(Some("[west:/trunk/lists/]\nlists = rw\n"), &["lists", "ops"]).unwrap();
         assert_eq!(
             rights.writers[1..3],

@@ -1,4 +1,4 @@
-//! The new server's files while the original still serves: a root of their own, on the same disk.
+//! A separate root on the same disk, which holds the new server's files while the original is still serving.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind};
@@ -21,16 +21,16 @@ use super::{CarriedRights, Error};
 
 /// A directory that is removed when this is dropped. Its files are written while acting as its owner.
 pub struct Staging {
-    /// The paths in it.
+    /// The paths inside the staging directory.
     pub layout: Layout,
     pub(super) metadata: fs::Metadata,
 }
 
 impl Staging {
-    /// Makes it in `parent`, in place of one that a killed command has left.
+    /// Creates the directory in `parent`, replacing any left by an interrupted takeover.
     ///
     /// # Errors
-    /// If it cannot be made or given to `owner`.
+    /// If it cannot be created, or its owner cannot be changed.
     pub fn create(parent: &Path, owner: Option<Owner>) -> Result<Self, Error> {
         let root = parent.join(".takeover");
         let create = || {
@@ -42,15 +42,15 @@ impl Staging {
         Ok(Self { metadata: create().map_err(Error::file(&root))?, layout: Layout::new(root) })
     }
 
-    /// Gives up the rights of root for a while.
+    /// Temporarily drops root privileges.
     ///
     /// # Errors
-    /// If the system refuses that.
+    /// If the switch fails.
     pub fn act_as_owner(&self) -> Result<Option<ActingAsOwner>, Error> {
         files::act_as_owner(&self.metadata).map_err(Error::file(self.layout.root()))
     }
 
-    /// Writes the accounts.
+    /// Writes the migrated accounts to the staged accounts file.
     ///
     /// # Errors
     /// If they cannot be written.
@@ -62,7 +62,7 @@ impl Staging {
         Ok(AccountsFile::of(&self.layout).lock()?.write(&accounts.collect::<Result<_, _>>()?)?)
     }
 
-    /// Keeps as much of key and certificate as today's clients accept, and says how much that is.
+    /// Keeps the key and certificate as far as modern clients accept them, and returns a report.
     ///
     /// # Errors
     /// If they cannot be written.
@@ -74,7 +74,8 @@ impl Staging {
             files::replace_private(&key, key_text).map_err(Error::file(&key))?;
             files::replace(&certificate, certificate_text, 0o644, None)
                 .map_err(Error::file(&certificate))?;
-            // rustls refuses certificates of X.509 version 1, which old scripts make. And everybody may read the file.
+            // rustls rejects the X.509 version 1 certificates that old scripts create. The file is world-readable, so it must
+            // not contain the key.
             let is_usable = |pair: Pair| {
                 !tls::is_due(&pair, now) && ParsedCertificate::try_from(&pair.chain()[0]).is_ok()
             };
@@ -82,22 +83,24 @@ impl Staging {
                 && !certificate_text.contains("PRIVATE KEY")
             {
                 return Ok(
-                    "Key and certificate are kept. The certificate is not renewed by itself; one of create_ssl_cert --force is.",
+                    "Kept the key and certificate. This certificate is not renewed automatically, unless \
+                     you replace it using `create_ssl_cert --force`.",
                 );
             }
             fs::remove_file(&certificate).map_err(Error::file(&certificate))?;
             if complete().is_ok() {
                 return Ok(
-                    "The key is kept. The certificate is new: the old one has ended, ends within 30 days, or cannot be used.",
+                    "Kept the key and created a new certificate, because the old one is expired, expires \
+                     within 30 days, or is unusable.",
                 );
             }
             fs::remove_file(&key).map_err(Error::file(&key))?;
         }
         complete()?;
-        Ok("Key and certificate are new: the original has none that can be used.")
+        Ok("Created a new key and certificate, because the original has no usable ones.")
     }
 
-    /// Commits the rules for directories to the settings, after the last import.
+    /// Commits the `writers` rules to the settings. Call it after the last import.
     ///
     /// # Errors
     /// If the repository cannot be written.
@@ -108,7 +111,7 @@ impl Staging {
         let mut tree = repository.treebuilder(Some(&parent.tree()?))?;
         let before = tree.get(FILE)?.map(|entry| repository.find_blob(entry.id())).transpose()?;
         let rules = format!(
-            "# Who may change what, as the original's svn-access said.\n{}\n",
+            "# Write permissions, migrated from the original's svn-access.\n{}\n",
             writers.join("\n")
         );
         let text = [rules.as_bytes(), before.as_ref().map_or(b"", |it| it.content())].concat();
@@ -121,7 +124,7 @@ impl Staging {
             Some(BOOT),
             &who,
             &who,
-            "The rights of svn-access\n",
+            "Migrate the permissions from svn-access\n",
             &tree,
             &[&parent],
         )?;
@@ -136,7 +139,7 @@ impl Drop for Staging {
     }
 }
 
-/// Makes a directory and opens it, and not a link that the owner of the one above has put in its place.
+/// Creates and opens a directory, without following a link that the parent's owner may have swapped in.
 pub(super) fn create_private(path: &Path) -> io::Result<File> {
     DirBuilder::new().mode(0o700).create(path)?;
     File::options().read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(path)
