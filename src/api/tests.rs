@@ -91,7 +91,7 @@ fn a_report_keeps_its_query_format() {
 
 #[test]
 fn a_problem_keeps_its_format() {
-    let missing = Problem::new(ErrorCode::NoSuchSubcluster, "there is no subcluster \"west\"");
+    let missing = Problem::new(ErrorCode::NoSuchSubcluster, "subcluster \"west\" does not exist");
     let missing = Problem { subcluster: Some("west".into()), ..missing };
     assert_eq!(json!(missing.document()), response("problem"));
     let body = response("problem").to_string();

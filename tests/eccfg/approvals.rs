@@ -59,7 +59,7 @@ fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     clone.write("a.txt", "one\n");
     let first = clone.commit("One");
     let told = fails(clone.git(&["push"]));
-    let typed = told.split("propose the change with git ").nth(1).unwrap().split(')').next();
+    let typed = told.split("to propose them, run `git ").nth(1).unwrap().split('`').next();
     succeeds(clone.git(&typed.unwrap().split(' ').collect::<Vec<_>>()));
     let name = &first[..7];
     for _ in 0..2 {
@@ -71,11 +71,11 @@ fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     clone.commit("Two");
     succeeds(clone.git(&["push", "origin", &format!("HEAD:proposals/{name}")]));
     let forged = format!("HEAD:refs/heads/approvals/{name}/approved-by/second");
-    assert!(fails(clone.git(&["push", "origin", &forged])).contains("only the server writes"));
+    assert!(fails(clone.git(&["push", "origin", &forged])).contains("is reserved for the server"));
     assert!(node.fails(1, &format!("{SECOND} approve {name} --commit {first}")).contains("again"));
     let late = server.curl_anonymous(&format!("/subclusters/default/proposals/{name}"));
     let late = late.args(["--user", "second:secret"]).json("POST", json!({ "commit": first }));
-    assert!(late.text().contains("has just pushed"), "{late:?}");
+    assert!(late.text().contains("has changed since you reviewed it"), "{late:?}");
     assert!(node.ok(&format!("{SECOND} approve {name}")).contains("1 of 2 (second). It waits"));
     assert!(node.ok(&format!("{THIRD} approve {name}")).contains("Committed revision 2 "));
     server.fsck("default");
@@ -91,7 +91,7 @@ fn approval_preserves_concurrent_commits() {
     server.git().clone_of("default").push_file("b.txt", "other\n");
     node.ok(&format!("{SECOND} approve {}", names[0]));
     let told = node.fails(1, &format!("{SECOND} approve {}", names[1]));
-    assert!(told.contains("b.txt has been changed since"), "{told}");
+    assert!(told.contains("b.txt has changed since"), "{told}");
     let clone = server.git().clone_of("default");
     assert_eq!([clone.read("a.txt"), clone.read("b.txt")], ["proposed\n", "other\n"]);
     node.ok(&format!("reject default/{}", names[1]));
@@ -103,8 +103,10 @@ fn approval_cannot_be_bypassed() {
     let (server, node) = site("approval \"west\" { }");
     node.ok("subcluster copy --with-history default west");
     node.commit_file("a.txt", "a\n");
-    assert!(node.fails(1, "subcluster copy --yes default west").contains("approval is needed"));
-    assert!(node.fails(1, "subcluster delete --yes west").contains("cannot be deleted"));
+    assert!(node.fails(1, "subcluster copy --yes default west").contains("require approval"));
+    assert!(
+        node.fails(1, "subcluster delete --yes west").contains("cannot delete subcluster west")
+    );
     propose(&node, "rollback --global --yes 1");
     node.write("global/ecconfigd.conf", "");
     node.write("a.txt", "the other half\n");
@@ -115,7 +117,7 @@ fn approval_cannot_be_bypassed() {
     clone.write("undone.txt", "no node may be held at this\n");
     clone.commit("There");
     succeeds(clone.git(&["revert", "--no-edit", "HEAD"]));
-    assert!(fails(clone.git(&["push"])).contains("approval is needed for undone.txt"));
+    assert!(fails(clone.git(&["push"])).contains("changes to undone.txt require approval"));
     std::fs::write(server.repository("global").join("refs/heads/boot"), "damaged").unwrap();
     let server = server.restart();
     clone.write("b.txt", "b\n");
@@ -142,7 +144,7 @@ fn only_its_writers_can_change_a_directory() {
     node.write("west/a.txt", "a\n");
     for option in ["", "--propose"] {
         let told = node.fails(1, &format!("commit --add-all -m A {option}"));
-        assert!(told.contains("admin may not change west/a.txt"), "{told}");
+        assert!(told.contains("admin is not allowed to change west/a.txt"), "{told}");
     }
     node.write("global/b.txt", "b\n");
     node.fails(1, &format!("{SECOND} commit --add-all -m Both"));

@@ -188,7 +188,7 @@ fn the_shared_password_can_be_switched_off() {
         server.curl_as("ecuser", "/subclusters").send().status == 403
     });
     let refused = two.fails(3, "pull --auto");
-    assert!(refused.contains("here each node needs a key of its own"), "{refused}");
+    assert!(refused.contains("the shared node password is disabled"), "{refused}");
     one.ok("pull --auto");
     clone.push_file("ecconfigd.conf", "shared_node_password = on\n");
     eventually("the password is accepted again", || {
@@ -248,7 +248,7 @@ fn node_can_write_only_its_own_files() {
     for (code, message) in [(3, ""), (1, "-m Why")] {
         let line = format!("put running --running-command 'echo false' {message}");
         let refused = one.fails(code, &line);
-        assert!(refused.contains("the node mta1 may write below mta1/ only"), "{refused}");
+        assert!(refused.contains("node mta1 can only write to mta1/"), "{refused}");
     }
     assert_eq!(server.bare("default", &["show", "running:mta2/running.conf"]), "two\n");
 }
@@ -278,7 +278,7 @@ fn key_grants_access_only_to_its_nodes_subcluster() {
         machine.write_etc("cluster.boot", &format!("cluster_name={name}\nnode_name=mta1\n"));
     };
     move_to("west");
-    assert!(machine.fails(3, "pull --auto").contains("an administrator says eccfg register"));
+    assert!(machine.fails(3, "pull --auto").contains("run `eccfg register` on it"));
     assert!(!machine.has("west"));
     machine.ok("register");
     machine.ok("pull --auto");

@@ -73,7 +73,7 @@ fn rejection_includes_the_servers_message() {
     let error =
         remote.push("default", &node.repository, "boot", Some(old), new, &mut quiet).unwrap_err();
     assert!(
-        error.to_string().contains("this account may write the branch running only"),
+        error.to_string().contains("this account can only push to the running branch"),
         "{error}"
     );
     assert_eq!(tip(&server, "boot"), old);

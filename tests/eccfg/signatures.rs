@@ -39,7 +39,7 @@ fn server_and_git_both_verify_eccfg_signatures() {
     assert!(node.fails(1, "commit --add-all -m A").contains("must be signed"));
     assert!(node.fails(1, &commit("/dev/null")).contains("could not sign with /dev/null"));
     let (unknown, _) = key(directory.path(), "unknown", "ed25519");
-    assert!(node.fails(1, &commit(&unknown)).contains("which no signer"));
+    assert!(node.fails(1, &commit(&unknown)).contains("which is not listed in"));
     for (file, public) in &keys {
         node.write("a.txt", file);
         node.write("global/a.txt", file);
@@ -56,7 +56,9 @@ fn server_and_git_both_verify_eccfg_signatures() {
     node.ok("subcluster copy --yes default west");
     assert_eq!(server.revision("west"), 5, "the server's own commits need no signature");
     assert!(node.fails(1, "subcluster copy --yes default global").contains("must be signed"));
-    assert!(node.fails(1, "subcluster delete --yes west").contains("cannot be deleted"));
+    assert!(
+        node.fails(1, "subcluster delete --yes west").contains("cannot delete subcluster west")
+    );
 }
 
 #[test]
@@ -78,6 +80,6 @@ fn every_pushed_commit_needs_a_valid_signature() {
     clone.write("forged", succeeds(clone.git(&["cat-file", "commit", "HEAD"])) + "And more\n");
     let forged = succeeds(clone.git(&["hash-object", "-w", "-t", "commit", "forged"]));
     let printed = fails(clone.git(&["push", "origin", &format!("{}:boot", forged.trim())]));
-    assert!(printed.contains("a signature that does not fit"), "{printed}");
+    assert!(printed.contains("has an invalid signature"), "{printed}");
     succeeds(clone.git(&["push"]));
 }

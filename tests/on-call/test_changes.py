@@ -20,7 +20,7 @@ class Changes(TestCase):
     def test_an_edit_is_checked_and_keeps_line_ends_and_the_changes_of_others(self):
         self.server.commit("default", {"a.conf": "\r\n# a\r\n"})
         browser = self.browser.open(EDIT)
-        self.assertIn("would change no file", browser.fill(message="Why").press("Commit").text)
+        self.assertIn("no changes to commit", browser.fill(message="Why").press("Commit").text)
         self.assertIn("is never closed", browser.fill(content="Domain x {\n").press("Check").text)
         self.assertIn("not accepted: a.conf, line 1", browser.press("Commit").text)
         self.server.commit("default", {"b.conf": "# b\n"})

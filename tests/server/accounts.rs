@@ -304,7 +304,7 @@ fn a_service_reads_all_and_writes_running_alone() {
         succeeds(clone.git(&["push", "origin", "HEAD:running"]));
         for target in ["boot", "topic", "refs/tags/v1"] {
             let said = fails(clone.git(&["push", "origin", &format!("HEAD:{target}")]));
-            assert!(said.contains("this account may write the branch running only"), "{said}");
+            assert!(said.contains("this account can only push to the running branch"), "{said}");
         }
         fails(clone.git(&["push", "origin", ":running"]));
         assert_eq!(server.git().clone_of(subcluster).rev("HEAD"), boot);

@@ -12,8 +12,9 @@ use crate::fixture::pack::Pack;
 use crate::fixture::post::{fetch_v2, post, push_body, request_type};
 use crate::fixture::{Options, Random, Reply, Server, eventually, fails, rounds, succeeds};
 
-const SENTENCE: &str = "subcluster default is in CONFLICT: updates and commits are refused until an \
-                        administrator runs eccfg subcluster resolve default";
+const SENTENCE: &str = "subcluster default is in CONFLICT and rejects pulls and commits";
+const HINT: &str =
+    "hint: to resolve it, run `eccfg subcluster resolve default` as an administrator";
 
 #[test]
 fn updates_and_commits_are_rejected_with_a_message_that_git_shows() {
@@ -32,7 +33,7 @@ fn updates_and_commits_are_rejected_with_a_message_that_git_shows() {
             fails(git.run(&["clone", &git.url("default"), "x"])),
             fails(git.run(&["ls-remote", &git.url("default")])),
         ] {
-            assert!(said.contains(&format!("remote: {SENTENCE}")), "{said}");
+            assert!(said.contains(&format!("remote: error: {SENTENCE}\nremote: {HINT}")), "{said}");
         }
     }
     assert_eq!(server.revision("default"), 1);
@@ -92,8 +93,8 @@ fn conflict_is_reported_and_survives_restarts() {
     assert_eq!(conflicts(&server), [true, false]);
     let header = format!("If-None-Match: {etag}");
     assert_eq!(server.curl("/subclusters").header(&header).send().status, 200);
-    let warning = "subcluster default is in CONFLICT, as admin has ordered: updates and commits are \
-                   refused until an administrator runs `eccfg subcluster resolve default`";
+    let warning = "subcluster default is in CONFLICT (set by admin) and rejects pulls and commits; \
+                   run `eccfg subcluster resolve default`";
     assert!(!server.log().contains(warning));
     let mut server = server.start_again(Options::default());
     assert_eq!(server.log().matches(warning).count(), 1);
@@ -151,20 +152,23 @@ fn conflict_cannot_be_resolved_while_the_repository_is_damaged() {
     let object = |name: &str| server.object("default", &clone.rev(name));
     let reference = |name: &str| server.repository("default").join("refs/heads").join(name);
     begin(&server, "default");
-    let nowhere = format!("leads to {}, which is no commit here", "1".repeat(40));
+    let nowhere = format!("points to {}, which is missing or not a commit", "1".repeat(40));
     for (damage, told) in [
         (
             Damage::Remove(object("HEAD:default/a.conf")),
-            "\"default/a.conf\" of refs/heads/boot is missing",
+            "\"default/a.conf\" is missing from refs/heads/boot",
         ),
-        (Damage::Remove(object("HEAD:dir")), "a directory of refs/heads/boot is missing"),
-        (Damage::Remove(object("HEAD^")), "has a gap"),
-        (Damage::Remove(object("HEAD")), &format!("leads to {commit}, which is no commit here")),
+        (Damage::Remove(object("HEAD:dir")), "a tree is missing from refs/heads/boot"),
+        (Damage::Remove(object("HEAD^")), "a commit is missing from the history"),
+        (
+            Damage::Remove(object("HEAD")),
+            &format!("points to {commit}, which is missing or not a commit"),
+        ),
         (Damage::Write(reference("topic"), "1".repeat(40)), &format!("refs/heads/topic {nowhere}")),
         (Damage::Write(reference("boot"), "1".repeat(40)), &format!("refs/heads/boot {nowhere}")),
-        (Damage::Write(reference("boot"), "nonsense".into()), "refs/heads/boot cannot be read"),
-        (Damage::Remove(reference("boot")), "refs/heads/boot is gone"),
-        (Damage::Remove(reference("running")), "refs/heads/running is gone"),
+        (Damage::Write(reference("boot"), "nonsense".into()), "cannot read refs/heads/boot"),
+        (Damage::Remove(reference("boot")), "refs/heads/boot is missing"),
+        (Damage::Remove(reference("running")), "refs/heads/running is missing"),
     ] {
         let undo = damage.make();
         let reply = end(&server, "default");
@@ -253,7 +257,11 @@ fn subcluster_in_conflict_cannot_be_a_copy_source_or_destination() {
     {
         let body = json!({"to": to, "history": history});
         let reply = server.curl(&format!("/subclusters/{from}/copy")).json("POST", body);
-        assert_eq!((reply.status, reply.text()), (409, format!("{SENTENCE}\n")), "{from} {to}");
+        assert_eq!(
+            (reply.status, reply.text()),
+            (409, format!("{SENTENCE}\n{HINT}\n")),
+            "{from} {to}"
+        );
     }
     assert_eq!(server.curl("/subclusters/east").send().status, 404);
 }

@@ -16,7 +16,7 @@ fn reserved_file_names_are_rejected() {
     let dot_gits = [".git", ".GIT", ".git. .", "GIT~1", ".g\u{200c}it", ".git:x", "x\\.git"];
     for name in dot_gits.iter().chain(&[".", ".."]) {
         for mode in [FILE, DIRECTORY] {
-            repository.refuses(&[(mode, name.as_bytes())], "has a name that no file may have");
+            repository.refuses(&[(mode, name.as_bytes())], "has an empty or reserved name");
         }
     }
 }
@@ -24,8 +24,8 @@ fn reserved_file_names_are_rejected() {
 #[test]
 fn unprintable_and_overlong_names_are_rejected() {
     let repository = Refusing::start();
-    repository.refuses(&[(FILE, b"caf\xe9.conf")], "has a name that is not UTF-8");
-    repository.refuses(&[(DIRECTORY, b"\xff")], "has a name that is not UTF-8");
+    repository.refuses(&[(FILE, b"caf\xe9.conf")], "is not valid UTF-8");
+    repository.refuses(&[(DIRECTORY, b"\xff")], "is not valid UTF-8");
     for name in ["a\nb", "\u{1b}[31m", "a\u{7f}", "\u{85}", "a/b"] {
         let what = "has a slash or a control character in its name";
         repository.refuses(&[(FILE, name.as_bytes())], what);
@@ -36,7 +36,7 @@ fn unprintable_and_overlong_names_are_rejected() {
 #[test]
 fn unsorted_and_duplicate_tree_entries_are_rejected() {
     let repository = Refusing::start();
-    let what = "is out of order or there twice";
+    let what = "duplicate or unsorted";
     repository.refuses(&[(FILE, b"b"), (FILE, b"a")], what);
     repository.refuses(&[(DIRECTORY, b"a"), (FILE, b"a.conf")], what);
     repository.refuses(&[(FILE, b"a"), (FILE, b"a")], what);
@@ -48,19 +48,18 @@ fn unsorted_and_duplicate_tree_entries_are_rejected() {
 fn unsupported_modes_are_rejected() {
     let repository = Refusing::start();
     for mode in ["100600", "100664", "100777", "40755", "140000", "20000", "0"] {
-        repository
-            .refuses(&[(mode, b"a")], &format!("has the mode {mode}, which git does not use"));
+        repository.refuses(&[(mode, b"a")], &format!("has invalid file mode {mode}"));
     }
-    repository.refuses(&[("040000", b"a")], "has a mode with a leading zero");
+    repository.refuses(&[("040000", b"a")], "contains zero-padded file modes");
     repository.refuses(&[("160000", b"a")], "is a submodule");
-    repository.refuses(&[(FILE, b".gitmodules")], "tells of submodules");
+    repository.refuses(&[(FILE, b".gitmodules")], "defines submodules");
 }
 
 #[test]
 fn paths_that_are_too_deep_or_too_long_are_rejected() {
     let repository = Refusing::start();
     let (empty, long) = (repository.tree(&[(FILE, b"a")]), "a".repeat(200));
-    repository.refuses_tree(&repository.below(70, "a", &empty), "lies too deep");
+    repository.refuses_tree(&repository.below(70, "a", &empty), "is nested too deeply");
     repository.refuses_tree(&repository.below(6, &long, &empty), "has a name that is too long");
     repository.accepts_tree(&repository.below(60, "a", &empty));
     repository.accepts_tree(&repository.below(5, &long, &empty));
@@ -70,7 +69,8 @@ fn paths_that_are_too_deep_or_too_long_are_rejected() {
 fn path_limits_apply_to_shared_subtrees() {
     let repository = Refusing::start();
     let (empty, long) = (repository.tree(&[(FILE, b"a")]), "a".repeat(200));
-    let cases = [(40, "a", "more than 64 directories"), (3, long.as_str(), "more than 1024 bytes")];
+    let cases =
+        [(40, "a", "nested more than 64 levels"), (3, long.as_str(), "longer than 1024 bytes")];
     for (depth, name, reason) in cases {
         // If the inner tree is checked first, it is within the limits.
         let inner = repository.below(depth, name, &empty);
@@ -140,11 +140,11 @@ fn attributes_that_convert_files_are_rejected() {
     clone.write("default/.gitattributes", "*.bat text eol=crlf\n");
     repository.refuses_commit(
         &clone.commit("Convert"),
-        "\"default/.gitattributes\" has git convert files, which nodes do not: remove \"text\" from line 1",
+        "\"default/.gitattributes\" enables content conversion, which nodes do not support; remove \"text\" from line 1",
     );
     succeeds(clone.git(&["reset", "--quiet", "--hard", "HEAD~1"]));
     clone.write("default/.gitattributes", "#".repeat((1 << 20) + 1));
-    repository.refuses_commit(&clone.commit("Large"), "has more than 1 MiB");
+    repository.refuses_commit(&clone.commit("Large"), "is larger than 1 MiB");
     succeeds(clone.git(&["reset", "--quiet", "--hard", "HEAD~1"]));
     clone.push_file("default/.gitattributes", "*.bat -text\n");
 }
@@ -159,8 +159,8 @@ fn malformed_commits_and_tags_are_rejected() {
     );
     // The first one cannot be parsed.
     for (person, reason) in [
-        ("Jane", "the push holds a damaged object"),
-        ("Jane <jane@example.com> 1700000000", "has no committer"),
+        ("Jane", "push contains a corrupt object"),
+        ("Jane <jane@example.com> 1700000000", "invalid committer line"),
     ] {
         let author = "author Jane <jane@example.com> 1700000000 +0000";
         let commit = format!("{head}{author}\ncommitter {person}\n\nMessage\n");
@@ -173,7 +173,7 @@ fn malformed_commits_and_tags_are_rejected() {
     let outer = repository.object("tag", outer.as_bytes());
     for tag in [tag, outer] {
         let said = fails(repository.clone.git(&["push", "origin", &format!("{tag}:refs/tags/v1")]));
-        assert!(said.contains("has no tagger"), "{said}");
+        assert!(said.contains("invalid tagger line"), "{said}");
         repository.assert_unchanged();
     }
 }
@@ -196,7 +196,7 @@ fn invalid_commit_in_the_middle_of_a_history_is_rejected() {
         "Merge",
     ]));
     for commit in [&good, merge.trim()] {
-        repository.refuses_commit(commit, "has a name that no file may have");
+        repository.refuses_commit(commit, "has an empty or reserved name");
     }
 }
 
@@ -261,7 +261,7 @@ fn corrupt_objects_are_rejected() {
         let tree = repository.object("tree", &content);
         let commit = repository.commit(&tree, "HEAD");
         let report = repository.push_objects(&[commit.clone(), tree, blob.clone()], &commit);
-        assert!(report.contains("the push holds a damaged object"), "{report}");
+        assert!(report.contains("push contains a corrupt object"), "{report}");
         repository.assert_unchanged();
     }
 }

@@ -114,7 +114,7 @@ fn empty_subcluster_can_be_a_destination_but_not_a_source() {
     server.wait_for("READY=1");
     for (to, history) in [("default", false), ("west", true)] {
         let reply = copy(&server, "empty", to, history);
-        let told = "subcluster empty has no revision yet\n";
+        let told = "subcluster empty has no revisions yet\n";
         assert_eq!((reply.status, reply.text().as_str()), (409, told));
     }
     let reply = copy(&server, "default", "empty", false);
@@ -149,14 +149,14 @@ fn concurrent_copies_to_the_same_destination_all_succeed() {
 fn invalid_source_or_destination_is_rejected() {
     let server = Server::start();
     for (from, to, history, status, told) in [
-        ("default", "global", true, 409, "there is a subcluster \"global\" already"),
-        ("default", "default", true, 409, "there is a subcluster \"default\" already"),
+        ("default", "global", true, 409, "subcluster \"global\" already exists"),
+        ("default", "default", true, 409, "subcluster \"default\" already exists"),
         ("default", "West", true, 400, "invalid subcluster name \"West\""),
         ("default", "../x", true, 400, "invalid subcluster name \"../x\""),
         ("default", "two\nlines", true, 400, "invalid subcluster name \"two\\nlines\""),
-        ("default", "west", false, 404, "there is no subcluster \"west\""),
-        ("west", "default", false, 404, "there is no subcluster \"west\""),
-        ("west", "east", true, 404, "there is no subcluster \"west\""),
+        ("default", "west", false, 404, "subcluster \"west\" does not exist"),
+        ("west", "default", false, 404, "subcluster \"west\" does not exist"),
+        ("west", "east", true, 404, "subcluster \"west\" does not exist"),
     ] {
         let reply = copy(&server, from, to, history);
         assert!(reply.text().starts_with(told), "{reply:?}");

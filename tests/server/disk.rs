@@ -201,7 +201,7 @@ fn read_only_disk_is_reported_and_reads_still_work() {
             assert!(said.contains("the server's disk is read-only"), "{size}: {said}");
             assert_no_server_path(&server.root, said.as_bytes());
             let errors = errors(&server.log()[logged..]);
-            assert!(errors.contains("it is mounted read-only"), "{size}: {errors}");
+            assert!(errors.contains("file system is mounted read-only"), "{size}: {errors}");
             assert_eq!(errors.lines().count(), 1, "{size}: {errors}");
         }
         let said = fails(other.git(&["push", "origin", "boot:topic"]));

@@ -52,7 +52,7 @@ fn content_type_follows_the_accept_header() {
     assert_eq!(kind("text/html, Text/Event-Stream;q=0.5"), "text/event-stream");
     assert_eq!(kind("*/*"), "application/json");
     let missing = listen(&server, "?name=west").send();
-    assert_eq!((missing.status, &*missing.text()), (404, "there is no subcluster \"west\"\n"));
+    assert_eq!((missing.status, &*missing.text()), (404, "subcluster \"west\" does not exist\n"));
     assert_eq!(server.curl_anonymous("/subclusters").header(ACCEPT).send().status, 401);
 }
 

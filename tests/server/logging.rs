@@ -13,7 +13,7 @@ use crate::fixture::{
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-const ERRORS: [&str; 1] = ["the repository of subcluster broken cannot be read"];
+const ERRORS: [&str; 1] = ["cannot read the repository of subcluster broken"];
 const WARNINGS: [&str; 1] = ["the certificate in "];
 const NOTICES: [&str; 9] = [
     "the account admin has been made",
@@ -73,7 +73,7 @@ fn level_7_is_ours_and_nothing_of_libraries() {
     assert_is(&log, "WARN", &WARNINGS);
     assert_is(&log, "INFO", &NOTICES);
     // The clone of the commit.
-    assert!(messages(&log, "TRACE").iter().any(|line| line.starts_with("a fetch wants ")), "{log}");
+    assert!(messages(&log, "TRACE").iter().any(|line| line.starts_with("fetch with ")), "{log}");
     for word in ["peer=Server", "frame="] {
         assert!(!log.contains(word), "{word}: {log}");
     }
@@ -113,7 +113,7 @@ fn a_refused_push_is_logged_with_its_reason() {
     clone.commit("Not allowed");
     fails(clone.git(&["push", "--quiet"]));
     let line = "push of ecuser from 127.0.0.1 to refs/heads/boot of default refused: \
-                this account may write the branch running only";
+                this account can only push to the running branch";
     assert_eq!(server.log().matches(line).count(), 1, "{}", server.log());
 }
 

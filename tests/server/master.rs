@@ -13,7 +13,7 @@ fn standalone_server_is_the_leader_and_has_no_followers() {
     assert_eq!(server.curl_as("ecuser", "/subclusters/default/leader").send().status, 200);
     for what in ["leader", "followers"] {
         let reply = server.curl(&format!("/subclusters/west/{what}")).send();
-        assert_eq!(reply.text(), "there is no subcluster \"west\"\n");
+        assert_eq!(reply.text(), "subcluster \"west\" does not exist\n");
         let reply = server.curl(&format!("/subclusters/default/{what}")).method("PUT");
         assert_eq!((reply.status, reply.header("allow")), (405, Some("GET, HEAD")));
     }

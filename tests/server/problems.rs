@@ -37,7 +37,7 @@ fn the_route_and_the_accept_header_choose_between_problem_and_text() {
         for (path, expected) in [("/config/west/boot/a", of_files), ("/subclusters/west", of_api)] {
             let reply = server.curl(path).header(&format!("Accept:{accept}")).send();
             assert_eq!(reply.header("content-type"), Some(expected), "{accept} {path}");
-            assert_eq!(reply.text(), "there is no subcluster \"west\"\n");
+            assert_eq!(reply.text(), "subcluster \"west\" does not exist\n");
         }
     }
 }
@@ -47,7 +47,7 @@ fn git_prints_the_code_and_detail_of_a_rejected_push() {
     let server = Server::start();
     let pushed = server.git().clone_of("default").git(&["push", "origin", ":boot"]);
     assert!(
-        text(&pushed).contains("(rejected: this branch cannot be deleted)"),
+        text(&pushed).contains("(rejected: protected branch cannot be deleted)"),
         "{}",
         text(&pushed)
     );

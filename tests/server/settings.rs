@@ -69,7 +69,9 @@ fn the_last_valid_version_applies_and_that_is_reported_until_the_file_is_fixed()
     for round in 0..2 {
         let clone = server.git().clone_of("default");
         assert!(rejected(&clone, "relay.conf", "\n").contains("relay.conf; propose"));
-        assert!(rejected(&clone, "lists/a", "\n").contains("admin may not change lists/a"));
+        assert!(
+            rejected(&clone, "lists/a", "\n").contains("admin is not allowed to change lists/a")
+        );
         clone.write(&format!("{round}.conf"), "Domain a {\n");
         clone.commit("Not checked");
         let pushed = clone.git(&["push"]);

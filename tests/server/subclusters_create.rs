@@ -41,7 +41,7 @@ fn existing_subcluster_or_directory_is_not_overwritten() {
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
     for name in ["default", "global", "file", "directory", "broken", "later"] {
         let reply = create(&server, name);
-        let told = format!("there is a subcluster \"{name}\" already\n");
+        let told = format!("subcluster \"{name}\" already exists\n");
         assert_eq!((reply.status, reply.text()), (409, told), "{name}");
     }
     assert_eq!(server.revision("default"), 2);

@@ -49,7 +49,7 @@ fn error_names_the_missing_subcluster() {
         ("?name=svn-auth.htdigest", "svn-auth.htdigest"),
     ] {
         let reply = ask(&server, query);
-        let told = format!("there is no subcluster \"{name}\"\n");
+        let told = format!("subcluster \"{name}\" does not exist\n");
         assert_eq!((reply.status, reply.text()), (404, told), "{query}");
         assert_eq!(reply.problem()["subcluster"], name);
     }
@@ -131,7 +131,7 @@ fn unreadable_subcluster_is_listed_with_an_error_until_it_is_repaired() {
     eventually("the repaired subcluster is listed", || {
         ask(&server, "?name=default").json()[0]["revision"] == 1
     });
-    assert_eq!(server.log().matches("can be read again").count(), 1);
+    assert_eq!(server.log().matches("is readable again").count(), 1);
 }
 
 #[test]

@@ -107,7 +107,8 @@ fn what_no_node_could_check_out_stops_an_import_only_while_it_is_live() {
     }
     svn.run("cd boot; svn rm .git global .gitattributes big; ci");
     let told = succeeds(import(&server, &["--verify", svn.path(), "west"]));
-    for left_out in [".git has", "global stands", ".gitattributes has", "big has more than 128 MiB"]
+    for left_out in
+        [".git has", "global stands", ".gitattributes enables", "big has more than 128 MiB"]
     {
         assert!(told.contains(left_out), "{told}");
     }

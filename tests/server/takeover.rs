@@ -51,7 +51,7 @@ fn old_passwords_work_and_everybody_may_change_what_svn_access_allowed() {
     for (subcluster, path) in
         [("west", "default/a.conf"), ("default", "lists/a.conf"), ("global", "ecconfigd.conf")]
     {
-        assert!(fails(push("lists", subcluster, path)).contains("lists may not change"));
+        assert!(fails(push("lists", subcluster, path)).contains("lists is not allowed to change"));
     }
     fails(push("viewer", "west", "lists/a.conf"));
     for login in ["gone:secret", "admin:wrong"] {

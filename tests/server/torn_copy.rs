@@ -16,10 +16,10 @@ fn a_copy_whose_newest_references_lead_nowhere_starts_with_the_newest_whole_revi
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:running", "boot:topic/one"]));
     let (server, lost) = put_back_torn(server, "var/ecconfigd/repo/default/objects", &clone);
     let warning = warning(&server, "refs/heads/boot");
-    let told = format!("refs/heads/boot is set back to revision 2, commit {whole}");
+    let told = format!("reset refs/heads/boot to revision 2, commit {whole}");
     assert!(warning.contains(&told), "{warning}");
     let newest_first = [&lost[2], &lost[1], &lost[0]].map(|id| id.as_str()).join(", ");
-    assert!(warning.contains(&format!("newest first: {newest_first};")), "{warning}");
+    assert!(warning.contains(&format!("newest first: {newest_first});")), "{warning}");
     for name in ["running", "topic/one"] {
         self::warning(&server, &format!("refs/heads/{name}"));
     }
@@ -34,7 +34,11 @@ fn a_copy_whose_newest_references_lead_nowhere_starts_with_the_newest_whole_revi
     let logged = server.log().len();
     let server = server.restart();
     assert_eq!(server.revision("default"), 3);
-    assert!(!server.log()[logged..].contains("lacks"), "{}", server.log());
+    assert!(
+        !server.log()[logged..].contains("is missing its newest revisions"),
+        "{}",
+        server.log()
+    );
 }
 
 /// The list of the revisions is a file of its own, which may have been copied without the logs.
@@ -112,7 +116,7 @@ fn tar(root: &Path, arguments: &[&str]) {
 #[track_caller]
 fn warning(server: &Server, reference: &str) -> String {
     let log = server.log();
-    let told = format!("{reference} is set back to ");
+    let told = format!("reset {reference} to ");
     let line = log.lines().find(|line| line.contains(&told) && line.contains("WARN"));
     line.unwrap_or_else(|| panic!("nothing is told of {reference}: {log}")).to_owned()
 }

@@ -117,7 +117,7 @@ fn what_was_live_before_may_be_live_again() {
     accepted(push(&clone, path, UNCLOSED, &["-o", "force-invalid=first"]));
     accepted(push(&clone, path, CLOSED, &[]));
     let told = accepted(push(&clone, path, UNCLOSED, &[]));
-    assert!(told.contains("These files were live before"), "{told}");
+    assert!(told.contains("this change restores an earlier revision"), "{told}");
     assert!(server.log().contains("revision 4 of default has what may be a mistake"));
     refused(push(&clone, path, &format!("{UNCLOSED}a : 1\n"), &[]));
 }
@@ -266,7 +266,7 @@ fn a_whole_subcluster_can_be_checked_beforehand() {
         let output = check("default");
         output.status.code() == Some(1) && text(&output).contains("default/listener.conf:1:14")
     });
-    assert!(fails(check("west")).contains("there is no subcluster \"west\""));
+    assert!(fails(check("west")).contains("subcluster \"west\" does not exist"));
 }
 
 #[test]

@@ -67,7 +67,7 @@ fn long_poll_fails_when_its_subcluster_is_removed() {
     std::fs::remove_dir_all(server.repository("west")).unwrap();
     server.signal(Signal::SIGHUP);
     let reply = waiting.answer();
-    assert_eq!((reply.status, &*reply.text()), (404, "there is no subcluster \"west\"\n"));
+    assert_eq!((reply.status, &*reply.text()), (404, "subcluster \"west\" does not exist\n"));
 }
 
 #[test]

@@ -21,7 +21,7 @@ const DIR: &str = "removed";
 const SAME_DISK_DIR: &str = ".removed";
 
 impl Store {
-    /// Stops serving a subcluster and retains its repository for [`RETENTION_DAYS`] days. Does nothing if it does not exist.
+    /// Stops serving a subcluster, if it exists, and retains its repository for [`RETENTION_DAYS`] days.
     ///
     /// # Errors
     /// If the repository cannot be moved.

@@ -428,7 +428,7 @@ fn service_account_and_wrong_password_cannot_commit() {
     machine.write("default/ecelerity.conf", "changed\n");
     let password = server.password("ecuser");
     let printed = machine.fails(1, &format!("-u ecuser -p {password} commit -m Why"));
-    assert!(printed.contains("this account may write the branch running only"), "{printed}");
+    assert!(printed.contains("this account can only push to the running branch"), "{printed}");
     assert_eq!(machine.ok("status"), "M    default/ecelerity.conf\n");
     let printed = machine.fails(3, "-p wrong commit -m Why");
     assert!(printed.contains("admin"), "{printed}");

@@ -75,7 +75,7 @@ fn invalid_arguments_fail_immediately() {
             .contains("revision 7 of default does not exist (the newest is 1)")
     );
     assert!(one.fails(2, "nodes wait boot").contains("invalid revision \"boot\""));
-    assert!(one.fails(1, "nodes wait 1 west").contains("there is no subcluster \"west\""));
+    assert!(one.fails(1, "nodes wait 1 west").contains("subcluster \"west\" does not exist"));
 }
 
 #[test]

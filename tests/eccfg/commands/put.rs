@@ -99,7 +99,7 @@ fn unattended_put_logs_in_as_the_service_account() {
     // With a message, the node creates the commit itself.
     for options in [&[][..], &["-m", "Why"]] {
         let refused = text(&put(options));
-        assert!(refused.contains("has a key of its own, and nobody else may write"), "{refused}");
+        assert!(refused.contains("because it has its own key"), "{refused}");
     }
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta5\n");
     assert_eq!(succeeds(put(&[])), "");

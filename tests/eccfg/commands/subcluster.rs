@@ -101,7 +101,9 @@ fn deletion_needs_the_name_typed_and_can_be_undone() {
         let printed = machine.fails(1, &format!("subcluster delete --yes {name}"));
         assert!(printed.contains(why), "{printed}");
     }
-    assert!(machine.fails(1, "subcluster undelete nowhere").contains("no deleted subcluster"));
+    assert!(
+        machine.fails(1, "subcluster undelete nowhere").contains("no copy of a deleted subcluster")
+    );
 }
 
 #[test]

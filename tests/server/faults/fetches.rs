@@ -58,7 +58,7 @@ fn pitfall_2_malformed_request_is_reported_by_the_status() {
     for version in ["0", "1", "2"] {
         let reply = post(upload_pack(&server, version), TYPE, "0032want");
         assert_eq!(reply.status, 400);
-        assert!(reply.text().starts_with("malformed request"), "{reply:?}");
+        assert!(reply.text().starts_with("protocol error"), "{reply:?}");
     }
 }
 

@@ -71,7 +71,7 @@ fn pitfall_10_item_counts_in_a_fetch_are_limited() {
         ("wants", many("want", 65_537)),
         ("haves", [want(), many("have", 65_537)].concat()),
         ("shallow commits", [want(), many("shallow", 65_537)].concat()),
-        ("excluded references", [want(), deepen_not].concat()),
+        ("deepen-not refs", [want(), deepen_not].concat()),
     ] {
         let v0 = match what {
             "haves" => [lines(&arguments[..1], "0000"), lines(&arguments[1..], "0000")].concat(),
@@ -100,7 +100,7 @@ fn pitfall_10_item_counts_in_a_push_are_limited() {
     };
     let reply = receive_pack(&server, commands(16_385));
     assert_eq!(reply.status, 200);
-    let told = "unpack too many references in one request: the limit is 16384";
+    let told = "unpack too many refs in one request (limit 16384)";
     assert!(reply.text()[4..].starts_with(told), "{reply:?}");
     assert!(reply.text().contains("ng refs/heads/0 unpacker error"));
     assert!(!receive_pack(&server, commands(1_025)).text().contains("too many"));
