@@ -17,11 +17,11 @@ impl AuthorMap {
     /// byte order mark.
     ///
     /// # Errors
-    /// [`Error::Refused`] for a malformed line or another encoding.
+    /// [`Error::Rejected`] for a malformed line or another encoding.
     pub fn parse(content: &[u8]) -> Result<Self, Error> {
         let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(content);
         if is_malformed {
-            return Err(Error::Refused(format!(
+            return Err(Error::Rejected(format!(
                 "the authors file is not valid {}\nhint: save it as UTF-8",
                 encoding.name()
             )));
@@ -37,7 +37,7 @@ impl AuthorMap {
         let authors = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(
             |(number, line)| {
                 author(line).ok_or_else(|| {
-                    Error::Refused(format!(
+                    Error::Rejected(format!(
                         "authors file, line {number}: expected ACCOUNT = NAME <ADDRESS>"
                     ))
                 })
@@ -49,7 +49,7 @@ impl AuthorMap {
     /// A revision's author and time, formatted for a commit header.
     pub(super) fn signature(&self, revision: &SvnRevision) -> String {
         let account = property(revision, "svn:author");
-        let account = if account.is_empty() { NOBODY } else { &account };
+        let account = if account.is_empty() { NO_AUTHOR } else { &account };
         let who = self
             .0
             .get(account)
@@ -60,7 +60,7 @@ impl AuthorMap {
 }
 
 /// What `svn log` shows for a revision without an author.
-const NOBODY: &str = "(no author)";
+const NO_AUTHOR: &str = "(no author)";
 
 /// A revision's message, with a trailing newline.
 pub(super) fn message(revision: &SvnRevision) -> String {

@@ -57,7 +57,7 @@ impl Conversion {
     /// Converts an entire dump, calling `progress` with each revision number.
     ///
     /// # Errors
-    /// [`Error::Damaged`] with the revision and offset, or [`Error::Refused`] if the subcluster has a different history
+    /// [`Error::Corrupt`] with the revision and offset, or [`Error::Rejected`] if the subcluster has a different history
     /// or cannot accept this one.
     pub fn of(
         dump: impl BufRead,
@@ -77,7 +77,7 @@ impl Conversion {
             progress(revision.number);
             last = Some(revision);
         }
-        let last = last.ok_or_else(|| Error::Refused("the source has no revisions".into()))?;
+        let last = last.ok_or_else(|| Error::Rejected("the source has no revisions".into()))?;
         let survey = Survey::of(&files, &branches, &trees)?;
         let (mut report, newest) = (survey.lines(), last.number);
         let commit = branches.boot_at(newest).expect("each revision has a commit of boot");
@@ -97,7 +97,7 @@ impl Conversion {
         if settings.verifies {
             let verification = Verification {
                 texts: &files.texts,
-                left_out: &trees.left_out,
+                omitted: &trees.omitted,
                 seen: Default::default(),
             };
             let count = verification.run(&branches, pack.path(), settings)?;

@@ -36,7 +36,7 @@ impl Destination {
         match ImportTag::read(&repository)? {
             _ if settings.replaces => Ok(Self { refs, earlier: None, is_unused }),
             None if !is_unused => {
-                Err(other_history("the subcluster has revisions that are not from Subversion"))
+                Err(history_conflict("the subcluster has revisions that are not from Subversion"))
             }
             earlier => Ok(Self { refs, earlier, is_unused }),
         }
@@ -57,7 +57,7 @@ impl Destination {
     ) -> Result<Vec<RefUpdate>, Error> {
         let known = self.known();
         if branches.boot_at(known) != self.earlier.as_ref().map(|tag| tag.commit) {
-            return Err(other_history(&format!(
+            return Err(history_conflict(&format!(
                 "the {known} previously imported revisions do not match this source\n\
                  the source is older or a different repository, or its authors or messages differ"
             )));
@@ -72,7 +72,7 @@ impl Destination {
             }
             if here != before && !(name == BOOT && self.is_unused) {
                 if self.earlier.is_some() {
-                    return Err(other_history(&format!(
+                    return Err(history_conflict(&format!(
                         "{name} has changed both here and in Subversion since revision {known}"
                     )));
                 }
@@ -92,8 +92,8 @@ impl Destination {
     }
 }
 
-fn other_history(why: &str) -> Error {
-    Error::Refused(format!(
-        "{why}\nhint: to replace the current history, which is then kept in a tag, add `--replace`"
+fn history_conflict(reason: &str) -> Error {
+    Error::Rejected(format!(
+        "{reason}\nhint: to replace the current history, which is then kept in a tag, add `--replace`"
     ))
 }

@@ -9,10 +9,10 @@ use ecconfigd_momentum::LiveDirectory;
 pub enum Error {
     /// The dump is malformed, inconsistent or truncated.
     #[error("{0}")]
-    Damaged(String),
+    Corrupt(String),
     /// The administrator must resolve something first.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// The newest revision lacks the directory that nodes check out.
     #[error("the newest revision has no directory {directory}\n  top-level entries: {found:?}")]
     NoLiveDirectory {
@@ -30,7 +30,7 @@ pub enum Error {
 }
 
 impl Error {
-    pub(super) fn damaged(what: impl Into<String>) -> Self {
-        Self::Damaged(what.into())
+    pub(super) fn corrupt(what: impl Into<String>) -> Self {
+        Self::Corrupt(what.into())
     }
 }

@@ -21,7 +21,7 @@ use super::trees::LINK_PREFIX;
 /// Writes the revisions of `boot` after this one, or after the last imported one, and returns their numbers.
 ///
 /// # Errors
-/// [`Error::Refused`] if the old repository could not continue from there with the same revision numbers.
+/// [`Error::Rejected`] if the old repository could not continue from there with the same revision numbers.
 pub fn export(
     repository: &Path,
     after: Option<u64>,
@@ -33,7 +33,7 @@ pub fn export(
     let commits = commits_since(&repository, tag.as_ref().map(|tag| tag.commit))?;
     let (after, newest) = (after.unwrap_or(first), first + commits.len() as u64);
     if !(first..=newest).contains(&after) {
-        return Err(Error::Refused(format!(
+        return Err(Error::Rejected(format!(
             "cannot export after revision {after}: the Subversion repository must be at a revision from \
              {first} to {newest}"
         )));
@@ -54,7 +54,7 @@ fn commits_since(repository: &Repository, last: Option<Oid>) -> Result<Vec<Oid>,
     let (mut commits, mut next) = (Vec::new(), Some(repository.refname_to_id(BOOT)?));
     while next != last {
         let id = next.ok_or_else(|| {
-            Error::Refused(
+            Error::Rejected(
                 "cannot export, because a merge has renumbered the imported revisions".into(),
             )
         })?;
@@ -139,7 +139,7 @@ impl Writer<'_> {
         );
         self.node(path, &format!("Node-kind: file\nNode-action: {action}\nText-content-length: {length}\nText-content-md5: {md5}\n"))?;
         if let Some((_, old)) = old {
-            if fits_same_styles(self.repository.find_blob(old)?.content(), &text) {
+            if satisfies_same_styles(self.repository.find_blob(old)?.content(), &text) {
                 return Ok(self.content(b"", &text)?);
             }
             // Old nodes would convert the line endings back, and get other bytes than new nodes.
@@ -171,6 +171,6 @@ impl Writer<'_> {
 }
 
 /// Whether every `svn:eol-style` that leaves the old text unchanged leaves the new one unchanged too.
-fn fits_same_styles(old: &[u8], new: &[u8]) -> bool {
+fn satisfies_same_styles(old: &[u8], new: &[u8]) -> bool {
     LineEnding::ALL.iter().all(|ending| ending.apply(old) != old || ending.apply(new) == new)
 }

@@ -67,7 +67,7 @@ impl FileSystem {
         };
         let Some(revision) = revision else { return Ok(None) };
         if revision.number != expected {
-            return Err(Error::damaged(format!(
+            return Err(Error::corrupt(format!(
                 "expected revision {expected}\nnote: the dump must contain all revisions, even for a repeated import"
             )));
         }
@@ -77,7 +77,7 @@ impl FileSystem {
             let path =
                 record.headers.get("Node-path").unwrap_or_default().trim_matches('/').to_owned();
             self.apply(&mut root, &path, record).map_err(|error| match error {
-                Error::Damaged(what) => Error::Damaged(format!("{path:?}: {what}")),
+                Error::Corrupt(what) => Error::Corrupt(format!("{path:?}: {what}")),
                 other => other,
             })?;
         }
@@ -94,7 +94,7 @@ impl FileSystem {
     ) -> Result<(), Error> {
         let mut names: Vec<&str> = names_of(path).collect();
         if names.len() > MAX_NAMES {
-            return Err(Error::damaged("the path is nested too deeply"));
+            return Err(Error::corrupt("the path is nested too deeply"));
         }
         // The root is in no branch, so its properties do not matter.
         let Some(name) = names.pop() else { return Ok(()) };
@@ -110,9 +110,9 @@ impl FileSystem {
                 parent.open.remove(name);
                 return Ok(());
             }
-            (Some("add"), _) => return Err(Error::damaged("it is added, and is there already")),
-            (Some("change" | "replace" | "delete"), _) => return Err(Error::damaged(MISSING)),
-            _ => return Err(Error::damaged("Node-action is missing or unknown")),
+            (Some("add"), _) => return Err(Error::corrupt("it is added, and is there already")),
+            (Some("change" | "replace" | "delete"), _) => return Err(Error::corrupt(MISSING)),
+            _ => return Err(Error::corrupt("Node-action is missing or unknown")),
         };
         let node = self.with_properties(node, &record)?;
         parent.entries.insert(name.to_owned(), self.with_text(node, record)?);
@@ -128,10 +128,10 @@ impl FileSystem {
             (Some(source), Some(revision), _) => (source.trim_matches('/'), revision),
             (None, None, Some("dir")) => return Ok(SvnNode::EMPTY_DIRECTORY),
             (None, None, Some("file")) => return Ok(SvnNode::empty_file()),
-            _ => return Err(Error::damaged("the node is not a file, a directory or a copy")),
+            _ => return Err(Error::corrupt("the node is not a file, a directory or a copy")),
         };
         let missing = || {
-            Error::damaged(format!("cannot copy from {source:?} in revision {revision}: {MISSING}"))
+            Error::corrupt(format!("cannot copy from {source:?} in revision {revision}: {MISSING}"))
         };
         let root = *self.roots.get(revision as usize).ok_or_else(missing)?;
         let node = self.find(root, source)?.ok_or_else(missing)?;
@@ -154,7 +154,7 @@ impl FileSystem {
         let text = match record.text {
             NodeText::Unchanged => return Ok(node),
             _ if node.is_directory() => {
-                return Err(Error::damaged("a directory cannot have text content"));
+                return Err(Error::corrupt("a directory cannot have text content"));
             }
             NodeText::New(text) if !record.headers.is_true("Text-delta") => Some(text),
             // The delta is still usable if it copies nothing from the previous version.
@@ -173,7 +173,7 @@ impl FileSystem {
 fn checked(node: SvnNode, expected: Option<&str>) -> Result<SvnNode, Error> {
     match node.md5.zip(expected).filter(|_| node.text != TextId::TOO_LARGE) {
         Some((md5, expected)) if HEXLOWER.encode(&md5) != expected => {
-            Err(Error::damaged("checksum mismatch"))
+            Err(Error::corrupt("checksum mismatch"))
         }
         _ => Ok(node),
     }
@@ -190,7 +190,7 @@ impl OpenDirectory {
 
     fn open(&mut self, name: &str, texts: &TextStore) -> Result<&mut Self, Error> {
         let node = self.entries.get(name).filter(|node| node.is_directory());
-        let node = *node.ok_or_else(|| Error::damaged(MISSING))?;
+        let node = *node.ok_or_else(|| Error::corrupt(MISSING))?;
         let opened = self.open.remove(name).map_or_else(|| Self::of(node, texts), Ok)?;
         Ok(self.open.entry(name.to_owned()).or_insert(opened))
     }

@@ -29,9 +29,10 @@ impl DumpSource {
     /// Opens a repository, a URL, a file, or `-` for standard input. `options` are passed to svnadmin or svnrdump.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the source does not exist, or the program to read it is missing.
+    /// [`Error::Rejected`] if the source does not exist, or the program to read it is missing.
     pub fn open(source: &Path, options: &[String]) -> Result<Self, Error> {
-        let refused = |error| Error::Refused(format!("cannot read {}: {error}", source.display()));
+        let cannot_read =
+            |error| Error::Rejected(format!("cannot read {}: {error}", source.display()));
         let input: Box<dyn Read> = if source == Path::new("-") {
             Box::new(io::stdin())
         } else if source.to_string_lossy().contains("://") {
@@ -45,9 +46,11 @@ impl DumpSource {
                 first_non_root_ancestor(&source),
             )?)
         } else if source.is_dir() {
-            return Err(refused(io::Error::other("the directory is not a Subversion repository")));
+            return Err(cannot_read(io::Error::other(
+                "the directory is not a Subversion repository",
+            )));
         } else {
-            let file = File::open(source).map_err(refused)?;
+            let file = File::open(source).map_err(cannot_read)?;
             match source.extension().and_then(OsStr::to_str) {
                 Some("gz") => Box::new(MultiGzDecoder::new(file)),
                 Some("zst") => Box::new(zstd::Decoder::new(file)?),
@@ -90,7 +93,7 @@ impl Program {
             command.uid(owner.uid()).gid(owner.gid()).current_dir("/").stdin(Stdio::null());
         }
         let mut child = command.spawn().map_err(|error| {
-            Error::Refused(format!(
+            Error::Rejected(format!(
                 "cannot run {name}: {error}\n\
                  hint: install the subversion package, or import a dump created on another host"
             ))

@@ -39,7 +39,7 @@ impl Survey {
         let mut survey = Self { live: branches.live.as_str().to_owned(), ..Self::default() };
         survey.visit(&files.texts, trees, boot, "")?;
         if !survey.obstacles.is_empty() {
-            return Err(Error::Refused(format!(
+            return Err(Error::Rejected(format!(
                 "some files cannot be imported\n  {}\nhint: delete or rename them in Subversion, and try again",
                 survey.obstacles.join("\n  ")
             )));
@@ -50,12 +50,12 @@ impl Survey {
                 format!("{} -> {}", if path.is_empty() { "/" } else { path }, branch.reference),
             );
         }
-        for (path, why) in &trees.left_out {
+        for (path, reason) in &trees.omitted {
             let heading = match is_subversion_metadata(path.as_bytes()) {
                 true => "Omitted from all revisions",
                 false => "Omitted from earlier revisions or other branches",
             };
-            survey.note(heading, format!("{path} {why}"));
+            survey.note(heading, format!("{path} {reason}"));
         }
         if !survey.live.is_empty() {
             survey.note_loose_files(&files.texts, files.root(), "")?;
@@ -90,14 +90,14 @@ impl Survey {
     ) -> Result<bool, Error> {
         self.nodes += 1;
         if self.nodes > MAX_NODES {
-            return Err(Error::Refused(format!(
+            return Err(Error::Rejected(format!(
                 "the newest revision has more than {MAX_NODES} files"
             )));
         }
         for (name, value) in node.properties(texts)? {
             let value = String::from_utf8_lossy(&value).trim().replace('\n', ", ");
             self.note(
-                &format!("{name} {}", fate_of(&name)),
+                &format!("{name} {}", describe_conversion(&name)),
                 format!("{} ({value:.200})", join(&self.live, path)),
             );
         }
@@ -108,9 +108,9 @@ impl Survey {
             match trees.obstacle(texts, child, &path)? {
                 None => has_files |= self.visit(texts, trees, child, &path)?,
                 Some(_) if is_empty || is_subversion_metadata(name.as_bytes()) => {}
-                Some(why) => self
+                Some(reason) => self
                     .obstacles
-                    .push(format!("{:?} in the newest revision {why}", join(&self.live, &path))),
+                    .push(format!("{:?} in the newest revision {reason}", join(&self.live, &path))),
             }
         }
         if !has_files && !path.is_empty() {
@@ -141,7 +141,7 @@ impl Survey {
     }
 }
 
-fn fate_of(property: &str) -> &'static str {
+fn describe_conversion(property: &str) -> &'static str {
     match property {
         "svn:executable" => "is the mode of the file now",
         "svn:special" => "is a symbolic link now",

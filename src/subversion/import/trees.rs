@@ -22,7 +22,7 @@ pub struct Trees {
     /// `None` for a directory without files.
     converted: HashMap<SvnNode, Option<(FileMode, Oid)>>,
     /// The paths omitted from any revision, each with the reason.
-    pub left_out: BTreeMap<String, String>,
+    pub omitted: BTreeMap<String, String>,
 }
 
 impl Trees {
@@ -31,7 +31,7 @@ impl Trees {
             pack,
             subcluster: subcluster.to_owned(),
             converted: HashMap::new(),
-            left_out: BTreeMap::new(),
+            omitted: BTreeMap::new(),
         }
     }
 
@@ -71,14 +71,14 @@ impl Trees {
         node: SvnNode,
         path: &str,
     ) -> Result<Option<(FileMode, Oid)>, Error> {
-        if let Some(why) = self.obstacle(texts, node, path)? {
-            self.left_out.insert(path.to_owned(), why);
+        if let Some(reason) = self.obstacle(texts, node, path)? {
+            self.omitted.insert(path.to_owned(), reason);
             return Ok(None);
         }
         if let Some(known) = self.converted.get(&node) {
             return Ok(*known);
         }
-        let left_out = self.left_out.len();
+        let omitted = self.omitted.len();
         let (kind, (mode, content)) = match node.is_directory() {
             true => (ObjectType::Tree, (FileMode::Tree, self.tree_content(texts, node, path)?)),
             false => (ObjectType::Blob, git_file(texts, node)?),
@@ -88,7 +88,7 @@ impl Trees {
             false => Some((mode, self.pack.add(kind, &content, Some(path))?)),
         };
         // Do not cache a partial result: entries that are too deep here may be allowed after a move.
-        if self.left_out.len() == left_out {
+        if self.omitted.len() == omitted {
             self.converted.insert(node, converted);
         }
         Ok(converted)

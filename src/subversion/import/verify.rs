@@ -16,7 +16,7 @@ use super::{Error, ImportSettings};
 
 pub struct Verification<'a> {
     pub texts: &'a TextStore,
-    pub left_out: &'a BTreeMap<String, String>,
+    pub omitted: &'a BTreeMap<String, String>,
     /// The pairs that have already been compared.
     pub seen: HashSet<(SvnNode, Option<Oid>)>,
 }
@@ -47,7 +47,7 @@ impl Verification<'_> {
         {
             let tree = (FileMode::Tree.into(), repository.find_commit(revision.commit)?.tree_id());
             if let Some(path) = self.difference(&repository, revision.directory, Some(tree), "")? {
-                return Err(Error::damaged(format!(
+                return Err(Error::corrupt(format!(
                     "verification failed: {:?} in revision {} differs from Subversion",
                     join(branch, &path),
                     revision.number
@@ -62,7 +62,7 @@ impl Verification<'_> {
         let Some(ending) = file.line_ending(self.texts)? else { return Ok(file.md5) };
         let stored = self.texts.get(file.text)?;
         if file.md5 != Some(Md5::digest(&stored).into()) {
-            return Err(Error::damaged("a temporary file of the import is corrupt"));
+            return Err(Error::corrupt("a temporary file of the import is corrupt"));
         }
         Ok(Some(Md5::digest(ending.apply(&stored)).into()))
     }
@@ -75,7 +75,7 @@ impl Verification<'_> {
         found: Option<(i32, Oid)>,
         path: &str,
     ) -> Result<Option<String>, Error> {
-        if found.is_none() && self.left_out.contains_key(path)
+        if found.is_none() && self.omitted.contains_key(path)
             || !self.seen.insert((node, found.map(|it| it.1)))
         {
             return Ok(None);

@@ -22,7 +22,7 @@ impl ApacheConf {
     }
 
     /// Directives that this server does not support. Their values are omitted, because they may contain passwords.
-    pub(super) fn not_carried(&self) -> impl Iterator<Item = String> {
+    pub(super) fn not_migrated(&self) -> impl Iterator<Item = String> {
         self.0.iter().filter_map(|(number, name, value)| {
             let what = match (name.as_str(), value.to_ascii_lowercase().as_str()) {
                 ("authldapurl", _) => "LDAP users (create accounts with `ecconfigd users add NAME`)",

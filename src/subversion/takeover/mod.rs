@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 pub use original_site::{OriginalRepository, OriginalSite, SiteOptions, is_original_in_place};
 pub use record::TakeoverRecord;
-pub use rights::{CarriedRights, RoleSource};
+pub use rights::{MigratedRights, RoleSource};
 pub use staging::Staging;
 
 /// Why a takeover step failed.

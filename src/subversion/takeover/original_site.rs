@@ -13,7 +13,7 @@ use ecconfigd_momentum::{LiveDirectory, subversion_repositories};
 use ecconfigd_repository::SubclusterName;
 
 use super::apache_conf::ApacheConf;
-use super::{CarriedRights, Error};
+use super::{Error, MigratedRights};
 use crate::import::DumpSource;
 
 /// Whether the state directory holds the original's repositories, and this server has never run there.
@@ -36,13 +36,13 @@ pub struct OriginalSite {
     /// Its subclusters.
     pub repositories: Vec<OriginalRepository>,
     /// Its users, converted to accounts and rules.
-    pub rights: CarriedRights,
+    pub rights: MigratedRights,
     /// The contents of its key and certificate files.
     pub pair: Option<[String; 2]>,
     /// The paths to back up.
     pub paths: Vec<PathBuf>,
     /// One line for each item that is not migrated.
-    pub not_carried: Vec<String>,
+    pub not_migrated: Vec<String>,
 }
 
 /// The repository of one subcluster.
@@ -71,46 +71,49 @@ impl OriginalSite {
     pub fn find(layout: &Layout, options: &SiteOptions) -> Result<Self, Error> {
         let conf_path = layout.etc().join("ecconfigd.conf");
         let conf = ApacheConf::parse(&read(&conf_path, &conf_path)?.unwrap_or_default());
-        let place = |names: &[&str], usual: PathBuf| {
+        let configured_path = |names: &[&str], default: PathBuf| {
             let named = conf
                 .get(names)
                 .map(|path| Path::new(conf.get(&["ServerRoot"]).unwrap_or("/")).join(path));
-            named.map_or(usual, |path| layout.root().join(path.strip_prefix("/").unwrap_or(&path)))
+            named
+                .map_or(default, |path| layout.root().join(path.strip_prefix("/").unwrap_or(&path)))
         };
-        let parent = place(&["SVNParentPath"], layout.repositories());
-        let passwords = place(&["AuthUserFile", "AuthDigestFile"], layout.htdigest());
-        let access = place(&["AuthzSVNAccessFile"], layout.svn_access());
-        let key = place(&["SSLCertificateKeyFile"], layout.certificates().join("server.key"));
-        let certificate = place(&["SSLCertificateFile"], layout.certificates().join("server.crt"));
-        for (named, usual) in [(&passwords, layout.htdigest()), (&access, layout.svn_access())] {
-            if *named != usual {
+        let parent = configured_path(&["SVNParentPath"], layout.repositories());
+        let passwords = configured_path(&["AuthUserFile", "AuthDigestFile"], layout.htdigest());
+        let access = configured_path(&["AuthzSVNAccessFile"], layout.svn_access());
+        let key =
+            configured_path(&["SSLCertificateKeyFile"], layout.certificates().join("server.key"));
+        let certificate =
+            configured_path(&["SSLCertificateFile"], layout.certificates().join("server.crt"));
+        for (named, default) in [(&passwords, layout.htdigest()), (&access, layout.svn_access())] {
+            if *named != default {
                 fs::metadata(named).map_err(Error::file(named))?;
             }
         }
-        let mut not_carried: Vec<String> = conf.not_carried().collect();
-        let repositories = repositories(&parent, options, &mut not_carried)?;
+        let mut not_migrated: Vec<String> = conf.not_migrated().collect();
+        let repositories = repositories(&parent, options, &mut not_migrated)?;
         let subclusters: Vec<_> = repositories
             .iter()
             .map(|it| (it.name.as_str(), Path::new("/").join(it.live.as_str())))
             .collect();
         let live: Vec<&Path> = subclusters.iter().map(|(_, live)| live.as_path()).collect();
-        let rights = CarriedRights::new(
+        let rights = MigratedRights::new(
             (&read(&passwords, &conf_path)?.unwrap_or_default(), conf.get(&["AuthName"])),
             read(&access, &conf_path)?.map(|text| SvnAccess::parse(&text, &live)).as_ref(),
             &subclusters,
             &options.administrators,
-            &mut not_carried,
+            &mut not_migrated,
         )?;
         let pair =
             read(&key, &conf_path).and_then(|key| Ok(key.zip(read(&certificate, &conf_path)?)));
         let pair =
-            pair.inspect_err(|error| not_carried.push(error.to_string())).unwrap_or_default();
+            pair.inspect_err(|error| not_migrated.push(error.to_string())).unwrap_or_default();
         let paths = outermost(
             [layout.state(), layout.etc(), parent, passwords, access, key, certificate]
                 .into_iter()
                 .chain(repositories.iter().map(|it| it.path.clone())),
         );
-        Ok(Self { repositories, rights, pair: pair.map(Into::into), paths, not_carried })
+        Ok(Self { repositories, rights, pair: pair.map(Into::into), paths, not_migrated })
     }
 
     /// Whether both have the same subclusters, accounts and rights.
@@ -127,7 +130,7 @@ impl OriginalSite {
 fn repositories(
     parent: &Path,
     options: &SiteOptions,
-    not_carried: &mut Vec<String>,
+    not_migrated: &mut Vec<String>,
 ) -> Result<Vec<OriginalRepository>, Error> {
     let paths = subversion_repositories(parent);
     let name_of =
@@ -138,21 +141,21 @@ fn repositories(
     for path in paths {
         let name = name_of(&path);
         if options.skipped.contains(&name) {
-            not_carried.push(format!("{}: skipped with --skip", path.display()));
+            not_migrated.push(format!("{}: skipped with --skip", path.display()));
             continue;
         }
         let live = options.live_directories.get(&name).cloned().unwrap_or_default();
         let hooks =
             fs::read_dir(path.join("hooks")).into_iter().flatten().flatten().map(|it| it.path());
-        not_carried.extend(hooks.filter(|it| it.extension().is_none()).map(|hook| {
+        not_migrated.extend(hooks.filter(|it| it.extension().is_none()).map(|hook| {
             format!("{}: hooks are not run (see approvals.md and notifications.md)", hook.display())
         }));
         match SubclusterName::new(&name) {
             _ if DumpSource::newest_revision(&path) == Some(0) => {
-                not_carried.push(format!("{}: no revisions", path.display()))
+                not_migrated.push(format!("{}: no revisions", path.display()))
             }
             Some(name) => found.push(OriginalRepository { name, path, live }),
-            None => not_carried.push(format!(
+            None => not_migrated.push(format!(
                 "{}: invalid subcluster name (import it under another name with `ecconfigd import-svn SOURCE NAME`)",
                 path.display()
             )),

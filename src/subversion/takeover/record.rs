@@ -51,11 +51,11 @@ impl TakeoverRecord {
     pub fn obstacles(layout: &Layout) -> Vec<String> {
         let Ok(state) = layout.state().canonicalize() else { return Vec::new() };
         let mounts = files::mount_points_below(&state).unwrap_or_default();
-        let in_the_way = SHARED
+        let existing = SHARED
             .iter()
             .map(|name| aside(&state, name))
             .filter(|aside| aside.symlink_metadata().is_ok());
-        let in_the_way = in_the_way
+        let existing = existing
             .map(|aside| format!("{} already exists\nhint: move it elsewhere", aside.display()));
         let mounted =
             SHARED.iter().map(|name| state.join(name)).filter(|path| mounts.contains(path));
@@ -67,13 +67,13 @@ impl TakeoverRecord {
                 path.display()
             )
         });
-        in_the_way.chain(mounted).collect()
+        existing.chain(mounted).collect()
     }
 
     /// Writes the record and moves the staged files into place. Both servers must be stopped.
     ///
     /// # Errors
-    /// If a directory cannot be renamed. [`TakeoverRecord::put_back`] undoes what was done.
+    /// If a directory cannot be renamed. [`TakeoverRecord::restore_original`] undoes what was done.
     pub fn put_in_place(layout: &Layout, staging: &Staging) -> Result<(), Error> {
         let state = layout.state();
         let heads = staging.act_as_owner().and_then(|_owner| heads(&staging.layout))?;
@@ -116,7 +116,7 @@ impl TakeoverRecord {
     ///
     /// # Errors
     /// If a rename fails. It is safe to call this again.
-    pub fn put_back(&self, layout: &Layout) -> Result<Option<PathBuf>, Error> {
+    pub fn restore_original(&self, layout: &Layout) -> Result<Option<PathBuf>, Error> {
         let (state, Some(before)) = (layout.state(), &self.names) else { return Ok(None) };
         let now = names(&state)?;
         let undone =

@@ -13,7 +13,7 @@ use super::Error;
 
 /// The migrated accounts and rules.
 #[derive(PartialEq)]
-pub struct CarriedRights {
+pub struct MigratedRights {
     /// The accounts, by name.
     pub accounts: Vec<(HtDigestLine, Role)>,
     /// Lines for the settings in `global`. Empty if every administrator could change everything.
@@ -34,14 +34,14 @@ pub enum RoleSource {
 }
 
 /// A subcluster, and a path in its Subversion repository at which rights may change.
-struct Place<'a> {
+struct AccessPath<'a> {
     subcluster: &'a str,
     /// The live directory, which `path` is in.
     live: &'a Path,
     path: &'a Path,
 }
 
-impl Place<'_> {
+impl AccessPath<'_> {
     fn right(&self, user: &str, access: &SvnAccess) -> SvnRight {
         access.right(user, self.subcluster, self.path)
     }
@@ -53,23 +53,23 @@ impl Place<'_> {
     }
 }
 
-impl fmt::Display for Place<'_> {
+impl fmt::Display for AccessPath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.subcluster, self.path.display())
     }
 }
 
-impl CarriedRights {
+impl MigratedRights {
     /// `realm` is Apache's realm, if known. Each subcluster is paired with its live directory. If any accounts are
-    /// `named`, exactly those become administrators. Rules without an equivalent are added to `not_carried`.
+    /// `named`, exactly those become administrators. Rules without an equivalent are added to `not_migrated`.
     pub(super) fn new(
         (passwords, realm): (&str, Option<&str>),
         access: Option<&SvnAccess>,
         subclusters: &[(&str, PathBuf)],
         named: &[String],
-        not_carried: &mut Vec<String>,
+        not_migrated: &mut Vec<String>,
     ) -> Result<Self, Error> {
-        let users = users(passwords, realm, not_carried);
+        let users = users(passwords, realm, not_migrated);
         let known: BTreeSet<&str> = users.iter().map(|line| &*line.user).chain([ADMIN]).collect();
         Error::check_names(
             "account",
@@ -93,7 +93,7 @@ impl CarriedRights {
                 source,
             });
         };
-        not_carried.extend(
+        not_migrated.extend(
             access
                 .other_lines
                 .iter()
@@ -104,22 +104,23 @@ impl CarriedRights {
             .iter()
             .all(|(name, _)| *name != GLOBAL)
             .then_some((GLOBAL, Path::new("/boot")));
-        let places =
+        let access_paths =
             subclusters.iter().map(|(name, live)| (*name, live.as_path())).chain(global).flat_map(
                 |(subcluster, live)| {
-                    access.boundaries(subcluster, live).into_iter().map(move |path| Place {
+                    access.boundaries(subcluster, live).into_iter().map(move |path| AccessPath {
                         subcluster,
                         live,
                         path,
                     })
                 },
             );
-        let mut places: Vec<Place<'_>> = places.collect();
+        let mut access_paths: Vec<AccessPath<'_>> = access_paths.collect();
         // The last matching pattern wins, and `default` is also a directory in every other subcluster.
-        places.sort_by_key(|place| place.subcluster != "default");
+        access_paths.sort_by_key(|access_path| access_path.subcluster != "default");
         let accounts: Vec<_> = users
             .filter_map(|line| {
-                role(&line.user, access, &places, named, not_carried).map(|role| (line, role))
+                role(&line.user, access, &access_paths, named, not_migrated)
+                    .map(|role| (line, role))
             })
             .collect();
         let mut rights = Self { accounts, writers: Vec::new(), source };
@@ -129,13 +130,13 @@ impl CarriedRights {
             true => ADMIN,
             false => administrators.first().copied().unwrap_or(ADMIN),
         };
-        let closed = places
-            .iter()
-            .filter(|place| allowed(&administrators, access, &places, place).is_empty());
-        not_carried.extend(closed.map(|place| {
-            format!("the rule that no one may change {place} ({fallback} can now change it)")
+        let closed = access_paths.iter().filter(|access_path| {
+            allowed(&administrators, access, &access_paths, access_path).is_empty()
+        });
+        not_migrated.extend(closed.map(|access_path| {
+            format!("the rule that no one may change {access_path} ({fallback} can now change it)")
         }));
-        rights.writers = writers(&administrators, fallback, access, &places);
+        rights.writers = writers(&administrators, fallback, access, &access_paths);
         Ok(rights)
     }
 
@@ -159,19 +160,23 @@ fn chosen_role(user: &str, role: Role, named: &[String]) -> Role {
     }
 }
 
-fn users(passwords: &str, realm: Option<&str>, not_carried: &mut Vec<String>) -> Vec<HtDigestLine> {
+fn users(
+    passwords: &str,
+    realm: Option<&str>,
+    not_migrated: &mut Vec<String>,
+) -> Vec<HtDigestLine> {
     let mut users = Vec::new();
     for (number, line) in (1..)
         .zip(passwords.lines())
         .filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'))
     {
         match htdigest_lines(line).find(|it| check_name(&it.user).is_ok()) {
-            Some(it) if realm.is_some_and(|realm| it.realm != realm) => not_carried.push(format!(
+            Some(it) if realm.is_some_and(|realm| it.realm != realm) => not_migrated.push(format!(
                 "password file, line {number}: the password for {} is for a realm that Apache did not use",
                 it.user
             )),
             Some(user) => users.push(user),
-            None => not_carried.push(format!("password file, line {number}: invalid digest or account name")),
+            None => not_migrated.push(format!("password file, line {number}: invalid digest or account name")),
         }
     }
     users.sort_by_key(|line| (line.user.clone(), line.realm != REALM));
@@ -182,14 +187,15 @@ fn users(passwords: &str, realm: Option<&str>, not_carried: &mut Vec<String>) ->
 fn role(
     user: &str,
     access: &SvnAccess,
-    places: &[Place<'_>],
+    access_paths: &[AccessPath<'_>],
     named: &[String],
-    not_carried: &mut Vec<String>,
+    not_migrated: &mut Vec<String>,
 ) -> Option<Role> {
-    let rights: Vec<SvnRight> = places.iter().map(|place| place.right(user, access)).collect();
+    let rights: Vec<SvnRight> =
+        access_paths.iter().map(|access_path| access_path.right(user, access)).collect();
     let role = match rights.iter().max()? {
         SvnRight::Nothing if !named.iter().any(|name| name == user) => {
-            not_carried.push(format!("account {user}, which has no access in svn-access"));
+            not_migrated.push(format!("account {user}, which has no access in svn-access"));
             return None;
         }
         _ if user == SERVICE => Role::Service,
@@ -197,31 +203,35 @@ fn role(
         SvnRight::Write => Role::Administrator,
     };
     let role = chosen_role(user, role, named);
-    let hidden = places.iter().zip(&rights).filter(|(_, right)| **right == SvnRight::Nothing);
-    not_carried.extend(hidden.map(|(place, _)| {
-        format!("the rule that {user} may not read {place} (every account can read everything)")
+    let hidden = access_paths.iter().zip(&rights).filter(|(_, right)| **right == SvnRight::Nothing);
+    not_migrated.extend(hidden.map(|(access_path, _)| {
+        format!(
+            "the rule that {user} may not read {access_path} (every account can read everything)"
+        )
     }));
     if named.is_empty()
         && role == Role::Administrator
         && rights.iter().any(|right| *right != SvnRight::Write)
     {
-        not_carried.push(format!("the commit-only access of {user} (committers become administrators, who can also manage \
+        not_migrated.push(format!("the commit-only access of {user} (committers become administrators, who can also manage \
              subclusters, nodes and servers)"));
     }
     Some(role)
 }
 
-/// The administrators who may change `place`. An administrator without any write access in svn-access was named on the
+/// The administrators who may change `access_path`. An administrator without any write access in svn-access was named on the
 /// command line, and may change everything.
 fn allowed<'a>(
     administrators: &[&'a str],
     access: &SvnAccess,
-    all: &[Place<'_>],
-    place: &Place<'_>,
+    all: &[AccessPath<'_>],
+    access_path: &AccessPath<'_>,
 ) -> Vec<&'a str> {
-    let may_write = |user: &str, place: &Place<'_>| place.right(user, access) == SvnRight::Write;
+    let may_write = |user: &str, access_path: &AccessPath<'_>| {
+        access_path.right(user, access) == SvnRight::Write
+    };
     let is_allowed =
-        |user: &&str| may_write(user, place) || !all.iter().any(|it| may_write(user, it));
+        |user: &&str| may_write(user, access_path) || !all.iter().any(|it| may_write(user, it));
     administrators.iter().copied().filter(is_allowed).collect()
 }
 
@@ -229,33 +239,35 @@ fn writers(
     administrators: &[&str],
     fallback: &str,
     access: &SvnAccess,
-    places: &[Place<'_>],
+    access_paths: &[AccessPath<'_>],
 ) -> Vec<String> {
-    let allowed = |place: &Place<'_>| allowed(administrators, access, places, place);
-    if places.iter().all(|place| allowed(place).len() == administrators.len()) {
+    let allowed =
+        |access_path: &AccessPath<'_>| allowed(administrators, access, access_paths, access_path);
+    if access_paths.iter().all(|access_path| allowed(access_path).len() == administrators.len()) {
         return Vec::new();
     }
-    let stanza = |place: &Place<'_>| {
-        let users = Some(allowed(place)).filter(|it| !it.is_empty()).unwrap_or(vec![fallback]);
+    let stanza = |access_path: &AccessPath<'_>| {
+        let users =
+            Some(allowed(access_path)).filter(|it| !it.is_empty()).unwrap_or(vec![fallback]);
         let accounts: Vec<String> = users.iter().map(|user| format!("{user:?}")).collect();
-        format!("writers {:?} {{ accounts = ( {} ) }}", place.pattern(), accounts.join(" "))
+        format!("writers {:?} {{ accounts = ( {} ) }}", access_path.pattern(), accounts.join(" "))
     };
     // The first rule covers subclusters that are created later.
-    let later = Place { subcluster: "", live: "/boot".as_ref(), path: "/boot".as_ref() };
-    [later].iter().chain(places).map(stanza).collect()
+    let later = AccessPath { subcluster: "", live: "/boot".as_ref(), path: "/boot".as_ref() };
+    [later].iter().chain(access_paths).map(stanza).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn rights(access: Option<&str>, named: &[&str]) -> Result<CarriedRights, Error> {
+    fn rights(access: Option<&str>, named: &[&str]) -> Result<MigratedRights, Error> {
         let line = |user| format!("{user}:realm:{:032}\n", 0);
         let passwords = ["admin", "ecuser", "lists", "ops"].map(line).concat();
         let access = access.map(|text| SvnAccess::parse(text, &[]));
         let named: Vec<String> = named.iter().map(|name| (*name).to_owned()).collect();
         let subclusters = [("west", "/trunk".into())];
-        CarriedRights::new(
+        MigratedRights::new(
             (&passwords, None),
             access.as_ref(),
             &subclusters,

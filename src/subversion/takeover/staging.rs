@@ -17,7 +17,7 @@ use git2::{FileMode, Signature};
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
 use rustls::server::ParsedCertificate;
 
-use super::{CarriedRights, Error};
+use super::{Error, MigratedRights};
 
 /// A directory that is removed when this is dropped. Its files are written while acting as its owner.
 pub struct Staging {
@@ -34,7 +34,7 @@ impl Staging {
     pub fn create(parent: &Path, owner: Option<Owner>) -> Result<Self, Error> {
         let root = parent.join(".takeover");
         let create = || {
-            remove_if_there(&root)?;
+            remove_if_present(&root)?;
             let directory = create_private(&root)?;
             owner.map_or(Ok(()), |owner| owner.chown(&directory))?;
             directory.metadata()
@@ -54,7 +54,7 @@ impl Staging {
     ///
     /// # Errors
     /// If they cannot be written.
-    pub fn write_accounts(&self, rights: &CarriedRights) -> Result<(), Error> {
+    pub fn write_accounts(&self, rights: &MigratedRights) -> Result<(), Error> {
         let accounts = rights
             .accounts
             .iter()
@@ -145,7 +145,7 @@ pub(super) fn create_private(path: &Path) -> io::Result<File> {
     File::options().read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(path)
 }
 
-fn remove_if_there(directory: &Path) -> io::Result<()> {
+fn remove_if_present(directory: &Path) -> io::Result<()> {
     match fs::remove_dir_all(directory) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed,

@@ -191,7 +191,7 @@ impl<'a> TakeoverPlan<'a> {
         print::line("Not migrated:");
         list(
             self.site
-                .not_carried
+                .not_migrated
                 .iter()
                 .map(String::as_str)
                 .chain(["any LDAP or web console users"]),

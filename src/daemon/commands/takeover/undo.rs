@@ -53,7 +53,7 @@ pub(super) fn undo(
         ));
     }
     switch(layout, "out")?;
-    if let Some(kept) = record.put_back(layout)? {
+    if let Some(kept) = record.restore_original(layout)? {
         print::line(format_args!(
             "The new server's data remains in {} until you delete it.",
             kept.display()

@@ -11,14 +11,14 @@ pub type Properties = BTreeMap<String, Vec<u8>>;
 
 /// Applies a property block.
 pub fn apply(mut properties: Properties, mut block: &[u8]) -> Result<Properties, Error> {
-    let damaged = || Error::damaged("malformed property block");
+    let corrupt = || Error::corrupt("malformed property block");
     while block != END {
         let is_deleted = block.starts_with(b"D ");
-        let name = field(&mut block, if is_deleted { "D " } else { "K " }).ok_or_else(damaged)?;
+        let name = field(&mut block, if is_deleted { "D " } else { "K " }).ok_or_else(corrupt)?;
         let name = String::from_utf8_lossy(name).into_owned();
         match is_deleted {
             true => properties.remove(&name),
-            false => properties.insert(name, field(&mut block, "V ").ok_or_else(damaged)?.to_vec()),
+            false => properties.insert(name, field(&mut block, "V ").ok_or_else(corrupt)?.to_vec()),
         };
     }
     Ok(properties)

@@ -11,7 +11,7 @@ const MAX_LINE: u64 = 16 << 10;
 /// Maximum size of a property block, in bytes.
 const MAX_PROPERTIES: u64 = 16 << 20;
 const VERSION: &str = "SVN-fs-dump-format-version";
-const CUT: &str = "truncated record";
+const TRUNCATED: &str = "truncated record";
 
 /// A revision's metadata, without its changes.
 pub struct SvnRevision {
@@ -51,9 +51,9 @@ impl<R: BufRead> DumpReader<R> {
         match first.get(VERSION) {
             Some("2" | "3") => Ok(reader),
             Some(other) => {
-                Err(Error::damaged(format!("unsupported dump format {other:?} (expected 2 or 3)")))
+                Err(Error::corrupt(format!("unsupported dump format {other:?} (expected 2 or 3)")))
             }
-            None => Err(Error::damaged(
+            None => Err(Error::corrupt(
                 "not a Subversion dump\nhint: if it is compressed, its name must end in .gz or .zst",
             )),
         }
@@ -61,9 +61,9 @@ impl<R: BufRead> DumpReader<R> {
 
     /// Adds the current position in the dump to an error about its content.
     pub fn locate(&self, error: Error) -> Error {
-        let Error::Damaged(what) = error else { return error };
+        let Error::Corrupt(what) = error else { return error };
         let Self { revision, offset, .. } = self;
-        Error::Damaged(format!("invalid dump in revision {revision}, at offset {offset}: {what}"))
+        Error::Corrupt(format!("invalid dump in revision {revision}, at offset {offset}: {what}"))
     }
 
     /// The next revision. All nodes of the previous one must have been read.
@@ -80,7 +80,7 @@ impl<R: BufRead> DumpReader<R> {
             }
             // These headers also appear between concatenated incremental dumps.
             if headers.get("UUID").or(headers.get(VERSION)).is_none() {
-                return Err(Error::damaged("expected a revision record"));
+                return Err(Error::corrupt("expected a revision record"));
             }
         }
         Ok(None)
@@ -108,9 +108,9 @@ impl<R: BufRead> DumpReader<R> {
                 Some(line) => headers.push(line)?,
                 None if line.is_empty() && headers.is_empty() => return Ok(None),
                 None if line.len() as u64 == MAX_LINE => {
-                    return Err(Error::damaged("header line too long"));
+                    return Err(Error::corrupt("header line too long"));
                 }
-                None => return Err(Error::damaged(CUT)),
+                None => return Err(Error::corrupt(TRUNCATED)),
             }
         }
     }
@@ -119,7 +119,7 @@ impl<R: BufRead> DumpReader<R> {
         let start = self.offset;
         let properties = match headers.number("Prop-content-length")? {
             Some(MAX_PROPERTIES..) => {
-                return Err(Error::damaged("property block too large"));
+                return Err(Error::corrupt("property block too large"));
             }
             length => length.map(|length| self.copy(length, Vec::new())).transpose()?,
         };
@@ -132,7 +132,7 @@ impl<R: BufRead> DumpReader<R> {
         };
         match headers.number("Content-length")? {
             Some(length) if length != self.offset - start => {
-                Err(Error::damaged("record lengths do not add up"))
+                Err(Error::corrupt("record lengths do not add up"))
             }
             _ => Ok(NodeRecord { headers, properties, text }),
         }
@@ -142,12 +142,12 @@ impl<R: BufRead> DumpReader<R> {
         let copied =
             io::copy(&mut self.input.by_ref().take(length), &mut to).map_err(unreadable)?;
         self.offset += copied;
-        if copied == length { Ok(to) } else { Err(Error::damaged(CUT)) }
+        if copied == length { Ok(to) } else { Err(Error::corrupt(TRUNCATED)) }
     }
 }
 
 fn unreadable(error: io::Error) -> Error {
-    Error::Damaged(error.to_string())
+    Error::Corrupt(error.to_string())
 }
 
 /// The `Name: value` lines at the start of a record.
@@ -162,7 +162,7 @@ impl Headers {
     pub(super) fn push(&mut self, line: &[u8]) -> Result<(), Error> {
         let parts = str::from_utf8(line).ok().and_then(|line| line.split_once(": "));
         let Some((name, value)) = parts.filter(|_| self.0.len() < Self::MAX) else {
-            return Err(Error::damaged("expected a record header"));
+            return Err(Error::corrupt("expected a record header"));
         };
         self.0.push((name.to_owned(), value.to_owned()));
         Ok(())
@@ -182,6 +182,6 @@ impl Headers {
 
     pub fn number(&self, name: &str) -> Result<Option<u64>, Error> {
         let number = self.get(name).map(str::parse).transpose();
-        number.map_err(|_| Error::damaged(format!("{name} is not a number")))
+        number.map_err(|_| Error::corrupt(format!("{name} is not a number")))
     }
 }

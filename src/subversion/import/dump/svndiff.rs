@@ -8,11 +8,11 @@ const MAX_WINDOW: usize = 1 << 20;
 
 /// Applies a delta to `base`. Returns `None` if the result exceeds [`MAX_TEXT`].
 pub fn apply(base: &[u8], delta: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-    let damaged = || Error::damaged("malformed delta");
-    let mut windows = delta.strip_prefix(b"SVN\0").ok_or_else(damaged)?;
+    let corrupt = || Error::corrupt("malformed delta");
+    let mut windows = delta.strip_prefix(b"SVN\0").ok_or_else(corrupt)?;
     let mut text = Vec::new();
     while !windows.is_empty() {
-        text.append(&mut window(base, &mut windows).ok_or_else(damaged)?);
+        text.append(&mut window(base, &mut windows).ok_or_else(corrupt)?);
         if text.len() > MAX_TEXT {
             return Ok(None);
         }
