@@ -1,4 +1,4 @@
-//! Accounts, set and listed beside the running server.
+//! Managing accounts while the server is running.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -16,7 +16,7 @@ use crate::fixture::{
 };
 
 #[test]
-fn a_new_account_works_as_soon_as_it_is_made() {
+fn new_account_works_immediately() {
     let server = Server::start_with_real_accounts();
     for name in ["jane", "joe", "x"] {
         assert_eq!(login(&server, name, "secret").status, 401);
@@ -26,7 +26,7 @@ fn a_new_account_works_as_soon_as_it_is_made() {
 }
 
 #[test]
-fn a_new_password_works_at_once_and_the_old_one_no_longer() {
+fn new_password_replaces_the_old_one_immediately() {
     let server = Server::start_with_real_accounts();
     let mut old = server.password("admin");
     for new in ["first", "second", "third"] {
@@ -39,8 +39,9 @@ fn a_new_password_works_at_once_and_the_old_one_no_longer() {
 }
 
 #[test]
-fn the_first_line_of_the_standard_input_is_the_password() {
+fn password_is_the_first_line_of_stdin() {
     let server = Server::start_with_real_accounts();
+    succeeds(passwd(&server, &["jane"], "initial"));
     for (input, password) in [
         ("secret", "secret"),
         ("secret\n", "secret"),
@@ -50,39 +51,42 @@ fn the_first_line_of_the_standard_input_is_the_password() {
         ("paß:wörd\n", "paß:wörd"),
     ] {
         let said = succeeds(passwd(&server, &["jane"], input));
-        assert_eq!(said, "The password of jane has been set.\n");
+        assert_eq!(said, "Set the password of account jane.\n");
         assert_eq!(login(&server, "jane", password).status, 200, "{input:?}");
     }
 }
 
 #[test]
-fn on_a_terminal_it_asks_twice_and_shows_nothing_of_it() {
+fn terminal_prompts_twice_without_echo() {
     let server = Server::start_with_real_accounts();
     let (status, shown) = passwd_on_terminal(&server, ["secret\n", "secret\n"]);
-    assert!(status.success() && shown.contains("The password of jane has been set."), "{shown}");
+    assert!(
+        status.success() && shown.contains("Created account jane with the role reader."),
+        "{shown}"
+    );
     assert!(!shown.contains("secret"), "{shown}");
     assert_eq!(login(&server, "jane", "secret").status, 200);
 
     let (status, shown) = passwd_on_terminal(&server, ["other\n", "another\n"]);
-    assert!(!status.success() && shown.contains("differ: nothing was changed"), "{shown}");
+    assert!(!status.success() && shown.contains("the passwords do not match"), "{shown}");
     assert_eq!(login(&server, "jane", "secret").status, 200);
 }
 
 #[test]
-fn a_mistyped_name_makes_no_account() {
+fn mistyped_name_does_not_create_an_account() {
     let server = Server::start_with_real_accounts();
     let password = "four words of mine\n";
     let refused = server.ecconfigd(&["passwd", "admni"], password);
     assert_eq!(refused.status.code(), Some(64));
     let said = fails(refused);
-    assert!(said.contains("there is no account admni, and nothing was changed"), "{said}");
-    assert!(said.contains("`ecconfigd passwd --create admni`"), "{said}");
+    assert!(said.contains("account \"admni\" does not exist"), "{said}");
+    assert!(said.contains("`ecconfigd users add admni`"), "{said}");
 
     let command = format!("{BINARY} passwd jane --root {}", server.root.display());
     for (answer, code) in [("n", 64), ("y", 0)] {
-        let mut answers = vec![("Make it? [y/N]", answer)];
+        let mut answers = vec![("Create it? [y/N]", answer)];
         if code == 0 {
-            answers.extend([("jane: ", password.trim()), ("again: ", password.trim())]);
+            answers.extend([("jane: ", password.trim()), ("new password: ", password.trim())]);
         }
         let (status, shown) = answers_of(&command, &answers);
         assert_eq!(status.code(), Some(code), "{shown}");
@@ -92,19 +96,21 @@ fn a_mistyped_name_makes_no_account() {
 }
 
 #[test]
-fn accounts_are_added_and_removed_beside_their_list() {
+fn users_add_and_remove_manage_accounts() {
     let server = Server::start_with_real_accounts();
-    succeeds(server.ecconfigd(&["users", "add", "jane"], "four words of mine\n"));
+    let added = succeeds(server.ecconfigd(&["users", "add", "jane"], "four words of mine\n"));
+    assert!(added.starts_with("Created account jane with the role reader.\n"), "{added}");
+    assert!(added.contains("`ecconfigd users set-role jane administrator`"), "{added}");
     assert_eq!(login(&server, "jane", "four words of mine").status, 200);
     let said = fails(server.ecconfigd(&["users", "add", "jane"], "four other words of mine\n"));
-    assert!(said.contains("there is an account jane already"), "{said}");
+    assert!(said.contains("account \"jane\" already exists"), "{said}");
     assert_eq!(login(&server, "jane", "four words of mine").status, 200);
     succeeds(server.ecconfigd(&["users", "remove", "jane"], ""));
     assert!(!succeeds(server.ecconfigd(&["users"], "")).contains("jane"));
 }
 
 #[test]
-fn a_password_that_is_easy_to_guess_needs_force() {
+fn weak_password_requires_force() {
     let server = Server::start_with_real_accounts();
     let refused = server.ecconfigd(&["passwd", "admin"], "password1\n");
     assert_eq!(refused.status.code(), Some(64));
@@ -116,7 +122,7 @@ fn a_password_that_is_easy_to_guess_needs_force() {
 }
 
 #[test]
-fn people_change_their_own_password_over_the_network() {
+fn users_can_change_their_own_password_over_http() {
     let server = Server::start_with_real_accounts();
     succeeds(passwd(&server, &["jane"], "secret"));
     let new = "four words of mine";
@@ -142,31 +148,32 @@ fn people_change_their_own_password_over_the_network() {
 }
 
 #[test]
-fn names_and_passwords_that_cannot_be_are_refused_and_nothing_changes() {
+fn invalid_names_and_passwords_are_rejected_without_changes() {
     let server = Server::start_with_real_accounts();
     let before = fs::read(server.state("accounts")).unwrap();
     let (long_name, long_password) = ("n".repeat(65), "p".repeat(1025));
     for (name, password, why) in [
-        ("", "secret", "cannot be an account's name"),
-        ("two words", "secret", "cannot be an account's name"),
-        ("a:b", "secret", "cannot be an account's name"),
-        ("two\nlines", "secret", "cannot be an account's name"),
-        ("jäne", "secret", "cannot be an account's name"),
-        (&long_name, "secret", "64 at the most"),
-        ("jane", "", "between 1 and 1024 bytes"),
+        ("", "secret", "invalid account name"),
+        ("two words", "secret", "invalid account name"),
+        ("a:b", "secret", "invalid account name"),
+        ("two\nlines", "secret", "invalid account name"),
+        ("jäne", "secret", "invalid account name"),
+        (&long_name, "secret", "1 to 64 letters"),
+        ("jane", "", "1 to 1024 bytes"),
         ("jane", "tab\tbed", "no control characters"),
-        ("jane", &long_password, "between 1 and 1024 bytes"),
+        ("jane", &long_password, "1 to 1024 bytes"),
     ] {
         let output = passwd(&server, &["--", name], password);
         assert_eq!(output.status.code(), Some(64), "{}", text(&output));
         let said = fails(output);
-        assert!(said.contains(why) && said.lines().count() == 1, "{name:?}: {said}");
+        let lines = said.lines().filter(|line| !line.starts_with("hint: "));
+        assert!(said.contains(why) && lines.count() == 1, "{name:?}: {said}");
     }
     assert_eq!(fs::read(server.state("accounts")).unwrap(), before);
 }
 
 #[test]
-fn the_longest_name_and_password_work() {
+fn longest_allowed_name_and_password_work() {
     let server = Server::start_with_real_accounts();
     let (name, password) = ("n".repeat(64), "p".repeat(1024));
     succeeds(passwd(&server, &[&name], &password));
@@ -185,31 +192,30 @@ fn users_lists_names_roles_and_last_logins() {
     let words: Vec<Vec<&str>> =
         listed.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(words[0][..4], ["NAME", "ROLE", "LAST", "LOGIN"]);
-    assert_eq!(words[1], ["admin", "administrator", "never", "set", "here"]);
-    assert_eq!(words[2], ["ecuser", "service", "never", "set", "here"]);
-    assert_eq!(
-        (words[3][..2].to_vec(), &words[3][4..]),
-        (vec!["jane", "reader"], &["UTC", "from", "127.0.0.1", "set", "here"][..])
-    );
+    assert_eq!(words[1], ["admin", "administrator", "never", "-", "argon2id"]);
+    assert_eq!(words[2], ["ecuser", "service", "never", "-", "argon2id"]);
+    assert_eq!(words[3][..2], ["jane", "reader"]);
+    assert_eq!(words[3][4..], ["127.0.0.1", "argon2id"]);
+    assert!(listed.lines().all(|line| line.len() <= 80), "{listed}");
     assert_eq!(words[4][..2], ["zoe", "administrator"]);
 }
 
 #[test]
-fn a_deleted_account_is_refused_at_once() {
+fn deleted_account_is_rejected_immediately() {
     let server = Server::start_with_real_accounts();
     succeeds(passwd(&server, &["jane"], "secret"));
     assert_eq!(login(&server, "jane", "secret").status, 200);
     succeeds(server.ecconfigd(&["users", "--delete", "jane"], ""));
-    eventually("she is refused", || login(&server, "jane", "secret").status == 401);
+    eventually("the account is rejected", || login(&server, "jane", "secret").status == 401);
     assert!(!succeeds(server.ecconfigd(&["users"], "")).contains("jane"));
 
     let again = server.ecconfigd(&["users", "delete", "jane"], "");
     assert_eq!(again.status.code(), Some(64));
-    assert!(text(&again).contains("there is no account jane, and nothing was changed"));
+    assert!(text(&again).contains("account \"jane\" does not exist"));
 }
 
 #[test]
-fn a_request_that_had_begun_before_ends_with_the_account() {
+fn request_in_flight_fails_when_its_account_is_deleted() {
     let server = Server::start_with_real_accounts();
     for request in [
         "POST /subclusters/default/rollout HTTP/1.1\r\nContent-Type: application/json\r\n",
@@ -223,38 +229,62 @@ fn a_request_that_had_begun_before_ends_with_the_account() {
              Content-Length: 17\r\n\r\n",
             basic.encode().to_str().unwrap()
         ));
-        assert_eq!(raw.reply().unwrap().status, 100, "the server does not read it");
+        assert_eq!(raw.reply().unwrap().status, 100, "the server did not start reading the body");
         succeeds(server.ecconfigd(&["users", "--delete", "mallory"], ""));
-        eventually("she is refused", || login(&server, "mallory", "secret").status == 401);
+        eventually("the account is rejected", || login(&server, "mallory", "secret").status == 401);
         raw.send("{\"order\":\"abort\"}");
         assert_eq!(raw.reply().unwrap().status, 401, "{request}");
     }
 }
 
 #[test]
-fn the_last_administrator_cannot_be_deleted() {
+fn last_administrator_cannot_be_deleted() {
     let server = Server::start_with_real_accounts();
     let refused = server.ecconfigd(&["users", "--delete", "admin"], "");
     assert_eq!(refused.status.code(), Some(64));
-    assert!(text(&refused).contains("admin is the only administrator, and nothing was changed"));
+    assert!(text(&refused).contains("account \"admin\" is the only administrator"));
     succeeds(passwd(&server, &["zoe", "--role", "administrator"], "secret"));
     succeeds(server.ecconfigd(&["users", "--delete", "admin"], ""));
 }
 
 #[test]
-fn an_account_of_the_original_file_is_not_deleted_while_its_line_is_there() {
+fn account_listed_in_htdigest_cannot_be_deleted() {
     let server = Server::start_with_real_accounts();
     succeeds(passwd(&server, &["jane"], "secret"));
     let old = server.root.join("var/ecconfigd/repo/svn-auth.htdigest");
     fs::write(&old, format!("jane:ecconfigd repo:{}\n", "0".repeat(32))).unwrap();
     let refused = server.ecconfigd(&["users", "--delete", "jane"], "");
-    assert!(text(&refused).contains("take its line out of that file first"), "{refused:?}");
+    assert!(text(&refused).contains("remove its line from that file first"), "{refused:?}");
     fs::remove_file(&old).unwrap();
     succeeds(server.ecconfigd(&["users", "--delete", "jane"], ""));
 }
 
 #[test]
-fn a_role_changes_with_the_password_or_stays() {
+fn set_role_keeps_the_password_and_is_audited() {
+    let server = Server::start_with_real_accounts();
+    succeeds(passwd(&server, &["jane"], "secret"));
+    let git = server.git().at(format!("https://jane:secret@{}/config", server.address));
+    let clone = git.clone_of("default");
+    clone.write("default/a.conf", "# a\n");
+    clone.commit("Add a file");
+    fails(clone.git(&["push", "--quiet"]));
+
+    let set_role = |name, role| server.ecconfigd(&["users", "set-role", name, role], "");
+    let stdout = succeeds(set_role("jane", "administrator"));
+    assert_eq!(stdout, "Changed the role of jane from reader to administrator.\n");
+    eventually("the push is accepted", || clone.git(&["push", "--quiet"]).status.success());
+    eventually("the change is in the audit log", || {
+        let audit = succeeds(server.ecconfigd(&["audit"], ""));
+        audit.contains("changed the role of jane to administrator (was reader)")
+    });
+    assert!(succeeds(set_role("jane", "administrator")).contains("already has the role"));
+    assert!(fails(set_role("missing", "reader")).contains("does not exist"));
+    succeeds(set_role("admin", "reader"));
+    assert!(fails(set_role("jane", "service")).contains("is the only administrator"));
+}
+
+#[test]
+fn passwd_changes_the_role_only_if_one_is_given() {
     let server = Server::start_with_real_accounts();
     let jane = server.git().at(format!("https://jane:secret@{}/config", server.address));
     succeeds(passwd(&server, &["jane", "--role=administrator"], "secret"));
@@ -272,7 +302,7 @@ fn a_role_changes_with_the_password_or_stays() {
 }
 
 #[test]
-fn a_reader_reads_all_and_writes_nothing() {
+fn reader_can_read_everything_but_not_write() {
     let server = Server::start_with_real_accounts();
     succeeds(passwd(&server, &["jane", "--role", "reader"], "secret"));
     let git = server.git().at(format!("https://jane:secret@{}/config", server.address));
@@ -294,7 +324,7 @@ fn a_reader_reads_all_and_writes_nothing() {
 }
 
 #[test]
-fn a_service_reads_all_and_writes_running_alone() {
+fn service_can_read_everything_but_write_only_running() {
     let server = Server::start_with_real_accounts();
     let git = server.git().at(server.url_as("ecuser", "/config"));
     for subcluster in ["default", "global"] {
@@ -312,7 +342,7 @@ fn a_service_reads_all_and_writes_running_alone() {
 }
 
 #[test]
-fn a_password_that_was_right_before_costs_no_hash() {
+fn verified_password_is_not_hashed_again() {
     const REQUESTS: u32 = 200;
     let server = Server::start_with_real_accounts();
     assert_eq!(server.curl("/config/").send().status, 200);
@@ -328,7 +358,7 @@ fn a_password_that_was_right_before_costs_no_hash() {
 }
 
 #[test]
-fn a_wrong_password_is_not_let_in_by_a_right_one_before() {
+fn password_cache_does_not_admit_wrong_credentials() {
     let server = Server::start_with_real_accounts();
     assert_eq!(server.curl("/config/").send().status, 200);
     assert_eq!(login(&server, "admin", "wrong").status, 401);
@@ -338,7 +368,7 @@ fn a_wrong_password_is_not_let_in_by_a_right_one_before() {
 }
 
 #[test]
-fn a_bad_line_keeps_the_accounts_that_were_known_and_is_told() {
+fn malformed_line_is_logged_and_previous_accounts_stay_in_use() {
     let server = Server::start_with_real_accounts();
     let good = fs::read_to_string(server.state("accounts")).unwrap();
     fs::write(server.state("accounts"), format!("{good}jane:king:x\n")).unwrap();
@@ -353,7 +383,7 @@ fn a_bad_line_keeps_the_accounts_that_were_known_and_is_told() {
 }
 
 #[test]
-fn many_at_once_do_not_undo_each_others_work() {
+fn concurrent_changes_are_not_lost() {
     const PEOPLE: usize = 12;
     let server = Server::start_with_real_accounts();
     std::thread::scope(|scope| {
@@ -368,7 +398,7 @@ fn many_at_once_do_not_undo_each_others_work() {
 }
 
 #[test]
-fn passwd_follows_no_link_that_the_service_may_have_laid() {
+fn passwd_does_not_follow_links_planted_by_the_service_user() {
     let server = Server::start_with_real_accounts();
     for name in ["accounts.lock", "accounts.new"] {
         let (link, target) = (server.state(name), server.root.join("precious"));
@@ -385,7 +415,7 @@ fn passwd(server: &Server, arguments: &[&str], input: &str) -> Output {
     server.ecconfigd(&[&["passwd", "--create", "--force"], arguments].concat(), input)
 }
 
-/// Answers questions whose answers may be seen.
+/// Responds to prompts, with echo enabled.
 fn answers_of(command: &str, answers: &[(&str, &str)]) -> (ExitStatus, String) {
     let mut child =
         on_terminal(command).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -403,10 +433,10 @@ fn answers_of(command: &str, answers: &[(&str, &str)]) -> (ExitStatus, String) {
     (child.wait().unwrap(), shown)
 }
 
-/// Gives these answers, each after its question, and returns all that was shown.
+/// Responds to both password prompts, and returns the terminal's output.
 fn passwd_on_terminal(server: &Server, answers: [&str; 2]) -> (ExitStatus, String) {
     let command = format!("{BINARY} passwd --create --force jane --root {}", server.root.display());
-    let questions = ["New password of jane: ", "The same again: "];
+    let questions = ["New password for jane: ", "Retype new password: "];
     respond_to_prompts(&command, &[(questions[0], answers[0]), (questions[1], answers[1])])
 }
 
@@ -420,9 +450,9 @@ fn time_of_a_hash() -> std::time::Duration {
     begun.elapsed()
 }
 
-/// The body of a request may come long after its head.
+/// A request's body may arrive long after its headers.
 #[test]
-fn an_account_that_is_deleted_while_it_sends_changes_nothing() {
+fn account_deleted_during_an_upload_cannot_change_anything() {
     let server = Server::start_with_real_accounts();
     let git = "application/x-git-receive-pack-request";
     for (request, content_type, body) in [
@@ -439,7 +469,7 @@ fn an_account_that_is_deleted_while_it_sends_changes_nothing() {
         ));
         assert_eq!(connection.reply().unwrap().status, 100, "{request}");
         succeeds(server.ecconfigd(&["users", "delete", "eve"], ""));
-        eventually("the server knows", || login(&server, "eve", "secret").status == 401);
+        eventually("the account is rejected", || login(&server, "eve", "secret").status == 401);
         connection.send(body);
         assert_eq!(connection.reply().unwrap().status, 401, "{request}");
         assert_eq!(login(&server, "eve", "another long one of eve").status, 401);

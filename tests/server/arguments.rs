@@ -1,4 +1,4 @@
-//! The command line and `EXTRA_ARGS`, and the message when the server cannot start.
+//! The command line, `EXTRA_ARGS`, and startup errors.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -25,7 +25,7 @@ fn help_names_every_option_and_command() {
 }
 
 #[test]
-fn wrong_usage_is_told_in_one_line_that_names_what_is_wrong() {
+fn usage_error_names_the_invalid_argument() {
     for (words, wrong) in [
         ("--log-level 8", "'8'"),
         ("--log-level=-1", "'-1'"),
@@ -35,12 +35,12 @@ fn wrong_usage_is_told_in_one_line_that_names_what_is_wrong() {
         ("--port 2027", "'--port'"),
         ("start", "'start'"),
         ("passwd", "<NAME>"),
-        ("passwd --role king jane", "use administrator, service or reader"),
+        ("passwd --role king jane", "expected administrator, service or reader"),
         ("users --role reader", "'--role'"),
         ("--root=", "--root"),
     ] {
         let said = fails_with(EX_USAGE, ecconfigd().args(words.split(' ')));
-        assert!(said.starts_with("ecconfigd: ") && said.contains(wrong), "{words}: {said}");
+        assert!(said.starts_with("error: ") && said.contains(wrong), "{words}: {said}");
     }
 }
 
@@ -54,7 +54,7 @@ fn every_level_from_0_to_7_is_allowed() {
 }
 
 #[test]
-fn of_an_option_given_twice_the_last_one_counts() {
+fn last_occurrence_of_an_option_wins() {
     let (first, last) = (empty_installation("root"), empty_installation("root"));
     let mut command = ecconfigd();
     command
@@ -67,7 +67,7 @@ fn of_an_option_given_twice_the_last_one_counts() {
 }
 
 #[test]
-fn words_of_extra_args_come_last_and_keep_their_quotes() {
+fn extra_args_come_last_and_honor_quotes() {
     let (given, extra) = (empty_installation("root"), empty_installation("two  words"));
     let mut command = ecconfigd();
     command.args(["passwd", "--create", "--force", "jane", "--root"]).arg(&given.path);
@@ -77,14 +77,29 @@ fn words_of_extra_args_come_last_and_keep_their_quotes() {
 }
 
 #[test]
-fn extra_args_reach_a_server_too() {
+fn extra_args_apply_to_the_server() {
     let environment = vec![("EXTRA_ARGS".into(), " --log-level \"3\"  ".into())];
     let server = Server::with(Options { environment, level: Some(5), ..Options::default() });
     assert_eq!(server.log(), "");
 }
 
 #[test]
-fn extra_args_that_cannot_be_understood_are_not_passed_over() {
+fn old_and_new_option_names_work_in_extra_args_and_in_the_environment_file() {
+    for option in ["--witness", "--vote-only"] {
+        let dir = installation_with(&format!("EXTRA_ARGS={option}\n"));
+        let from_file = serve(dir.path(), "203.0.113.1:1").output().unwrap();
+        let dir = tempdir().unwrap();
+        let from_environment =
+            serve(dir.path(), "203.0.113.1:1").env("EXTRA_ARGS", option).output().unwrap();
+        for output in [from_file, from_environment] {
+            let log = String::from_utf8(output.stderr).unwrap();
+            assert!(log.contains("--witness is set, but"), "{option}: {log}");
+        }
+    }
+}
+
+#[test]
+fn invalid_extra_args_are_an_error() {
     for (extra, wrong) in [("--root '/two words", "quote"), ("--nonsense", "--nonsense")] {
         let said = fails_with(EX_USAGE, ecconfigd().arg("users").env("EXTRA_ARGS", extra));
         assert!(said.contains(wrong), "{said}");
@@ -92,7 +107,7 @@ fn extra_args_that_cannot_be_understood_are_not_passed_over() {
 }
 
 #[test]
-fn without_a_callers_extra_args_those_of_the_environment_file_count_for_the_server() {
+fn server_reads_the_environment_file_unless_the_variable_is_set() {
     let level = |file: &str, caller: Option<&str>| {
         let dir = installation_with(file);
         let mut command = serve(dir.path(), "203.0.113.1:1");
@@ -108,13 +123,13 @@ fn without_a_callers_extra_args_those_of_the_environment_file_count_for_the_serv
 }
 
 #[test]
-fn the_environment_file_is_not_for_commands() {
+fn subcommands_ignore_the_environment_file() {
     let dir = installation_with("export EXTRA_ARGS=--nonsense\n");
     succeeds(ecconfigd().args(["users", "--root"]).arg(dir.path()).output().unwrap());
 }
 
 #[test]
-fn wrong_words_of_the_environment_file_are_told_with_its_path() {
+fn invalid_arguments_in_the_environment_file_are_reported_with_its_path() {
     for (extra, wrong) in [
         ("ECCONFIGD_ARGS=--nonsense", "'--nonsense'"),
         ("EXTRA_ARGS=\"--listen 'x\"", "quote"),
@@ -124,13 +139,13 @@ fn wrong_words_of_the_environment_file_are_told_with_its_path() {
         let said = fails_with(EX_USAGE, &mut serve(dir.path(), "127.0.0.1:0"));
         let file = environment(dir.path());
         let variable = extra.split('=').next().unwrap();
-        let told = format!("ecconfigd: {variable} in {}: ", file.display());
+        let told = format!("error: {variable} in {}: ", file.display());
         assert!(said.starts_with(&told) && said.contains(wrong), "{said}");
     }
 }
 
 #[test]
-fn the_mail_servers_arguments_in_the_environment_file_are_a_warning_and_ours_win() {
+fn mail_server_arguments_cause_a_warning_and_ecconfigd_args_win() {
     let prepare: fn(&Path) = |root| {
         let file =
             "EXTRA_ARGS=\"-n service1 --log-level 7\"\nexport ECCONFIGD_ARGS='--log-level 4'\n";
@@ -140,11 +155,14 @@ fn the_mail_servers_arguments_in_the_environment_file_are_a_warning_and_ours_win
     let server = Server::with(options);
     let log = server.log();
     assert!(log.contains(" WARN ") && log.lines().count() == 1, "{log}");
-    assert!(log.contains("\"-n service1\" is taken for the mail server's"), "{log}");
+    assert!(
+        log.contains("ignoring \"-n service1\", which is probably meant for the mail server"),
+        "{log}"
+    );
 }
 
 #[test]
-fn a_reader_that_has_enough_is_no_fault() {
+fn closed_output_pipe_is_not_an_error() {
     let server = Server::start();
     for words in ["users", "verify", "ping", "members", "audit", "--help", "--version", "nonsense"]
     {
@@ -159,11 +177,11 @@ fn a_reader_that_has_enough_is_no_fault() {
 }
 
 #[test]
-fn an_environment_file_that_cannot_be_used_is_a_warning() {
+fn unusable_environment_file_causes_a_warning() {
     let unexpanded: fn(&Path) = |root| write_environment(root, "export EXTRA_ARGS=\"$LEVEL\"\n");
     let unreadable: fn(&Path) = |root| fs::create_dir_all(environment(root)).unwrap();
     for (prepare, wrong) in
-        [(unexpanded, "line 1 is left out: only a shell expands"), (unreadable, "Is a directory")]
+        [(unexpanded, "line 1: only a shell expands"), (unreadable, "Is a directory")]
     {
         let server =
             Server::with(Options { prepare: Some(prepare), level: Some(4), ..Options::default() });
@@ -174,7 +192,7 @@ fn an_environment_file_that_cannot_be_used_is_a_warning() {
 }
 
 #[test]
-fn a_path_in_extra_args_may_be_any_bytes() {
+fn path_in_extra_args_need_not_be_utf8() {
     let root = empty_installation("root");
     let name = OsStr::from_bytes(b"caf\xe9");
     fs::rename(&root.path, root.dir.path().join(name)).unwrap();
@@ -186,7 +204,7 @@ fn a_path_in_extra_args_may_be_any_bytes() {
 }
 
 #[test]
-fn a_root_is_taken_from_where_the_program_was_started() {
+fn relative_root_is_resolved_against_the_working_directory() {
     let root = empty_installation("root");
     let mut command = ecconfigd();
     command
@@ -197,7 +215,7 @@ fn a_root_is_taken_from_where_the_program_was_started() {
 }
 
 #[test]
-fn a_port_in_use_is_told_with_the_way_to_find_who_uses_it() {
+fn port_in_use_error_explains_how_to_find_the_owner() {
     let (dir, other) = (tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let address = other.local_addr().unwrap().to_string();
     let said = fails_with(EX_UNAVAILABLE, &mut serve(dir.path(), &address));
@@ -206,15 +224,15 @@ fn a_port_in_use_is_told_with_the_way_to_find_who_uses_it() {
 }
 
 #[test]
-fn an_address_of_another_machine_is_told_as_that() {
+fn foreign_listen_address_error_asks_for_a_local_one() {
     let dir = tempdir().unwrap();
     let said = fails_with(EX_UNAVAILABLE, &mut serve(dir.path(), "203.0.113.1:2027"));
     assert!(said.contains("cannot listen on 203.0.113.1:2027"), "{said}");
-    assert!(said.contains("this machine has no such address"), "{said}");
+    assert!(said.contains("one of this host's own addresses"), "{said}");
 }
 
 #[test]
-fn a_key_that_cannot_be_read_is_told_by_its_path() {
+fn unreadable_key_is_reported_with_its_path() {
     let dir = tempdir().unwrap();
     let key = dir.path().join("var/ecconfigd/apache/server.key");
     fs::create_dir_all(&key).unwrap();
@@ -224,7 +242,7 @@ fn a_key_that_cannot_be_read_is_told_by_its_path() {
 }
 
 #[test]
-fn a_bad_line_of_the_accounts_is_told_by_its_number() {
+fn malformed_accounts_line_is_reported_with_its_number() {
     let dir = tempdir().unwrap();
     let accounts = dir.path().join("var/ecconfigd/accounts");
     fs::create_dir_all(accounts.parent().unwrap()).unwrap();
@@ -235,17 +253,17 @@ fn a_bad_line_of_the_accounts_is_told_by_its_number() {
 }
 
 #[test]
-fn a_root_that_cannot_be_made_is_told_with_what_to_do() {
+fn uncreatable_root_is_reported_with_a_hint() {
     let dir = tempdir().unwrap();
     let file = dir.path().join("file");
     fs::write(&file, "").unwrap();
     let said = fails_with(EX_CANTCREAT, &mut serve(&file.join("root"), "127.0.0.1:0"));
-    assert!(said.contains("cannot make the directory") && said.contains("--root"), "{said}");
+    assert!(said.contains("cannot create directory") && said.contains("--root"), "{said}");
     assert!(said.contains(file.to_str().unwrap()), "{said}");
 }
 
 #[test]
-fn what_cannot_be_read_is_wrong_configuration_and_what_cannot_be_written_cannot_be_made() {
+fn read_errors_exit_with_ex_config_and_write_errors_with_ex_cantcreat() {
     for (code, in_the_way, told) in [
         (EX_CONFIG, "accounts/x", "cannot read {}/accounts: Is a directory"),
         (EX_CONFIG, "apache/server.key/x", "cannot read {}/apache/server.key"),
@@ -265,30 +283,30 @@ fn what_cannot_be_read_is_wrong_configuration_and_what_cannot_be_written_cannot_
 }
 
 #[test]
-fn a_directory_of_repositories_that_is_none_is_told_by_its_path() {
+fn invalid_repository_directory_is_reported_with_its_path() {
     let dir = tempdir().unwrap();
     let repositories = dir.path().join("var/ecconfigd/repo");
     fs::create_dir_all(repositories.parent().unwrap()).unwrap();
     fs::write(&repositories, "").unwrap();
     let said = fails_with(EX_CONFIG, &mut serve(dir.path(), "127.0.0.1:0"));
-    let told = format!("the repositories in {} cannot be used", repositories.display());
+    let told = format!("cannot use the repositories in {}", repositories.display());
     assert!(said.contains(&told), "{said}");
 }
 
 #[test]
-fn commands_on_a_root_that_is_not_there_make_nothing() {
+fn subcommands_do_not_create_a_missing_root() {
     let dir = tempdir().unwrap();
     let root = dir.path().join("root");
     let said = fails_with(
         EX_CONFIG,
         ecconfigd().args(["passwd", "--create", "--force", "jane", "--root"]).arg(&root),
     );
-    assert!(said.contains("there is no directory"), "{said}");
+    assert!(said.contains("var/ecconfigd does not exist"), "{said}");
     succeeds(ecconfigd().args(["users", "--root"]).arg(&root).output().unwrap());
     assert!(!root.exists());
 }
 
-/// A root that has the file `environment`, with this content.
+/// A root whose file `environment` has this content.
 fn installation_with(content: &str) -> TempDir {
     let dir = tempdir().unwrap();
     write_environment(dir.path(), content);
@@ -305,21 +323,22 @@ fn environment(root: &Path) -> PathBuf {
     root.join("opt/msys/ecelerity/etc/environment")
 }
 
-/// A server that must fail to start.
+/// The command for a server that is expected to fail at startup.
 fn serve(root: &Path, address: &str) -> Command {
     let mut command = ecconfigd();
     command.args(["--listen", address, "--root"]).arg(root);
     command
 }
 
-/// The one line that the command prints when it fails.
+/// Returns standard error, which must be a single line apart from hints.
 #[track_caller]
 fn fails_with(code: i32, command: &mut Command) -> String {
     let output = command.output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(code), "{said}");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "");
-    assert!(said.ends_with('\n') && said.lines().count() == 1, "{said}");
+    let lines = said.lines().filter(|line| !line.starts_with("hint: "));
+    assert!(said.ends_with('\n') && lines.count() == 1, "{said}");
     said
 }
 
@@ -327,7 +346,7 @@ fn certificate() -> String {
     rcgen::generate_simple_self_signed(["mgr".to_owned()]).unwrap().cert.pem()
 }
 
-/// Makes the directory that `passwd` needs.
+/// A root with the state directory that `passwd` needs.
 struct Installation {
     dir: TempDir,
     path: String,
@@ -347,9 +366,9 @@ impl Installation {
 }
 
 #[test]
-fn members_are_listed_for_programs() {
+fn members_prints_json() {
     let server = Server::start();
     let listed = succeeds(server.ecconfigd(&["members", "--format", "json"], ""));
     let listed = checked_json("ecconfigd members", &listed);
-    assert_eq!(listed["members"].as_array().unwrap().len(), 0, "it stands alone");
+    assert_eq!(listed["members"].as_array().unwrap().len(), 0, "the server is standalone");
 }

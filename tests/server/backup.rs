@@ -52,10 +52,10 @@ fn rev(repository: &Path, name: &str) -> String {
     succeeds(git.output().unwrap()).trim().to_owned()
 }
 
-/// Everything that was acknowledged before it began is in it, and whatever it has is whole; also
-/// when packs are gathered and `git gc` runs meanwhile.
+/// The backup contains everything acknowledged before it started, even if packs are consolidated and `git gc` runs at
+/// the same time.
 #[test]
-fn a_backup_that_is_made_while_several_push_is_whole_and_new() {
+fn backup_during_concurrent_pushes_is_consistent_and_current() {
     let server = Server::start();
     let server = &server;
     let ended = AtomicBool::new(false);
@@ -112,7 +112,7 @@ fn a_backup_that_is_made_while_several_push_is_whole_and_new() {
 }
 
 #[test]
-fn what_is_restored_is_served_with_the_same_accounts_and_the_same_key() {
+fn restored_server_has_the_same_data_accounts_and_key() {
     let mut server = Server::start();
     succeeds(server.ecconfigd(
         &["passwd", "--create", "--force", "--role", "reader", "jane"],
@@ -124,7 +124,7 @@ fn what_is_restored_is_served_with_the_same_accounts_and_the_same_key() {
     succeeds(clone.git(&["tag", "--annotate", "--message", "tagged", "v1"]));
     succeeds(clone.git(&["push", "--quiet", "origin", "v1"]));
     succeeds(clone.git(&["push", "--quiet", "origin", ":topic/one"]));
-    // When accounts were last used is not in a backup.
+    // Backups do not include last logins.
     let accounts = |server: &Server| -> Vec<String> {
         let listed = succeeds(server.ecconfigd(&["users"], ""));
         let names = listed.lines().map(|line| line.split_whitespace().take(2));
@@ -163,7 +163,7 @@ fn what_is_restored_is_served_with_the_same_accounts_and_the_same_key() {
 }
 
 #[test]
-fn a_backup_is_a_tar_archive_that_only_its_owner_may_read() {
+fn backup_is_a_tar_archive_readable_only_by_its_owner() {
     let server = Server::start();
     let file = backup(&server, "backup.tar");
     assert_eq!(mode(&file), 0o600);
@@ -174,7 +174,7 @@ fn a_backup_is_a_tar_archive_that_only_its_owner_may_read() {
     assert_eq!(accounts, fs::read(server.state("accounts")).unwrap());
     assert_eq!(mode(&dir.path().join("ecconfigd/apache/server.key")), 0o600);
     succeeds(verify(dir.path()));
-    // A file with an older backup is replaced, and anything but a file is not.
+    // An existing regular file is replaced, but nothing else is.
     fs::set_permissions(&file, Permissions::from_mode(0o644)).unwrap();
     backup(&server, "backup.tar");
     assert_eq!(mode(&file), 0o600);
@@ -185,7 +185,7 @@ fn a_backup_is_a_tar_archive_that_only_its_owner_may_read() {
 }
 
 #[test]
-fn a_backup_goes_through_pipes() {
+fn backup_verify_and_restore_work_through_pipes() {
     let server = Server::start();
     let output = on(&server.root, &["backup", "-"]);
     succeeds(Command::new("true").output().unwrap());
@@ -200,9 +200,8 @@ fn a_backup_goes_through_pipes() {
     succeeds(verify(&dir.path().join("var/ecconfigd")));
 }
 
-/// Every kind of damage to a backup is found, and a damaged backup is not restored.
 #[test]
-fn a_damaged_backup_is_found_and_not_restored() {
+fn corrupt_backup_is_detected_and_not_restored() {
     let server = Server::start();
     let file = backup(&server, "backup.tar");
     let whole = fs::read(&file).unwrap();
@@ -226,19 +225,20 @@ fn a_damaged_backup_is_found_and_not_restored() {
         let (dir, restored) = restore(&damaged, &[]);
         assert_eq!(output.status.code(), restored.status.code(), "{}", text(&restored));
         if output.status.success() {
-            // The padding of the last block is no part of the content.
+            // The last block's padding is not part of the content.
             continue;
         }
         found += 1;
         assert_eq!(output.status.code(), Some(EX_DATAERR), "{}", text(&output));
-        assert_eq!(text(&output).lines().count(), 1, "{}", text(&output));
+        let error = text(&output);
+        assert_eq!(error.lines().filter(|line| !line.starts_with("hint: ")).count(), 1, "{error}");
         assert_nothing(dir.path());
     }
     assert!(found > 20, "{found}");
 }
 
 #[test]
-fn a_newer_form_is_refused_with_a_sentence() {
+fn newer_backup_format_is_rejected() {
     let server = Server::start();
     let file = backup(&server, "backup.tar");
     let mut bytes = fs::read(&file).unwrap();
@@ -248,18 +248,18 @@ fn a_newer_form_is_refused_with_a_sentence() {
     fs::write(&file, &bytes).unwrap();
     for output in [verify(&file), restore(&file, &[]).1] {
         assert_eq!(output.status.code(), Some(EX_DATAERR));
-        assert!(text(&output).contains("this backup is of form 7"), "{}", text(&output));
+        assert!(text(&output).contains("unsupported backup format 7"), "{}", text(&output));
     }
 }
 
-/// Entries that a hostile archive may have among valid ones.
+/// Each case inserts one malicious entry among valid ones.
 #[test]
-fn nothing_in_an_archive_is_written_elsewhere() {
+fn malicious_archive_cannot_write_outside_the_state_directory() {
     let server = Server::start();
     let file = backup(&server, "backup.tar");
     let dir = tempfile::tempdir().unwrap();
     let outside = dir.path().join("outside");
-    fs::write(&outside, "as it was").unwrap();
+    fs::write(&outside, "unchanged").unwrap();
     let entries: [(&str, tar::EntryType, &str); 8] = [
         ("ecconfigd/../../outside", tar::EntryType::Regular, ""),
         ("/tmp/ecconfigd-outside", tar::EntryType::Regular, ""),
@@ -278,7 +278,7 @@ fn nothing_in_an_archive_is_written_elsewhere() {
         let (root, output) = restore(&hostile, &[]);
         assert_eq!(output.status.code(), Some(EX_DATAERR), "{path}: {}", text(&output));
         assert_nothing(root.path());
-        assert_eq!(fs::read_to_string(&outside).unwrap(), "as it was", "{path}");
+        assert_eq!(fs::read_to_string(&outside).unwrap(), "unchanged", "{path}");
     }
     assert!(!Path::new("/tmp/ecconfigd-outside").exists());
 }
@@ -306,14 +306,14 @@ fn write_hostile(from: &Path, to: &Path, path: &str, kind: tar::EntryType, link:
 }
 
 #[test]
-fn something_else_is_no_backup() {
+fn other_files_are_not_accepted_as_backups() {
     let server = Server::start();
     let other = server.root.join("other");
     for content in ["", "no archive at all\n"] {
         fs::write(&other, content.repeat(100)).unwrap();
         let output = verify(&other);
         assert_eq!(output.status.code(), Some(EX_DATAERR), "{}", text(&output));
-        assert!(text(&output).contains("no backup of ecconfigd"), "{}", text(&output));
+        assert!(text(&output).contains("not an ecconfigd backup"), "{}", text(&output));
     }
     succeeds(
         Command::new("tar")
@@ -325,8 +325,8 @@ fn something_else_is_no_backup() {
             .output()
             .unwrap(),
     );
-    assert!(fails(verify(&other)).contains("no backup of ecconfigd"));
-    assert!(fails(verify(Path::new("/nowhere"))).contains("there is no backup /nowhere"));
+    assert!(fails(verify(&other)).contains("not an ecconfigd backup"));
+    assert!(fails(verify(Path::new("/nowhere"))).contains("backup /nowhere does not exist"));
     let file = backup(&server, "backup.tar");
     succeeds(Command::new("gzip").arg("--keep").arg(&file).output().unwrap());
     let compressed = server.root.join("backup.tar.gz");
@@ -334,7 +334,7 @@ fn something_else_is_no_backup() {
 }
 
 #[test]
-fn nothing_is_restored_over_something_or_under_a_running_server() {
+fn restore_requires_a_stopped_server_and_an_empty_directory() {
     let mut server = Server::start();
     let file = backup(&server, "backup.tar");
     let words = ["restore", file.to_str().unwrap()];
@@ -347,23 +347,22 @@ fn nothing_is_restored_over_something_or_under_a_running_server() {
     succeeds(verify(&server.state("")));
 }
 
-/// The next start finishes a restore that was interrupted.
-/// The server goes on with those that it has read, so nobody else would notice.
+/// The running server keeps using the accounts in its memory, so the problem would otherwise go unnoticed.
 #[test]
-fn there_is_no_backup_without_accounts() {
+fn backup_fails_without_valid_accounts() {
     let server = Server::start();
     let accounts = server.root.join("var/ecconfigd/accounts");
     let file = server.root.join("backup");
     for content in ["admin:king:$argon2id$\n", "# nobody\n"] {
         fs::write(&accounts, content).unwrap();
         let said = fails(on(&server.root, &["backup", file.to_str().unwrap()]));
-        assert!(said.contains("there would be no accounts in this backup"), "{said}");
+        assert!(said.contains("cannot back up the accounts"), "{said}");
         assert!(!file.exists());
     }
 }
 
 #[test]
-fn a_link_in_the_place_of_a_directory_is_not_restored_over() {
+fn restore_does_not_replace_a_symbolic_link() {
     let server = Server::start();
     let file = backup(&server, "backup");
     let (root, empty) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -376,7 +375,7 @@ fn a_link_in_the_place_of_a_directory_is_not_restored_over() {
 }
 
 #[test]
-fn a_restoration_that_was_killed_is_finished_or_forgotten_by_the_next_start() {
+fn next_start_completes_or_discards_an_interrupted_restore() {
     for is_whole in [true, false] {
         let mut server = Server::start();
         let commit = server.git().clone_of("default").push_file("default/a.conf", "a\n");
@@ -403,9 +402,9 @@ fn a_restoration_that_was_killed_is_finished_or_forgotten_by_the_next_start() {
     }
 }
 
-/// Whatever is wrong with one of them, the others are told of, too.
+/// The intact subclusters are reported too.
 #[test]
-fn verify_finds_what_is_wrong_with_a_directory() {
+fn verify_detects_corruption_in_a_directory() {
     let mut server = Server::start();
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
     succeeds(on(&server.root, &["verify"]));
@@ -416,7 +415,7 @@ fn verify_finds_what_is_wrong_with_a_directory() {
     let output = on(&server.root, &["verify"]);
     assert_eq!(output.status.code(), Some(EX_DATAERR), "{}", text(&output));
     let told = text(&output);
-    assert!(told.contains("subcluster default is not whole: the object"), "{told}");
+    assert!(told.contains("subcluster default is corrupt: the object"), "{told}");
     assert!(told.contains("global                   revision 1"), "{told}");
     let file = server.root.join("backup.tar");
     let output = on(&server.root, &["backup", file.to_str().unwrap()]);
@@ -424,11 +423,10 @@ fn verify_finds_what_is_wrong_with_a_directory() {
     assert!(!file.exists());
 }
 
-/// Files that root restores belong to the server's user.
 #[test]
-fn what_root_restores_belongs_to_the_owner_of_the_directory() {
+fn files_restored_by_root_belong_to_the_directory_owner() {
     if !nix::unistd::geteuid().is_root() {
-        return eprintln!("skipped: only root can give files away");
+        return eprintln!("skipped: only root can change file owners");
     }
     const OWNER: u32 = 54_321;
     let server = Server::start();
@@ -447,7 +445,7 @@ fn what_root_restores_belongs_to_the_owner_of_the_directory() {
             todo.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
         }
     }
-    // Files that only root may read are not read either.
+    // A backup run by root must not read files that only root may read.
     let accounts = dir.path().join("var/ecconfigd/accounts");
     let secret = dir.path().join("secret");
     fs::write(&secret, "").unwrap();
@@ -464,7 +462,7 @@ fn mode(path: &Path) -> u32 {
     fs::metadata(path).unwrap().permissions().mode() & 0o7777
 }
 
-/// After a failed restore, the directory has nothing but the lock.
+/// After a failed restore, the directory contains only the lock.
 #[track_caller]
 fn assert_nothing(root: &Path) {
     let entries = fs::read_dir(root.join("var/ecconfigd")).unwrap();

@@ -1,4 +1,4 @@
-//! The commands of docs/backup.md, word for word, on a server below a directory of its own.
+//! Runs the commands in docs/backup.md verbatim, against a server with its own root.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use crate::fixture::{BINARY, succeeds};
 
 const PAGE: &str = include_str!("../../docs/backup.md");
 
-/// Replacements for systemctl, and for the program in its usual place.
+/// Stand-ins for systemctl and the installed program.
 const PRELUDE: &str = r#"
 set -euo pipefail
 ecconfigd() { "$BINARY" --root "$ROOT" "$@"; }
@@ -26,7 +26,7 @@ systemctl start ecconfigd
 "#;
 
 #[test]
-fn the_commands_of_the_page_work_as_they_are_printed() {
+fn documented_backup_commands_work() {
     let blocks = PAGE.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap());
     let blocks: Vec<&str> = blocks.collect();
     assert!(blocks.len() >= 4, "the page has lost its commands");

@@ -1,4 +1,4 @@
-//! The output for somebody who starts the server by hand.
+//! The banner shown when the server is started manually.
 
 use std::fs;
 use std::io::Read;
@@ -13,7 +13,7 @@ use tempfile::tempdir;
 use crate::fixture::{BINARY, Curl, Options, Server, on_terminal, succeeds};
 
 #[test]
-fn the_banner_shows_how_to_log_in_and_its_commands_work() {
+fn banner_shows_how_to_log_in_and_its_commands_work() {
     let dir = tempdir().unwrap();
     let root = dir.path().join("my demo");
     let started = Started::on_terminal(&root);
@@ -33,7 +33,7 @@ fn the_banner_shows_how_to_log_in_and_its_commands_work() {
 }
 
 #[test]
-fn without_initial_passwords_it_says_how_to_set_one() {
+fn banner_explains_how_to_set_a_password_without_initial_passwords() {
     let dir = tempdir().unwrap();
     drop(Started::on_terminal(dir.path()));
     fs::remove_file(dir.path().join("var/ecconfigd/initial-passwords")).unwrap();
@@ -43,7 +43,7 @@ fn without_initial_passwords_it_says_how_to_set_one() {
 }
 
 #[test]
-fn a_service_prints_no_banner() {
+fn service_prints_no_banner() {
     let dir = tempdir().unwrap();
     let path = dir.path().join("output");
     let stdout = Some(Stdio::from(fs::File::create(&path).unwrap()));
@@ -51,7 +51,7 @@ fn a_service_prints_no_banner() {
     assert_eq!(fs::read_to_string(path).unwrap(), "");
 }
 
-/// A server at a terminal.
+/// A server running on a terminal.
 struct Started {
     shown: String,
     lock: PathBuf,
@@ -65,7 +65,7 @@ impl Started {
         let terminal = child.stdout.as_mut().unwrap();
         let mut shown = String::new();
         let mut buffer = [0; 1 << 10];
-        // The command to type is the last thing, and an empty line comes after it.
+        // The banner ends with the clone command and a blank line.
         while !(shown.contains("git clone") && shown.ends_with("\r\n\r\n")) {
             let length = terminal.read(&mut buffer).unwrap();
             assert_ne!(length, 0, "{shown}");
@@ -102,7 +102,7 @@ fn fingerprint(root: &Path) -> String {
     format!("SHA256:{}", text.trim().split_once('=').unwrap().1)
 }
 
-/// Runs the command that is shown, and gives git the administrator's password.
+/// Runs the displayed command, supplying the administrator's password to git.
 fn type_command(command: &str, passwords: &Path, dir: &Path) -> Output {
     let home = tempdir().unwrap();
     let ask = home.path().join("ask");

@@ -1,4 +1,4 @@
-//! What an earlier version has written on disk is carried over at the first start.
+//! The first start migrates data written by an earlier version.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::fixture::{Options, Server, succeeds};
 
-/// See the README beside it.
+/// See the README in the same directory.
 const ALONE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/server/kept/alone.tar.gz");
 
 fn unpack(root: &Path) {
@@ -28,7 +28,7 @@ fn read(server: &Server, path: &str) -> String {
 }
 
 #[test]
-fn the_directory_of_a_server_that_stood_alone_is_carried_over() {
+fn state_of_an_earlier_standalone_server_is_migrated() {
     let mut server = Server::with(Options { prepare: Some(unpack), ..Options::default() });
     for _ in 0..2 {
         assert_eq!(read(&server, "/config/default/boot/default/a.conf"), "two\n");

@@ -1,4 +1,4 @@
-//! The first start makes all files that are missing, and changes no others.
+//! The first start creates all missing files, and changes no others.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -49,7 +49,7 @@ fn modes_are_the_same_under_any_umask() {
 }
 
 #[test]
-fn the_first_passwords_are_one_to_a_line_and_work() {
+fn initial_passwords_are_listed_one_per_line_and_work() {
     let server = first_start();
     let text = fs::read_to_string(server.state("initial-passwords")).unwrap();
     let lines: Vec<(&str, &str)> = text.lines().map(|line| line.split_once(' ').unwrap()).collect();
@@ -61,7 +61,7 @@ fn the_first_passwords_are_one_to_a_line_and_work() {
 }
 
 #[test]
-fn the_templates_are_there_and_valid() {
+fn sample_configuration_is_present_and_valid() {
     let server = first_start();
     for (subcluster, directory, files) in [
         ("global", "", &["msgc_server.conf"][..]),
@@ -89,7 +89,7 @@ fn the_templates_are_there_and_valid() {
 }
 
 #[test]
-fn a_second_start_changes_nothing() {
+fn second_start_changes_nothing() {
     let mut server = first_start();
     assert!(server.stop().success());
     let before = snapshot(&server.root);
@@ -98,7 +98,7 @@ fn a_second_start_changes_nothing() {
 }
 
 #[test]
-fn what_is_missing_is_made_again_and_only_that() {
+fn start_recreates_only_missing_files() {
     let mut server = first_start();
     let passwords = fs::read(server.state("initial-passwords")).unwrap();
     for missing in ["apache/server.crt", "repo/global", "repo/default", "accounts", "tmp"] {
@@ -109,10 +109,10 @@ fn what_is_missing_is_made_again_and_only_that() {
         server = server.start_again(Options::default());
         assert!(path.exists(), "{missing}");
         for changed in changed(&before, &snapshot(&server.root)) {
-            let is_it = changed.starts_with(&path) || path.parent() == Some(&changed);
+            let is_recreated = changed.starts_with(&path) || path.parent() == Some(&changed);
             // Only the lock file has changed.
             let is_lock = missing == "accounts" && changed.ends_with("accounts.lock");
-            assert!(is_it || is_lock, "{missing}: {}", changed.display());
+            assert!(is_recreated || is_lock, "{missing}: {}", changed.display());
         }
         assert_eq!(fs::read(server.state("initial-passwords")).unwrap(), passwords);
         assert_is_complete(&server);
@@ -120,7 +120,7 @@ fn what_is_missing_is_made_again_and_only_that() {
 }
 
 #[test]
-fn passwords_that_have_been_taken_note_of_are_not_written_again() {
+fn deleted_initial_passwords_file_is_not_recreated() {
     let mut server = first_start();
     fs::remove_file(server.state("initial-passwords")).unwrap();
     assert!(server.stop().success());
@@ -129,7 +129,7 @@ fn passwords_that_have_been_taken_note_of_are_not_written_again() {
 }
 
 #[test]
-fn two_starts_at_once_make_one_server_and_one_that_says_so() {
+fn only_one_of_two_concurrent_starts_succeeds() {
     for _ in 0..5 {
         let dir = tempfile::tempdir().unwrap();
         race(dir.path());
@@ -140,7 +140,7 @@ fn two_starts_at_once_make_one_server_and_one_that_says_so() {
 }
 
 #[test]
-fn a_start_beside_a_running_server_says_who_has_it_and_changes_nothing() {
+fn second_server_reports_the_lock_holder_and_changes_nothing() {
     let server = first_start();
     let before = snapshot(&server.root);
     let mut second = start(&server.root);
@@ -151,7 +151,7 @@ fn a_start_beside_a_running_server_says_who_has_it_and_changes_nothing() {
 }
 
 #[test]
-fn a_first_start_that_was_killed_is_made_good_by_the_next() {
+fn next_start_completes_a_killed_first_start() {
     for _ in 0..rounds(4, 10) {
         let prepare: Option<fn(&Path)> = Some(start_and_kill);
         let server = Server::with(Options { prepare, checks: true, ..Options::real_accounts() });
@@ -160,7 +160,7 @@ fn a_first_start_that_was_killed_is_made_good_by_the_next() {
 }
 
 #[test]
-fn what_a_killed_start_left_half_made_is_cleared_away() {
+fn start_removes_partial_files_of_a_killed_start() {
     fn leave_things(root: &Path) {
         let state = root.join("var/ecconfigd");
         for dir in ["apache", "repo/.new-abc/objects", "tmp"] {
@@ -185,7 +185,7 @@ fn what_a_killed_start_left_half_made_is_cleared_away() {
 }
 
 #[test]
-fn passwords_that_systemd_hands_over_are_used_and_not_written_down() {
+fn systemd_credentials_are_used_and_not_saved() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("admin-password"), "from systemd\n").unwrap();
     let server = Server::with(credentials(dir.path()));
@@ -202,7 +202,7 @@ fn passwords_that_systemd_hands_over_are_used_and_not_written_down() {
 }
 
 #[test]
-fn passwords_that_systemd_hands_over_do_not_replace_those_in_use() {
+fn systemd_credentials_do_not_replace_existing_passwords() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("admin-password"), "from systemd").unwrap();
     let mut server = first_start();
@@ -212,7 +212,7 @@ fn passwords_that_systemd_hands_over_do_not_replace_those_in_use() {
 }
 
 #[test]
-fn a_credential_that_is_no_password_is_refused_by_its_path() {
+fn invalid_credential_is_reported_with_its_path() {
     let dir = tempfile::tempdir().unwrap();
     let credential = dir.path().join("admin-password");
     for content in [b"".to_vec(), b"two\nlines".to_vec(), vec![0xff; 8], vec![b'x'; 5000]] {
@@ -227,7 +227,7 @@ fn a_credential_that_is_no_password_is_refused_by_its_path() {
 }
 
 #[test]
-fn nothing_is_left_in_home_or_where_temporary_files_or_the_program_are() {
+fn server_leaves_no_files_in_home_tmpdir_or_working_directory() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().display();
     let server = Server::with(behind(&format!("cd {path}; export HOME={path} TMPDIR={path}")));
@@ -238,7 +238,7 @@ fn nothing_is_left_in_home_or_where_temporary_files_or_the_program_are() {
 }
 
 #[test]
-fn all_but_the_root_may_be_read_only() {
+fn everything_outside_the_root_may_be_read_only() {
     const READ_ONLY: &str = "for word; do [ \"$last\" = --root ] && root=$word; last=$word; done; \
          mkdir -p \"$root\" && mount --bind \"$root\" \"$root\" && \
          mount -o remount,bind,ro \"$(stat -c %m \"$root/..\")\" && \
@@ -252,7 +252,7 @@ fn all_but_the_root_may_be_read_only() {
     assert_is_complete(&server);
 }
 
-/// A server started by a shell that has done something before.
+/// Starts the server from a shell that runs `script` first.
 fn behind(script: &str) -> Options {
     let script = format!("{script} && exec \"$@\"");
     Options {
@@ -267,13 +267,13 @@ fn credentials(dir: &Path) -> Options {
     Options { environment, ..Options::real_accounts() }
 }
 
-/// Checks that everything has been made and works, and that there is nothing else.
+/// Checks that all expected files exist and work, and that there are no others.
 #[track_caller]
 fn assert_is_complete(server: &Server) {
-    let mut there = names(&server.state(""));
+    let mut found = names(&server.state(""));
     // It comes some time after the first login.
-    there.retain(|name| name != "logins");
-    assert_eq!(there, STATE);
+    found.retain(|name| name != "logins");
+    assert_eq!(found, STATE);
     assert_eq!(names(&server.state("apache")), ["server.crt", "server.key"]);
     assert_eq!(names(&server.state("repo")), [".inbox", "default", "global"]);
     assert_eq!(names(&server.state("tmp")), Vec::<String>::new());
@@ -295,11 +295,11 @@ fn names(dir: &Path) -> Vec<String> {
     names
 }
 
-/// Two starts at once.
+/// Starts two servers concurrently, and checks that exactly one survives.
 #[track_caller]
 fn race(root: &Path) {
     let mut both = [start(root), start(root)];
-    eventually("one of two starts ends", || both.iter_mut().any(Start::has_ended));
+    eventually("one of the two servers exits", || both.iter_mut().any(Start::has_ended));
     if both[0].has_ended() {
         both.reverse();
     }
@@ -308,13 +308,13 @@ fn race(root: &Path) {
     let said = loser.said();
     assert_eq!(loser.0.wait().unwrap().code(), Some(75), "{said}");
     let holder = winner.0.id();
-    let who = format!("another ecconfigd (process {holder}) serves {}", root.display());
+    let who = format!("another ecconfigd (process {holder}) is already using {}", root.display());
     assert!(said.contains(&who), "{said}");
     kill(Pid::from_raw(holder as i32), Signal::SIGTERM).unwrap();
     assert!(winner.0.wait().unwrap().success());
 }
 
-/// Starts a server without waiting for it.
+/// A server that was started without waiting for readiness.
 struct Start(Child);
 
 fn start(root: &Path) -> Start {
@@ -349,9 +349,9 @@ fn first_start() -> Server {
     Server::with(Options { checks: true, ..Options::real_accounts() })
 }
 
-/// Kills a starting server at a random moment, two times.
+/// Twice, starts a server and kills it at a random moment.
 fn start_and_kill(root: &Path) {
-    // Shared, so that each round has other moments.
+    // Shared, so that each round uses different moments.
     static RANDOM: LazyLock<Mutex<Random>> = LazyLock::new(|| Random::new().into());
     let mut random = RANDOM.lock().unwrap();
     for _ in 0..2 {
@@ -364,7 +364,7 @@ fn mode_of(path: &Path) -> u32 {
     fs::metadata(path).unwrap().permissions().mode() & 0o7777
 }
 
-/// The metadata that change when a file or directory is changed.
+/// The metadata that changes when a file or directory is modified.
 #[derive(PartialEq, Eq)]
 struct Facts {
     mode: u32,
@@ -373,7 +373,7 @@ struct Facts {
     content: Vec<u8>,
 }
 
-/// Everything below a directory but the lock file.
+/// Everything below a directory except the lock file.
 fn snapshot(dir: &Path) -> BTreeMap<PathBuf, Facts> {
     let mut found = BTreeMap::new();
     let mut dirs = vec![dir.to_owned()];
@@ -389,13 +389,13 @@ fn snapshot(dir: &Path) -> BTreeMap<PathBuf, Facts> {
             found.insert(path, facts);
         }
     }
-    // The lock names the process, and the log notes each election.
+    // The lock contains the PID, and the log records each election.
     let is_own = |path: &Path| path.iter().any(|name| name == "cluster" || name == ".inbox");
     found.retain(|path, _| !path.ends_with("ecconfigd/lock") && !is_own(path));
     found
 }
 
-/// The paths that differ between two moments.
+/// The paths that differ between two snapshots.
 fn changed(before: &BTreeMap<PathBuf, Facts>, after: &BTreeMap<PathBuf, Facts>) -> Vec<PathBuf> {
     let paths = before.keys().chain(after.keys());
     let mut changed: Vec<PathBuf> =
@@ -406,7 +406,7 @@ fn changed(before: &BTreeMap<PathBuf, Facts>, after: &BTreeMap<PathBuf, Facts>) 
 }
 
 #[test]
-fn nobodys_gitconfig_has_a_say() {
+fn gitconfig_in_home_is_ignored() {
     let home = tempfile::tempdir().unwrap();
     fs::write(home.path().join(".gitconfig"), "this is no configuration").unwrap();
     let environment = vec![("HOME".into(), home.path().to_str().unwrap().into())];
