@@ -1,4 +1,4 @@
-//! Monitoring needs no password, and learns nothing but the state of the server.
+//! Health checks need no password, and reveal only the server's state.
 
 use std::fs;
 
@@ -20,7 +20,7 @@ fn livez_and_readyz_need_no_password() {
 }
 
 #[test]
-fn everything_else_wants_one() {
+fn all_other_paths_require_a_password() {
     let server = Server::start();
     for path in [
         "/",
@@ -50,7 +50,7 @@ fn everything_else_wants_one() {
 }
 
 #[test]
-fn neither_does_any_method_nor_any_other_kind_of_password_help() {
+fn other_methods_and_authorization_schemes_do_not_bypass_authentication() {
     let server = Server::start();
     for method in ["POST", "PUT", "DELETE", "OPTIONS", "PROPFIND"] {
         let reply = server.curl_anonymous("/config/default/boot/").args(["-X", method]).send();
@@ -74,7 +74,7 @@ fn neither_does_any_method_nor_any_other_kind_of_password_help() {
 }
 
 #[test]
-fn readyz_says_whether_repositories_can_be_read() {
+fn readyz_reports_unreadable_repositories() {
     let mut server = Server::start();
     let reload = |server: &mut Server| {
         server.signal(Signal::SIGHUP);

@@ -1,4 +1,4 @@
-//! Failures of the host: late mounts, a stalled log, limits on threads, repeated crashes.
+//! Host failures: late mounts, a stalled log, thread limits and repeated crashes.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -57,7 +57,7 @@ fn nothing_is_created_below_a_mount_point_that_is_not_mounted_yet() {
 }
 
 #[test]
-fn a_server_whose_directory_is_replaced_exits_and_creates_no_new_site() {
+fn server_exits_and_creates_no_new_data_when_its_directory_is_replaced() {
     let mut server = Server::start();
     fs::create_dir_all(server.root.join("run/ecconfigd")).unwrap();
     let (state, away) = (server.root.join("var/ecconfigd"), server.root.join("var/away"));
@@ -68,7 +68,7 @@ fn a_server_whose_directory_is_replaced_exits_and_creates_no_new_site() {
 
     let output = start_on(&server.root);
     assert_eq!(output.status.code(), Some(EX_TEMPFAIL), "{}", text(&output));
-    assert!(text(&output).contains("now holds no site"), "{}", text(&output));
+    assert!(text(&output).contains("now contains no data"), "{}", text(&output));
     assert!(!state.join("accounts").exists() && !state.join("repo").exists());
 
     fs::remove_dir_all(&state).unwrap();
@@ -77,7 +77,7 @@ fn a_server_whose_directory_is_replaced_exits_and_creates_no_new_site() {
 }
 
 #[test]
-fn a_stalled_log_does_not_stop_serving_and_its_losses_are_reported() {
+fn stalled_log_does_not_block_requests_and_drops_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let fifo = dir.path().join("fifo");
     mkfifo(&fifo, Mode::S_IRWXU).unwrap();
@@ -106,7 +106,7 @@ fn a_stalled_log_does_not_stop_serving_and_its_losses_are_reported() {
 }
 
 #[test]
-fn too_few_threads_are_an_error_and_no_panic() {
+fn thread_limit_causes_an_error_instead_of_a_panic() {
     // The limit does not apply to root, and counts all processes of a user.
     const UNUSED_USER: &str = "64871";
     let dir = tempfile::tempdir().unwrap();
@@ -125,7 +125,7 @@ fn too_few_threads_are_an_error_and_no_panic() {
                 "--clear-groups",
             ]);
         }
-        // By its descriptor, because that user may not be allowed into the build directory.
+        // Run it through a descriptor, because that user may not have access to the build directory.
         command.args(["prlimit", &format!("--nproc={limit}"), "/proc/self/fd/0"]);
         command.stdin(fs::File::open(BINARY).unwrap()).args(["--listen", "127.0.0.1:0", "--root"]);
         let output = command.arg(dir.path()).output().unwrap();
@@ -149,7 +149,7 @@ fn repeated_crashes_delay_the_start_until_a_clean_stop() {
 }
 
 #[test]
-fn a_configuration_error_leaves_no_client_waiting_in_the_passed_socket() {
+fn configuration_error_closes_pending_connections_on_the_passed_socket() {
     let socket = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut client = TcpStream::connect(socket.local_addr().unwrap()).unwrap();
     let mut command = Command::new("sh");
@@ -161,7 +161,7 @@ fn a_configuration_error_leaves_no_client_waiting_in_the_passed_socket() {
 }
 
 #[test]
-fn initial_passwords_are_read_from_the_credential_store_without_systemds_help() {
+fn initial_passwords_are_read_from_the_credential_store_without_systemd() {
     let prepare: Option<fn(&Path)> = Some(|root| {
         fs::create_dir_all(root.join("etc/credstore")).unwrap();
         fs::write(root.join("etc/credstore/admin-password"), "chosen in advance\n").unwrap();

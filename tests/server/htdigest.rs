@@ -1,4 +1,4 @@
-//! Passwords in the original server's file are valid, and each login moves one to the new file.
+//! Passwords in the original's htdigest file are valid, and the first login migrates them.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -11,7 +11,7 @@ use crate::fixture::{Git, Options, Reply, Server, eventually, fails, succeeds};
 const REALM: &str = "ecconfigd repo";
 
 #[test]
-fn passwords_of_the_original_work_and_none_are_made_beside_them() {
+fn htdigest_passwords_work_and_no_initial_passwords_are_generated() {
     let server = migrated();
     for account in ["admin", "ecuser", "jane"] {
         assert_eq!(login(&server, account, "wrong").status, 401);
@@ -22,7 +22,18 @@ fn passwords_of_the_original_work_and_none_are_made_beside_them() {
 }
 
 #[test]
-fn names_have_their_roles() {
+fn set_role_imports_an_htdigest_account_with_its_password() {
+    let server = migrated();
+    succeeds(server.ecconfigd(&["users", "set-role", "jane", "administrator"], ""));
+    fs::remove_file(server.state("repo/svn-auth.htdigest")).unwrap();
+    let server = server.restart();
+    let git =
+        Git::new(format!("https://jane:secret@{}/config", server.address), server.certificate());
+    git.clone_of("default").push_file("default/a.conf", "a\n");
+}
+
+#[test]
+fn htdigest_accounts_get_their_default_roles() {
     let server = migrated();
     let git = |account| {
         let url = format!("https://{account}:secret@{}/config", server.address);
@@ -36,7 +47,7 @@ fn names_have_their_roles() {
 }
 
 #[test]
-fn the_first_good_login_upgrades_a_password_to_argon2id() {
+fn first_successful_login_upgrades_the_password_to_argon2id() {
     let mut server = migrated();
     let accounts =
         |server: &Server| fs::read_to_string(server.state("accounts")).unwrap_or_default();
@@ -54,11 +65,11 @@ fn the_first_good_login_upgrades_a_password_to_argon2id() {
 }
 
 #[test]
-fn users_tells_whose_password_is_still_in_the_old_file() {
+fn users_shows_which_passwords_are_still_in_htdigest() {
     let server = migrated();
     assert_eq!(login(&server, "admin", "secret").status, 200);
     let listed = succeeds(server.ecconfigd(&["users"], ""));
-    let old: Vec<&str> = listed.lines().filter(|line| line.contains("svn-auth.htdigest")).collect();
+    let old: Vec<&str> = listed.lines().filter(|line| line.ends_with(" htdigest")).collect();
     assert!(
         old.len() == 2 && old[0].starts_with("ecuser") && old[1].starts_with("jane"),
         "{listed}"
@@ -67,18 +78,18 @@ fn users_tells_whose_password_is_still_in_the_old_file() {
 }
 
 #[test]
-fn a_password_that_was_set_here_goes_before_that_of_the_old_file() {
+fn local_password_overrides_htdigest() {
     let server = migrated();
     succeeds(server.ecconfigd(&["passwd", "--create", "--force", "admin"], "new"));
     assert_eq!(login(&server, "admin", "new").status, 200);
     assert_eq!(login(&server, "admin", "secret").status, 401);
     let listed = succeeds(server.ecconfigd(&["users"], ""));
     let admin = listed.lines().find(|line| line.starts_with("admin")).unwrap();
-    assert!(admin.contains("administrator") && admin.ends_with("set here"), "{listed}");
+    assert!(admin.contains("administrator") && admin.ends_with("argon2id"), "{listed}");
 }
 
 #[test]
-fn lines_of_other_realms_and_forms_are_passed_over() {
+fn other_realms_and_malformed_lines_are_ignored() {
     let server = Server::with(Options {
         prepare: Some(|root| {
             let other = line("admin", "another realm", "secret");
@@ -95,11 +106,11 @@ fn lines_of_other_realms_and_forms_are_passed_over() {
     assert_eq!(login(&server, "admin", "secret").status, 401);
     assert_eq!(login(&server, "nonsense", "").status, 401);
     assert_eq!(login(&server, "jane", "secret").status, 200);
-    assert_eq!(server.curl("/config/").send().status, 200, "one was made for admin");
+    assert_eq!(server.curl("/config/").send().status, 200, "admin has a generated password");
 }
 
 #[test]
-fn the_old_file_is_never_written() {
+fn htdigest_file_is_never_written() {
     let mut server = migrated();
     let facts = |server: &Server| {
         let path = server.state("repo/svn-auth.htdigest");
@@ -115,7 +126,7 @@ fn the_old_file_is_never_written() {
 }
 
 #[test]
-fn a_new_password_in_the_old_file_for_an_account_that_has_one_here_is_told_to_be_in_vain() {
+fn htdigest_change_for_a_migrated_account_is_logged_as_ignored() {
     let server = migrated();
     assert_eq!(login(&server, "admin", "secret").status, 200);
     let lines = [line("admin", REALM, "newer"), line("jane", REALM, "newer")];
@@ -126,7 +137,7 @@ fn a_new_password_in_the_old_file_for_an_account_that_has_one_here_is_told_to_be
 }
 
 #[test]
-fn who_can_do_less_here_is_told_at_the_start_and_the_digests_are_for_the_service_alone() {
+fn start_warns_about_reduced_access_and_restricts_the_htdigest_file() {
     let prepare: fn(&Path) = |root| {
         write(root, &(line("ann", "another realm", "x") + &line("jane", REALM, "secret")));
         fs::write(root.join("var/ecconfigd/repo/svn-access"), "[/]\njane = rw\n").unwrap();
@@ -134,11 +145,12 @@ fn who_can_do_less_here_is_told_at_the_start_and_the_digests_are_for_the_service
     let server = Server::with(Options { prepare: Some(prepare), ..Options::real_accounts() });
     let log = server.log();
     assert!(
-        log.contains("ann cannot log in: the line in ") && log.contains("\"another realm\""),
+        log.contains("account ann cannot log in: its entry in ")
+            && log.contains("\"another realm\""),
         "{log}"
     );
     assert!(
-        log.contains("jane is a reader here") && log.contains("--role administrator jane"),
+        log.contains("account jane is read-only") && log.contains("set-role jane administrator"),
         "{log}"
     );
     let mode = fs::metadata(server.state("repo/svn-auth.htdigest")).unwrap().mode();
@@ -146,16 +158,18 @@ fn who_can_do_less_here_is_told_at_the_start_and_the_digests_are_for_the_service
 }
 
 #[test]
-fn a_change_of_the_old_file_is_noticed() {
+fn htdigest_changes_are_picked_up() {
     let server = migrated();
     let path = server.state("repo/svn-auth.htdigest");
     fs::write(&path, line("zoe", REALM, "other")).unwrap();
     assert_eq!(login(&server, "zoe", "other").status, 200);
-    eventually("jane is gone", || login(&server, "jane", "secret").status == 401);
+    eventually("the removed account is rejected", || {
+        login(&server, "jane", "secret").status == 401
+    });
 }
 
 #[test]
-fn an_upgrade_does_not_log_the_password() {
+fn password_upgrade_does_not_log_the_password() {
     let server = migrated();
     assert_eq!(login(&server, "admin", "secret").status, 200);
     let log = server.log();
@@ -163,7 +177,7 @@ fn an_upgrade_does_not_log_the_password() {
     assert!(!log.contains("secret"), "{log}");
 }
 
-/// A server with the original's file, which has the password `secret` for three names.
+/// A server with an htdigest file that gives three users the password `secret`.
 fn migrated() -> Server {
     let prepare: Option<fn(&Path)> = Some(|root| {
         let lines = ["admin", "ecuser", "jane"].map(|name| line(name, REALM, "secret"));
@@ -178,7 +192,7 @@ fn write(root: &Path, text: &str) {
     fs::write(dir.join("svn-auth.htdigest"), text).unwrap();
 }
 
-/// As htdigest(1) of Apache writes it.
+/// A line in the format of Apache's htdigest(1).
 fn line(name: &str, realm: &str, password: &str) -> String {
     let digest = Md5::digest(format!("{name}:{realm}:{password}"));
     let digest: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();

@@ -5,7 +5,7 @@ use std::fs;
 use crate::fixture::{Random, Server, ecconfigd, fails, succeeds};
 
 #[test]
-fn a_chain_of_backups_restores_everything_and_needs_each_of_its_parts() {
+fn incremental_chain_restores_everything_and_requires_every_base() {
     let server = Server::start();
     let run = |root: &str, line: &str| {
         ecconfigd()
@@ -31,9 +31,9 @@ fn a_chain_of_backups_restores_everything_and_needs_each_of_its_parts() {
             .contains(&clone.rev("boot"))
     );
     succeeds(run("new", "verify"));
-    assert!(fails(run(".", "backup --since full full")).contains("name another file"));
+    assert!(fails(run(".", "backup --since full full")).contains("choose a different file name"));
     let mut full = fs::read(server.root.join("full")).unwrap();
     full[size("full") as usize / 2] ^= 1;
     fs::write(server.root.join("full"), full).unwrap();
-    assert!(fails(run(".", "backup --since full fourth")).contains("damaged"));
+    assert!(fails(run(".", "backup --since full fourth")).contains("corrupt"));
 }

@@ -1,8 +1,8 @@
-//! The journal gets fields beside the words. A test's own socket stands where the journal's is, in
-//! a view of the file system that nobody else has.
+//! Structured journal entries. Each test replaces the journal's socket with its own, in a private mount namespace.
 
 use std::fs;
 use std::os::unix::net::UnixDatagram;
+use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::Instant;
@@ -10,12 +10,13 @@ use std::time::Instant;
 use nix::sys::signal::Signal;
 use tempfile::{TempDir, tempdir};
 
+use crate::fixture::BINARY;
 use crate::fixture::pack::Pack;
 use crate::fixture::post::{post, push_body, request_type};
 use crate::fixture::{Options, Server, TIMEOUT, private_mounts};
 
 #[test]
-fn the_journal_gets_fields_to_search_by() {
+fn journal_entries_have_searchable_fields() {
     let Some((server, journal)) = with_journal() else { return };
     let commit = server.git().clone_of("default").push_file("default/a.conf", "a\n");
     let entry = journal.wait_for("admin committed revision 2 of default");
@@ -41,10 +42,10 @@ fn the_journal_gets_fields_to_search_by() {
     let entry = journal.wait_for("GET /config/ of 127.0.0.1: 200");
     assert_eq!(get(&entry, "PRIORITY"), Some("6"));
     assert_eq!(get(&entry, "STATUS"), Some("200"));
-    assert_eq!(server.log(), "", "nothing is said twice");
+    assert_eq!(server.log(), "", "entries must not also go to stderr");
 }
 
-/// Pushes a new branch without git, which shows no headers. Returns the id in the response.
+/// Pushes a new branch without git, which hides response headers. Returns the request ID.
 fn push_branch(server: &Server, name: &str) -> String {
     let boot = server.bare("default", &["rev-parse", "boot"]);
     let body =
@@ -55,7 +56,7 @@ fn push_branch(server: &Server, name: &str) -> String {
 }
 
 #[test]
-fn the_id_in_the_response_finds_the_entries_of_a_push_and_no_others() {
+fn request_id_identifies_exactly_the_entries_of_a_push() {
     let Some((server, journal)) = with_journal() else { return };
     let ids = ["one", "two"].map(|name| {
         let id = push_branch(&server, name);
@@ -71,11 +72,11 @@ fn the_id_in_the_response_finds_the_entries_of_a_push_and_no_others() {
     });
     assert_ne!(ids[0], ids[1]);
     server.signal(Signal::SIGHUP);
-    assert_eq!(get(&journal.wait_for("reloading"), "REQUEST_ID"), None);
+    assert_eq!(get(&journal.wait_for("received SIGHUP"), "REQUEST_ID"), None);
 }
 
 #[test]
-fn on_stderr_the_lines_of_a_push_end_with_its_id_which_a_restart_does_not_repeat() {
+fn stderr_lines_end_with_a_request_id_that_is_unique_across_restarts() {
     let mut server = Server::with(Options { level: Some(5), ..Options::default() });
     let id = push_branch(&server, "one");
     let log = server.log();
@@ -87,7 +88,7 @@ fn on_stderr_the_lines_of_a_push_end_with_its_id_which_a_restart_does_not_repeat
 }
 
 #[test]
-fn a_journal_that_is_stalled_from_the_start_stops_neither_serving_nor_the_exit() {
+fn stalled_journal_blocks_neither_requests_nor_exit() {
     let Some(mut wrapper) = private_mounts() else { return };
     wrapper.extend(["sh", "-c", JOURNAL, "sh"].map(String::from));
     let dir = tempdir().unwrap();
@@ -102,7 +103,17 @@ fn a_journal_that_is_stalled_from_the_start_stops_neither_serving_nor_the_exit()
 }
 
 #[test]
-fn without_a_journal_to_be_reached_the_log_goes_to_stderr() {
+fn fatal_error_is_one_journal_line_with_priority_and_hint() {
+    let script =
+        "export JOURNAL_STREAM=$(stat -L -c %d:%i /dev/fd/2) && exec \"$0\" --no-such-option";
+    let output = Command::new("sh").args(["-c", script, BINARY]).output().unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.starts_with("<3>") && stderr.lines().count() == 1, "{stderr}");
+    assert!(stderr.ends_with("; for usage, run `ecconfigd --help`\n"), "{stderr}");
+}
+
+#[test]
+fn log_goes_to_stderr_if_the_journal_is_unreachable() {
     let Some(mut wrapper) = private_mounts() else { return };
     wrapper.extend(["sh", "-c", NO_JOURNAL, "sh"].map(String::from));
     let server = Server::with(Options { wrapper, ..Options::default() });
@@ -110,7 +121,7 @@ fn without_a_journal_to_be_reached_the_log_goes_to_stderr() {
 }
 
 #[test]
-fn a_log_that_is_not_the_journals_stream_goes_to_stderr() {
+fn log_goes_to_stderr_if_that_is_not_the_journal_stream() {
     let environment = vec![("JOURNAL_STREAM".into(), "8:1".into())];
     let server = Server::with(Options { environment, ..Options::default() });
     server.wait_for_log("started");
@@ -124,7 +135,7 @@ const JOURNAL: &str = "mount -t tmpfs none /run && mkdir -p /run/systemd/journal
 
 type JournalEntry = Vec<(String, String)>;
 
-/// The test's socket in the place of the journal's.
+/// A stand-in for the journal's socket.
 struct Journal {
     entries: Receiver<JournalEntry>,
     _dir: TempDir,
@@ -150,7 +161,7 @@ fn with_journal() -> Option<(Server, Journal)> {
     Some((server, Journal { entries, _dir: dir }))
 }
 
-/// Reads the journal's own format: `NAME=value`, or the name, a length and the value.
+/// Parses the native journal protocol: `NAME=value`, or a name followed by a length and the value.
 fn entry(mut bytes: &[u8]) -> JournalEntry {
     let mut fields = Vec::new();
     while let Some(end) = bytes.iter().position(|&byte| byte == b'\n') {

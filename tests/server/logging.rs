@@ -1,4 +1,4 @@
-//! The levels of log messages, and secrets that are never logged.
+//! Log levels, and secrets that must never be logged.
 
 use std::fs;
 use std::path::Path;
@@ -16,32 +16,32 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const ERRORS: [&str; 1] = ["cannot read the repository of subcluster broken"];
 const WARNINGS: [&str; 1] = ["the certificate in "];
 const NOTICES: [&str; 9] = [
-    "the account admin has been made",
-    "the account ecuser has been made",
+    "created account admin",
+    "created account ecuser",
     "ecconfigd ",
     "admin committed revision 2 of default from 127.0.0.1",
     "login of admin from 127.0.0.1 refused",
-    "reloading because of SIGHUP",
-    "accounts, certificate and repositories have been read again",
-    "stopping because of SIGTERM",
+    "received SIGHUP, reloading",
+    "reloaded accounts, certificate and repositories",
+    "received SIGTERM, stopping",
     "stopped",
 ];
 
 #[test]
-fn levels_below_errors_say_nothing() {
+fn levels_below_3_log_nothing() {
     assert_eq!(eventful_life(0), "");
     assert_eq!(eventful_life(2), "");
 }
 
 #[test]
-fn level_3_is_errors() {
+fn level_3_logs_errors() {
     let log = eventful_life(3);
     assert_is(&log, "ERROR", &ERRORS);
     assert_eq!(levels(&log), ["ERROR"]);
 }
 
 #[test]
-fn level_4_is_warnings_too() {
+fn level_4_adds_warnings() {
     let log = eventful_life(4);
     assert_is(&log, "ERROR", &ERRORS);
     assert_is(&log, "WARN", &WARNINGS);
@@ -49,7 +49,7 @@ fn level_4_is_warnings_too() {
 }
 
 #[test]
-fn level_5_is_the_trail_of_what_was_done() {
+fn level_5_adds_notices() {
     let log = eventful_life(5);
     assert_is(&log, "ERROR", &ERRORS);
     assert_is(&log, "WARN", &WARNINGS);
@@ -58,7 +58,7 @@ fn level_5_is_the_trail_of_what_was_done() {
 }
 
 #[test]
-fn level_6_is_requests_too() {
+fn level_6_adds_requests() {
     let log = eventful_life(6);
     assert_is(&log, "INFO", &NOTICES);
     assert_eq!(levels(&log), ["DEBUG", "ERROR", "INFO", "WARN"]);
@@ -67,7 +67,7 @@ fn level_6_is_requests_too() {
 }
 
 #[test]
-fn level_7_is_ours_and_nothing_of_libraries() {
+fn level_7_adds_debug_output_but_none_from_libraries() {
     let log = eventful_life(7);
     assert_is(&log, "ERROR", &ERRORS);
     assert_is(&log, "WARN", &WARNINGS);
@@ -80,7 +80,7 @@ fn level_7_is_ours_and_nothing_of_libraries() {
 }
 
 #[test]
-fn a_commit_is_logged_with_who_whence_where_and_what() {
+fn commit_is_logged_with_account_client_subcluster_and_paths() {
     let server = Server::with(Options { level: Some(5), ..Options::default() });
     let clone = server.git().clone_of("default");
     clone.write("default/new file.conf", "new\n");
@@ -106,7 +106,7 @@ fn a_commit_is_logged_with_who_whence_where_and_what() {
 }
 
 #[test]
-fn a_refused_push_is_logged_with_its_reason() {
+fn rejected_push_is_logged_with_its_reason() {
     let server = Server::with(Options { level: Some(5), ..Options::default() });
     let git = server.git().at(server.url_as("ecuser", "/config"));
     let clone = git.clone_of("default");
@@ -150,7 +150,7 @@ fn no_password_is_ever_logged() {
 }
 
 #[test]
-fn nothing_that_clients_send_makes_a_second_line_or_colours_one() {
+fn clients_cannot_inject_lines_or_escape_sequences() {
     let server = Server::start();
     for name in ["two\nlines", "re\rturn", "\x1b[31mred", "next\u{85}line", "quote\"", "\\n"] {
         let reply = server.curl_anonymous("/config/").args(user(&format!("{name}:x"))).send();
@@ -172,27 +172,28 @@ fn nothing_that_clients_send_makes_a_second_line_or_colours_one() {
 }
 
 #[test]
-fn colours_are_for_terminals() {
+fn color_is_used_only_on_terminals() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("file");
     fs::write(&file, "").unwrap();
     let script = format!("{BINARY} --root {}", file.join("root").display());
-    let shown = fails(on_terminal(&script).output().unwrap());
-    assert!(shown.contains('\x1b') && shown.contains("cannot make the directory"), "{shown:?}");
+    let shown =
+        fails(on_terminal(&script).env("TERM", "xterm").env_remove("NO_COLOR").output().unwrap());
+    assert!(shown.contains('\x1b') && shown.contains("cannot create directory"), "{shown:?}");
     assert!(!Server::start().log().contains('\x1b'));
 }
 
 #[test]
-fn a_failure_that_ends_the_program_is_told_once() {
+fn fatal_error_is_reported_once() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("file"), "").unwrap();
     let root = dir.path().join("file/root");
     let output = ecconfigd().arg("--root").arg(root).output().unwrap();
-    assert_eq!(fails(output).matches("cannot make the directory").count(), 1);
+    assert_eq!(fails(output).matches("cannot create directory").count(), 1);
 }
 
 #[test]
-fn why_the_program_ends_is_told_at_every_level() {
+fn fatal_error_is_logged_at_every_level() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("file"), "").unwrap();
     let root = dir.path().join("file/root");
@@ -204,12 +205,12 @@ fn why_the_program_ends_is_told_at_every_level() {
                 .output()
                 .unwrap(),
         );
-        assert_is(&said, "ERROR", &["cannot make the directory"]);
+        assert_is(&said, "ERROR", &["cannot create directory"]);
     }
 }
 
-/// All that can happen: a certificate that ends soon, a commit, a refused login, a request, a
-/// broken repository, the end.
+/// Returns the log of a run with an expiring certificate, a commit, a failed login, a request, a broken repository and
+/// a shutdown.
 fn eventful_life(level: u8) -> String {
     let prepare: Option<fn(&Path)> = Some(certificate_that_ends_soon);
     let mut server = Server::with(Options { level: Some(level), prepare, ..Options::default() });
@@ -238,7 +239,7 @@ fn user(name_and_password: &str) -> [&str; 2] {
     ["--user", name_and_password]
 }
 
-/// Whether a line begins with a time and a level, as each entry does.
+/// Whether a line begins with a time and a level, as every entry does.
 fn is_whole(line: &str) -> bool {
     let mut words = line.split_whitespace();
     let time = words.next().is_some_and(|time| time.starts_with("20") && time.ends_with('Z'));
@@ -261,7 +262,7 @@ fn messages<'a>(log: &'a str, level: &str) -> Vec<&'a str> {
     log.lines().map(split).filter(|(found, _)| *found == level).map(|(_, text)| text).collect()
 }
 
-/// Checks that these are all messages at a level, in this order.
+/// Checks that exactly these messages were logged at a level, in this order.
 #[track_caller]
 fn assert_is(log: &str, level: &str, expected: &[&str]) {
     let messages = messages(log, level);

@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 use crate::fixture::{Options, Server, ecconfigd, fails, succeeds};
 
 #[test]
-fn a_server_that_is_well_answers() {
+fn ping_succeeds_for_a_healthy_server() {
     let server = Server::start();
     let address = server.address.to_string();
     let said = succeeds(server.ecconfigd(&["ping", "--listen", &address], ""));
@@ -16,7 +16,7 @@ fn a_server_that_is_well_answers() {
 }
 
 #[test]
-fn a_server_on_another_port_is_found() {
+fn ping_finds_a_server_on_another_port() {
     let server = Server::start();
     succeeds(server.ecconfigd(&["ping"], ""));
     let arguments = vec!["--listen".into(), "0.0.0.0:0".into()];
@@ -25,51 +25,51 @@ fn a_server_on_another_port_is_found() {
 }
 
 #[test]
-fn a_server_that_is_away_is_told_with_its_address() {
+fn stopped_server_is_reported_with_its_address() {
     let mut server = Server::start();
     let address = server.address.to_string();
     server.stop();
     let output = server.ecconfigd(&["ping", "--listen", &address], "");
     assert_eq!(output.status.code(), Some(69));
     let said = fails(output);
-    assert!(
-        said.starts_with(&format!("ecconfigd: no answer from ecconfigd on {address}: ")),
-        "{said}"
-    );
+    assert!(said.starts_with(&format!("error: cannot reach ecconfigd at {address}: ")), "{said}");
 }
 
 #[test]
-fn a_server_that_hangs_is_told_with_where_to_look() {
+fn hung_server_is_reported_with_a_hint() {
     let server = Server::start();
     server.signal(Signal::SIGSTOP);
     let address = server.address.to_string();
     let output = server.ecconfigd(&["ping", "--listen", &address], "");
     assert_eq!(output.status.code(), Some(69));
     let said = fails(output);
-    let told = format!("ecconfigd: ecconfigd on {address} has not answered within 5 s");
+    let told = format!("error: ecconfigd at {address} did not respond within 5 s");
     assert!(said.starts_with(&told) && said.contains("systemctl status"), "{said}");
 }
 
 #[test]
-fn where_no_server_was_ever_started_it_says_how_to_start_one() {
+fn ping_explains_how_to_start_a_server_that_never_ran() {
     let dir = tempfile::tempdir().unwrap();
     let output = ecconfigd().args(["ping", "--root"]).arg(dir.path()).output().unwrap();
     assert_eq!(output.status.code(), Some(69));
     let said = fails(output);
-    assert!(said.contains("never been started here; start it with systemctl"), "{said}");
+    assert!(
+        said.contains("has never run") && said.contains("`systemctl start ecconfigd`"),
+        "{said}"
+    );
 }
 
 #[test]
-fn an_open_port_alone_is_no_answer() {
+fn open_port_without_a_response_is_a_failure() {
     let server = Server::start();
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = silent.local_addr().unwrap().to_string();
     let said = fails(server.ecconfigd(&["ping", "--listen", &address], ""));
-    assert!(said.contains("has not answered"), "{said}");
+    assert!(said.contains("did not respond"), "{said}");
 }
 
 #[test]
-fn another_servers_certificate_is_not_taken_for_ours() {
+fn ping_rejects_another_servers_certificate() {
     let (ours, other) = (Server::start(), Server::start());
     let address = other.address.to_string();
     let said = fails(ours.ecconfigd(&["ping", "--listen", &address], ""));

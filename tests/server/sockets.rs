@@ -1,4 +1,4 @@
-//! Sockets that another process passes: systemd, or a test.
+//! Socket activation.
 
 use std::fs::File;
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -18,7 +18,7 @@ const HAND_OVER: [&str; 4] =
     ["sh", "-c", "export LISTEN_PID=$$; exec \"$@\" 3<&0 4<&1 </dev/null >&2", "sh"];
 
 #[test]
-fn a_socket_that_is_handed_over_is_served() {
+fn passed_socket_is_served() {
     let socket = listener();
     let server = Server::with(handed_over(&[&socket], "config"));
     assert_eq!(server.address, socket.local_addr().unwrap());
@@ -39,8 +39,8 @@ fn several_sockets_are_all_served() {
 }
 
 #[test]
-fn listen_is_ignored_with_a_warning_when_sockets_are_handed_over() {
-    // If it were not ignored the server could not start, as the address is in use.
+fn listen_is_ignored_with_a_warning_when_sockets_are_passed() {
+    // The address is in use, so the server starts only if it ignores the option.
     let (socket, other) = (listener(), listener());
     let address = other.local_addr().unwrap();
     let mut options = handed_over(&[&socket], "config");
@@ -53,7 +53,7 @@ fn listen_is_ignored_with_a_warning_when_sockets_are_handed_over() {
 }
 
 #[test]
-fn sockets_for_another_process_are_not_taken() {
+fn sockets_meant_for_another_process_are_ignored() {
     let socket = listener();
     let environment = vec![("LISTEN_PID".into(), "1".into()), ("LISTEN_FDS".into(), "1".into())];
     let server = Server::with(Options { environment, ..Options::default() });
@@ -62,7 +62,7 @@ fn sockets_for_another_process_are_not_taken() {
 }
 
 #[test]
-fn what_is_no_listening_tcp_socket_is_refused_by_its_number() {
+fn descriptor_that_is_not_a_tcp_listener_is_reported_by_number() {
     let dir = tempdir().unwrap();
     let tcp = listener();
     let connected = TcpStream::connect(tcp.local_addr().unwrap()).unwrap();
@@ -89,11 +89,11 @@ fn what_is_no_listening_tcp_socket_is_refused_by_its_number() {
             "{what}: {said}"
         );
     }
-    assert!(!dir.path().join("var").exists(), "something was made first");
+    assert!(!dir.path().join("var").exists(), "files were created before the error");
 }
 
 #[test]
-fn a_socket_stays_usable_from_one_process_to_the_next_and_refuses_nobody() {
+fn passed_socket_loses_no_connections_across_restarts() {
     const RESTARTS: usize = 4;
     let socket = listener();
     let mut server = Server::with(handed_over(&[&socket], "config"));
@@ -112,12 +112,12 @@ fn a_socket_stays_usable_from_one_process_to_the_next_and_refuses_nobody() {
         }
         ended.store(true, Ordering::Relaxed);
         let answered: usize = clients.into_iter().map(|client| client.join().unwrap()).sum();
-        assert!(answered > RESTARTS, "{answered} requests say little");
+        assert!(answered > RESTARTS, "only {answered} requests were served");
     });
 }
 
 #[test]
-fn several_sockets_share_the_places_that_the_process_has() {
+fn all_sockets_share_the_connection_slots() {
     const PLACES: usize = 16;
     let sockets = [listener(), listener()];
     let mut options = handed_over(&[&sockets[0], &sockets[1]], "public:local");
@@ -136,13 +136,13 @@ fn several_sockets_share_the_places_that_the_process_has() {
     }
 }
 
-/// Asks again and again, each time on a connection of its own; all must be answered.
+/// Sends requests, each on a new connection, until `ended` is set. All must succeed.
 fn ask_until(ended: &AtomicBool, certificate: &Path, address: SocketAddr, version: &str) -> usize {
     let mut answered = 0;
     while !ended.load(Ordering::Relaxed) {
         let curl = Curl::new(certificate, &format!("https://{address}/livez"));
         let reply = curl.args([version]).send();
-        assert_eq!(reply.status, 200, "{version}, after {answered} answers: {reply:?}");
+        assert_eq!(reply.status, 200, "{version}, after {answered} responses: {reply:?}");
         answered += 1;
     }
     answered
@@ -156,7 +156,7 @@ fn duplicate(socket: &TcpListener) -> Stdio {
     socket.as_fd().try_clone_to_owned().unwrap().into()
 }
 
-/// One or two sockets handed over.
+/// Options that pass one or two sockets to the server.
 fn handed_over(sockets: &[&TcpListener], names: &str) -> Options {
     let environment = [("LISTEN_FDS", sockets.len().to_string()), ("LISTEN_FDNAMES", names.into())];
     Options {

@@ -1,4 +1,4 @@
-//! Stopping the server: requests in flight are finished, and new ones are refused.
+//! Graceful shutdown: requests in flight complete, and new connections are refused.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -17,34 +17,34 @@ use crate::fixture::{
     eventually, frame, succeeds,
 };
 
-/// More bytes than the buffers of the system between two programs can take.
+/// Larger than the kernel's socket buffers.
 const LARGE: usize = 16 << 20;
-/// Longer than a stopping member waits for the others, which concerns no server that stands alone.
+/// Longer than a stopping member waits for its peers. That timeout must not apply to a standalone server.
 const SLOW_CLIENT: Duration = Duration::from_secs(4);
 const HTTP: [(&str, &str); 2] = [("--http1.1", "HTTP/1.1"), ("--http2", "HTTP/2")];
 
 #[test]
-fn both_signals_end_it_with_success() {
+fn sigterm_and_sigint_exit_successfully() {
     for (signal, name) in [(Signal::SIGTERM, "SIGTERM"), (Signal::SIGINT, "SIGINT")] {
         let mut server = Server::start();
         server.signal(signal);
         assert!(server.wait().success());
         assert!(server.next_notification(TIMEOUT).unwrap().contains("STOPPING=1"));
-        assert!(server.log().contains(&format!("stopping because of {name}")));
+        assert!(server.log().contains(&format!("received {name}, stopping")));
         assert!(server.log().lines().last().unwrap().contains("stopped"));
     }
 }
 
 #[test]
-fn another_start_works_at_once_on_the_same_address() {
-    // An address that no other test uses, as another one could get the same port otherwise.
+fn server_can_restart_immediately_on_the_same_address() {
+    // No other test uses this address, so none can take the port in between.
     let listen = |address: &str| Options {
         arguments: vec!["--listen".into(), address.into()],
         ..Options::default()
     };
     let mut server = Server::with(listen("127.0.27.1:0"));
     for _ in 0..3 {
-        // The certificate is not made for this address.
+        // The certificate is not valid for this address.
         assert_eq!(server.curl("/livez").args(["--insecure"]).send().status, 200);
         let address = server.address;
         assert!(server.stop().success());
@@ -54,7 +54,7 @@ fn another_start_works_at_once_on_the_same_address() {
 }
 
 #[test]
-fn a_download_under_way_is_finished() {
+fn download_in_progress_completes() {
     let mut server = Server::start();
     let content = random(LARGE);
     server.git().clone_of("default").push_file("large", &content);
@@ -75,7 +75,7 @@ fn a_download_under_way_is_finished() {
 }
 
 #[test]
-fn a_clone_under_way_is_finished() {
+fn clone_in_progress_completes() {
     let mut server = Server::start();
     let commit = server.git().clone_of("default").push_file("large", random(LARGE));
     for (_, version) in HTTP {
@@ -95,7 +95,7 @@ fn a_clone_under_way_is_finished() {
 }
 
 #[test]
-fn a_push_under_way_is_finished_and_kept() {
+fn push_in_progress_completes_and_is_durable() {
     let mut server = Server::start();
     for (_, version) in HTTP {
         let clone = server.git().clone_of("default");
@@ -116,10 +116,10 @@ fn a_push_under_way_is_finished_and_kept() {
 }
 
 #[test]
-fn connections_that_were_made_before_the_end_are_answered() {
+fn connections_queued_before_shutdown_are_served() {
     for protocol in [b"http/1.1".as_slice(), b"h2"] {
         let mut server = Server::start();
-        // The system completes connections for a server that does not accept them yet.
+        // The kernel completes handshakes even while the server is not accepting.
         server.signal(Signal::SIGSTOP);
         let waiting: Vec<TcpStream> =
             (0..8).map(|_| TcpStream::connect(server.address).unwrap()).collect();
@@ -141,28 +141,28 @@ fn connections_that_were_made_before_the_end_are_answered() {
 }
 
 #[test]
-fn a_second_signal_cuts_what_is_in_flight() {
+fn second_signal_aborts_requests_in_flight() {
     let mut server = Server::start();
     let mut upload = begin_upload(&server);
     let told = Instant::now();
-    eventually("it ends", || {
+    eventually("the server exits", || {
         server.signal(Signal::SIGTERM);
         !server.is_running()
     });
     assert!(server.wait().success());
     assert!(told.elapsed() < DRAIN_TIMEOUT, "{:?}", told.elapsed());
     assert_eq!(upload.rest(), b"");
-    assert!(server.log().contains("requests in flight are cut because of a second SIGTERM"));
+    assert!(server.log().contains("received a second SIGTERM, aborting requests in flight"));
 }
 
 #[test]
-fn one_signal_that_comes_twice_is_one() {
+fn duplicate_signal_is_ignored() {
     let mut server = Server::start();
     let mut upload = begin_upload(&server);
     server.signal(Signal::SIGTERM);
     server.wait_for("STOPPING=1");
     server.signal(Signal::SIGTERM);
-    server.wait_for_log("SIGTERM came a second time");
+    server.wait_for_log("ignoring a duplicate SIGTERM");
     upload.send("0000");
     assert_eq!(upload.reply().unwrap().status, 200);
     assert!(server.wait().success());
@@ -176,12 +176,12 @@ fn begin_upload(server: &Server) -> Raw {
          Content-Type: application/x-git-receive-pack-request\r\nContent-Length: 4\r\n\r\n",
         authorization(server, "admin"),
     ));
-    assert_eq!(raw.reply().unwrap().status, 100, "the server does not read it");
+    assert_eq!(raw.reply().unwrap().status, 100, "the server did not start reading the body");
     raw
 }
 
 #[test]
-fn a_connection_on_which_nothing_is_asked_does_not_hold_the_end_up() {
+fn idle_connection_does_not_delay_shutdown() {
     let mut server = Server::start();
     let mut idle = Command::new("openssl")
         .args(["s_client", "-connect", &server.address.to_string()])
@@ -191,7 +191,7 @@ fn a_connection_on_which_nothing_is_asked_does_not_hold_the_end_up() {
         .spawn()
         .unwrap();
     let mut said = [0; 1 << 10];
-    // curl prints something when the handshake is done.
+    // openssl prints this when the handshake is complete.
     while !String::from_utf8_lossy(&said).contains("SSL handshake") {
         assert_ne!(idle.stdout.as_mut().unwrap().read(&mut said).unwrap(), 0);
     }
@@ -212,7 +212,7 @@ fn incomplete_handshakes_and_requests_do_not_delay_the_stop() {
     let [head, body, after_long_poll] = &mut clients;
     head.send("GET / HTTP/1.1\r\n");
     body.send("POST /console/login HTTP/1.1\r\nhost: localhost\r\ncontent-length: 99\r\n\r\nname=");
-    // A long poll is followed by a new connection of hyper, which has seen no request yet.
+    // After a long poll, hyper gets a new connection that has not seen a request yet.
     let poll = |more: &str| {
         let login = authorization(&server, "admin");
         format!("GET /subclusters?wait=1 HTTP/1.1\r\nhost: localhost\r\n{login}{more}\r\n")
@@ -227,12 +227,11 @@ fn incomplete_handshakes_and_requests_do_not_delay_the_stop() {
 
     let start = Instant::now();
     assert!(server.stop().success());
-    // Below every other timeout that could have ended them. tests/system measures the two seconds.
+    // Shorter than any other timeout that could have closed them. tests/system measures the two seconds.
     assert!(start.elapsed() < Duration::from_secs(7), "{:?}", start.elapsed());
 }
 
-/// Tells the server to stop while this command's bytes are on their way, and returns what came of
-/// the command.
+/// Sends SIGTERM to the server in the middle of this command's transfer, and returns the command's output.
 #[track_caller]
 fn stop_amidst(
     server: &mut Server,
@@ -264,8 +263,8 @@ enum Side {
     Server,
 }
 
-/// Stands between a client and the server. Connections pass, but after a while those bytes that
-/// come from one side wait until the gate is opened by dropping `shut`.
+/// A proxy between a client and the server. After an initial amount, it holds back one side's bytes until `shut` is
+/// dropped.
 struct Gate {
     address: SocketAddr,
     reached: Receiver<()>,
@@ -319,7 +318,7 @@ fn pass(mut source: TcpStream, mut target: TcpStream, passage: Option<Arc<Passag
 }
 
 impl Passage {
-    /// More bytes than the requests or answers before the delayed one have.
+    /// More bytes than all requests or responses before the delayed one.
     const BEFORE: usize = 1 << 20;
 
     fn count(&self, length: usize) {
@@ -332,7 +331,7 @@ impl Passage {
     }
 }
 
-/// Bytes that compression does not make shorter.
+/// Incompressible bytes.
 fn random(length: usize) -> Vec<u8> {
     let mut bytes = vec![0; length];
     getrandom::fill(&mut bytes).unwrap();

@@ -6,8 +6,8 @@ use std::path::Path;
 use crate::fixture::{Options, Server};
 
 #[test]
-fn a_task_that_panics_stops_the_server_with_a_status_that_systemd_restarts() {
-    // systemd never passes a time of zero. The timer of the watchdog panics with it.
+fn panicking_task_exits_with_a_status_that_systemd_restarts() {
+    // systemd never passes zero, which makes the watchdog's timer panic.
     let environment = vec![("WATCHDOG_USEC".into(), "0".into())];
     let mut server = Server::with(Options { environment, ..Options::default() });
     assert_eq!(server.wait().code(), Some(70));
@@ -19,7 +19,7 @@ fn a_task_that_panics_stops_the_server_with_a_status_that_systemd_restarts() {
 }
 
 #[test]
-fn an_orderly_stop_is_no_failure() {
+fn graceful_shutdown_is_not_a_task_failure() {
     let mut server = Server::start();
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
     assert!(server.stop().success());
@@ -27,7 +27,7 @@ fn an_orderly_stop_is_no_failure() {
 }
 
 #[test]
-fn every_detached_task_and_named_thread_is_supervised_or_says_why_not() {
+fn every_detached_task_and_named_thread_is_supervised_or_exempted() {
     let mut found = Vec::new();
     for name in "base console control daemon http replication repository server".split(' ') {
         find_spawns(&Path::new("src").join(name), &mut found);

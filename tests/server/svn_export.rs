@@ -1,10 +1,10 @@
-//! `ecconfigd export-svn`: the old repository follows, revision by revision.
+//! `ecconfigd export-svn` keeps the old repository in sync, revision by revision.
 
 use crate::fixture::{Server, Svn, fails, succeeds};
 
 #[test]
 #[ignore = "needs Subversion"]
-fn the_old_repository_gets_each_revision_and_its_working_copies_follow() {
+fn exported_revisions_reach_the_old_repository_and_its_working_copies() {
     let (server, svn) =
         (Server::start(), Svn::new("default", "mkdir -p boot/{empty/below,other}; ci"));
     succeeds(server.ecconfigd(&["import-svn", svn.path(), "default"], ""));

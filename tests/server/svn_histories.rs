@@ -1,8 +1,8 @@
-//! Kinds of Subversion's histories: every imported revision is what `svn export` gives.
+//! For many kinds of Subversion history, every imported revision matches `svn export`.
 
 use crate::fixture::Svn;
 
-/// Imports the dumps of `svnadmin` without and with deltas, and that of `svnrdump`. Returns the report.
+/// Imports dumps from `svnadmin`, with and without deltas, and from `svnrdump`. Returns the report.
 #[track_caller]
 fn imports(script: &str) -> String {
     let svn = Svn::new("default", &format!("cd boot/default\n{script}"));
@@ -17,12 +17,12 @@ fn imports(script: &str) -> String {
 }
 
 macro_rules! histories {
-    ($($name:ident: $script:literal $(=> $told:literal)*;)*) => {$(
+    ($($name:ident: $script:literal $(=> $expected:literal)*;)*) => {$(
         #[test]
         #[ignore = "needs Subversion"]
         fn $name() {
             let report = imports($script);
-            assert!(["Verified: " $(, $told)*].iter().all(|told| report.contains(told)), "{report}");
+            assert!(["Verified: " $(, $expected)*].iter().all(|expected| report.contains(expected)), "{report}");
         }
     )*};
 }
@@ -33,19 +33,19 @@ histories! {
     renamed_directories: "echo b >b; ci; cd ..; svn mv default n1; echo c >>n1/b; svn rm n1/a.conf; ci";
     files_that_are_deleted_and_added_again: "svn rm a.conf; ci; echo new >a.conf; ci";
     replaced_files: "echo b >b; ci; svn rm a.conf; svn cp b a.conf; ci; svn rm b; echo c >b; svn add b; ci";
-    a_file_that_becomes_a_directory_and_back:
+    file_that_becomes_a_directory_and_back:
         "svn rm a.conf; svn mkdir a.conf; echo b >a.conf/b; ci; svn rm a.conf; ci; echo c >a.conf; ci";
     copies_of_old_revisions: "echo 2 >a.conf; ci; svn cp $URL/boot/default@1 old; svn cp $URL/boot/default/a.conf@1 b; ci";
-    revisions_of_properties_only:
+    property_only_revisions:
         "svn ps owner x a.conf; svn ps other y a.conf; ci; svn pd other a.conf; ci; svn ps x y ../..; cd ../..; svn up; ci"
         => "owner is not kept";
     executable_files: "svn ps svn:executable x a.conf; ci; svn ps a b a.conf; ci; svn pd svn:executable a.conf; ci";
     symbolic_links: "ln -s a.conf l; printf 'link x' >no; ci; ln -sf /nowhere l; ci; svn rm l; echo x >l; svn add l; ci";
     huge_files: "head -c 20M /dev/zero >big; seq 400000 >long; ci; echo x >>big; sed -i 200000d long; ci";
-    // Subversion takes a file for binary by a zero byte at its beginning, which random bytes may lack.
+    // Subversion detects binary files by an early zero byte, which random data may lack.
     binary_and_empty_files: r"printf '\0' >bin; head -c 9999 /dev/urandom >>bin; : >empty; ci; : >bin; echo >empty; ci" => "svn:mime-type";
     odd_names: r#"for n in 'a b' ' c' -d 'é漢' 'e: f' 'g"\h' '%2F' a.conf. a-; do echo "$n" >"./$n"; done; mkdir a; echo >a/a; ci"#;
-    mixed_line_ends:
+    mixed_line_endings:
         r"printf 'a\r\nb\nc\r' >mixed; for s in native CRLF LF; do printf 'a\r\nb\r\n' >$s; svn add $s; svn ps svn:eol-style $s $s; done; ci"
         => "svn:eol-style";
     line_endings_that_are_stored_unconverted:
