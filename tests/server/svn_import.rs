@@ -1,4 +1,4 @@
-//! `ecconfigd import-svn`: sources, second runs, and what it refuses.
+//! `ecconfigd import-svn`: sources, repeated imports, and errors.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ fn import(server: &Server, arguments: &[&str]) -> Output {
 
 #[test]
 #[ignore = "needs Subversion"]
-fn a_history_takes_the_place_of_the_templates_and_later_runs_add_what_is_new() {
+fn import_replaces_the_sample_files_and_later_imports_add_new_revisions() {
     let (mut server, svn) = (Server::start(), Svn::new("default", SECOND));
     server.git().clone_of("default");
     let told = succeeds(import(&server, &["--dry-run", "--verify", svn.path(), "default"]));
@@ -43,7 +43,7 @@ fn a_history_takes_the_place_of_the_templates_and_later_runs_add_what_is_new() {
 
 #[test]
 #[ignore = "needs Subversion"]
-fn commits_that_were_made_here_are_replaced_only_on_request_and_are_kept() {
+fn local_commits_are_replaced_only_on_request_and_kept_in_a_tag() {
     let (server, svn) = (Server::start(), Svn::new("default", ""));
     server.git().clone_of("default").push_file("here", "1");
     assert!(fails(import(&server, &[svn.path(), "default"])).contains("not from Subversion"));
@@ -56,7 +56,9 @@ fn commits_that_were_made_here_are_replaced_only_on_request_and_are_kept() {
     svn.assert_same_as(&server.repository("west"));
     assert_eq!(server.git().clone_of("west").rev(&format!("before-import/{here}")), here);
     let other = Svn::new("default", "echo >boot/b; ci; echo >boot/c; ci");
-    assert!(fails(import(&server, &[other.path(), "west"])).contains("older or another one"));
+    assert!(
+        fails(import(&server, &[other.path(), "west"])).contains("older or a different repository")
+    );
 }
 
 #[test]
@@ -76,18 +78,18 @@ fn compressed_dumps_are_read_and_authors_are_mapped() {
 
 #[test]
 #[ignore = "needs Subversion"]
-fn of_a_damaged_source_nothing_is_imported_and_the_place_is_told() {
+fn corrupt_source_imports_nothing_and_reports_the_position() {
     let (server, svn) = (Server::start(), Svn::new("default", SECOND));
     svn.run("cd; svnadmin dump -q $REPO >d; head -c -4 d >cut; sed 's/^# 50/# 05/' d >flipped; gzip <d | head -c -3 >cut.gz
         svnadmin dump -q --incremental -r 2 $REPO >partial; echo text >text; rm $REPO/db/revs/0/2");
     let length = fs::metadata(svn.dir.path().join("cut")).unwrap().len();
     for (source, why) in [
-        ("cut", &*format!("in revision 2, at offset {length}: it ends")),
+        ("cut", &*format!("in revision 2, at offset {length}: truncated record")),
         ("cut.gz", "in revision 2, at offset"),
-        ("flipped", "a.conf\": its content does not match"),
-        ("partial", "revision 1 should come here"),
-        ("text", "no dump of Subversion"),
-        ("default", "svnadmin has failed"),
+        ("flipped", "a.conf\": checksum mismatch"),
+        ("partial", "expected revision 1"),
+        ("text", "not a Subversion dump"),
+        ("default", "svnadmin failed"),
     ] {
         let output = import(&server, &[svn.dir.path().join(source).to_str().unwrap(), "west"]);
         let (code, told) = (output.status.code(), fails(output));
@@ -98,7 +100,7 @@ fn of_a_damaged_source_nothing_is_imported_and_the_place_is_told() {
 
 #[test]
 #[ignore = "needs Subversion"]
-fn what_no_node_could_check_out_stops_an_import_only_while_it_is_live() {
+fn forbidden_files_stop_an_import_only_if_they_are_live() {
     let script = "cd boot; mkdir .git global; echo >.git/x; echo >global/x; echo '* text' >.gitattributes; truncate -s 129M big; ci";
     let (server, svn) = (Server::start(), Svn::new("default", script));
     let error = fails(import(&server, &[svn.path(), "west"]));
@@ -108,7 +110,7 @@ fn what_no_node_could_check_out_stops_an_import_only_while_it_is_live() {
     svn.run("cd boot; svn rm .git global .gitattributes big; ci");
     let told = succeeds(import(&server, &["--verify", svn.path(), "west"]));
     for left_out in
-        [".git has", "global stands", ".gitattributes enables", "big has more than 128 MiB"]
+        [".git has", "global stands", ".gitattributes enables", "big is larger than 128 MiB"]
     {
         assert!(told.contains(left_out), "{told}");
     }
@@ -116,7 +118,7 @@ fn what_no_node_could_check_out_stops_an_import_only_while_it_is_live() {
 }
 
 #[test]
-fn line_endings_are_those_of_a_checkout_on_linux() {
+fn line_endings_match_a_checkout_on_linux() {
     const MIXED: &str = "a\r\nb\nc\r";
     let styles = [
         ("native", "a\nb\nc\n"),
@@ -151,7 +153,7 @@ fn subversion_metadata_is_not_imported() {
 }
 
 #[test]
-fn a_migrated_site_gets_no_sample_files_in_global() {
+fn migrated_site_gets_no_sample_files_in_global() {
     let prepare = |root: &Path| {
         let mut import = ecconfigd();
         import.arg("--root").arg(root).args(["import-svn", "-", "west"]);
@@ -164,7 +166,7 @@ fn a_migrated_site_gets_no_sample_files_in_global() {
 }
 
 #[test]
-fn another_live_directory_is_imported_and_exported() {
+fn custom_live_directory_is_imported_and_exported() {
     let server = Server::start();
     let dump = SvnDump::new(&["trunk", "trunk/conf"]).add("trunk/conf/a", "", &[]);
     let error = fails(dump.import(&server, &["west"]));

@@ -1,4 +1,4 @@
-//! The messages to systemd (sd_notify(3)) that the unit files rely on.
+//! The sd_notify(3) messages that the unit files rely on.
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};
@@ -10,11 +10,11 @@ use nix::unistd::Pid;
 
 use crate::fixture::{Options, Server, ecconfigd, eventually};
 
-/// The time of the watchdog. The server resets it twice within that.
+/// The watchdog timeout. The server resets the watchdog twice per period.
 const WATCHDOG: Duration = Duration::from_millis(400);
 
 #[test]
-fn the_first_word_is_ready_and_then_it_is() {
+fn first_notification_is_ready_and_the_port_is_open() {
     let dir = tempfile::tempdir().unwrap();
     let (socket, root) = (dir.path().join("notify"), dir.path().join("root"));
     let notify = UnixDatagram::bind(&socket).unwrap();
@@ -36,7 +36,7 @@ fn the_first_word_is_ready_and_then_it_is() {
 }
 
 #[test]
-fn a_start_that_fails_is_never_ready() {
+fn failed_start_never_reports_ready() {
     let dir = tempfile::tempdir().unwrap();
     let socket = dir.path().join("notify");
     let notify = UnixDatagram::bind(&socket).unwrap();
@@ -46,29 +46,29 @@ fn a_start_that_fails_is_never_ready() {
     let output = command.arg(dir.path()).env("NOTIFY_SOCKET", &socket).output().unwrap();
     assert!(!output.status.success());
     notify.set_nonblocking(true).unwrap();
-    assert!(notify.recv(&mut [0; 16]).is_err(), "something was told");
+    assert!(notify.recv(&mut [0; 16]).is_err(), "a notification was sent");
 }
 
 #[test]
-fn a_reload_is_told_with_its_time_and_then_its_end() {
+fn reload_reports_reloading_with_a_timestamp_and_then_ready() {
     let server = Server::start();
     let mut before = 0;
     for _ in 0..2 {
         server.signal(Signal::SIGHUP);
-        let begun = told(&server);
+        let begun = next_message(&server);
         assert!(begun.lines().any(|line| line == "RELOADING=1"), "{begun}");
         let time = begun.lines().find_map(|line| line.strip_prefix("MONOTONIC_USEC="));
         let time: u64 = time.unwrap().parse().unwrap();
         assert!(before < time && time < uptime_usec(), "{time}");
         before = time;
-        let done = told(&server);
+        let done = next_message(&server);
         assert!(done.lines().any(|line| line == "READY=1"), "{done}");
         assert!(done.contains(&format!("STATUS=listening on {};", server.address)), "{done}");
     }
 }
 
 #[test]
-fn the_status_counts_subclusters_that_a_reload_has_found() {
+fn status_includes_subclusters_found_by_a_reload() {
     let mut server = Server::start();
     let copied = std::process::Command::new("cp")
         .arg("-r")
@@ -81,13 +81,13 @@ fn the_status_counts_subclusters_that_a_reload_has_found() {
 }
 
 #[test]
-fn nothing_is_fed_that_nobody_watches() {
+fn watchdog_is_not_reset_unless_enabled() {
     let server = Server::start();
     assert_eq!(server.next_notification(WATCHDOG * 2), None);
 }
 
 #[test]
-fn the_watchdog_is_fed_in_time_and_again_and_again() {
+fn watchdog_is_reset_repeatedly() {
     let mut server = Server::with(watched());
     for _ in 0..5 {
         assert_eq!(server.wait_for("WATCHDOG=1").trim(), "WATCHDOG=1");
@@ -95,11 +95,11 @@ fn the_watchdog_is_fed_in_time_and_again_and_again() {
 }
 
 #[test]
-fn a_server_that_hangs_does_not_feed_it() {
+fn hung_server_does_not_reset_the_watchdog() {
     let mut server = Server::with(watched());
     server.wait_for("WATCHDOG=1");
     server.signal(Signal::SIGSTOP);
-    // The messages that it sent before it was stopped.
+    // Discard the messages sent before the server was stopped.
     while server.next_notification(WATCHDOG / 8).is_some() {}
     assert_eq!(server.next_notification(WATCHDOG * 3), None);
     server.signal(Signal::SIGCONT);
@@ -107,11 +107,11 @@ fn a_server_that_hangs_does_not_feed_it() {
 }
 
 #[test]
-fn a_server_that_has_lost_its_repositories_does_not_feed_it_and_says_why() {
+fn missing_repositories_stop_watchdog_resets_and_are_logged() {
     let mut server = Server::with(watched());
     let (here, away) = (server.state("repo"), server.state("away"));
     fs::rename(&here, &away).unwrap();
-    server.wait_for_log("the watchdog is not reset");
+    server.wait_for_log("not resetting the watchdog");
     while server.next_notification(WATCHDOG / 8).is_some() {}
     assert_eq!(server.next_notification(WATCHDOG * 3), None);
     fs::rename(&away, &here).unwrap();
@@ -119,7 +119,7 @@ fn a_server_that_has_lost_its_repositories_does_not_feed_it_and_says_why() {
 }
 
 #[test]
-fn the_watchdog_is_fed_while_the_last_requests_are_finished() {
+fn watchdog_is_reset_while_draining() {
     let mut server = Server::with(watched());
     let address = server.address;
     // This connection sends nothing, so the server waits for its handshake for a while.
@@ -134,7 +134,7 @@ fn the_watchdog_is_fed_while_the_last_requests_are_finished() {
 }
 
 #[test]
-fn a_systemd_that_does_not_listen_stops_neither_the_service_nor_its_end() {
+fn unresponsive_systemd_blocks_neither_requests_nor_exit() {
     let mut server = Server::start();
     server.fill_notify_socket();
     let clone = server.git().clone_of("default");
@@ -152,11 +152,11 @@ fn watched() -> Options {
     Options { environment, ..Options::default() }
 }
 
-fn told(server: &Server) -> String {
+fn next_message(server: &Server) -> String {
     server.next_notification(crate::fixture::TIMEOUT).unwrap()
 }
 
-/// Not less than the monotonic clock, which does not count while the machine sleeps.
+/// An upper bound for the monotonic clock, which does not advance during suspend.
 fn uptime_usec() -> u64 {
     let text = fs::read_to_string("/proc/uptime").unwrap();
     let seconds: f64 = text.split(' ').next().unwrap().parse().unwrap();
@@ -164,7 +164,7 @@ fn uptime_usec() -> u64 {
 }
 
 #[test]
-fn the_status_line_follows_the_revisions() {
+fn status_line_shows_new_revisions() {
     let mut server = Server::start();
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
     let said = server.wait_for("default at 2");

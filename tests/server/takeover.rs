@@ -1,4 +1,4 @@
-//! `ecconfigd takeover`: data, accounts and rights. tests/system has the programs and the real Apache.
+//! `ecconfigd takeover`: data, accounts and permissions. tests/system covers the programs and the real Apache.
 
 use std::fs;
 use std::path::Path;
@@ -27,10 +27,12 @@ fn takeover(root: &Path, options: &[&str]) -> Output {
 
 #[test]
 #[ignore = "needs Subversion"]
-fn old_passwords_work_and_everybody_may_change_what_svn_access_allowed() {
+fn takeover_preserves_passwords_and_svn_access_permissions() {
     let prepare = |root: &Path| {
         old_site(root);
-        assert!(succeeds(takeover(root, &[])).contains("The key is kept. The certificate is new"));
+        assert!(
+            succeeds(takeover(root, &[])).contains("Kept the key and created a new certificate")
+        );
     };
     let mut server =
         Server::with(Options { prepare: Some(prepare), checks: true, ..Options::default() });
@@ -59,7 +61,8 @@ fn old_passwords_work_and_everybody_may_change_what_svn_access_allowed() {
     }
     server.stop();
     assert!(
-        fails(takeover(&server.root, &["--undo"])).contains("commits since the takeover, in west,")
+        fails(takeover(&server.root, &["--undo"]))
+            .contains("commits made since the takeover in west\n")
     );
     succeeds(takeover(&server.root, &["--finish"]));
     assert!(fails(takeover(&server.root, &["--undo"])).contains("finished"));
@@ -67,7 +70,7 @@ fn old_passwords_work_and_everybody_may_change_what_svn_access_allowed() {
 
 #[test]
 #[ignore = "needs Subversion"]
-fn a_plan_a_failure_and_an_undo_leave_the_original_as_it_was() {
+fn plan_failure_and_undo_leave_the_original_unchanged() {
     let root = tempfile::tempdir().unwrap();
     let (svn, root) = (old_site(root.path()), root.path());
     let sums = || {
@@ -82,16 +85,16 @@ fn a_plan_a_failure_and_an_undo_leave_the_original_as_it_was() {
         "west: 1 revisions",
         "viewer: reader",
         "Administrators after the takeover: admin, lists (svn-access",
-        "line 1: users of LDAP",
-        "the account gone",
-        "MiB are free",
+        "line 1: LDAP users",
+        "account gone, which has no access",
+        "MiB free",
     ] {
         assert!(plan.contains(told), "{plan}");
     }
     svn.run_in(root, "mv var/ecconfigd/repo/west/db/revs/0/1 .");
-    assert!(fails(takeover(root, &[])).contains("has not been touched"));
+    assert!(fails(takeover(root, &[])).contains("the original was not modified"));
     svn.run_in(root, "mv 1 var/ecconfigd/repo/west/db/revs/0/");
-    // The later ones are as a takeover leaves it that is killed between two renames.
+    // The later cases simulate a takeover that is killed between two renames.
     for killed in [
         ":",
         "rm -r accounts tmp apache",
@@ -107,21 +110,21 @@ fn a_plan_a_failure_and_an_undo_leave_the_original_as_it_was() {
 
 #[test]
 #[ignore = "needs Subversion"]
-fn nobody_gets_in_whom_apache_refused_and_files_that_it_names_must_be_there() {
+fn takeover_grants_no_access_that_apache_denied_and_requires_configured_files() {
     let root = tempfile::tempdir().unwrap();
     let (svn, root) = (old_site(root.path()), root.path());
     svn.run_in(root, "echo 'AuthName old' >opt/msys/ecelerity/etc/ecconfigd.conf; cd var/ecconfigd/repo; svnadmin create empty
         sed -i s/lists:old/lists:other/ svn-auth.htdigest; printf '[/boot]\n~@undefined = rw\n' >>svn-access");
     let plan = succeeds(takeover(root, &["--plan"]));
     assert_eq!(plan.matches(": administrator").count(), 1, "{plan}");
-    assert!(plan.contains("empty: it has no revision"), "{plan}");
+    assert!(plan.contains("empty: no revisions"), "{plan}");
     svn.run_in(root, "echo 'AuthzSVNAccessFile /nowhere' >>opt/msys/ecelerity/etc/ecconfigd.conf");
     assert!(fails(takeover(root, &["--plan"])).contains("/nowhere"));
 }
 
 #[test]
 #[ignore = "needs Subversion"]
-fn an_undo_needs_the_old_repositories_and_with_force_not_the_new_ones() {
+fn undo_requires_the_old_repositories_but_with_force_not_the_new_ones() {
     let root = tempfile::tempdir().unwrap();
     let (svn, root) = (old_site(root.path()), root.path());
     succeeds(takeover(root, &[]));
@@ -135,16 +138,16 @@ fn an_undo_needs_the_old_repositories_and_with_force_not_the_new_ones() {
 
 #[test]
 #[ignore = "needs Subversion"]
-fn a_subcluster_that_is_made_during_a_takeover_is_not_left_behind() {
+fn subcluster_created_during_a_takeover_is_not_lost() {
     let root = tempfile::tempdir().unwrap();
     let (svn, root) = (old_site(root.path()), root.path());
-    // The file of authors is read after the plan was made.
+    // The authors file is read after the plan has been computed.
     let told = svn.run_in(
         root,
         "mkfifo authors; cp -r $REPO var/ecconfigd/repo/late >authors &
         ! $ECCONFIGD --root . takeover --authors authors 2>&1",
     );
-    assert!(told.contains("have changed meanwhile"), "{told}");
+    assert!(told.contains("changed during the takeover"), "{told}");
     assert!(succeeds(takeover(root, &[])).contains("late: revisions 1 to 1"));
 }
 
@@ -156,7 +159,10 @@ fn repositories_of_another_layout_are_skipped_or_imported_from_their_live_direct
     svn.run_in(root, r"cd var/ecconfigd/repo; printf '[global:/lists]\nlists = rw\n' >>svn-access
         for name in global scripts; do svnadmin create $name; svnmucc -m Add put <(echo) file://$PWD/$name/a.conf; done");
     assert!(fails(takeover(root, &["--skip", "script"])).contains("unknown repository \"script\""));
-    assert!(fails(takeover(root, &["--admin", "ecuser"])).contains("cannot name ecuser"));
+    assert!(
+        fails(takeover(root, &["--admin", "ecuser"]))
+            .contains("cannot make ecuser an administrator")
+    );
     let printed = succeeds(takeover(
         root,
         &["--skip", "scripts", "--live-dir", "global=/", "--admin", "admin,lists,viewer"],
@@ -175,7 +181,7 @@ fn repositories_of_another_layout_are_skipped_or_imported_from_their_live_direct
 
 #[test]
 #[ignore = "needs Subversion"]
-fn a_plan_reports_everything_that_would_stop_the_takeover() {
+fn plan_reports_everything_that_would_stop_the_takeover() {
     let root = tempfile::tempdir().unwrap();
     let (svn, root) = (old_site(root.path()), root.path());
     svn.run_in(root, "echo 'EXTRA_ARGS=--log-level=loud' >opt/msys/ecelerity/etc/environment
@@ -187,10 +193,10 @@ fn a_plan_reports_everything_that_would_stop_the_takeover() {
     let errors =
         fails(takeover(root, &["--plan", "--authors", root.join("authors").to_str().unwrap()]));
     for error in [
-        "repo.original is in the way",
-        "apache.original is in the way",
+        "repo.original already exists",
+        "apache.original already exists",
         "ecconfigd-takeover: No such file",
-        "line 1 of the file of authors",
+        "authors file, line 1",
         "would not start with EXTRA_ARGS",
         "\"boot/.git\" in the newest revision",
         "scripts: the newest revision has no directory boot",

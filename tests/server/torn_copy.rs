@@ -1,6 +1,5 @@
-//! A copy of the files that was made while pushes came in has references that are newer than its
-//! packs. A server that is started upon it begins with the newest revision that is whole, and says
-//! what it lacks.
+//! A copy taken during pushes can have references that are newer than its packs. A server started on such a copy falls
+//! back to the latest complete revision, and logs what is missing.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +8,7 @@ use std::process::Command;
 use crate::fixture::{Clone, Options, Server, succeeds, text};
 
 #[test]
-fn a_copy_whose_newest_references_lead_nowhere_starts_with_the_newest_whole_revision() {
+fn dangling_references_fall_back_to_the_latest_complete_revision() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let whole = clone.push_file("default/a.conf", "whole\n");
@@ -41,9 +40,9 @@ fn a_copy_whose_newest_references_lead_nowhere_starts_with_the_newest_whole_revi
     );
 }
 
-/// The list of the revisions is a file of its own, which may have been copied without the logs.
+/// The revision list is a separate file, which may have been copied without the reflogs.
 #[test]
-fn the_newest_whole_revision_is_found_without_the_logs_of_the_references() {
+fn latest_complete_revision_is_found_without_reflogs() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let whole = clone.push_file("default/a.conf", "whole\n");
@@ -54,9 +53,9 @@ fn the_newest_whole_revision_is_found_without_the_logs_of_the_references() {
     assert_eq!(server.git().clone_of("default").rev("HEAD"), whole);
 }
 
-/// No reference is set back while a pack is damaged or cannot be read, as the pack may be repaired.
+/// The pack may still be repaired, so no reference is reset.
 #[test]
-fn nothing_is_set_back_while_a_pack_is_damaged() {
+fn references_are_not_reset_while_a_pack_is_corrupt() {
     let mut server = Server::start();
     let clone = server.git().clone_of("default");
     server.stop();
@@ -79,8 +78,8 @@ fn put_back_torn(server: Server, first: &str, clone: &Clone) -> (Server, Vec<Str
     put_back_torn_without(server, first, clone, &[])
 }
 
-/// Starts upon a copy in which `first` was copied before three pushes, and the rest after them.
-/// Returns the commits that it lacks.
+/// Starts the server on a copy in which `first` was copied before three pushes, and everything else after them. Returns
+/// the missing commits.
 fn put_back_torn_without(
     mut server: Server,
     first: &str,
@@ -107,7 +106,7 @@ fn put_back_torn_without(
     (server.start_again(Options::default()), lost)
 }
 
-/// rsync ends with code 1 if a file has changed meanwhile.
+/// tar exits with status 1 if a file changes while it is read.
 fn tar(root: &Path, arguments: &[&str]) {
     let output = Command::new("tar").args(arguments).current_dir(root).output().unwrap();
     assert!(matches!(output.status.code(), Some(0 | 1)), "{}", text(&output));

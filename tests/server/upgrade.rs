@@ -1,4 +1,4 @@
-//! Servers and backups of version 4.2 are upgraded, and lose nothing. `kept/README.md` describes the archives.
+//! Servers and backups from version 4.2 upgrade without data loss. `kept/README.md` describes the archives.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -17,7 +17,7 @@ fn archive(name: &str) -> PathBuf {
     Path::new(SOURCES).join(format!("tests/server/kept/4.2/{name}.tar.gz"))
 }
 
-/// Names the server, and notes the passwords for the fixture.
+/// Sets the server's name, and writes the passwords for the fixture.
 fn set_up(root: &Path, name: &str) {
     let etc = root.join("opt/msys/ecelerity/etc");
     fs::create_dir_all(&etc).unwrap();
@@ -34,7 +34,7 @@ fn unpack(root: &Path, name: &str, host: &str) {
     tar.args(["--extract", "--gzip", "--no-same-owner", "--file"]).arg(archive(name));
     succeeds(tar.arg("--directory").arg(&state).output().unwrap());
     set_up(root, host);
-    // A log notes its inode, by which the server would take this one for a copy. An upgrade is in place.
+    // The log records its inode, which would reveal this one as a copy. A real upgrade happens in place.
     let log = Database::open(state.join("cluster/log")).unwrap();
     let write = log.begin_write().unwrap();
     let facts = TableDefinition::<&str, &[u8]>::new("facts");
@@ -50,14 +50,14 @@ fn run(root: &Path, arguments: &[&str]) -> std::process::Output {
     ecconfigd().arg("--root").arg(root).args(arguments).output().unwrap()
 }
 
-/// Whether the package scripts take the server for a member of an old cluster.
+/// Whether the package scripts consider the server a member of an old cluster.
 fn is_old_member(root: &Path) -> bool {
     let script = format!(". {SOURCES}/packaging/lib/old-cluster; is_old_member");
     let mut shell = Command::new("sh");
     shell.args(["-c", &script]).env("state", root.join("var/ecconfigd")).status().unwrap().success()
 }
 
-/// What every archive has, with this content of `a.conf` and so many nodes, all of which are held.
+/// Checks the data common to all archives, given the content of `a.conf` and the number of nodes, all of them held.
 #[track_caller]
 fn assert_content(server: &Server, content: &str, nodes: usize) {
     let read = |path: &str| server.curl_as("auditor", path).send();
@@ -75,21 +75,22 @@ fn assert_content(server: &Server, content: &str, nodes: usize) {
     let rollouts = &overrides("default")["rollouts"];
     assert!(rollouts["held"].as_object().unwrap().keys().eq(&names), "{rollouts}");
     assert_eq!(rollouts["held"]["mta1"]["revision"], 2);
-    // It is null if the server has forgotten the rollouts.
+    // This would be null if the server had lost the rollouts.
     assert!(rollouts["stable"]["revision"].as_u64() >= Some(2), "{rollouts}");
     for number in 2..=nodes {
         assert_eq!(server.revision(&format!("east{number}")), 1);
     }
 }
 
-/// The first and the last audit record of the archive are there, once each, and before a new one.
+/// Checks that the archive's first and last audit records are present once each, and precede a new one.
 #[track_caller]
 fn assert_audit(server: &Server, last: &str) {
     assert_eq!(server.curl("/subclusters/north").method("PUT").status, 201);
     let audit = succeeds(server.ecconfigd(&["audit", "--count", "100"], ""));
     let wanted = ["subcluster global", "account auditor", "node mta1", last, "subcluster north"];
-    let places = wanted.map(|what| audit.find(what).unwrap_or_else(|| panic!("{what}: {audit}")));
-    assert!(places.is_sorted() && audit.matches(last).count() == 1, "{audit}");
+    let positions =
+        wanted.map(|what| audit.find(what).unwrap_or_else(|| panic!("{what}: {audit}")));
+    assert!(positions.is_sorted() && audit.matches(last).count() == 1, "{audit}");
 }
 
 #[track_caller]
@@ -107,7 +108,7 @@ fn assert_upgraded(mut server: Server, content: &str, nodes: usize, last_record:
 }
 
 #[test]
-fn a_standalone_server_is_upgraded_in_place() {
+fn standalone_server_is_upgraded_in_place() {
     let server = start(|root| {
         unpack(root, "stopped", "m0");
         assert!(!is_old_member(root));
@@ -116,13 +117,13 @@ fn a_standalone_server_is_upgraded_in_place() {
 }
 
 #[test]
-fn what_a_killed_server_had_only_in_its_log_is_applied() {
+fn unapplied_log_entries_of_a_killed_server_survive_the_upgrade() {
     let server = start(|root| unpack(root, "killed", "m0"));
     assert_upgraded(server, "# acknowledged 2\n", 2, "subcluster east2");
 }
 
 #[test]
-fn a_backup_is_restored() {
+fn old_backup_is_restored() {
     let server = start(|root| {
         let backup = root.with_file_name("backup.tar");
         let unzipped = Command::new("gzip").arg("-dc").arg(archive("backup")).output().unwrap();
@@ -136,7 +137,7 @@ fn a_backup_is_restored() {
 
 #[track_caller]
 fn assert_refuses_to_start(root: &Path) {
-    // The second time shows that the first has not marked the log as upgraded.
+    // The second attempt shows that the first did not mark the log as upgraded.
     for _ in 0..2 {
         assert!(is_old_member(root));
         let refused = run(root, &["--listen", "127.0.0.1:0"]);
@@ -165,7 +166,7 @@ fn one_member_of_a_cluster_recovers_and_the_other_joins_again() {
         unpack(root, "member-m0", "m0");
         assert_refuses_to_start(root);
         let recovered = succeeds(run(root, &["recover", "--force-new-cluster"]));
-        assert!(recovered.contains("Everything that this server's log had"), "{recovered}");
+        assert!(recovered.contains("All entries in this server's log are applied"), "{recovered}");
         for path in ["cluster", "cluster/log", "cluster/journal-1"] {
             let mode = fs::metadata(root.join("var/ecconfigd").join(path)).unwrap().mode();
             assert_eq!(mode & 0o007, 0, "other users can read {path}");
@@ -173,7 +174,7 @@ fn one_member_of_a_cluster_recovers_and_the_other_joins_again() {
     });
     assert_content(&first, "# acknowledged 3\n", 3);
 
-    // This start only finds a free port.
+    // This start only reserves a free port.
     let mut second = Server::start();
     second.stop();
     fs::remove_dir_all(second.state("")).unwrap();
@@ -188,7 +189,9 @@ fn one_member_of_a_cluster_recovers_and_the_other_joins_again() {
     succeeds(join.args(["join", "--fingerprint", &fingerprint, &m0.to_string()]).output().unwrap());
     let arguments = vec!["--listen".into(), m1.to_string()];
     let second = second.start_again(Options { arguments, ..Options::default() });
-    eventually("it has joined", || second.curl("/members?consistent").send().status == 200);
+    eventually("the second server has joined", || {
+        second.curl("/members?consistent").send().status == 200
+    });
     assert_content(&second, "# acknowledged 3\n", 3);
     assert_audit(&second, "subcluster east3");
     assert!(!is_old_member(&first.root) && !is_old_member(&second.root));
