@@ -50,8 +50,8 @@ fn password_is_the_first_line_of_stdin() {
         ("first\nsecond\n", "first"),
         ("paß:wörd\n", "paß:wörd"),
     ] {
-        let said = succeeds(passwd(&server, &["jane"], input));
-        assert_eq!(said, "Set the password of account jane.\n");
+        let printed = succeeds(passwd(&server, &["jane"], input));
+        assert_eq!(printed, "Set the password of account jane.\n");
         assert_eq!(login(&server, "jane", password).status, 200, "{input:?}");
     }
 }
@@ -76,19 +76,19 @@ fn terminal_prompts_twice_without_echo() {
 fn mistyped_name_does_not_create_an_account() {
     let server = Server::start_with_real_accounts();
     let password = "four words of mine\n";
-    let refused = server.ecconfigd(&["passwd", "admni"], password);
-    assert_eq!(refused.status.code(), Some(64));
-    let said = fails(refused);
-    assert!(said.contains("account \"admni\" does not exist"), "{said}");
-    assert!(said.contains("`ecconfigd users add admni`"), "{said}");
+    let rejected = server.ecconfigd(&["passwd", "admni"], password);
+    assert_eq!(rejected.status.code(), Some(64));
+    let printed = fails(rejected);
+    assert!(printed.contains("account \"admni\" does not exist"), "{printed}");
+    assert!(printed.contains("`ecconfigd users add admni`"), "{printed}");
 
     let command = format!("{BINARY} passwd jane --root {}", server.root.display());
-    for (answer, code) in [("n", 64), ("y", 0)] {
-        let mut answers = vec![("Create it? [y/N]", answer)];
+    for (response, code) in [("n", 64), ("y", 0)] {
+        let mut responses = vec![("Create it? [y/N]", response)];
         if code == 0 {
-            answers.extend([("jane: ", password.trim()), ("new password: ", password.trim())]);
+            responses.extend([("jane: ", password.trim()), ("new password: ", password.trim())]);
         }
-        let (status, shown) = answers_of(&command, &answers);
+        let (status, shown) = respond_with_echo(&command, &responses);
         assert_eq!(status.code(), Some(code), "{shown}");
         assert_eq!(succeeds(server.ecconfigd(&["users"], "")).contains("jane"), code == 0);
     }
@@ -102,8 +102,8 @@ fn users_add_and_remove_manage_accounts() {
     assert!(added.starts_with("Created account jane with the role reader.\n"), "{added}");
     assert!(added.contains("`ecconfigd users set-role jane administrator`"), "{added}");
     assert_eq!(login(&server, "jane", "four words of mine").status, 200);
-    let said = fails(server.ecconfigd(&["users", "add", "jane"], "four other words of mine\n"));
-    assert!(said.contains("account \"jane\" already exists"), "{said}");
+    let printed = fails(server.ecconfigd(&["users", "add", "jane"], "four other words of mine\n"));
+    assert!(printed.contains("account \"jane\" already exists"), "{printed}");
     assert_eq!(login(&server, "jane", "four words of mine").status, 200);
     succeeds(server.ecconfigd(&["users", "remove", "jane"], ""));
     assert!(!succeeds(server.ecconfigd(&["users"], "")).contains("jane"));
@@ -112,10 +112,10 @@ fn users_add_and_remove_manage_accounts() {
 #[test]
 fn weak_password_requires_force() {
     let server = Server::start_with_real_accounts();
-    let refused = server.ecconfigd(&["passwd", "admin"], "password1\n");
-    assert_eq!(refused.status.code(), Some(64));
-    let said = fails(refused);
-    assert!(said.contains("easy to guess (") && said.contains("--force"), "{said}");
+    let rejected = server.ecconfigd(&["passwd", "admin"], "password1\n");
+    assert_eq!(rejected.status.code(), Some(64));
+    let printed = fails(rejected);
+    assert!(printed.contains("easy to guess (") && printed.contains("--force"), "{printed}");
     assert_eq!(login(&server, "admin", &server.password("admin")).status, 200);
     succeeds(server.ecconfigd(&["passwd", "--force", "admin"], "password1\n"));
     assert_eq!(login(&server, "admin", "password1").status, 200);
@@ -152,7 +152,7 @@ fn invalid_names_and_passwords_are_rejected_without_changes() {
     let server = Server::start_with_real_accounts();
     let before = fs::read(server.state("accounts")).unwrap();
     let (long_name, long_password) = ("n".repeat(65), "p".repeat(1025));
-    for (name, password, why) in [
+    for (name, password, reason) in [
         ("", "secret", "invalid account name"),
         ("two words", "secret", "invalid account name"),
         ("a:b", "secret", "invalid account name"),
@@ -165,9 +165,9 @@ fn invalid_names_and_passwords_are_rejected_without_changes() {
     ] {
         let output = passwd(&server, &["--", name], password);
         assert_eq!(output.status.code(), Some(64), "{}", text(&output));
-        let said = fails(output);
-        let lines = said.lines().filter(|line| !line.starts_with("hint: "));
-        assert!(said.contains(why) && lines.count() == 1, "{name:?}: {said}");
+        let printed = fails(output);
+        let lines = printed.lines().filter(|line| !line.starts_with("hint: "));
+        assert!(printed.contains(reason) && lines.count() == 1, "{name:?}: {printed}");
     }
     assert_eq!(fs::read(server.state("accounts")).unwrap(), before);
 }
@@ -240,9 +240,9 @@ fn request_in_flight_fails_when_its_account_is_deleted() {
 #[test]
 fn last_administrator_cannot_be_deleted() {
     let server = Server::start_with_real_accounts();
-    let refused = server.ecconfigd(&["users", "--delete", "admin"], "");
-    assert_eq!(refused.status.code(), Some(64));
-    assert!(text(&refused).contains("account \"admin\" is the only administrator"));
+    let rejected = server.ecconfigd(&["users", "--delete", "admin"], "");
+    assert_eq!(rejected.status.code(), Some(64));
+    assert!(text(&rejected).contains("account \"admin\" is the only administrator"));
     succeeds(passwd(&server, &["zoe", "--role", "administrator"], "secret"));
     succeeds(server.ecconfigd(&["users", "--delete", "admin"], ""));
 }
@@ -253,8 +253,8 @@ fn account_listed_in_htdigest_cannot_be_deleted() {
     succeeds(passwd(&server, &["jane"], "secret"));
     let old = server.root.join("var/ecconfigd/repo/svn-auth.htdigest");
     fs::write(&old, format!("jane:ecconfigd repo:{}\n", "0".repeat(32))).unwrap();
-    let refused = server.ecconfigd(&["users", "--delete", "jane"], "");
-    assert!(text(&refused).contains("remove its line from that file first"), "{refused:?}");
+    let rejected = server.ecconfigd(&["users", "--delete", "jane"], "");
+    assert!(text(&rejected).contains("remove its line from that file first"), "{rejected:?}");
     fs::remove_file(&old).unwrap();
     succeeds(server.ecconfigd(&["users", "--delete", "jane"], ""));
 }
@@ -310,8 +310,8 @@ fn reader_can_read_everything_but_not_write() {
         let clone = git.clone_of(subcluster);
         clone.commit("Not allowed");
         for branch in ["boot", "running", "topic"] {
-            let said = fails(clone.git(&["push", "origin", &format!("HEAD:{branch}")]));
-            assert!(said.contains("403"), "{said}");
+            let printed = fails(clone.git(&["push", "origin", &format!("HEAD:{branch}")]));
+            assert!(printed.contains("403"), "{printed}");
         }
     }
     let reply = server
@@ -333,8 +333,11 @@ fn service_can_read_everything_but_write_only_running() {
         clone.commit("Running configuration");
         succeeds(clone.git(&["push", "origin", "HEAD:running"]));
         for target in ["boot", "topic", "refs/tags/v1"] {
-            let said = fails(clone.git(&["push", "origin", &format!("HEAD:{target}")]));
-            assert!(said.contains("this account can only push to the running branch"), "{said}");
+            let printed = fails(clone.git(&["push", "origin", &format!("HEAD:{target}")]));
+            assert!(
+                printed.contains("this account can only push to the running branch"),
+                "{printed}"
+            );
         }
         fails(clone.git(&["push", "origin", ":running"]));
         assert_eq!(server.git().clone_of(subcluster).rev("HEAD"), boot);
@@ -348,12 +351,12 @@ fn verified_password_is_not_hashed_again() {
     assert_eq!(server.curl("/config/").send().status, 200);
     let path = format!("/config/?[1-{REQUESTS}]");
     let curl = server.curl(&path).args(["--no-include", "--write-out", "%{http_code}\n"]);
-    let begun = Instant::now();
+    let start = Instant::now();
     let output = curl.args(["--output", "/dev/null"]).command().output().unwrap();
-    let all = begun.elapsed();
+    let all = start.elapsed();
     let text = succeeds(output);
     assert_eq!(text.lines().filter(|line| *line == "200").count(), REQUESTS as usize);
-    let one_hash = time_of_a_hash();
+    let one_hash = hash_duration();
     assert!(all < one_hash * REQUESTS / 2, "{all:?} for {REQUESTS}, one hash takes {one_hash:?}");
 }
 
@@ -374,8 +377,8 @@ fn malformed_line_is_logged_and_previous_accounts_stay_in_use() {
     fs::write(server.state("accounts"), format!("{good}jane:king:x\n")).unwrap();
     server.wait_for_log("accounts line 4: expected NAME:ROLE:HASH");
     assert_eq!(server.curl("/config/").send().status, 200);
-    let said = fails(passwd(&server, &["jane"], "secret"));
-    assert!(said.contains("line 4"), "{said}");
+    let printed = fails(passwd(&server, &["jane"], "secret"));
+    assert!(printed.contains("line 4"), "{printed}");
 
     fs::write(server.state("accounts"), good).unwrap();
     succeeds(passwd(&server, &["jane"], "secret"));
@@ -384,16 +387,16 @@ fn malformed_line_is_logged_and_previous_accounts_stay_in_use() {
 
 #[test]
 fn concurrent_changes_are_not_lost() {
-    const PEOPLE: usize = 12;
+    const ACCOUNTS: usize = 12;
     let server = Server::start_with_real_accounts();
     std::thread::scope(|scope| {
-        for number in 0..PEOPLE {
+        for number in 0..ACCOUNTS {
             let server = &server;
             scope.spawn(move || succeeds(passwd(server, &[&format!("jane{number}")], "secret")));
         }
     });
     let listed = succeeds(server.ecconfigd(&["users"], ""));
-    assert_eq!(listed.lines().filter(|line| line.starts_with("jane")).count(), PEOPLE);
+    assert_eq!(listed.lines().filter(|line| line.starts_with("jane")).count(), ACCOUNTS);
     assert_eq!(login(&server, "jane7", "secret").status, 200);
 }
 
@@ -416,38 +419,38 @@ fn passwd(server: &Server, arguments: &[&str], input: &str) -> Output {
 }
 
 /// Responds to prompts, with echo enabled.
-fn answers_of(command: &str, answers: &[(&str, &str)]) -> (ExitStatus, String) {
+fn respond_with_echo(command: &str, responses: &[(&str, &str)]) -> (ExitStatus, String) {
     let mut child =
         on_terminal(command).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let (mut keyboard, mut screen) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
     let (mut shown, mut buffer) = (String::new(), [0; 1 << 10]);
-    for (question, answer) in answers {
-        while !shown.trim_end().ends_with(question.trim_end()) {
+    for (prompt, response) in responses {
+        while !shown.trim_end().ends_with(prompt.trim_end()) {
             let length = screen.read(&mut buffer).unwrap();
             assert_ne!(length, 0, "{shown}");
             shown.push_str(&String::from_utf8_lossy(&buffer[..length]));
         }
-        writeln!(keyboard, "{answer}").unwrap();
+        writeln!(keyboard, "{response}").unwrap();
     }
     screen.read_to_string(&mut shown).unwrap();
     (child.wait().unwrap(), shown)
 }
 
 /// Responds to both password prompts, and returns the terminal's output.
-fn passwd_on_terminal(server: &Server, answers: [&str; 2]) -> (ExitStatus, String) {
+fn passwd_on_terminal(server: &Server, responses: [&str; 2]) -> (ExitStatus, String) {
     let command = format!("{BINARY} passwd --create --force jane --root {}", server.root.display());
-    let questions = ["New password for jane: ", "Retype new password: "];
-    respond_to_prompts(&command, &[(questions[0], answers[0]), (questions[1], answers[1])])
+    let prompts = ["New password for jane: ", "Retype new password: "];
+    respond_to_prompts(&command, &[(prompts[0], responses[0]), (prompts[1], responses[1])])
 }
 
 fn login(server: &Server, name: &str, password: &str) -> Reply {
     server.curl_anonymous("/config/").args(["--user", &format!("{name}:{password}")]).send()
 }
 
-fn time_of_a_hash() -> std::time::Duration {
-    let begun = Instant::now();
+fn hash_duration() -> std::time::Duration {
+    let start = Instant::now();
     Argon2::default().hash_password(b"secret").unwrap();
-    begun.elapsed()
+    start.elapsed()
 }
 
 /// A request's body may arrive long after its headers.

@@ -26,7 +26,7 @@ fn help_names_every_option_and_command() {
 
 #[test]
 fn usage_error_names_the_invalid_argument() {
-    for (words, wrong) in [
+    for (words, culprit) in [
         ("--log-level 8", "'8'"),
         ("--log-level=-1", "'-1'"),
         ("--log-level warning", "'warning'"),
@@ -39,8 +39,8 @@ fn usage_error_names_the_invalid_argument() {
         ("users --role reader", "'--role'"),
         ("--root=", "--root"),
     ] {
-        let said = fails_with(EX_USAGE, ecconfigd().args(words.split(' ')));
-        assert!(said.starts_with("error: ") && said.contains(wrong), "{words}: {said}");
+        let printed = fails_with(EX_USAGE, ecconfigd().args(words.split(' ')));
+        assert!(printed.starts_with("error: ") && printed.contains(culprit), "{words}: {printed}");
     }
 }
 
@@ -100,9 +100,9 @@ fn old_and_new_option_names_work_in_extra_args_and_in_the_environment_file() {
 
 #[test]
 fn invalid_extra_args_are_an_error() {
-    for (extra, wrong) in [("--root '/two words", "quote"), ("--nonsense", "--nonsense")] {
-        let said = fails_with(EX_USAGE, ecconfigd().arg("users").env("EXTRA_ARGS", extra));
-        assert!(said.contains(wrong), "{said}");
+    for (extra, culprit) in [("--root '/two words", "quote"), ("--nonsense", "--nonsense")] {
+        let printed = fails_with(EX_USAGE, ecconfigd().arg("users").env("EXTRA_ARGS", extra));
+        assert!(printed.contains(culprit), "{printed}");
     }
 }
 
@@ -112,8 +112,8 @@ fn server_reads_the_environment_file_unless_the_variable_is_set() {
         let dir = installation_with(file);
         let mut command = serve(dir.path(), "203.0.113.1:1");
         command.envs(caller.map(|extra| ("EXTRA_ARGS", extra)));
-        let said = String::from_utf8(command.output().unwrap().stderr).unwrap();
-        said.lines().filter(|line| line.contains(" INFO ")).count()
+        let printed = String::from_utf8(command.output().unwrap().stderr).unwrap();
+        printed.lines().filter(|line| line.contains(" INFO ")).count()
     };
     let file = "ulimit -c 0\nexport EXTRA_ARGS=\"--log-level '5'\" TRY=3\n";
     assert_ne!(level(file, None), 0);
@@ -130,17 +130,17 @@ fn subcommands_ignore_the_environment_file() {
 
 #[test]
 fn invalid_arguments_in_the_environment_file_are_reported_with_its_path() {
-    for (extra, wrong) in [
+    for (extra, culprit) in [
         ("ECCONFIGD_ARGS=--nonsense", "'--nonsense'"),
         ("EXTRA_ARGS=\"--listen 'x\"", "quote"),
         ("EXTRA_ARGS=\"--root /elsewhere\"", "--root"),
     ] {
         let dir = installation_with(&format!("export {extra}\n"));
-        let said = fails_with(EX_USAGE, &mut serve(dir.path(), "127.0.0.1:0"));
+        let printed = fails_with(EX_USAGE, &mut serve(dir.path(), "127.0.0.1:0"));
         let file = environment(dir.path());
         let variable = extra.split('=').next().unwrap();
-        let told = format!("error: {variable} in {}: ", file.display());
-        assert!(said.starts_with(&told) && said.contains(wrong), "{said}");
+        let expected = format!("error: {variable} in {}: ", file.display());
+        assert!(printed.starts_with(&expected) && printed.contains(culprit), "{printed}");
     }
 }
 
@@ -180,14 +180,14 @@ fn closed_output_pipe_is_not_an_error() {
 fn unusable_environment_file_causes_a_warning() {
     let unexpanded: fn(&Path) = |root| write_environment(root, "export EXTRA_ARGS=\"$LEVEL\"\n");
     let unreadable: fn(&Path) = |root| fs::create_dir_all(environment(root)).unwrap();
-    for (prepare, wrong) in
+    for (prepare, culprit) in
         [(unexpanded, "line 1: only a shell expands"), (unreadable, "Is a directory")]
     {
         let server =
             Server::with(Options { prepare: Some(prepare), level: Some(4), ..Options::default() });
         let (log, file) = (server.log(), environment(&server.root));
         assert!(log.contains(" WARN ") && log.lines().count() == 1, "{log}");
-        assert!(log.contains(wrong) && log.contains(file.to_str().unwrap()), "{log}");
+        assert!(log.contains(culprit) && log.contains(file.to_str().unwrap()), "{log}");
     }
 }
 
@@ -218,17 +218,17 @@ fn relative_root_is_resolved_against_the_working_directory() {
 fn port_in_use_error_explains_how_to_find_the_owner() {
     let (dir, other) = (tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let address = other.local_addr().unwrap().to_string();
-    let said = fails_with(EX_UNAVAILABLE, &mut serve(dir.path(), &address));
-    assert!(said.contains(&format!("cannot listen on {address}")), "{said}");
-    assert!(said.contains("ss -ltnp") && said.contains("--listen"), "{said}");
+    let printed = fails_with(EX_UNAVAILABLE, &mut serve(dir.path(), &address));
+    assert!(printed.contains(&format!("cannot listen on {address}")), "{printed}");
+    assert!(printed.contains("ss -ltnp") && printed.contains("--listen"), "{printed}");
 }
 
 #[test]
 fn foreign_listen_address_error_asks_for_a_local_one() {
     let dir = tempdir().unwrap();
-    let said = fails_with(EX_UNAVAILABLE, &mut serve(dir.path(), "203.0.113.1:2027"));
-    assert!(said.contains("cannot listen on 203.0.113.1:2027"), "{said}");
-    assert!(said.contains("one of this host's own addresses"), "{said}");
+    let printed = fails_with(EX_UNAVAILABLE, &mut serve(dir.path(), "203.0.113.1:2027"));
+    assert!(printed.contains("cannot listen on 203.0.113.1:2027"), "{printed}");
+    assert!(printed.contains("one of this host's own addresses"), "{printed}");
 }
 
 #[test]
@@ -237,8 +237,8 @@ fn unreadable_key_is_reported_with_its_path() {
     let key = dir.path().join("var/ecconfigd/apache/server.key");
     fs::create_dir_all(&key).unwrap();
     fs::write(key.with_extension("crt"), certificate()).unwrap();
-    let said = fails_with(EX_CONFIG, &mut serve(dir.path(), "127.0.0.1:0"));
-    assert!(said.contains(&format!("cannot read {}", key.display())), "{said}");
+    let printed = fails_with(EX_CONFIG, &mut serve(dir.path(), "127.0.0.1:0"));
+    assert!(printed.contains(&format!("cannot read {}", key.display())), "{printed}");
 }
 
 #[test]
@@ -247,9 +247,9 @@ fn malformed_accounts_line_is_reported_with_its_number() {
     let accounts = dir.path().join("var/ecconfigd/accounts");
     fs::create_dir_all(accounts.parent().unwrap()).unwrap();
     fs::write(&accounts, "# Fine\n\nadmin:king:$argon2id$\n").unwrap();
-    let said = fails_with(EX_CONFIG, &mut serve(dir.path(), "127.0.0.1:0"));
-    assert!(said.contains(&format!("{} line 3", accounts.display())), "{said}");
-    assert!(said.contains("NAME:ROLE:HASH"), "{said}");
+    let printed = fails_with(EX_CONFIG, &mut serve(dir.path(), "127.0.0.1:0"));
+    assert!(printed.contains(&format!("{} line 3", accounts.display())), "{printed}");
+    assert!(printed.contains("NAME:ROLE:HASH"), "{printed}");
 }
 
 #[test]
@@ -257,14 +257,14 @@ fn uncreatable_root_is_reported_with_a_hint() {
     let dir = tempdir().unwrap();
     let file = dir.path().join("file");
     fs::write(&file, "").unwrap();
-    let said = fails_with(EX_CANTCREAT, &mut serve(&file.join("root"), "127.0.0.1:0"));
-    assert!(said.contains("cannot create directory") && said.contains("--root"), "{said}");
-    assert!(said.contains(file.to_str().unwrap()), "{said}");
+    let printed = fails_with(EX_CANTCREAT, &mut serve(&file.join("root"), "127.0.0.1:0"));
+    assert!(printed.contains("cannot create directory") && printed.contains("--root"), "{printed}");
+    assert!(printed.contains(file.to_str().unwrap()), "{printed}");
 }
 
 #[test]
 fn read_errors_exit_with_ex_config_and_write_errors_with_ex_cantcreat() {
-    for (code, in_the_way, told) in [
+    for (code, obstacle, expected) in [
         (EX_CONFIG, "accounts/x", "cannot read {}/accounts: Is a directory"),
         (EX_CONFIG, "apache/server.key/x", "cannot read {}/apache/server.key"),
         (EX_CANTCREAT, "accounts.new/x", "cannot write {}/accounts: Is a directory"),
@@ -276,9 +276,12 @@ fn read_errors_exit_with_ex_config_and_write_errors_with_ex_cantcreat() {
     ] {
         let dir = tempdir().unwrap();
         let state = dir.path().join("var/ecconfigd");
-        fs::create_dir_all(state.join(in_the_way)).unwrap();
-        let said = fails_with(code, &mut serve(dir.path(), "127.0.0.1:0"));
-        assert!(said.contains(&told.replace("{}", state.to_str().unwrap())), "{told}: {said}");
+        fs::create_dir_all(state.join(obstacle)).unwrap();
+        let printed = fails_with(code, &mut serve(dir.path(), "127.0.0.1:0"));
+        assert!(
+            printed.contains(&expected.replace("{}", state.to_str().unwrap())),
+            "{expected}: {printed}"
+        );
     }
 }
 
@@ -288,20 +291,20 @@ fn invalid_repository_directory_is_reported_with_its_path() {
     let repositories = dir.path().join("var/ecconfigd/repo");
     fs::create_dir_all(repositories.parent().unwrap()).unwrap();
     fs::write(&repositories, "").unwrap();
-    let said = fails_with(EX_CONFIG, &mut serve(dir.path(), "127.0.0.1:0"));
-    let told = format!("cannot use the repositories in {}", repositories.display());
-    assert!(said.contains(&told), "{said}");
+    let printed = fails_with(EX_CONFIG, &mut serve(dir.path(), "127.0.0.1:0"));
+    let expected = format!("cannot use the repositories in {}", repositories.display());
+    assert!(printed.contains(&expected), "{printed}");
 }
 
 #[test]
 fn subcommands_do_not_create_a_missing_root() {
     let dir = tempdir().unwrap();
     let root = dir.path().join("root");
-    let said = fails_with(
+    let printed = fails_with(
         EX_CONFIG,
         ecconfigd().args(["passwd", "--create", "--force", "jane", "--root"]).arg(&root),
     );
-    assert!(said.contains("var/ecconfigd does not exist"), "{said}");
+    assert!(printed.contains("var/ecconfigd does not exist"), "{printed}");
     succeeds(ecconfigd().args(["users", "--root"]).arg(&root).output().unwrap());
     assert!(!root.exists());
 }
@@ -334,12 +337,12 @@ fn serve(root: &Path, address: &str) -> Command {
 #[track_caller]
 fn fails_with(code: i32, command: &mut Command) -> String {
     let output = command.output().unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{said}");
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{printed}");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "");
-    let lines = said.lines().filter(|line| !line.starts_with("hint: "));
-    assert!(said.ends_with('\n') && lines.count() == 1, "{said}");
-    said
+    let lines = printed.lines().filter(|line| !line.starts_with("hint: "));
+    assert!(printed.ends_with('\n') && lines.count() == 1, "{printed}");
+    printed
 }
 
 fn certificate() -> String {

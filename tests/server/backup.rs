@@ -18,25 +18,25 @@ const EX_DATAERR: i32 = 65;
 const EX_TEMPFAIL: i32 = 75;
 const WRITERS: usize = 3;
 
-fn on(root: &Path, arguments: &[&str]) -> Output {
+fn run_at(root: &Path, arguments: &[&str]) -> Output {
     ecconfigd().arg("--root").arg(root).args(arguments).output().unwrap()
 }
 
 fn backup(server: &Server, name: &str) -> PathBuf {
     let file = server.root.join(name);
-    succeeds(on(&server.root, &["backup", file.to_str().unwrap()]));
+    succeeds(run_at(&server.root, &["backup", file.to_str().unwrap()]));
     file
 }
 
 fn verify(what: &Path) -> Output {
-    on(Path::new("/nowhere"), &["verify", what.to_str().unwrap()])
+    run_at(Path::new("/nowhere"), &["verify", what.to_str().unwrap()])
 }
 
 /// Restores into an empty root.
-fn restore(file: &Path, further: &[&str]) -> (TempDir, Output) {
+fn restore(file: &Path, extra_args: &[&str]) -> (TempDir, Output) {
     let dir = tempfile::tempdir().unwrap();
-    let words = [&["restore", file.to_str().unwrap()], further].concat();
-    let output = on(dir.path(), &words);
+    let words = [&["restore", file.to_str().unwrap()], extra_args].concat();
+    let output = run_at(dir.path(), &words);
     (dir, output)
 }
 
@@ -91,8 +91,8 @@ fn backup_during_concurrent_pushes_is_consistent_and_current() {
             });
             let file = backup(server, "backup.tar");
             gc.into_iter().for_each(|gc| drop(gc.join().unwrap()));
-            let told = succeeds(verify(&file));
-            assert!(told.contains("default  ") && told.contains("global  "), "{told}");
+            let printed = succeeds(verify(&file));
+            assert!(printed.contains("default  ") && printed.contains("global  "), "{printed}");
             let (dir, output) = restore(&file, &[]);
             succeeds(output);
             let repositories = dir.path().join("var/ecconfigd/repo");
@@ -136,10 +136,10 @@ fn restored_server_has_the_same_data_accounts_and_key() {
     let file = backup(&server, "backup.tar");
     server.stop();
     fs::rename(server.state(""), server.root.join("var/old")).unwrap();
-    let told = succeeds(server.ecconfigd(&["restore", file.to_str().unwrap()], ""));
+    let printed = succeeds(server.ecconfigd(&["restore", file.to_str().unwrap()], ""));
     assert!(
-        told.contains(&format!("default                  revision 2, commit {commit}")),
-        "{told}"
+        printed.contains(&format!("default                  revision 2, commit {commit}")),
+        "{printed}"
     );
     assert_eq!(mode(&server.state("apache/server.key")), 0o600);
     assert_eq!(mode(&server.state("accounts")), 0o600);
@@ -178,7 +178,7 @@ fn backup_is_a_tar_archive_readable_only_by_its_owner() {
     fs::set_permissions(&file, Permissions::from_mode(0o644)).unwrap();
     backup(&server, "backup.tar");
     assert_eq!(mode(&file), 0o600);
-    let output = on(&server.root, &["backup", "/dev/null"]);
+    let output = run_at(&server.root, &["backup", "/dev/null"]);
     assert_eq!(output.status.code(), Some(EX_USAGE), "{}", text(&output));
     let left = fs::read_dir(&server.root).unwrap().map(|entry| entry.unwrap().file_name());
     assert!(!left.into_iter().any(|name| name.to_str().unwrap().contains(".new-")));
@@ -187,7 +187,7 @@ fn backup_is_a_tar_archive_readable_only_by_its_owner() {
 #[test]
 fn backup_verify_and_restore_work_through_pipes() {
     let server = Server::start();
-    let output = on(&server.root, &["backup", "-"]);
+    let output = run_at(&server.root, &["backup", "-"]);
     succeeds(Command::new("true").output().unwrap());
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let dir = tempfile::tempdir().unwrap();
@@ -204,13 +204,13 @@ fn backup_verify_and_restore_work_through_pipes() {
 fn corrupt_backup_is_detected_and_not_restored() {
     let server = Server::start();
     let file = backup(&server, "backup.tar");
-    let whole = fs::read(&file).unwrap();
+    let intact = fs::read(&file).unwrap();
     let mut random = Random::from(15);
     let mut below = |end: usize| (random.fraction() * end as f64) as usize;
     let damaged = server.root.join("damaged.tar");
     let mut found = 0;
     for _ in 0..40 {
-        let mut bytes = whole.clone();
+        let mut bytes = intact.clone();
         let at = below(bytes.len() - 1);
         match below(3) {
             0 => bytes[at] ^= 1 << below(8),
@@ -232,7 +232,7 @@ fn corrupt_backup_is_detected_and_not_restored() {
         assert_eq!(output.status.code(), Some(EX_DATAERR), "{}", text(&output));
         let error = text(&output);
         assert_eq!(error.lines().filter(|line| !line.starts_with("hint: ")).count(), 1, "{error}");
-        assert_nothing(dir.path());
+        assert_nothing_restored(dir.path());
     }
     assert!(found > 20, "{found}");
 }
@@ -277,7 +277,7 @@ fn malicious_archive_cannot_write_outside_the_state_directory() {
         assert_eq!(output.status.code(), Some(EX_DATAERR), "{path}: {}", text(&output));
         let (root, output) = restore(&hostile, &[]);
         assert_eq!(output.status.code(), Some(EX_DATAERR), "{path}: {}", text(&output));
-        assert_nothing(root.path());
+        assert_nothing_restored(root.path());
         assert_eq!(fs::read_to_string(&outside).unwrap(), "unchanged", "{path}");
     }
     assert!(!Path::new("/tmp/ecconfigd-outside").exists());
@@ -338,10 +338,10 @@ fn restore_requires_a_stopped_server_and_an_empty_directory() {
     let mut server = Server::start();
     let file = backup(&server, "backup.tar");
     let words = ["restore", file.to_str().unwrap()];
-    let output = on(&server.root, &words);
+    let output = run_at(&server.root, &words);
     assert_eq!(output.status.code(), Some(EX_TEMPFAIL), "{}", text(&output));
     server.stop();
-    let output = on(&server.root, &words);
+    let output = run_at(&server.root, &words);
     assert_eq!(output.status.code(), Some(EX_USAGE), "{}", text(&output));
     assert!(text(&output).contains("is not empty (accounts, "), "{}", text(&output));
     succeeds(verify(&server.state("")));
@@ -355,8 +355,8 @@ fn backup_fails_without_valid_accounts() {
     let file = server.root.join("backup");
     for content in ["admin:king:$argon2id$\n", "# nobody\n"] {
         fs::write(&accounts, content).unwrap();
-        let said = fails(on(&server.root, &["backup", file.to_str().unwrap()]));
-        assert!(said.contains("cannot back up the accounts"), "{said}");
+        let printed = fails(run_at(&server.root, &["backup", file.to_str().unwrap()]));
+        assert!(printed.contains("cannot back up the accounts"), "{printed}");
         assert!(!file.exists());
     }
 }
@@ -369,33 +369,33 @@ fn restore_does_not_replace_a_symbolic_link() {
     let state = root.path().join("var/ecconfigd");
     fs::create_dir_all(&state).unwrap();
     std::os::unix::fs::symlink(empty.path(), state.join("repo")).unwrap();
-    let refused = on(root.path(), &["restore", file.to_str().unwrap()]);
-    assert_eq!(refused.status.code(), Some(EX_USAGE));
-    assert!(text(&refused).contains("is not empty (repo)"), "{refused:?}");
+    let rejected = run_at(root.path(), &["restore", file.to_str().unwrap()]);
+    assert_eq!(rejected.status.code(), Some(EX_USAGE));
+    assert!(text(&rejected).contains("is not empty (repo)"), "{rejected:?}");
 }
 
 #[test]
 fn next_start_completes_or_discards_an_interrupted_restore() {
-    for is_whole in [true, false] {
+    for is_complete in [true, false] {
         let mut server = Server::start();
         let commit = server.git().clone_of("default").push_file("default/a.conf", "a\n");
         let file = backup(&server, "backup.tar");
         server.stop();
         fs::rename(server.state(""), server.root.join("var/old")).unwrap();
-        let leftover = match is_whole {
+        let leftover = match is_complete {
             true => server.state(".restored"),
             false => server.state(".restoring"),
         };
         fs::create_dir_all(&leftover).unwrap();
         let mut tar = Command::new("tar");
         succeeds(tar.arg("-C").arg(&leftover).arg("-xf").arg(&file).output().unwrap());
-        if is_whole {
+        if is_complete {
             // Some files have been moved already.
             fs::rename(leftover.join("ecconfigd/accounts"), server.state("accounts")).unwrap();
         }
         let server = server.start_again(Options::default());
         assert!(!leftover.exists());
-        match is_whole {
+        match is_complete {
             true => assert_eq!(server.git().clone_of("default").rev("HEAD"), commit),
             false => assert_eq!(server.revision("default"), 1),
         }
@@ -407,18 +407,18 @@ fn next_start_completes_or_discards_an_interrupted_restore() {
 fn verify_detects_corruption_in_a_directory() {
     let mut server = Server::start();
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
-    succeeds(on(&server.root, &["verify"]));
+    succeeds(run_at(&server.root, &["verify"]));
     server.stop();
     server.unpack("default");
     let blob = server.bare("default", &["rev-parse", "boot~1:default/ecelerity.conf"]);
     fs::remove_file(server.object("default", blob.trim())).unwrap();
-    let output = on(&server.root, &["verify"]);
+    let output = run_at(&server.root, &["verify"]);
     assert_eq!(output.status.code(), Some(EX_DATAERR), "{}", text(&output));
-    let told = text(&output);
-    assert!(told.contains("subcluster default is corrupt: the object"), "{told}");
-    assert!(told.contains("global                   revision 1"), "{told}");
+    let printed = text(&output);
+    assert!(printed.contains("subcluster default is corrupt: the object"), "{printed}");
+    assert!(printed.contains("global                   revision 1"), "{printed}");
     let file = server.root.join("backup.tar");
-    let output = on(&server.root, &["backup", file.to_str().unwrap()]);
+    let output = run_at(&server.root, &["backup", file.to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(EX_DATAERR), "{}", text(&output));
     assert!(!file.exists());
 }
@@ -436,7 +436,7 @@ fn files_restored_by_root_belong_to_the_directory_owner() {
     let state = dir.path().join("var/ecconfigd");
     fs::create_dir_all(&state).unwrap();
     std::os::unix::fs::chown(&state, Some(OWNER), Some(OWNER)).unwrap();
-    succeeds(on(dir.path(), &["restore", file.to_str().unwrap()]));
+    succeeds(run_at(dir.path(), &["restore", file.to_str().unwrap()]));
     let mut todo = vec![state];
     while let Some(path) = todo.pop() {
         let metadata = fs::symlink_metadata(&path).unwrap();
@@ -453,8 +453,8 @@ fn files_restored_by_root_belong_to_the_directory_owner() {
     fs::remove_file(&accounts).unwrap();
     std::os::unix::fs::symlink(&secret, &accounts).unwrap();
     let again = server.root.join("again.tar");
-    let said = fails(on(dir.path(), &["backup", again.to_str().unwrap()]));
-    assert!(said.contains("Permission denied"), "{said}");
+    let printed = fails(run_at(dir.path(), &["backup", again.to_str().unwrap()]));
+    assert!(printed.contains("Permission denied"), "{printed}");
     assert!(!again.exists());
 }
 
@@ -464,7 +464,7 @@ fn mode(path: &Path) -> u32 {
 
 /// After a failed restore, the directory contains only the lock.
 #[track_caller]
-fn assert_nothing(root: &Path) {
+fn assert_nothing_restored(root: &Path) {
     let entries = fs::read_dir(root.join("var/ecconfigd")).unwrap();
     let names: Vec<_> = entries.map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(names, ["lock"]);

@@ -47,7 +47,7 @@ fn documented_backup_commands_work() {
         .env_remove("EXTRA_ARGS")
         .output()
         .unwrap();
-    let told = succeeds(output);
-    assert_eq!(told.matches("default                  revision 1,").count(), 5, "{told}");
-    assert!(told.contains("ecelerity.conf"), "{told}");
+    let printed = succeeds(output);
+    assert_eq!(printed.matches("default                  revision 1,").count(), 5, "{printed}");
+    assert!(printed.contains("ecelerity.conf"), "{printed}");
 }

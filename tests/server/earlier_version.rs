@@ -7,13 +7,13 @@ use std::process::Command;
 use crate::fixture::{Options, Server, succeeds};
 
 /// See the README in the same directory.
-const ALONE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/server/kept/alone.tar.gz");
+const STANDALONE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/server/kept/alone.tar.gz");
 
 fn unpack(root: &Path) {
     let state = root.join("var/ecconfigd");
     fs::create_dir_all(&state).unwrap();
     let mut tar = Command::new("tar");
-    tar.args(["--extract", "--gzip", "--no-same-owner", "--file", ALONE, "--directory"])
+    tar.args(["--extract", "--gzip", "--no-same-owner", "--file", STANDALONE, "--directory"])
         .arg(&state);
     succeeds(tar.output().unwrap());
     fs::write(state.join("initial-passwords"), "admin kept-password\njane kept-password\n")

@@ -23,7 +23,7 @@ const STATE: [&str; 8] =
 #[test]
 fn modes_are_the_same_under_any_umask() {
     for umask in ["000", "022", "027", "077"] {
-        let server = Server::with(behind(&format!("umask {umask}")));
+        let server = Server::with(after_script(&format!("umask {umask}")));
         server.git().clone_of("default").push_file("default/a.conf", "a\n");
         for (path, mode) in [
             ("", 0o755),
@@ -145,7 +145,7 @@ fn second_server_reports_the_lock_holder_and_changes_nothing() {
     let before = snapshot(&server.root);
     let mut second = start(&server.root);
     assert_eq!(second.0.wait().unwrap().code(), Some(75));
-    assert!(second.said().contains(&format!("(process {})", server.pid())));
+    assert!(second.printed().contains(&format!("(process {})", server.pid())));
     assert_eq!(changed(&before, &snapshot(&server.root)), Vec::<PathBuf>::new());
     assert_eq!(server.curl("/config/").send().status, 200);
 }
@@ -161,7 +161,7 @@ fn next_start_completes_a_killed_first_start() {
 
 #[test]
 fn start_removes_partial_files_of_a_killed_start() {
-    fn leave_things(root: &Path) {
+    fn leave_partial_files(root: &Path) {
         let state = root.join("var/ecconfigd");
         for dir in ["apache", "repo/.new-abc/objects", "tmp"] {
             fs::create_dir_all(state.join(dir)).unwrap();
@@ -176,7 +176,7 @@ fn start_removes_partial_files_of_a_killed_start() {
             fs::write(state.join(file), "half").unwrap();
         }
     }
-    let prepare: Option<fn(&Path)> = Some(leave_things);
+    let prepare: Option<fn(&Path)> = Some(leave_partial_files);
     assert_is_complete(&Server::with(Options {
         prepare,
         checks: true,
@@ -221,8 +221,12 @@ fn invalid_credential_is_reported_with_its_path() {
         let mut command = ecconfigd();
         command.args(["--listen", "127.0.0.1:0", "--root"]).arg(root);
         let output = command.env("CREDENTIALS_DIRECTORY", dir.path()).output().unwrap();
-        let said = fails(output);
-        assert!(said.contains(credential.to_str().unwrap()), "{} bytes: {said}", content.len());
+        let printed = fails(output);
+        assert!(
+            printed.contains(credential.to_str().unwrap()),
+            "{} bytes: {printed}",
+            content.len()
+        );
     }
 }
 
@@ -230,7 +234,8 @@ fn invalid_credential_is_reported_with_its_path() {
 fn server_leaves_no_files_in_home_tmpdir_or_working_directory() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().display();
-    let server = Server::with(behind(&format!("cd {path}; export HOME={path} TMPDIR={path}")));
+    let server =
+        Server::with(after_script(&format!("cd {path}; export HOME={path} TMPDIR={path}")));
     let clone = server.git().clone_of("default");
     clone.push_file("default/large", vec![b'x'; 2 << 20]);
     server.git().clone_of("default");
@@ -246,14 +251,14 @@ fn everything_outside_the_root_may_be_read_only() {
     let Some(mut wrapper) = private_mounts().filter(|_| nix::unistd::geteuid().is_root()) else {
         return;
     };
-    wrapper.extend(behind(READ_ONLY).wrapper);
+    wrapper.extend(after_script(READ_ONLY).wrapper);
     let server = Server::with(Options { wrapper, checks: true, ..Options::real_accounts() });
     server.git().clone_of("default").push_file("default/large", vec![b'x'; 2 << 20]);
     assert_is_complete(&server);
 }
 
 /// Starts the server from a shell that runs `script` first.
-fn behind(script: &str) -> Options {
+fn after_script(script: &str) -> Options {
     let script = format!("{script} && exec \"$@\"");
     Options {
         wrapper: ["sh", "-c", &script, "sh"].map(String::from).to_vec(),
@@ -299,17 +304,17 @@ fn names(dir: &Path) -> Vec<String> {
 #[track_caller]
 fn race(root: &Path) {
     let mut both = [start(root), start(root)];
-    eventually("one of the two servers exits", || both.iter_mut().any(Start::has_ended));
-    if both[0].has_ended() {
+    eventually("one of the two servers exits", || both.iter_mut().any(Start::has_exited));
+    if both[0].has_exited() {
         both.reverse();
     }
     let [winner, loser] = &mut both;
-    winner.wait_until_it_serves();
-    let said = loser.said();
-    assert_eq!(loser.0.wait().unwrap().code(), Some(75), "{said}");
+    winner.wait_until_ready();
+    let printed = loser.printed();
+    assert_eq!(loser.0.wait().unwrap().code(), Some(75), "{printed}");
     let holder = winner.0.id();
     let who = format!("another ecconfigd (process {holder}) is already using {}", root.display());
-    assert!(said.contains(&who), "{said}");
+    assert!(printed.contains(&who), "{printed}");
     kill(Pid::from_raw(holder as i32), Signal::SIGTERM).unwrap();
     assert!(winner.0.wait().unwrap().success());
 }
@@ -324,15 +329,15 @@ fn start(root: &Path) -> Start {
 }
 
 impl Start {
-    fn has_ended(&mut self) -> bool {
+    fn has_exited(&mut self) -> bool {
         self.0.try_wait().unwrap().is_some()
     }
 
-    fn said(&mut self) -> String {
+    fn printed(&mut self) -> String {
         read_to_string(self.0.stderr.take().unwrap()).unwrap()
     }
 
-    fn wait_until_it_serves(&mut self) {
+    fn wait_until_ready(&mut self) {
         let mut lines = BufReader::new(self.0.stderr.as_mut().unwrap()).lines();
         assert!(lines.any(|line| line.unwrap().contains(" started: ")));
     }
@@ -366,7 +371,7 @@ fn mode_of(path: &Path) -> u32 {
 
 /// The metadata that changes when a file or directory is modified.
 #[derive(PartialEq, Eq)]
-struct Facts {
+struct FileState {
     mode: u32,
     inode: u64,
     modified: (i64, i64),
@@ -374,7 +379,7 @@ struct Facts {
 }
 
 /// Everything below a directory except the lock file.
-fn snapshot(dir: &Path) -> BTreeMap<PathBuf, Facts> {
+fn snapshot(dir: &Path) -> BTreeMap<PathBuf, FileState> {
     let mut found = BTreeMap::new();
     let mut dirs = vec![dir.to_owned()];
     while let Some(dir) = dirs.pop() {
@@ -385,7 +390,8 @@ fn snapshot(dir: &Path) -> BTreeMap<PathBuf, Facts> {
             }
             let content = fs::read(&path).unwrap_or_default();
             let modified = (metadata.mtime(), metadata.mtime_nsec());
-            let facts = Facts { mode: metadata.mode(), inode: metadata.ino(), modified, content };
+            let facts =
+                FileState { mode: metadata.mode(), inode: metadata.ino(), modified, content };
             found.insert(path, facts);
         }
     }
@@ -396,7 +402,10 @@ fn snapshot(dir: &Path) -> BTreeMap<PathBuf, Facts> {
 }
 
 /// The paths that differ between two snapshots.
-fn changed(before: &BTreeMap<PathBuf, Facts>, after: &BTreeMap<PathBuf, Facts>) -> Vec<PathBuf> {
+fn changed(
+    before: &BTreeMap<PathBuf, FileState>,
+    after: &BTreeMap<PathBuf, FileState>,
+) -> Vec<PathBuf> {
     let paths = before.keys().chain(after.keys());
     let mut changed: Vec<PathBuf> =
         paths.filter(|path| before.get(*path) != after.get(*path)).cloned().collect();

@@ -29,38 +29,38 @@ const NOTICES: [&str; 9] = [
 
 #[test]
 fn levels_below_3_log_nothing() {
-    assert_eq!(eventful_life(0), "");
-    assert_eq!(eventful_life(2), "");
+    assert_eq!(log_of_full_run(0), "");
+    assert_eq!(log_of_full_run(2), "");
 }
 
 #[test]
 fn level_3_logs_errors() {
-    let log = eventful_life(3);
-    assert_is(&log, "ERROR", &ERRORS);
+    let log = log_of_full_run(3);
+    assert_messages(&log, "ERROR", &ERRORS);
     assert_eq!(levels(&log), ["ERROR"]);
 }
 
 #[test]
 fn level_4_adds_warnings() {
-    let log = eventful_life(4);
-    assert_is(&log, "ERROR", &ERRORS);
-    assert_is(&log, "WARN", &WARNINGS);
+    let log = log_of_full_run(4);
+    assert_messages(&log, "ERROR", &ERRORS);
+    assert_messages(&log, "WARN", &WARNINGS);
     assert_eq!(levels(&log), ["ERROR", "WARN"]);
 }
 
 #[test]
 fn level_5_adds_notices() {
-    let log = eventful_life(5);
-    assert_is(&log, "ERROR", &ERRORS);
-    assert_is(&log, "WARN", &WARNINGS);
-    assert_is(&log, "INFO", &NOTICES);
+    let log = log_of_full_run(5);
+    assert_messages(&log, "ERROR", &ERRORS);
+    assert_messages(&log, "WARN", &WARNINGS);
+    assert_messages(&log, "INFO", &NOTICES);
     assert_eq!(levels(&log), ["ERROR", "INFO", "WARN"]);
 }
 
 #[test]
 fn level_6_adds_requests() {
-    let log = eventful_life(6);
-    assert_is(&log, "INFO", &NOTICES);
+    let log = log_of_full_run(6);
+    assert_messages(&log, "INFO", &NOTICES);
     assert_eq!(levels(&log), ["DEBUG", "ERROR", "INFO", "WARN"]);
     let request = "GET /config/global/boot/msgc_server.conf of 127.0.0.1: 200 after";
     assert!(messages(&log, "DEBUG").iter().any(|line| line.starts_with(request)), "{log}");
@@ -68,10 +68,10 @@ fn level_6_adds_requests() {
 
 #[test]
 fn level_7_adds_debug_output_but_none_from_libraries() {
-    let log = eventful_life(7);
-    assert_is(&log, "ERROR", &ERRORS);
-    assert_is(&log, "WARN", &WARNINGS);
-    assert_is(&log, "INFO", &NOTICES);
+    let log = log_of_full_run(7);
+    assert_messages(&log, "ERROR", &ERRORS);
+    assert_messages(&log, "WARN", &WARNINGS);
+    assert_messages(&log, "INFO", &NOTICES);
     // The clone of the commit.
     assert!(messages(&log, "TRACE").iter().any(|line| line.starts_with("fetch with ")), "{log}");
     for word in ["peer=Server", "frame="] {
@@ -167,7 +167,7 @@ fn clients_cannot_inject_lines_or_escape_sequences() {
     fails(clone.git(&["push", "--quiet"]));
     let log = server.log();
     assert!(log.contains("login of two\\nlines from"), "{log}");
-    assert!(log.lines().all(is_whole), "{log}");
+    assert!(log.lines().all(is_entry), "{log}");
     assert!(!log.contains(['\x1b', '\r', '\u{85}']), "{log:?}");
 }
 
@@ -198,21 +198,21 @@ fn fatal_error_is_logged_at_every_level() {
     fs::write(dir.path().join("file"), "").unwrap();
     let root = dir.path().join("file/root");
     for level in "01234567".chars() {
-        let said = fails(
+        let printed = fails(
             ecconfigd()
                 .args(["--log-level", &level.to_string(), "--root"])
                 .arg(&root)
                 .output()
                 .unwrap(),
         );
-        assert_is(&said, "ERROR", &["cannot create directory"]);
+        assert_messages(&printed, "ERROR", &["cannot create directory"]);
     }
 }
 
 /// Returns the log of a run with an expiring certificate, a commit, a failed login, a request, a broken repository and
 /// a shutdown.
-fn eventful_life(level: u8) -> String {
-    let prepare: Option<fn(&Path)> = Some(certificate_that_ends_soon);
+fn log_of_full_run(level: u8) -> String {
+    let prepare: Option<fn(&Path)> = Some(install_expiring_certificate);
     let mut server = Server::with(Options { level: Some(level), prepare, ..Options::default() });
     server.git().clone_of("default").push_file("default/a.conf", "# a\n");
     assert_eq!(server.curl_anonymous("/config/").args(user("admin:wrong")).send().status, 401);
@@ -224,7 +224,7 @@ fn eventful_life(level: u8) -> String {
     server.log()
 }
 
-fn certificate_that_ends_soon(root: &Path) {
+fn install_expiring_certificate(root: &Path) {
     let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
     let mut params = rcgen::CertificateParams::new(names).unwrap();
     params.not_after = (SystemTime::now() + 10 * DAY + DAY / 2).into();
@@ -240,7 +240,7 @@ fn user(name_and_password: &str) -> [&str; 2] {
 }
 
 /// Whether a line begins with a time and a level, as every entry does.
-fn is_whole(line: &str) -> bool {
+fn is_entry(line: &str) -> bool {
     let mut words = line.split_whitespace();
     let time = words.next().is_some_and(|time| time.starts_with("20") && time.ends_with('Z'));
     time && ["ERROR", "WARN", "INFO", "DEBUG", "TRACE"].contains(&words.next().unwrap_or_default())
@@ -264,7 +264,7 @@ fn messages<'a>(log: &'a str, level: &str) -> Vec<&'a str> {
 
 /// Checks that exactly these messages were logged at a level, in this order.
 #[track_caller]
-fn assert_is(log: &str, level: &str, expected: &[&str]) {
+fn assert_messages(log: &str, level: &str, expected: &[&str]) {
     let messages = messages(log, level);
     let agree = messages.iter().zip(expected).all(|(message, start)| message.starts_with(start));
     assert!(agree && messages.len() == expected.len(), "{level}: {messages:#?}");

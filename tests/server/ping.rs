@@ -10,8 +10,8 @@ use crate::fixture::{Options, Server, ecconfigd, fails, succeeds};
 fn ping_succeeds_for_a_healthy_server() {
     let server = Server::start();
     let address = server.address.to_string();
-    let said = succeeds(server.ecconfigd(&["ping", "--listen", &address], ""));
-    assert_eq!(said, format!("ecconfigd on {address} is ready.\n"));
+    let printed = succeeds(server.ecconfigd(&["ping", "--listen", &address], ""));
+    assert_eq!(printed, format!("ecconfigd on {address} is ready.\n"));
     assert_eq!(succeeds(server.ecconfigd(&["ping", "-q", "--listen", &address], "")), "");
 }
 
@@ -31,8 +31,11 @@ fn stopped_server_is_reported_with_its_address() {
     server.stop();
     let output = server.ecconfigd(&["ping", "--listen", &address], "");
     assert_eq!(output.status.code(), Some(69));
-    let said = fails(output);
-    assert!(said.starts_with(&format!("error: cannot reach ecconfigd at {address}: ")), "{said}");
+    let printed = fails(output);
+    assert!(
+        printed.starts_with(&format!("error: cannot reach ecconfigd at {address}: ")),
+        "{printed}"
+    );
 }
 
 #[test]
@@ -42,9 +45,9 @@ fn hung_server_is_reported_with_a_hint() {
     let address = server.address.to_string();
     let output = server.ecconfigd(&["ping", "--listen", &address], "");
     assert_eq!(output.status.code(), Some(69));
-    let said = fails(output);
-    let told = format!("error: ecconfigd at {address} did not respond within 5 s");
-    assert!(said.starts_with(&told) && said.contains("systemctl status"), "{said}");
+    let printed = fails(output);
+    let expected = format!("error: ecconfigd at {address} did not respond within 5 s");
+    assert!(printed.starts_with(&expected) && printed.contains("systemctl status"), "{printed}");
 }
 
 #[test]
@@ -52,10 +55,10 @@ fn ping_explains_how_to_start_a_server_that_never_ran() {
     let dir = tempfile::tempdir().unwrap();
     let output = ecconfigd().args(["ping", "--root"]).arg(dir.path()).output().unwrap();
     assert_eq!(output.status.code(), Some(69));
-    let said = fails(output);
+    let printed = fails(output);
     assert!(
-        said.contains("has never run") && said.contains("`systemctl start ecconfigd`"),
-        "{said}"
+        printed.contains("has never run") && printed.contains("`systemctl start ecconfigd`"),
+        "{printed}"
     );
 }
 
@@ -64,14 +67,14 @@ fn open_port_without_a_response_is_a_failure() {
     let server = Server::start();
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = silent.local_addr().unwrap().to_string();
-    let said = fails(server.ecconfigd(&["ping", "--listen", &address], ""));
-    assert!(said.contains("did not respond"), "{said}");
+    let printed = fails(server.ecconfigd(&["ping", "--listen", &address], ""));
+    assert!(printed.contains("did not respond"), "{printed}");
 }
 
 #[test]
 fn ping_rejects_another_servers_certificate() {
     let (ours, other) = (Server::start(), Server::start());
     let address = other.address.to_string();
-    let said = fails(ours.ecconfigd(&["ping", "--listen", &address], ""));
-    assert!(said.contains("certificate"), "{said}");
+    let printed = fails(ours.ecconfigd(&["ping", "--listen", &address], ""));
+    assert!(printed.contains("certificate"), "{printed}");
 }

@@ -14,13 +14,13 @@ use tempfile::tempdir;
 use crate::fixture::{BINARY, Curl, Options, Server, text};
 
 /// Standard input and output become descriptors 3 and 4, where systemd passes sockets.
-const HAND_OVER: [&str; 4] =
+const PASS_SOCKETS: [&str; 4] =
     ["sh", "-c", "export LISTEN_PID=$$; exec \"$@\" 3<&0 4<&1 </dev/null >&2", "sh"];
 
 #[test]
 fn passed_socket_is_served() {
     let socket = listener();
-    let server = Server::with(handed_over(&[&socket], "config"));
+    let server = Server::with(passing(&[&socket], "config"));
     assert_eq!(server.address, socket.local_addr().unwrap());
     assert_eq!(server.curl("/config/").send().status, 200);
 }
@@ -28,7 +28,7 @@ fn passed_socket_is_served() {
 #[test]
 fn several_sockets_are_all_served() {
     let (one, other) = (listener(), listener());
-    let server = Server::with(handed_over(&[&one, &other], "public:local"));
+    let server = Server::with(passing(&[&one, &other], "public:local"));
     let addresses = [one, other].map(|socket| socket.local_addr().unwrap());
     let [first, second] = addresses.map(|address| address.to_string());
     assert!(server.log().contains(&format!("listening on {first}, {second};")));
@@ -43,7 +43,7 @@ fn listen_is_ignored_with_a_warning_when_sockets_are_passed() {
     // The address is in use, so the server starts only if it ignores the option.
     let (socket, other) = (listener(), listener());
     let address = other.local_addr().unwrap();
-    let mut options = handed_over(&[&socket], "config");
+    let mut options = passing(&[&socket], "config");
     options.arguments = vec!["--listen".into(), address.to_string()];
     let server = Server::with(options);
     let log = server.log();
@@ -74,7 +74,7 @@ fn descriptor_that_is_not_a_tcp_listener_is_reported_by_number() {
     ] {
         let output = Command::new("timeout")
             .arg("60")
-            .args(HAND_OVER)
+            .args(PASS_SOCKETS)
             .args([BINARY, "--root"])
             .arg(dir.path())
             .env("LISTEN_FDS", "2")
@@ -82,11 +82,11 @@ fn descriptor_that_is_not_a_tcp_listener_is_reported_by_number() {
             .stdout(Stdio::from(descriptor))
             .output()
             .unwrap();
-        let said = text(&output);
-        assert_eq!(output.status.code(), Some(78), "{what}: {said}");
+        let printed = text(&output);
+        assert_eq!(output.status.code(), Some(78), "{what}: {printed}");
         assert!(
-            said.contains("descriptor 4") && said.contains("ecconfigd.socket"),
-            "{what}: {said}"
+            printed.contains("descriptor 4") && printed.contains("ecconfigd.socket"),
+            "{what}: {printed}"
         );
     }
     assert!(!dir.path().join("var").exists(), "files were created before the error");
@@ -96,38 +96,38 @@ fn descriptor_that_is_not_a_tcp_listener_is_reported_by_number() {
 fn passed_socket_loses_no_connections_across_restarts() {
     const RESTARTS: usize = 4;
     let socket = listener();
-    let mut server = Server::with(handed_over(&[&socket], "config"));
+    let mut server = Server::with(passing(&[&socket], "config"));
     let address = socket.local_addr().unwrap();
     let certificate = server.certificate();
     let ended = AtomicBool::new(false);
     thread::scope(|scope| {
-        let ask = |version| {
+        let spawn_client = |version| {
             let (certificate, ended) = (&certificate, &ended);
-            scope.spawn(move || ask_until(ended, certificate, address, version))
+            scope.spawn(move || request_until(ended, certificate, address, version))
         };
-        let clients = ["--http1.1", "--http2", "--http1.1", "--http2"].map(ask);
+        let clients = ["--http1.1", "--http2", "--http1.1", "--http2"].map(spawn_client);
         for _ in 0..RESTARTS {
             assert!(server.stop().success(), "{}", server.log());
-            server = server.start_again(handed_over(&[&socket], "config"));
+            server = server.start_again(passing(&[&socket], "config"));
         }
         ended.store(true, Ordering::Relaxed);
-        let answered: usize = clients.into_iter().map(|client| client.join().unwrap()).sum();
-        assert!(answered > RESTARTS, "only {answered} requests were served");
+        let served: usize = clients.into_iter().map(|client| client.join().unwrap()).sum();
+        assert!(served > RESTARTS, "only {served} requests were served");
     });
 }
 
 #[test]
 fn all_sockets_share_the_connection_slots() {
-    const PLACES: usize = 16;
+    const SLOTS: usize = 16;
     let sockets = [listener(), listener()];
-    let mut options = handed_over(&[&sockets[0], &sockets[1]], "public:local");
+    let mut options = passing(&[&sockets[0], &sockets[1]], "public:local");
     // The descriptors that the server reserves for other uses, and the minimum for connections.
-    let limit = format!("ulimit -n {} && exec \"$@\"", 256 + PLACES);
+    let limit = format!("ulimit -n {} && exec \"$@\"", 256 + SLOTS);
     options.wrapper.splice(0..0, ["sh", "-c", &limit, "sh"].map(String::from));
     let server = Server::with(options);
     let addresses = sockets.map(|socket| socket.local_addr().unwrap());
     let connect = |_| addresses.map(|address| TcpStream::connect(address).unwrap());
-    let connections: Vec<_> = (0..PLACES * 3 / 4).map(connect).collect();
+    let connections: Vec<_> = (0..SLOTS * 3 / 4).map(connect).collect();
     server.wait_for_log("no place is left for another connection");
     drop(connections);
     for address in addresses {
@@ -137,15 +137,20 @@ fn all_sockets_share_the_connection_slots() {
 }
 
 /// Sends requests, each on a new connection, until `ended` is set. All must succeed.
-fn ask_until(ended: &AtomicBool, certificate: &Path, address: SocketAddr, version: &str) -> usize {
-    let mut answered = 0;
+fn request_until(
+    ended: &AtomicBool,
+    certificate: &Path,
+    address: SocketAddr,
+    version: &str,
+) -> usize {
+    let mut served = 0;
     while !ended.load(Ordering::Relaxed) {
         let curl = Curl::new(certificate, &format!("https://{address}/livez"));
         let reply = curl.args([version]).send();
-        assert_eq!(reply.status, 200, "{version}, after {answered} responses: {reply:?}");
-        answered += 1;
+        assert_eq!(reply.status, 200, "{version}, after {served} responses: {reply:?}");
+        served += 1;
     }
-    answered
+    served
 }
 
 fn listener() -> TcpListener {
@@ -157,10 +162,10 @@ fn duplicate(socket: &TcpListener) -> Stdio {
 }
 
 /// Options that pass one or two sockets to the server.
-fn handed_over(sockets: &[&TcpListener], names: &str) -> Options {
+fn passing(sockets: &[&TcpListener], names: &str) -> Options {
     let environment = [("LISTEN_FDS", sockets.len().to_string()), ("LISTEN_FDNAMES", names.into())];
     Options {
-        wrapper: HAND_OVER.map(String::from).to_vec(),
+        wrapper: PASS_SOCKETS.map(String::from).to_vec(),
         environment: environment.map(|(name, value)| (name.to_owned(), value)).to_vec(),
         stdin: Some(duplicate(sockets[0])),
         stdout: sockets.get(1).map(|socket| duplicate(socket)),

@@ -60,7 +60,7 @@ fn download_in_progress_completes() {
     server.git().clone_of("default").push_file("large", &content);
     for (option, _) in HTTP {
         let (certificate, password) = (server.certificate(), server.password("admin"));
-        let output = stop_amidst(&mut server, Side::Server, move |gate| {
+        let output = stop_during(&mut server, Side::Server, move |gate| {
             let curl =
                 Curl::new(&certificate, &format!("https://{gate}/config/default/boot/large"));
             curl.args([option, "--user", &format!("admin:{password}"), "--no-include"]).command()
@@ -82,7 +82,7 @@ fn clone_in_progress_completes() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("clone");
         let (git, password) = (server.git(), server.password("admin"));
-        let output = stop_amidst(&mut server, Side::Server, |gate| {
+        let output = stop_during(&mut server, Side::Server, |gate| {
             let url = format!("https://admin:{password}@{gate}/config/default");
             let mut command = git.option(&format!("http.version={version}")).command(dir.path());
             command.args(["clone", "--quiet", &url]).arg(&path);
@@ -103,7 +103,7 @@ fn push_in_progress_completes_and_is_durable() {
         let commit = clone.commit("Large");
         let git = clone.git.clone().option(&format!("http.version={version}"));
         let password = server.password("admin");
-        let output = stop_amidst(&mut server, Side::Client, |gate| {
+        let output = stop_during(&mut server, Side::Client, |gate| {
             let url = format!("https://admin:{password}@{gate}/config/default");
             let mut command = git.command(&clone.path);
             command.args(["push", "--quiet", &url, "boot"]);
@@ -144,13 +144,13 @@ fn connections_queued_before_shutdown_are_served() {
 fn second_signal_aborts_requests_in_flight() {
     let mut server = Server::start();
     let mut upload = begin_upload(&server);
-    let told = Instant::now();
+    let start = Instant::now();
     eventually("the server exits", || {
         server.signal(Signal::SIGTERM);
         !server.is_running()
     });
     assert!(server.wait().success());
-    assert!(told.elapsed() < DRAIN_TIMEOUT, "{:?}", told.elapsed());
+    assert!(start.elapsed() < DRAIN_TIMEOUT, "{:?}", start.elapsed());
     assert_eq!(upload.rest(), b"");
     assert!(server.log().contains("received a second SIGTERM, aborting requests in flight"));
 }
@@ -190,14 +190,14 @@ fn idle_connection_does_not_delay_shutdown() {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let mut said = [0; 1 << 10];
+    let mut printed = [0; 1 << 10];
     // openssl prints this when the handshake is complete.
-    while !String::from_utf8_lossy(&said).contains("SSL handshake") {
-        assert_ne!(idle.stdout.as_mut().unwrap().read(&mut said).unwrap(), 0);
+    while !String::from_utf8_lossy(&printed).contains("SSL handshake") {
+        assert_ne!(idle.stdout.as_mut().unwrap().read(&mut printed).unwrap(), 0);
     }
-    let told = Instant::now();
+    let start = Instant::now();
     assert!(server.stop().success());
-    assert!(told.elapsed() < Duration::from_secs(15), "{:?}", told.elapsed());
+    assert!(start.elapsed() < Duration::from_secs(15), "{:?}", start.elapsed());
     idle.kill().unwrap();
     idle.wait().unwrap();
 }
@@ -233,7 +233,7 @@ fn incomplete_handshakes_and_requests_do_not_delay_the_stop() {
 
 /// Sends SIGTERM to the server in the middle of this command's transfer, and returns the command's output.
 #[track_caller]
-fn stop_amidst(
+fn stop_during(
     server: &mut Server,
     from: Side,
     command: impl FnOnce(SocketAddr) -> Command,

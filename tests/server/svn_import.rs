@@ -17,8 +17,8 @@ fn import(server: &Server, arguments: &[&str]) -> Output {
 fn import_replaces_the_sample_files_and_later_imports_add_new_revisions() {
     let (mut server, svn) = (Server::start(), Svn::new("default", SECOND));
     server.git().clone_of("default");
-    let told = succeeds(import(&server, &["--dry-run", "--verify", svn.path(), "default"]));
-    assert!(told.starts_with("default: revisions 1 to 2 would be imported."), "{told}");
+    let printed = succeeds(import(&server, &["--dry-run", "--verify", svn.path(), "default"]));
+    assert!(printed.starts_with("default: revisions 1 to 2 would be imported."), "{printed}");
     assert_eq!(server.revision("default"), 1);
     succeeds(import(&server, &[svn.path(), "default"]));
     assert!(
@@ -83,7 +83,7 @@ fn corrupt_source_imports_nothing_and_reports_the_position() {
     svn.run("cd; svnadmin dump -q $REPO >d; head -c -4 d >cut; sed 's/^# 50/# 05/' d >flipped; gzip <d | head -c -3 >cut.gz
         svnadmin dump -q --incremental -r 2 $REPO >partial; echo text >text; rm $REPO/db/revs/0/2");
     let length = fs::metadata(svn.dir.path().join("cut")).unwrap().len();
-    for (source, why) in [
+    for (source, reason) in [
         ("cut", &*format!("in revision 2, at offset {length}: truncated record")),
         ("cut.gz", "in revision 2, at offset"),
         ("flipped", "a.conf\": checksum mismatch"),
@@ -92,8 +92,8 @@ fn corrupt_source_imports_nothing_and_reports_the_position() {
         ("default", "svnadmin failed"),
     ] {
         let output = import(&server, &[svn.dir.path().join(source).to_str().unwrap(), "west"]);
-        let (code, told) = (output.status.code(), fails(output));
-        assert!(code == Some(65) && told.contains(why), "{source}: {told}");
+        let (code, printed) = (output.status.code(), fails(output));
+        assert!(code == Some(65) && printed.contains(reason), "{source}: {printed}");
         assert!(!server.repository("west").exists());
     }
 }
@@ -108,11 +108,11 @@ fn forbidden_files_stop_an_import_only_if_they_are_live() {
         assert!(error.contains(&format!("\"boot/{name}\" in the newest revision")), "{error}");
     }
     svn.run("cd boot; svn rm .git global .gitattributes big; ci");
-    let told = succeeds(import(&server, &["--verify", svn.path(), "west"]));
-    for left_out in
+    let printed = succeeds(import(&server, &["--verify", svn.path(), "west"]));
+    for omitted in
         [".git has", "global stands", ".gitattributes enables", "big is larger than 128 MiB"]
     {
-        assert!(told.contains(left_out), "{told}");
+        assert!(printed.contains(omitted), "{printed}");
     }
     server.fsck("west");
 }

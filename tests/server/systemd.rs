@@ -55,9 +55,9 @@ fn reload_reports_reloading_with_a_timestamp_and_then_ready() {
     let mut before = 0;
     for _ in 0..2 {
         server.signal(Signal::SIGHUP);
-        let begun = next_message(&server);
-        assert!(begun.lines().any(|line| line == "RELOADING=1"), "{begun}");
-        let time = begun.lines().find_map(|line| line.strip_prefix("MONOTONIC_USEC="));
+        let reloading = next_message(&server);
+        assert!(reloading.lines().any(|line| line == "RELOADING=1"), "{reloading}");
+        let time = reloading.lines().find_map(|line| line.strip_prefix("MONOTONIC_USEC="));
         let time: u64 = time.unwrap().parse().unwrap();
         assert!(before < time && time < uptime_usec(), "{time}");
         before = time;
@@ -167,6 +167,6 @@ fn uptime_usec() -> u64 {
 fn status_line_shows_new_revisions() {
     let mut server = Server::start();
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
-    let said = server.wait_for("default at 2");
-    assert!(said.contains("global at 1"), "{said}");
+    let printed = server.wait_for("default at 2");
+    assert!(printed.contains("global at 1"), "{printed}");
 }

@@ -81,7 +81,7 @@ fn plan_failure_and_undo_leave_the_original_unchanged() {
     };
     let before = sums();
     let plan = succeeds(takeover(root, &["--plan"]));
-    for told in [
+    for printed in [
         "west: 1 revisions",
         "viewer: reader",
         "Administrators after the takeover: admin, lists (svn-access",
@@ -89,7 +89,7 @@ fn plan_failure_and_undo_leave_the_original_unchanged() {
         "account gone, which has no access",
         "MiB free",
     ] {
-        assert!(plan.contains(told), "{plan}");
+        assert!(plan.contains(printed), "{plan}");
     }
     svn.run_in(root, "mv var/ecconfigd/repo/west/db/revs/0/1 .");
     assert!(fails(takeover(root, &[])).contains("the original was not modified"));
@@ -142,12 +142,12 @@ fn subcluster_created_during_a_takeover_is_not_lost() {
     let root = tempfile::tempdir().unwrap();
     let (svn, root) = (old_site(root.path()), root.path());
     // The authors file is read after the plan has been computed.
-    let told = svn.run_in(
+    let printed = svn.run_in(
         root,
         "mkfifo authors; cp -r $REPO var/ecconfigd/repo/late >authors &
         ! $ECCONFIGD --root . takeover --authors authors 2>&1",
     );
-    assert!(told.contains("changed during the takeover"), "{told}");
+    assert!(printed.contains("changed during the takeover"), "{printed}");
     assert!(succeeds(takeover(root, &[])).contains("late: revisions 1 to 1"));
 }
 

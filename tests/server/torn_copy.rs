@@ -11,12 +11,12 @@ use crate::fixture::{Clone, Options, Server, succeeds, text};
 fn dangling_references_fall_back_to_the_latest_complete_revision() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    let whole = clone.push_file("default/a.conf", "whole\n");
+    let complete = clone.push_file("default/a.conf", "whole\n");
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:running", "boot:topic/one"]));
-    let (server, lost) = put_back_torn(server, "var/ecconfigd/repo/default/objects", &clone);
+    let (server, lost) = start_on_torn_copy(server, "var/ecconfigd/repo/default/objects", &clone);
     let warning = warning(&server, "refs/heads/boot");
-    let told = format!("reset refs/heads/boot to revision 2, commit {whole}");
-    assert!(warning.contains(&told), "{warning}");
+    let expected = format!("reset refs/heads/boot to revision 2, commit {complete}");
+    assert!(warning.contains(&expected), "{warning}");
     let newest_first = [&lost[2], &lost[1], &lost[0]].map(|id| id.as_str()).join(", ");
     assert!(warning.contains(&format!("newest first: {newest_first});")), "{warning}");
     for name in ["running", "topic/one"] {
@@ -26,8 +26,8 @@ fn dangling_references_fall_back_to_the_latest_complete_revision() {
     assert_eq!(server.revision("default"), 2);
     server.fsck("default");
     let clone = server.git().clone_of("default");
-    assert_eq!(clone.rev("HEAD"), whole);
-    assert_eq!(clone.rev("origin/running"), whole);
+    assert_eq!(clone.rev("HEAD"), complete);
+    assert_eq!(clone.rev("origin/running"), complete);
     clone.push_file("default/a.conf", "after\n");
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:running"]));
     let logged = server.log().len();
@@ -45,12 +45,12 @@ fn dangling_references_fall_back_to_the_latest_complete_revision() {
 fn latest_complete_revision_is_found_without_reflogs() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    let whole = clone.push_file("default/a.conf", "whole\n");
+    let complete = clone.push_file("default/a.conf", "whole\n");
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:running", "boot:topic/one"]));
     let objects = "var/ecconfigd/repo/default/objects";
-    let (server, _) = put_back_torn_without(server, objects, &clone, &["logs"]);
+    let (server, _) = start_on_torn_copy_without(server, objects, &clone, &["logs"]);
     warning(&server, "refs/heads/boot");
-    assert_eq!(server.git().clone_of("default").rev("HEAD"), whole);
+    assert_eq!(server.git().clone_of("default").rev("HEAD"), complete);
 }
 
 /// The pack may still be repaired, so no reference is reset.
@@ -74,13 +74,13 @@ fn references_are_not_reset_while_a_pack_is_corrupt() {
     assert_eq!(fs::read_to_string(boot).unwrap().trim(), clone.rev("HEAD"));
 }
 
-fn put_back_torn(server: Server, first: &str, clone: &Clone) -> (Server, Vec<String>) {
-    put_back_torn_without(server, first, clone, &[])
+fn start_on_torn_copy(server: Server, first: &str, clone: &Clone) -> (Server, Vec<String>) {
+    start_on_torn_copy_without(server, first, clone, &[])
 }
 
 /// Starts the server on a copy in which `first` was copied before three pushes, and everything else after them. Returns
 /// the missing commits.
-fn put_back_torn_without(
+fn start_on_torn_copy_without(
     mut server: Server,
     first: &str,
     clone: &Clone,
@@ -115,7 +115,7 @@ fn tar(root: &Path, arguments: &[&str]) {
 #[track_caller]
 fn warning(server: &Server, reference: &str) -> String {
     let log = server.log();
-    let told = format!("reset {reference} to ");
-    let line = log.lines().find(|line| line.contains(&told) && line.contains("WARN"));
+    let expected = format!("reset {reference} to ");
+    let line = log.lines().find(|line| line.contains(&expected) && line.contains("WARN"));
     line.unwrap_or_else(|| panic!("nothing is told of {reference}: {log}")).to_owned()
 }

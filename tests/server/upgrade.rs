@@ -140,9 +140,9 @@ fn assert_refuses_to_start(root: &Path) {
     // The second attempt shows that the first did not mark the log as upgraded.
     for _ in 0..2 {
         assert!(is_old_member(root));
-        let refused = run(root, &["--listen", "127.0.0.1:0"]);
-        let message = text(&refused);
-        assert_eq!(refused.status.code(), Some(78), "systemd would retry: {message}");
+        let rejected = run(root, &["--listen", "127.0.0.1:0"]);
+        let message = text(&rejected);
+        assert_eq!(rejected.status.code(), Some(78), "systemd would retry: {message}");
         assert!(message.contains("recover --force-new-cluster"), "{message}");
         assert!(message.contains("eccfg join"), "{message}");
     }
