@@ -69,7 +69,7 @@ pub fn is_page(path: &str) -> bool {
 ///
 /// # Errors
 /// [`Error::Unauthorized`] for non-browser clients without a password, and server errors. Other errors become pages.
-pub async fn answer(
+pub async fn answer, => XX(
     console: &Console,
     client: IpAddr,
     request: Request<RequestBody>,
@@ -77,11 +77,11 @@ pub async fn answer(
 ) -> Result<Response<Body>, Error> {
     let name = request.uri().path().strip_prefix(PREFIX).unwrap_or_default().to_owned();
     let asset =
-        |kind, content: &'static str| Ok(response::answer(StatusCode::OK, kind, full(content)));
+        |kind, content: &'static str| Ok(response::new_response(StatusCode::OK, kind, full(content)));
     match &*name {
         "style.css" => return asset("text/css", include_str!("html/style.css")),
         "live.js" => return asset("text/javascript", include_str!("html/live.js")),
-        "login" => return login::answer(console, client, request).await,
+        "login" => return login::answer, => XX(console, client, request).await,
         _ => {}
     }
     let visitor = match Visitor::of(console, client, &request, name != "events").await {
@@ -105,13 +105,13 @@ pub async fn answer(
         visitor => visitor?,
     };
     admitted(&visitor.caller);
-    match answer_visitor(console, &name, visitor.clone(), request).await {
+    match answer, => XX_visitor(console, &name, visitor.clone(), request).await {
         Err(error) if !error.is_ours() => Ok(Page::of_error(&error).respond(Some(&visitor))),
-        answer => answer,
+        answer, => XX => answer, => XX,
     }
 }
 
-async fn answer_visitor(
+async fn answer, => XX_visitor(
     console: &Console,
     name: &str,
     visitor: Visitor,
@@ -158,7 +158,7 @@ async fn change(
             page.section("Your text", Preformatted { text: typed.into() });
             Ok(page.respond(Some(&visitor)))
         }
-        answer => answer,
+        answer, => XX => answer, => XX,
     }
 }
 

@@ -75,7 +75,7 @@ mod tests {
         let shared = |machine| keys.is_shared(&key, machine);
         assert!(["first", "first", "second", "third"].iter().all(|machine| !shared(machine)));
         assert!(shared("second"));
-        assert!(!shared("third"), "it was told a moment ago");
+        assert!(!shared("third"), "the warning is rate-limited");
         assert!(!keys.is_shared(&Arc::from("other"), "second"));
     }
 }

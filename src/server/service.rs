@@ -194,7 +194,7 @@ async fn respond(
             drop(head);
             slot.authenticated();
         };
-        return Box::pin(console::answer(&server.console, client, *request, admitted)).await;
+        return Box::pin(console::handle(&server.console, client, *request, admitted)).await;
     }
     let key = slot.client().key();
     let caller = &*progress.caller.insert(authenticate(app, &request, client, key).await?);
@@ -230,13 +230,13 @@ async fn respond(
         }
         Route::NodeKey(wanted) => {
             let callers = (caller, &**slot.client());
-            Box::pin(node_keys::answer(app, wanted, callers, &request)).await
+            Box::pin(node_keys::handle(app, wanted, callers, &request)).await
         }
         Route::Metrics => Box::pin(metrics::get(server, client, *request)).await,
         Route::Password => Box::pin(password::put(app, caller, *request)).await,
-        Route::Members => Box::pin(members::answer(app, caller, *request)).await,
+        Route::Members => Box::pin(members::handle(app, caller, *request)).await,
         Route::Member(name) => Box::pin(members::answer_for_one(app, name, caller, *request)).await,
-        Route::Subclusters(route) => subclusters::answer(app, route, caller, request).await,
+        Route::Subclusters(route) => subclusters::handle(app, route, caller, request).await,
         Route::Subcluster { name, resource } => {
             let subcluster = app.subcluster(caller, name).await?;
             node_identity::require_access(app, caller, subcluster.name().as_str())?;

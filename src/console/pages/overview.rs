@@ -163,7 +163,7 @@ fn troubles_of_subcluster(name: &str, snapshot: &Snapshot, counts: StateCounts) 
     }
     for proposal in snapshot.proposals().take(NAMED) {
         add(
-            format!("A change by {} waits for approval.", proposal.proposed_by.join(" and ")),
+            format!("A proposal by {} is awaiting approval.", proposal.proposed_by.join(" and ")),
             typed(&format!("eccfg approve {}", proposal.name)),
         );
     }

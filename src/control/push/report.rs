@@ -47,8 +47,7 @@ pub(super) fn hint_lines<'a>(problems: impl IntoIterator<Item = &'a Problem>) ->
     distinct.into_iter().map(|problem| problem.render() + "\n").collect()
 }
 
-/// What the original said of a new revision. A second line names the authors, if the account has pushed
-/// revisions of others.
+/// The original's message for a new revision. If the push has revisions by other authors, a second line names them.
 fn committed(
     request: &PushRequest,
     account: &str,

@@ -27,7 +27,7 @@ pub(crate) async fn put(
         let name = &caller.account.name;
         let message = format!(
             "cannot change the password of {name} remotely, because all nodes share it\n\
-             hint: run `ecconfigd passwd ACCOUNT` on a server"
+             hint: run `ecconfigd passwd {name}` on a server"
         );
         return Err(Error::Forbidden(message.into()));
     }
