@@ -127,7 +127,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("accounts.changes");
         assert_eq!(read(&path).unwrap(), []);
-        let all = [change("jane", "a", "b"), change("joe", "c", "d")];
+        let all = [change("editor", "a", "b"), change("viewer", "c", "d")];
         write(&path, &all).unwrap();
         assert_eq!(read(&path).unwrap(), all);
         let text = fs::read_to_string(&path).unwrap();
@@ -139,15 +139,15 @@ mod tests {
 
     #[test]
     fn changes_to_the_same_account_are_merged() {
-        let mut all = vec![change("jane", "a", "b"), change("joe", "c", "d")];
-        add(&mut all, change("jane", "b", "e"));
-        assert_eq!(all, [change("joe", "c", "d"), change("jane", "a", "e")]);
+        let mut all = vec![change("editor", "a", "b"), change("viewer", "c", "d")];
+        add(&mut all, change("editor", "b", "e"));
+        assert_eq!(all, [change("viewer", "c", "d"), change("editor", "a", "e")]);
     }
 
     #[test]
     fn creating_and_deleting_an_account_cancel_out() {
-        let mut all = vec![AccountChange { from: None, ..change("jane", "a", "b") }];
-        add(&mut all, AccountChange { account: None, ..change("jane", "b", "c") });
+        let mut all = vec![AccountChange { from: None, ..change("editor", "a", "b") }];
+        add(&mut all, AccountChange { account: None, ..change("editor", "b", "c") });
         assert_eq!(all, []);
     }
 }

@@ -349,11 +349,11 @@ mod tests {
     #[test]
     fn changing_the_password_keeps_the_role() {
         let (_dir, file) = file();
-        file.set_password("jane", Some(Role::Administrator), "one").unwrap();
-        file.set_password("jane", None, "two").unwrap();
+        file.set_password("editor", Some(Role::Administrator), "one").unwrap();
+        file.set_password("editor", None, "two").unwrap();
         let accounts = file.read().unwrap();
-        assert_eq!(accounts["jane"].role, Role::Administrator);
-        assert!(password::matches("two", &accounts["jane"].hash));
+        assert_eq!(accounts["editor"].role, Role::Administrator);
+        assert!(password::matches("two", &accounts["editor"].hash));
     }
 
     #[test]
@@ -387,7 +387,7 @@ mod tests {
     #[test]
     fn file_is_readable_only_by_its_owner() {
         let (_dir, file) = file();
-        file.set_password("jane", None, "one").unwrap();
+        file.set_password("editor", None, "one").unwrap();
         assert_eq!(fs::metadata(file.path()).unwrap().permissions().mode() & 0o777, 0o600);
     }
 
@@ -422,7 +422,7 @@ mod tests {
         fs::write(Layout::new(dir.path()).introduction(), "").unwrap();
         for content in [None, Some("")] {
             content.iter().for_each(|content| fs::write(file.path(), content).unwrap());
-            let result = file.set_password("jane", None, "one");
+            let result = file.set_password("editor", None, "one");
             assert!(matches!(result, Err(Error::Missing { .. })), "{result:?}");
             assert_eq!(file.pending_changes().unwrap(), []);
         }

@@ -96,12 +96,12 @@ mod tests {
         let path = dir.path().join("logins");
         let logins = LastLogins::load(path.clone());
         let from = "192.0.2.1".parse().unwrap();
-        logins.note("jane", from);
-        logins.note("joe", from);
-        logins.save(|name| name != "joe");
+        logins.note("editor", from);
+        logins.note("viewer", from);
+        logins.save(|name| name != "viewer");
         let saved = read(&path).unwrap();
-        assert_eq!(saved.keys().collect::<Vec<_>>(), ["jane"]);
-        assert_eq!(saved["jane"].from, from);
+        assert_eq!(saved.keys().collect::<Vec<_>>(), ["editor"]);
+        assert_eq!(saved["editor"].from, from);
         fs::remove_file(&path).unwrap();
         LastLogins { by_name: saved.into(), ..logins }.save(|_| true);
         assert!(!path.exists(), "nothing had changed");

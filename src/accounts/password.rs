@@ -135,13 +135,14 @@ mod tests {
 
     #[test]
     fn weak_passwords_are_rejected_with_a_reason() {
-        for password in ["secret", "jane", "Password1", "ecuser", "ab", "qwertyuiop", "aaaaaaaaaa"]
+        for password in
+            ["secret", "editor", "Password1", "ecuser", "ab", "qwertyuiop", "aaaaaaaaaa"]
         {
-            let error = check_strength("jane", password).unwrap_err().to_string();
+            let error = check_strength("editor", password).unwrap_err().to_string();
             assert!(error.starts_with("the password is too easy to guess ("), "{error}");
         }
         for password in ["correct horse battery", &super::super::generate().unwrap()] {
-            check_strength("jane", password).unwrap();
+            check_strength("editor", password).unwrap();
         }
     }
 }

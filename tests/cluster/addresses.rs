@@ -139,10 +139,10 @@ fn moved_members_are_found_at_an_address_from_an_administrator() {
     let output = fails(machines.push(0, "default", "some.conf", "too early\n"));
     assert!(output.contains("no quorum"), "{output}");
     let wrong = format!("m1=127.0.0.1:{}", addresses[2].1);
-    let output = fails(machines.ecconfigd(0, &["members", "--at", &wrong]));
+    let output = fails(machines.ecconfigd(0, &["members", "--address", &wrong]));
     assert!(output.contains("cannot reach m1 at"), "{output}");
     let at = format!("m1=127.0.0.1:{}", addresses[1].1);
-    let output = succeeds(machines.ecconfigd(0, &["members", "--at", &at]));
+    let output = succeeds(machines.ecconfigd(0, &["members", "--address", &at]));
     assert!(output.contains("m1 answers at"), "{output}");
     eventually("the correct list is accepted", || {
         machines.try_list(0, &addresses).status.success()

@@ -13,7 +13,7 @@ fn read_replica_forwards_changes_is_not_in_the_quorum_and_serves_while_partition
     machines.list(&[0, 1]);
     succeeds(machines.try_join(1));
     machines.stop(1);
-    machines.start_with(1, &["--follow-only"]);
+    machines.start_with(1, &["--read-replica"]);
     let wait_for_readyz = |machines: &Machines, text: &str| {
         eventually(text, || {
             let reply = machines.curl(1, "/readyz").send();
@@ -41,7 +41,7 @@ fn read_replica_forwards_changes_is_not_in_the_quorum_and_serves_while_partition
 fn voter_can_become_a_read_replica_and_a_voter_again() {
     let mut machines = Machines::cluster(3);
     machines.stop(2);
-    machines.start_with(2, &["--follow-only"]);
+    machines.start_with(2, &["--read-replica"]);
     eventually("m2 is a learner", || is_learner(&machines, "m2"));
     machines.stop(2);
     machines.start(2);

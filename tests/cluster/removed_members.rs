@@ -163,9 +163,9 @@ fn administrator_can_revoke_an_admission() {
 #[test]
 fn listed_member_can_be_removed_by_command() {
     let mut machines = Machines::cluster(3);
-    let output = fails(machines.ecconfigd(0, &["members", "--put-out", "m7"]));
+    let output = fails(machines.ecconfigd(0, &["members", "remove", "m7"]));
     assert!(output.contains("server m7 has not been admitted to this cluster"), "{output}");
-    let output = succeeds(machines.ecconfigd(1, &["members", "--put-out", "m2"]));
+    let output = succeeds(machines.ecconfigd(1, &["members", "remove", "m2"]));
     assert!(output.contains("m2 is put out of the cluster"), "{output}");
     machines.wait_for_members([0, 1]);
     (0..2).for_each(|to| assert_is_rejected(&machines, 2, to));

@@ -6,7 +6,7 @@ use crate::machines::{Machines, column};
 fn cluster_with_witness() -> Machines {
     let mut machines = Machines::cluster(3);
     machines.stop(2);
-    machines.start_with(2, &["--vote-only"]);
+    machines.start_with(2, &["--witness"]);
     machines
 }
 

@@ -18,7 +18,7 @@ use crate::fixture::{
 #[test]
 fn new_account_works_immediately() {
     let server = Server::start_with_real_accounts();
-    for name in ["jane", "joe", "x"] {
+    for name in ["editor", "viewer", "x"] {
         assert_eq!(login(&server, name, "secret").status, 401);
         succeeds(passwd(&server, &[name], "secret\n"));
         assert_eq!(login(&server, name, "secret").status, 200);
@@ -41,7 +41,7 @@ fn new_password_replaces_the_old_one_immediately() {
 #[test]
 fn password_is_the_first_line_of_stdin() {
     let server = Server::start_with_real_accounts();
-    succeeds(passwd(&server, &["jane"], "initial"));
+    succeeds(passwd(&server, &["editor"], "initial"));
     for (input, password) in [
         ("secret", "secret"),
         ("secret\n", "secret"),
@@ -50,9 +50,9 @@ fn password_is_the_first_line_of_stdin() {
         ("first\nsecond\n", "first"),
         ("paß:wörd\n", "paß:wörd"),
     ] {
-        let printed = succeeds(passwd(&server, &["jane"], input));
-        assert_eq!(printed, "Set the password of account jane.\n");
-        assert_eq!(login(&server, "jane", password).status, 200, "{input:?}");
+        let printed = succeeds(passwd(&server, &["editor"], input));
+        assert_eq!(printed, "Set the password of account editor.\n");
+        assert_eq!(login(&server, "editor", password).status, 200, "{input:?}");
     }
 }
 
@@ -61,15 +61,15 @@ fn terminal_prompts_twice_without_echo() {
     let server = Server::start_with_real_accounts();
     let (status, shown) = passwd_on_terminal(&server, ["secret\n", "secret\n"]);
     assert!(
-        status.success() && shown.contains("Created account jane with the role reader."),
+        status.success() && shown.contains("Created account editor with the role reader."),
         "{shown}"
     );
     assert!(!shown.contains("secret"), "{shown}");
-    assert_eq!(login(&server, "jane", "secret").status, 200);
+    assert_eq!(login(&server, "editor", "secret").status, 200);
 
     let (status, shown) = passwd_on_terminal(&server, ["other\n", "another\n"]);
     assert!(!status.success() && shown.contains("the passwords do not match"), "{shown}");
-    assert_eq!(login(&server, "jane", "secret").status, 200);
+    assert_eq!(login(&server, "editor", "secret").status, 200);
 }
 
 #[test]
@@ -82,31 +82,32 @@ fn mistyped_name_does_not_create_an_account() {
     assert!(printed.contains("account \"admni\" does not exist"), "{printed}");
     assert!(printed.contains("`ecconfigd users add admni`"), "{printed}");
 
-    let command = format!("{BINARY} passwd jane --root {}", server.root.display());
+    let command = format!("{BINARY} passwd editor --root {}", server.root.display());
     for (response, code) in [("n", 64), ("y", 0)] {
         let mut responses = vec![("Create it? [y/N]", response)];
         if code == 0 {
-            responses.extend([("jane: ", password.trim()), ("new password: ", password.trim())]);
+            responses.extend([("editor: ", password.trim()), ("new password: ", password.trim())]);
         }
         let (status, shown) = respond_with_echo(&command, &responses);
         assert_eq!(status.code(), Some(code), "{shown}");
-        assert_eq!(succeeds(server.ecconfigd(&["users"], "")).contains("jane"), code == 0);
+        assert_eq!(succeeds(server.ecconfigd(&["users"], "")).contains("editor"), code == 0);
     }
-    succeeds(server.ecconfigd(&["passwd", "jane"], "four other words of mine\n"));
+    succeeds(server.ecconfigd(&["passwd", "editor"], "four other words of mine\n"));
 }
 
 #[test]
 fn users_add_and_remove_manage_accounts() {
     let server = Server::start_with_real_accounts();
-    let added = succeeds(server.ecconfigd(&["users", "add", "jane"], "four words of mine\n"));
-    assert!(added.starts_with("Created account jane with the role reader.\n"), "{added}");
-    assert!(added.contains("`ecconfigd users set-role jane administrator`"), "{added}");
-    assert_eq!(login(&server, "jane", "four words of mine").status, 200);
-    let printed = fails(server.ecconfigd(&["users", "add", "jane"], "four other words of mine\n"));
-    assert!(printed.contains("account \"jane\" already exists"), "{printed}");
-    assert_eq!(login(&server, "jane", "four words of mine").status, 200);
-    succeeds(server.ecconfigd(&["users", "remove", "jane"], ""));
-    assert!(!succeeds(server.ecconfigd(&["users"], "")).contains("jane"));
+    let added = succeeds(server.ecconfigd(&["users", "add", "editor"], "four words of mine\n"));
+    assert!(added.starts_with("Created account editor with the role reader.\n"), "{added}");
+    assert!(added.contains("`ecconfigd users set-role editor administrator`"), "{added}");
+    assert_eq!(login(&server, "editor", "four words of mine").status, 200);
+    let printed =
+        fails(server.ecconfigd(&["users", "add", "editor"], "four other words of mine\n"));
+    assert!(printed.contains("account \"editor\" already exists"), "{printed}");
+    assert_eq!(login(&server, "editor", "four words of mine").status, 200);
+    succeeds(server.ecconfigd(&["users", "remove", "editor"], ""));
+    assert!(!succeeds(server.ecconfigd(&["users"], "")).contains("editor"));
 }
 
 #[test]
@@ -124,26 +125,26 @@ fn weak_password_requires_force() {
 #[test]
 fn users_can_change_their_own_password_over_http() {
     let server = Server::start_with_real_accounts();
-    succeeds(passwd(&server, &["jane"], "secret"));
+    succeeds(passwd(&server, &["editor"], "secret"));
     let new = "four words of mine";
     let put = |name: &str, password: &str, new: &str| {
         let user = format!("{name}:{password}");
         let curl = server.curl_anonymous("/password").args(["--user", &user]);
         curl.json("PUT", json!({ "password": new }))
     };
-    let weak = put("jane", "secret", "jane1");
+    let weak = put("editor", "secret", "editor1");
     assert_eq!(weak.status, 400);
     assert!(weak.text().contains("easy to guess") && !weak.text().contains("--force"), "{weak:?}");
-    assert_eq!(put("jane", "wrong", new).status, 401);
-    assert_eq!(put("jane", "secret", new).status, 200);
-    assert_eq!(login(&server, "jane", new).status, 200);
-    assert_eq!(login(&server, "jane", "secret").status, 401);
+    assert_eq!(put("editor", "wrong", new).status, 401);
+    assert_eq!(put("editor", "secret", new).status, 200);
+    assert_eq!(login(&server, "editor", new).status, 200);
+    assert_eq!(login(&server, "editor", "secret").status, 401);
     let nodes = put("ecuser", &server.password("ecuser"), new);
     assert_eq!(nodes.status, 403);
     assert!(nodes.text().contains("all nodes use the password"), "{nodes:?}");
     eventually("it is in the record", || {
         let recorded = succeeds(server.ecconfigd(&["audit"], ""));
-        recorded.contains("jane changed the password of this account from 127.0.0.1")
+        recorded.contains("editor changed the password of this account from 127.0.0.1")
     });
 }
 
@@ -157,11 +158,11 @@ fn invalid_names_and_passwords_are_rejected_without_changes() {
         ("two words", "secret", "invalid account name"),
         ("a:b", "secret", "invalid account name"),
         ("two\nlines", "secret", "invalid account name"),
-        ("jäne", "secret", "invalid account name"),
+        ("édito", "secret", "invalid account name"),
         (&long_name, "secret", "1 to 64 letters"),
-        ("jane", "", "1 to 1024 bytes"),
-        ("jane", "tab\tbed", "no control characters"),
-        ("jane", &long_password, "1 to 1024 bytes"),
+        ("editor", "", "1 to 1024 bytes"),
+        ("editor", "tab\tbed", "no control characters"),
+        ("editor", &long_password, "1 to 1024 bytes"),
     ] {
         let output = passwd(&server, &["--", name], password);
         assert_eq!(output.status.code(), Some(64), "{}", text(&output));
@@ -184,9 +185,9 @@ fn longest_allowed_name_and_password_work() {
 #[test]
 fn users_lists_names_roles_and_last_logins() {
     let mut server = Server::start_with_real_accounts();
-    succeeds(passwd(&server, &["jane"], "secret"));
-    succeeds(passwd(&server, &["zoe", "--role", "administrator"], "secret"));
-    assert_eq!(login(&server, "jane", "secret").status, 200);
+    succeeds(passwd(&server, &["editor"], "secret"));
+    succeeds(passwd(&server, &["postmaster", "--role", "administrator"], "secret"));
+    assert_eq!(login(&server, "editor", "secret").status, 200);
     server.stop();
     let listed = succeeds(server.ecconfigd(&["users"], ""));
     let words: Vec<Vec<&str>> =
@@ -194,24 +195,24 @@ fn users_lists_names_roles_and_last_logins() {
     assert_eq!(words[0][..4], ["NAME", "ROLE", "LAST", "LOGIN"]);
     assert_eq!(words[1], ["admin", "administrator", "never", "-", "argon2id"]);
     assert_eq!(words[2], ["ecuser", "service", "never", "-", "argon2id"]);
-    assert_eq!(words[3][..2], ["jane", "reader"]);
+    assert_eq!(words[3][..2], ["editor", "reader"]);
     assert_eq!(words[3][4..], ["127.0.0.1", "argon2id"]);
     assert!(listed.lines().all(|line| line.len() <= 80), "{listed}");
-    assert_eq!(words[4][..2], ["zoe", "administrator"]);
+    assert_eq!(words[4][..2], ["postmaster", "administrator"]);
 }
 
 #[test]
 fn deleted_account_is_rejected_immediately() {
     let server = Server::start_with_real_accounts();
-    succeeds(passwd(&server, &["jane"], "secret"));
-    assert_eq!(login(&server, "jane", "secret").status, 200);
-    succeeds(server.ecconfigd(&["users", "--delete", "jane"], ""));
-    eventually("the account is rejected", || login(&server, "jane", "secret").status == 401);
-    assert!(!succeeds(server.ecconfigd(&["users"], "")).contains("jane"));
+    succeeds(passwd(&server, &["editor"], "secret"));
+    assert_eq!(login(&server, "editor", "secret").status, 200);
+    succeeds(server.ecconfigd(&["users", "--delete", "editor"], ""));
+    eventually("the account is rejected", || login(&server, "editor", "secret").status == 401);
+    assert!(!succeeds(server.ecconfigd(&["users"], "")).contains("editor"));
 
-    let again = server.ecconfigd(&["users", "delete", "jane"], "");
+    let again = server.ecconfigd(&["users", "delete", "editor"], "");
     assert_eq!(again.status.code(), Some(64));
-    assert!(text(&again).contains("account \"jane\" does not exist"));
+    assert!(text(&again).contains("account \"editor\" does not exist"));
 }
 
 #[test]
@@ -221,8 +222,8 @@ fn request_in_flight_fails_when_its_account_is_deleted() {
         "POST /subclusters/default/rollout HTTP/1.1\r\nContent-Type: application/json\r\n",
         "PUT /config/default/running/mta1/running.conf HTTP/1.1\r\n",
     ] {
-        succeeds(passwd(&server, &["mallory", "--role", "administrator"], "secret"));
-        let Authorization(basic) = Authorization::basic("mallory", "secret");
+        succeeds(passwd(&server, &["intruder", "--role", "administrator"], "secret"));
+        let Authorization(basic) = Authorization::basic("intruder", "secret");
         let mut raw = Raw::connect(&server);
         raw.send(format!(
             "{request}Host: x\r\nAuthorization: {}\r\nExpect: 100-continue\r\n\
@@ -230,8 +231,10 @@ fn request_in_flight_fails_when_its_account_is_deleted() {
             basic.encode().to_str().unwrap()
         ));
         assert_eq!(raw.reply().unwrap().status, 100, "the server did not start reading the body");
-        succeeds(server.ecconfigd(&["users", "--delete", "mallory"], ""));
-        eventually("the account is rejected", || login(&server, "mallory", "secret").status == 401);
+        succeeds(server.ecconfigd(&["users", "--delete", "intruder"], ""));
+        eventually("the account is rejected", || {
+            login(&server, "intruder", "secret").status == 401
+        });
         raw.send("{\"order\":\"abort\"}");
         assert_eq!(raw.reply().unwrap().status, 401, "{request}");
     }
@@ -243,58 +246,58 @@ fn last_administrator_cannot_be_deleted() {
     let rejected = server.ecconfigd(&["users", "--delete", "admin"], "");
     assert_eq!(rejected.status.code(), Some(64));
     assert!(text(&rejected).contains("account \"admin\" is the only administrator"));
-    succeeds(passwd(&server, &["zoe", "--role", "administrator"], "secret"));
+    succeeds(passwd(&server, &["postmaster", "--role", "administrator"], "secret"));
     succeeds(server.ecconfigd(&["users", "--delete", "admin"], ""));
 }
 
 #[test]
 fn account_listed_in_htdigest_cannot_be_deleted() {
     let server = Server::start_with_real_accounts();
-    succeeds(passwd(&server, &["jane"], "secret"));
+    succeeds(passwd(&server, &["editor"], "secret"));
     let old = server.root.join("var/ecconfigd/repo/svn-auth.htdigest");
-    fs::write(&old, format!("jane:ecconfigd repo:{}\n", "0".repeat(32))).unwrap();
-    let rejected = server.ecconfigd(&["users", "--delete", "jane"], "");
+    fs::write(&old, format!("editor:ecconfigd repo:{}\n", "0".repeat(32))).unwrap();
+    let rejected = server.ecconfigd(&["users", "--delete", "editor"], "");
     assert!(text(&rejected).contains("remove its line from that file first"), "{rejected:?}");
     fs::remove_file(&old).unwrap();
-    succeeds(server.ecconfigd(&["users", "--delete", "jane"], ""));
+    succeeds(server.ecconfigd(&["users", "--delete", "editor"], ""));
 }
 
 #[test]
 fn set_role_keeps_the_password_and_is_audited() {
     let server = Server::start_with_real_accounts();
-    succeeds(passwd(&server, &["jane"], "secret"));
-    let git = server.git().at(format!("https://jane:secret@{}/config", server.address));
+    succeeds(passwd(&server, &["editor"], "secret"));
+    let git = server.git().at(format!("https://editor:secret@{}/config", server.address));
     let clone = git.clone_of("default");
     clone.write("default/a.conf", "# a\n");
     clone.commit("Add a file");
     fails(clone.git(&["push", "--quiet"]));
 
     let set_role = |name, role| server.ecconfigd(&["users", "set-role", name, role], "");
-    let stdout = succeeds(set_role("jane", "administrator"));
-    assert_eq!(stdout, "Changed the role of jane from reader to administrator.\n");
+    let stdout = succeeds(set_role("editor", "administrator"));
+    assert_eq!(stdout, "Changed the role of editor from reader to administrator.\n");
     eventually("the push is accepted", || clone.git(&["push", "--quiet"]).status.success());
     eventually("the change is in the audit log", || {
         let audit = succeeds(server.ecconfigd(&["audit"], ""));
-        audit.contains("changed the role of jane to administrator (was reader)")
+        audit.contains("changed the role of editor to administrator (was reader)")
     });
-    assert!(succeeds(set_role("jane", "administrator")).contains("already has the role"));
+    assert!(succeeds(set_role("editor", "administrator")).contains("already has the role"));
     assert!(fails(set_role("missing", "reader")).contains("does not exist"));
     succeeds(set_role("admin", "reader"));
-    assert!(fails(set_role("jane", "service")).contains("is the only administrator"));
+    assert!(fails(set_role("editor", "service")).contains("is the only administrator"));
 }
 
 #[test]
 fn passwd_changes_the_role_only_if_one_is_given() {
     let server = Server::start_with_real_accounts();
-    let jane = server.git().at(format!("https://jane:secret@{}/config", server.address));
-    succeeds(passwd(&server, &["jane", "--role=administrator"], "secret"));
-    let clone = jane.clone_of("default");
+    let editor = server.git().at(format!("https://editor:secret@{}/config", server.address));
+    succeeds(passwd(&server, &["editor", "--role=administrator"], "secret"));
+    let clone = editor.clone_of("default");
     clone.push_file("default/a.conf", "administrator\n");
 
-    succeeds(passwd(&server, &["jane"], "secret"));
+    succeeds(passwd(&server, &["editor"], "secret"));
     clone.push_file("default/a.conf", "administrator still\n");
 
-    succeeds(passwd(&server, &["jane", "--role", "reader"], "secret"));
+    succeeds(passwd(&server, &["editor", "--role", "reader"], "secret"));
     clone.commit("Not allowed");
     eventually("a reader cannot push", || {
         text(&clone.git(&["push", "--quiet"])).contains("error: 403")
@@ -304,8 +307,8 @@ fn passwd_changes_the_role_only_if_one_is_given() {
 #[test]
 fn reader_can_read_everything_but_not_write() {
     let server = Server::start_with_real_accounts();
-    succeeds(passwd(&server, &["jane", "--role", "reader"], "secret"));
-    let git = server.git().at(format!("https://jane:secret@{}/config", server.address));
+    succeeds(passwd(&server, &["editor", "--role", "reader"], "secret"));
+    let git = server.git().at(format!("https://editor:secret@{}/config", server.address));
     for subcluster in ["default", "global"] {
         let clone = git.clone_of(subcluster);
         clone.commit("Not allowed");
@@ -316,7 +319,7 @@ fn reader_can_read_everything_but_not_write() {
     }
     let reply = server
         .curl_anonymous("/config/default/git-receive-pack")
-        .args(["--user", "jane:secret", "--data", "0000"])
+        .args(["--user", "editor:secret", "--data", "0000"])
         .header("content-type: application/x-git-receive-pack-request")
         .send();
     assert_eq!(reply.status, 403, "{reply:?}");
@@ -374,15 +377,15 @@ fn password_cache_does_not_admit_wrong_credentials() {
 fn malformed_line_is_logged_and_previous_accounts_stay_in_use() {
     let server = Server::start_with_real_accounts();
     let good = fs::read_to_string(server.state("accounts")).unwrap();
-    fs::write(server.state("accounts"), format!("{good}jane:king:x\n")).unwrap();
+    fs::write(server.state("accounts"), format!("{good}editor:king:x\n")).unwrap();
     server.wait_for_log("accounts line 4: expected NAME:ROLE:HASH");
     assert_eq!(server.curl("/config/").send().status, 200);
-    let printed = fails(passwd(&server, &["jane"], "secret"));
+    let printed = fails(passwd(&server, &["editor"], "secret"));
     assert!(printed.contains("line 4"), "{printed}");
 
     fs::write(server.state("accounts"), good).unwrap();
-    succeeds(passwd(&server, &["jane"], "secret"));
-    assert_eq!(login(&server, "jane", "secret").status, 200);
+    succeeds(passwd(&server, &["editor"], "secret"));
+    assert_eq!(login(&server, "editor", "secret").status, 200);
 }
 
 #[test]
@@ -392,12 +395,12 @@ fn concurrent_changes_are_not_lost() {
     std::thread::scope(|scope| {
         for number in 0..ACCOUNTS {
             let server = &server;
-            scope.spawn(move || succeeds(passwd(server, &[&format!("jane{number}")], "secret")));
+            scope.spawn(move || succeeds(passwd(server, &[&format!("editor{number}")], "secret")));
         }
     });
     let listed = succeeds(server.ecconfigd(&["users"], ""));
-    assert_eq!(listed.lines().filter(|line| line.starts_with("jane")).count(), ACCOUNTS);
-    assert_eq!(login(&server, "jane7", "secret").status, 200);
+    assert_eq!(listed.lines().filter(|line| line.starts_with("editor")).count(), ACCOUNTS);
+    assert_eq!(login(&server, "editor7", "secret").status, 200);
 }
 
 #[test]
@@ -408,7 +411,7 @@ fn passwd_does_not_follow_links_planted_by_the_service_user() {
         fs::write(&target, "precious").unwrap();
         let _ = fs::remove_file(&link);
         symlink(&target, &link).unwrap();
-        let _ = passwd(&server, &["jane"], "secret");
+        let _ = passwd(&server, &["editor"], "secret");
         assert_eq!(fs::read_to_string(&target).unwrap(), "precious", "{name}");
         let _ = fs::remove_file(&link);
     }
@@ -438,8 +441,9 @@ fn respond_with_echo(command: &str, responses: &[(&str, &str)]) -> (ExitStatus, 
 
 /// Responds to both password prompts, and returns the terminal's output.
 fn passwd_on_terminal(server: &Server, responses: [&str; 2]) -> (ExitStatus, String) {
-    let command = format!("{BINARY} passwd --create --force jane --root {}", server.root.display());
-    let prompts = ["New password for jane: ", "Retype new password: "];
+    let command =
+        format!("{BINARY} passwd --create --force editor --root {}", server.root.display());
+    let prompts = ["New password for editor: ", "Retype new password: "];
     respond_to_prompts(&command, &[(prompts[0], responses[0]), (prompts[1], responses[1])])
 }
 

@@ -35,7 +35,7 @@ fn usage_error_names_the_invalid_argument() {
         ("--port 2027", "'--port'"),
         ("start", "'start'"),
         ("passwd", "<NAME>"),
-        ("passwd --role king jane", "expected administrator, service or reader"),
+        ("passwd --role king editor", "expected administrator, service or reader"),
         ("users --role reader", "'--role'"),
         ("--root=", "--root"),
     ] {
@@ -58,7 +58,7 @@ fn last_occurrence_of_an_option_wins() {
     let (first, last) = (empty_installation("root"), empty_installation("root"));
     let mut command = ecconfigd();
     command
-        .args(["passwd", "--create", "--force", "jane", "--root"])
+        .args(["passwd", "--create", "--force", "editor", "--root"])
         .arg(&first.path)
         .arg("--root")
         .arg(&last.path);
@@ -70,7 +70,7 @@ fn last_occurrence_of_an_option_wins() {
 fn extra_args_come_last_and_honor_quotes() {
     let (given, extra) = (empty_installation("root"), empty_installation("two  words"));
     let mut command = ecconfigd();
-    command.args(["passwd", "--create", "--force", "jane", "--root"]).arg(&given.path);
+    command.args(["passwd", "--create", "--force", "editor", "--root"]).arg(&given.path);
     command.env("EXTRA_ARGS", format!("--log-level 3 --root '{}'", extra.path));
     succeeds(run_with_input(&mut command, "secret\n"));
     assert!(extra.has_accounts() && !given.has_accounts());
@@ -197,7 +197,7 @@ fn path_in_extra_args_need_not_be_utf8() {
     let name = OsStr::from_bytes(b"caf\xe9");
     fs::rename(&root.path, root.dir.path().join(name)).unwrap();
     let mut command = ecconfigd();
-    command.args(["passwd", "--create", "--force", "jane"]).current_dir(root.dir.path());
+    command.args(["passwd", "--create", "--force", "editor"]).current_dir(root.dir.path());
     command.env("EXTRA_ARGS", OsStr::from_bytes(b"--root caf\xe9"));
     succeeds(run_with_input(&mut command, "secret\n"));
     assert!(root.dir.path().join(name).join("var/ecconfigd/accounts").exists());
@@ -208,7 +208,7 @@ fn relative_root_is_resolved_against_the_working_directory() {
     let root = empty_installation("root");
     let mut command = ecconfigd();
     command
-        .args(["passwd", "--create", "--force", "jane", "--root", "root"])
+        .args(["passwd", "--create", "--force", "editor", "--root", "root"])
         .current_dir(root.dir.path());
     succeeds(run_with_input(&mut command, "secret\n"));
     assert!(root.has_accounts());
@@ -302,7 +302,7 @@ fn subcommands_do_not_create_a_missing_root() {
     let root = dir.path().join("root");
     let printed = fails_with(
         EX_CONFIG,
-        ecconfigd().args(["passwd", "--create", "--force", "jane", "--root"]).arg(&root),
+        ecconfigd().args(["passwd", "--create", "--force", "editor", "--root"]).arg(&root),
     );
     assert!(printed.contains("var/ecconfigd does not exist"), "{printed}");
     succeeds(ecconfigd().args(["users", "--root"]).arg(&root).output().unwrap());

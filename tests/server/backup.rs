@@ -115,8 +115,8 @@ fn backup_during_concurrent_pushes_is_consistent_and_current() {
 fn restored_server_has_the_same_data_accounts_and_key() {
     let mut server = Server::start();
     succeeds(server.ecconfigd(
-        &["passwd", "--create", "--force", "--role", "reader", "jane"],
-        "secret of jane\n",
+        &["passwd", "--create", "--force", "--role", "reader", "editor"],
+        "secret of editor\n",
     ));
     let clone = server.git().clone_of("default");
     let commit = clone.push_file("default/a.conf", "a\n");

@@ -13,7 +13,7 @@ const REALM: &str = "ecconfigd repo";
 #[test]
 fn htdigest_passwords_work_and_no_initial_passwords_are_generated() {
     let server = migrated();
-    for account in ["admin", "ecuser", "jane"] {
+    for account in ["admin", "ecuser", "viewer"] {
         assert_eq!(login(&server, account, "wrong").status, 401);
         assert_eq!(login(&server, account, "secret").status, 200);
         assert_eq!(login(&server, account, "secret").status, 200);
@@ -24,11 +24,11 @@ fn htdigest_passwords_work_and_no_initial_passwords_are_generated() {
 #[test]
 fn set_role_imports_an_htdigest_account_with_its_password() {
     let server = migrated();
-    succeeds(server.ecconfigd(&["users", "set-role", "jane", "administrator"], ""));
+    succeeds(server.ecconfigd(&["users", "set-role", "viewer", "administrator"], ""));
     fs::remove_file(server.state("repo/svn-auth.htdigest")).unwrap();
     let server = server.restart();
     let git =
-        Git::new(format!("https://jane:secret@{}/config", server.address), server.certificate());
+        Git::new(format!("https://viewer:secret@{}/config", server.address), server.certificate());
     git.clone_of("default").push_file("default/a.conf", "a\n");
 }
 
@@ -43,7 +43,7 @@ fn htdigest_accounts_get_their_default_roles() {
     let service = git("ecuser").clone_of("default");
     succeeds(service.git(&["push", "origin", "HEAD:running"]));
     fails(service.git(&["push", "origin", "HEAD:topic"]));
-    fails(git("jane").clone_of("default").git(&["push", "origin", "HEAD:running"]));
+    fails(git("viewer").clone_of("default").git(&["push", "origin", "HEAD:running"]));
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn users_shows_which_passwords_are_still_in_htdigest() {
     let listed = succeeds(server.ecconfigd(&["users"], ""));
     let old: Vec<&str> = listed.lines().filter(|line| line.ends_with(" htdigest")).collect();
     assert!(
-        old.len() == 2 && old[0].starts_with("ecuser") && old[1].starts_with("jane"),
+        old.len() == 2 && old[0].starts_with("ecuser") && old[1].starts_with("viewer"),
         "{listed}"
     );
     assert!(old[0].contains("service") && old[1].contains("reader"), "{listed}");
@@ -97,7 +97,7 @@ fn other_realms_and_malformed_lines_are_ignored() {
                 root,
                 &format!(
                     "# A comment\n\n{other}{}nonsense:{REALM}:\n",
-                    line("jane", REALM, "secret")
+                    line("viewer", REALM, "secret")
                 ),
             );
         }),
@@ -105,7 +105,7 @@ fn other_realms_and_malformed_lines_are_ignored() {
     });
     assert_eq!(login(&server, "admin", "secret").status, 401);
     assert_eq!(login(&server, "nonsense", "").status, 401);
-    assert_eq!(login(&server, "jane", "secret").status, 200);
+    assert_eq!(login(&server, "viewer", "secret").status, 200);
     assert_eq!(server.curl("/config/").send().status, 200, "admin has a generated password");
 }
 
@@ -119,7 +119,7 @@ fn htdigest_file_is_never_written() {
     };
     let before = facts(&server);
     assert_eq!(login(&server, "admin", "secret").status, 200);
-    succeeds(server.ecconfigd(&["passwd", "--create", "--force", "jane"], "new"));
+    succeeds(server.ecconfigd(&["passwd", "--create", "--force", "viewer"], "new"));
     server = server.restart();
     assert_eq!(login(&server, "ecuser", "secret").status, 200);
     assert!(facts(&server) == before);
@@ -129,28 +129,29 @@ fn htdigest_file_is_never_written() {
 fn htdigest_change_for_a_migrated_account_is_logged_as_ignored() {
     let server = migrated();
     assert_eq!(login(&server, "admin", "secret").status, 200);
-    let lines = [line("admin", REALM, "newer"), line("jane", REALM, "newer")];
+    let lines = [line("admin", REALM, "newer"), line("viewer", REALM, "newer")];
     fs::write(server.state("repo/svn-auth.htdigest"), lines.concat()).unwrap();
     server.wait_for_log("the new password of admin in ");
-    assert_eq!(login(&server, "jane", "newer").status, 200);
-    assert!(!server.log().contains("the new password of jane"), "{}", server.log());
+    assert_eq!(login(&server, "viewer", "newer").status, 200);
+    assert!(!server.log().contains("the new password of viewer"), "{}", server.log());
 }
 
 #[test]
 fn start_warns_about_reduced_access_and_restricts_the_htdigest_file() {
     let prepare: fn(&Path) = |root| {
-        write(root, &(line("ann", "another realm", "x") + &line("jane", REALM, "secret")));
-        fs::write(root.join("var/ecconfigd/repo/svn-access"), "[/]\njane = rw\n").unwrap();
+        write(root, &(line("outsider", "another realm", "x") + &line("viewer", REALM, "secret")));
+        fs::write(root.join("var/ecconfigd/repo/svn-access"), "[/]\nviewer = rw\n").unwrap();
     };
     let server = Server::with(Options { prepare: Some(prepare), ..Options::real_accounts() });
     let log = server.log();
     assert!(
-        log.contains("account ann cannot log in: its entry in ")
+        log.contains("account outsider cannot log in: its entry in ")
             && log.contains("\"another realm\""),
         "{log}"
     );
     assert!(
-        log.contains("account jane is read-only") && log.contains("set-role jane administrator"),
+        log.contains("account viewer is read-only")
+            && log.contains("set-role viewer administrator"),
         "{log}"
     );
     let mode = fs::metadata(server.state("repo/svn-auth.htdigest")).unwrap().mode();
@@ -161,10 +162,10 @@ fn start_warns_about_reduced_access_and_restricts_the_htdigest_file() {
 fn htdigest_changes_are_picked_up() {
     let server = migrated();
     let path = server.state("repo/svn-auth.htdigest");
-    fs::write(&path, line("zoe", REALM, "other")).unwrap();
-    assert_eq!(login(&server, "zoe", "other").status, 200);
+    fs::write(&path, line("auditor", REALM, "other")).unwrap();
+    assert_eq!(login(&server, "auditor", "other").status, 200);
     eventually("the removed account is rejected", || {
-        login(&server, "jane", "secret").status == 401
+        login(&server, "viewer", "secret").status == 401
     });
 }
 
@@ -180,7 +181,7 @@ fn password_upgrade_does_not_log_the_password() {
 /// A server with an htdigest file that gives three users the password `secret`.
 fn migrated() -> Server {
     let prepare: Option<fn(&Path)> = Some(|root| {
-        let lines = ["admin", "ecuser", "jane"].map(|name| line(name, REALM, "secret"));
+        let lines = ["admin", "ecuser", "viewer"].map(|name| line(name, REALM, "secret"));
         write(root, &lines.concat());
     });
     Server::with(Options { prepare, ..Options::real_accounts() })

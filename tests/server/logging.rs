@@ -129,13 +129,14 @@ fn no_password_is_ever_logged() {
         server.curl_anonymous("/config/").args(user(":in-the-name's-place")).send().status,
         401
     );
-    succeeds(
-        server.ecconfigd(
-            &["passwd", "--create", "--force", "jane", "--log-level", "7"],
-            "new-secret\n",
-        ),
+    succeeds(server.ecconfigd(
+        &["passwd", "--create", "--force", "editor", "--log-level", "7"],
+        "new-secret\n",
+    ));
+    assert_eq!(
+        server.curl_anonymous("/config/").args(user("editor:new-secret")).send().status,
+        200
     );
-    assert_eq!(server.curl_anonymous("/config/").args(user("jane:new-secret")).send().status, 200);
     assert_eq!(server.curl("/config/?password=in-a-query").send().status, 200);
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
     let log = server.log();
@@ -143,7 +144,7 @@ fn no_password_is_ever_logged() {
     for secret in secrets.map(String::from).iter().chain(&passwords) {
         assert!(!log.contains(secret.as_str()), "{secret}: {log}");
     }
-    for account in ["admin:wrong-guess", "jane:new-secret"] {
+    for account in ["admin:wrong-guess", "editor:new-secret"] {
         let encoded = succeeds(run_with_input(&mut Command::new("base64"), account));
         assert!(!log.contains(encoded.trim_end_matches(['=', '\n'])), "{account}: {log}");
     }

@@ -31,7 +31,7 @@ class Cluster:
         self.members += new
         self._list()
         for member in new:
-            member.arguments = ["--follow-only"]
+            member.arguments = ["--read-replica"]
             self._join(member, self.members[0])
         end = time.monotonic() + PATIENCE_S + 10 * count
         while sum(member.get("behind") == 0 for member in self.listed(self.members[0])) < len(self.members):

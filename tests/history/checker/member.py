@@ -63,7 +63,7 @@ class Member:
         with open(self.log, "ab") as log:
             self.child = subprocess.Popen(
                 [*hosts.at(self.number), self.binaries / "ecconfigd", "--debug", "--root", self.root,
-                 "--listen", f"0.0.0.0:{PORT}", *["--follow-only"] * self.only_follows],
+                 "--listen", f"0.0.0.0:{PORT}", *["--read-replica"] * self.only_follows],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment() | hosts.clock(self.clock_offset))
 
     def wait(self, patience=60):
