@@ -24,8 +24,8 @@ fn site(rules: &str) -> (Server, Machine) {
 /// Runs a command that creates proposals, and returns their names.
 #[track_caller]
 fn propose(node: &Machine, command: &str) -> Vec<String> {
-    let told = node.fails(11, command);
-    told.split("eccfg approve ").skip(1).map(|rest| rest[..7].to_owned()).collect()
+    let printed = node.fails(11, command);
+    printed.split("eccfg approve ").skip(1).map(|rest| rest[..7].to_owned()).collect()
 }
 
 #[test]
@@ -58,8 +58,8 @@ fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     let clone = server.git().clone_of("default");
     clone.write("a.txt", "one\n");
     let first = clone.commit("One");
-    let told = fails(clone.git(&["push"]));
-    let typed = told.split("to propose them, run `git ").nth(1).unwrap().split('`').next();
+    let printed = fails(clone.git(&["push"]));
+    let typed = printed.split("to propose them, run `git ").nth(1).unwrap().split('`').next();
     succeeds(clone.git(&typed.unwrap().split(' ').collect::<Vec<_>>()));
     let name = &first[..7];
     for _ in 0..2 {
@@ -90,8 +90,8 @@ fn approval_preserves_concurrent_commits() {
     });
     server.git().clone_of("default").push_file("b.txt", "other\n");
     node.ok(&format!("{SECOND} approve {}", names[0]));
-    let told = node.fails(1, &format!("{SECOND} approve {}", names[1]));
-    assert!(told.contains("b.txt has changed since"), "{told}");
+    let printed = node.fails(1, &format!("{SECOND} approve {}", names[1]));
+    assert!(printed.contains("b.txt has changed since"), "{printed}");
     let clone = server.git().clone_of("default");
     assert_eq!([clone.read("a.txt"), clone.read("b.txt")], ["proposed\n", "other\n"]);
     node.ok(&format!("reject default/{}", names[1]));
@@ -132,8 +132,8 @@ fn proposal_is_validated_when_it_is_pushed() {
     let clone = server.git().clone_of("default");
     clone.write("default/a.conf", "Listener {\n");
     clone.commit("Broken");
-    let told = fails(clone.git(&["push", "origin", "HEAD:refs/heads/proposals/broken"]));
-    assert!(told.contains("error[unclosed-bracket]"), "{told}");
+    let printed = fails(clone.git(&["push", "origin", "HEAD:refs/heads/proposals/broken"]));
+    assert!(printed.contains("error[unclosed-bracket]"), "{printed}");
 }
 
 #[test]
@@ -143,8 +143,8 @@ fn only_its_writers_can_change_a_directory() {
     let (server, node) = site(rules);
     node.write("west/a.txt", "a\n");
     for option in ["", "--propose"] {
-        let told = node.fails(1, &format!("commit --add-all -m A {option}"));
-        assert!(told.contains("admin is not allowed to change west/a.txt"), "{told}");
+        let printed = node.fails(1, &format!("commit --add-all -m A {option}"));
+        assert!(printed.contains("admin is not allowed to change west/a.txt"), "{printed}");
     }
     node.write("global/b.txt", "b\n");
     node.fails(1, &format!("{SECOND} commit --add-all -m Both"));

@@ -93,9 +93,9 @@ fn revision_that_fails_to_load_is_reverted_and_not_retried() {
         assert!(printed.contains("Reconfigure failed: line 1"), "{printed}");
         assert_eq!(site.live(), "first\n");
         site.machine.assert_no_leftovers();
-        let told = site.machine.fails(1, "nodes default");
-        assert!(told.contains("failed to load"), "{told}");
-        assert!(told.contains("Reconfigure failed"), "{told}");
+        let listed = site.machine.fails(1, "nodes default");
+        assert!(listed.contains("failed to load"), "{listed}");
+        assert!(listed.contains("Reconfigure failed"), "{listed}");
         let again = site.pull("--auto");
         assert_eq!(
             (again.status.code(), text(&again)),
@@ -114,17 +114,17 @@ fn revision_that_fails_to_load_is_reverted_and_not_retried() {
 #[test]
 fn revision_is_reverted_if_the_mail_server_is_not_healthy_in_time() {
     let site = Site::new(1);
-    for (health, why) in [
+    for (health, reason) in [
         ("if grep sick $runs; then exit 3; fi", "sick"),
         ("if grep -q sick $runs; then sleep 50; fi", "timed out after 1 s"),
     ] {
         site.healthy_if(health);
-        site.clone.push_file("default/a.conf", format!("sick {why}\n"));
+        site.clone.push_file("default/a.conf", format!("sick {reason}\n"));
         let output = site.pull("");
         let printed = text(&output);
         assert_eq!(output.status.code(), Some(9), "{printed}");
         assert!(printed.contains("failed its health check on this node"), "{printed}");
-        assert!(printed.contains(why), "{printed}");
+        assert!(printed.contains(reason), "{printed}");
         assert_eq!(site.live(), "first\n");
     }
 }
@@ -168,12 +168,12 @@ fn already_unhealthy_mail_server_keeps_the_new_files() {
 #[test]
 fn killed_pull_is_reverted_by_the_next_command_without_a_server() {
     let mut site = Site::new(60);
-    let asked = site.machine.root.join("asked");
-    site.healthy_if(&format!("! grep -q sick $runs || {{ touch '{}'; false; }}", asked.display()));
+    let marker = site.machine.root.join("asked");
+    site.healthy_if(&format!("! grep -q sick $runs || {{ touch '{}'; false; }}", marker.display()));
     site.clone.push_file("default/a.conf", "sick\n");
     let mut pull = without_timeout(&site.machine, &["pull"]);
     let mut pull = pull.env("ECCFG_RELOAD", site.reload_command()).spawn().unwrap();
-    eventually("the health check runs", || asked.exists());
+    eventually("the health check runs", || marker.exists());
     assert_eq!(site.live(), "sick\n");
     pull.kill().unwrap();
     pull.wait().unwrap();
@@ -201,7 +201,7 @@ fn node_and_mail_server_agree_after_a_kill_at_any_step() {
             let reload = site.reload_command();
             let mut pull =
                 WatchedProcess::begin_with(&site.machine, &["pull"], &[("ECCFG_RELOAD", &reload)]);
-            let is_over = !pull.wait_for_changes(step);
+            let has_exited = !pull.wait_for_changes(step);
             pull.child.kill().unwrap();
             let killed = text(&pull.child.wait_with_output().unwrap());
             let output = site.pull("");
@@ -209,7 +209,7 @@ fn node_and_mail_server_agree_after_a_kill_at_any_step() {
             let found = (output.status.code(), site.live());
             assert_eq!(found, expected, "{killed}, then {}", text(&output));
             site.machine.assert_no_leftovers();
-            if is_over {
+            if has_exited {
                 break;
             }
             kills += 1;
@@ -239,11 +239,11 @@ fn node_and_slow_mail_server_agree_after_kills_at_random_moments() {
         pull.wait_for(UpdateStage::Building);
         // The moment must be random, so there is no condition to wait for.
         thread::sleep(Duration::from_millis(random.below(250) as u64));
-        let is_over = pull.child.try_wait().unwrap().is_some();
+        let has_exited = pull.child.try_wait().unwrap().is_some();
         pull.child.kill().unwrap();
         pull.child.wait().unwrap();
         let is_live = site.machine.read("default/a.conf") == new;
-        *outcomes.entry((*verdict, is_over, is_live)).or_insert(0) += 1;
+        *outcomes.entry((*verdict, has_exited, is_live)).or_insert(0) += 1;
         let output = site.pull("");
         let expected = if *verdict == "healthy" { (Some(0), new) } else { (Some(9), old) };
         assert_eq!((output.status.code(), site.live()), expected, "{}", text(&output));

@@ -31,9 +31,9 @@ fn edit_is_reverted_and_saved_next_to_its_file() {
     machine.remove("b.conf");
     machine.write("new.conf", "new\n");
     let reloads = machine.reloads();
-    let told = pull_by_timer(&machine);
-    assert!(told.contains("reverted uncommitted changes to a.conf"), "{told}");
-    assert!(told.contains("was saved as a.conf.mine"), "{told}");
+    let printed = pull_by_timer(&machine);
+    assert!(printed.contains("reverted uncommitted changes to a.conf"), "{printed}");
+    assert!(printed.contains("was saved as a.conf.mine"), "{printed}");
     let files = ["a.conf", "a.conf.mine", "b.conf", "new.conf"].map(|file| machine.read(file));
     assert_eq!(files, ["a\n", "by hand\n", "b\n", "new\n"]);
     assert_eq!(machine.reloads(), reloads + 1, "the mail server may have read the change");
@@ -131,8 +131,8 @@ fn changed_running_option_is_drift_but_formatting_is_not() {
     run_with(9);
     let option = "domain \"example.com\" > limit";
     assert!(machine.ok("nodes").contains(&format!("mta1: changed running options: {option}\n")));
-    let told = machine.fails(1, "drift");
-    assert!(told.contains(&format!("+++ running\n-{option} = 5\n+{option} = 9\n")), "{told}");
+    let printed = machine.fails(1, "drift");
+    assert!(printed.contains(&format!("+++ running\n-{option} = 5\n+{option} = 9\n")), "{printed}");
     run_with(5);
     machine.ok("drift");
 }
@@ -153,8 +153,11 @@ fn a_node_keeps_the_last_valid_settings_and_commits_no_invalid_ones() {
     machine.remove("a.conf.mine");
     machine.write("b.conf", "# Half of a change\n");
     machine.write("global/ecconfigd.conf", "nodes { confrim = 1 }\n");
-    let told = text(&machine.run("commit --force-invalid urgent -m Both"));
-    assert!(told.contains("did you mean confirm?") && told.contains("does not override"), "{told}");
+    let printed = text(&machine.run("commit --force-invalid urgent -m Both"));
+    assert!(
+        printed.contains("did you mean confirm?") && printed.contains("does not override"),
+        "{printed}"
+    );
     assert_eq!(server.revision("default"), revision);
     machine.write("global/ecconfigd.conf", "nodes { confirm = 1 }\n");
     machine.ok("commit global/ecconfigd.conf -m Repair");

@@ -18,18 +18,18 @@ fn restored() -> (Machine, Server) {
     copy(&state, &backup);
     let mut server = server.start_again(Options::default());
     server.git().clone_of("default").push_file("a.conf", "new\n");
-    names(&machine, &[&server]);
+    set_servers(&machine, &[&server]);
     machine.ok("pull");
     assert!(server.stop().success());
     fs::remove_dir_all(&state).unwrap();
     copy(&backup, &state);
     let server = server.start_again(Options::default());
-    names(&machine, &[&server]);
+    set_servers(&machine, &[&server]);
     (machine, server)
 }
 
 /// Writes the addresses of these servers into cluster.boot.
-fn names(machine: &Machine, servers: &[&Server]) {
+fn set_servers(machine: &Machine, servers: &[&Server]) {
     let addresses: Vec<String> = servers.iter().map(|server| server.address.to_string()).collect();
     let boot = format!("cluster_name=default\nrepo={}\n", addresses.join(","));
     machine.write_etc("cluster.boot", &boot);
@@ -43,8 +43,8 @@ fn manual_pull_needs_allow_older() {
     assert!(printed.contains("eccfg pull --allow-older"), "{printed}");
     assert_eq!(machine.read("a.conf"), "new\n");
     machine.assert_clean();
-    let told = machine.warns("pull --allow-older");
-    assert!(told.contains("switching to an older or unrelated revision"), "{told}");
+    let printed = machine.warns("pull --allow-older");
+    assert!(printed.contains("switching to an older or unrelated revision"), "{printed}");
     assert_eq!(machine.read("a.conf"), "old\n");
     server.git().clone_of("default").push_file("a.conf", "newer\n");
     machine.ok("pull");
@@ -54,8 +54,8 @@ fn manual_pull_needs_allow_older() {
 #[test]
 fn automatic_pull_follows_if_the_cluster_has_nothing_newer() {
     let (machine, _server) = restored();
-    let told = machine.warns("pull --auto");
-    assert!(told.contains("switching to an older or unrelated revision"), "{told}");
+    let printed = machine.warns("pull --auto");
+    assert!(printed.contains("switching to an older or unrelated revision"), "{printed}");
     assert_eq!(machine.read("a.conf"), "old\n");
     assert_eq!(machine.ok("pull --auto"), "");
 }
@@ -88,12 +88,12 @@ fn server_with_an_unrelated_history_is_skipped() {
         let password = format!("{}\n", right.password(account));
         succeeds(other.ecconfigd(&["passwd", "--create", "--force", account], &password));
     }
-    names(&machine, &[&other, &right]);
+    set_servers(&machine, &[&other, &right]);
     right.git().clone_of("default").push_file("a.conf", "right\n");
     for pull in ["pull", "pull --auto"] {
         machine.ok(pull);
         assert_eq!(machine.read("a.conf"), "right\n");
     }
-    names(&machine, &[&other]);
+    set_servers(&machine, &[&other]);
     assert!(machine.fails(1, "pull").contains("or another history"));
 }

@@ -154,12 +154,12 @@ impl Machine {
     /// Runs eccfg on a terminal and responds to each prompt; returns the exit code and the text on the terminal.
     #[track_caller]
     pub fn answers(&self, line: &str, answers: &[(&str, &str)]) -> (Option<i32>, String) {
-        self.answers_while(line, answers, |_| {})
+        self.interact_while(line, answers, |_| {})
     }
 
     /// The same, but calls `meanwhile` while each prompt is waiting.
     #[track_caller]
-    pub fn answers_while(
+    pub fn interact_while(
         &self,
         line: &str,
         answers: &[(&str, &str)],
@@ -172,19 +172,19 @@ impl Machine {
         let (mut keyboard, mut screen) =
             (child.stdin.take().unwrap(), child.stdout.take().unwrap());
         let (mut shown, mut buffer) = (String::new(), [0; 1 << 10]);
-        for (question, answer) in answers {
-            while !shown.ends_with(question) {
+        for (prompt, input) in answers {
+            while !shown.ends_with(prompt) {
                 let length = screen.read(&mut buffer).unwrap();
-                assert_ne!(length, 0, "no prompt {question:?}: {shown}");
+                assert_ne!(length, 0, "no prompt {prompt:?}: {shown}");
                 shown.push_str(&String::from_utf8_lossy(&buffer[..length]));
             }
-            if question.starts_with("Password") {
+            if prompt.starts_with("Password") {
                 // The prompt appears just before echo is turned off.
                 let terminal = shown.lines().next().unwrap().trim().to_owned();
                 eventually("echo is off", || settings(&terminal).contains(" -echo "));
             }
-            meanwhile(question);
-            writeln!(keyboard, "{answer}").unwrap();
+            meanwhile(prompt);
+            writeln!(keyboard, "{input}").unwrap();
         }
         screen.read_to_string(&mut shown).unwrap();
         (child.wait().unwrap().code(), shown.replace("\r\n", "\n"))

@@ -16,8 +16,8 @@ fn machine(server: &Server, name: &str) -> Machine {
 /// A node with a key and no password.
 fn node(server: &Server, name: &str) -> Machine {
     let mut machine = machine(server, name);
-    let told = machine.bootstrap("");
-    assert!(told.contains(&format!("This node is registered as {name}.\n")), "{told}");
+    let printed = machine.bootstrap("");
+    assert!(printed.contains(&format!("This node is registered as {name}.\n")), "{printed}");
     machine.password = String::new();
     machine
 }
@@ -28,8 +28,9 @@ fn key(machine: &Machine) -> std::path::PathBuf {
 
 fn token(server: &Server, node: &str, time: &str) -> String {
     let listen = server.address.to_string();
-    let made = server.ecconfigd(&["--listen", &listen, "token", "--node", node, "--for", time], "");
-    succeeds(made).trim().to_owned()
+    let new_token =
+        server.ecconfigd(&["--listen", &listen, "token", "--node", node, "--for", time], "");
+    succeeds(new_token).trim().to_owned()
 }
 
 #[test]
@@ -55,8 +56,8 @@ fn existing_node_gets_a_key_without_a_new_checkout() {
     machine.bootstrap("");
     fs::remove_file(key(&machine)).unwrap();
     assert!(machine.fails(3, "pull --auto").contains("store-password"));
-    let refused = machine.fails(3, &format!("register -u ecuser -p {}", server.password("ecuser")));
-    assert!(refused.contains("only administrators"), "{refused}");
+    let denied = machine.fails(3, &format!("register -u ecuser -p {}", server.password("ecuser")));
+    assert!(denied.contains("only administrators"), "{denied}");
     // The key is still registered although its file is lost.
     let taken = machine.fails(1, "register");
     assert!(taken.contains("there is a node mta7 already"), "{taken}");
@@ -73,8 +74,8 @@ fn revoked_key_is_rejected_and_a_new_one_works() {
     one.ok("pull --auto");
     admin.ok("nodes revoke MTA1");
     assert!(admin.fails(1, "nodes revoke mta1").contains("the node mta1 has no key"));
-    let refused = one.fails(3, "pull --auto");
-    assert!(refused.contains("the key of the node mta1 was revoked"), "{refused}");
+    let denied = one.fails(3, "pull --auto");
+    assert!(denied.contains("the key of the node mta1 was revoked"), "{denied}");
     one.password = server.password("admin");
     one.ok("register");
     one.password = String::new();
@@ -106,34 +107,34 @@ fn a_token_registers_its_node_once() {
     let server = Server::start();
     let mut one = machine(&server, "mta1");
     one.password = String::new();
-    let made = token(&server, "mta1", "1h");
-    let told = one.bootstrap(&format!("--token {made}"));
-    assert!(!told.contains("password"), "{told}");
+    let new_token = token(&server, "mta1", "1h");
+    let printed = one.bootstrap(&format!("--token {new_token}"));
+    assert!(!printed.contains("password"), "{printed}");
     one.ok("pull --auto");
-    assert!(one.fails(3, &format!("register --token {made}")).contains("already used"));
+    assert!(one.fails(3, &format!("register --token {new_token}")).contains("already used"));
 
     let mut two = Machine::new(&server);
     two.password = String::new();
-    let made = token(&server, "mta2", "1h");
-    let refused = two.fails(
+    let new_token = token(&server, "mta2", "1h");
+    let denied = two.fails(
         1,
         &format!(
-            "bootstrap --fingerprint {} --node-name mta3 --token {made} {}",
+            "bootstrap --fingerprint {} --node-name mta3 --token {new_token} {}",
             two.fingerprint, two.server
         ),
     );
-    assert!(refused.contains("this token is for the node mta2, not for mta3"), "{refused}");
+    assert!(denied.contains("this token is for the node mta2, not for mta3"), "{denied}");
     let arguments =
         ["bootstrap", "--fingerprint", &two.fingerprint, "--node-name", "mta2", "--token", "-"];
     let mut command = two.eccfg(&arguments);
-    succeeds(run_with_input(command.arg(&two.server), format!("{made}\n")));
+    succeeds(run_with_input(command.arg(&two.server), format!("{new_token}\n")));
     two.ok("pull --auto");
     assert!(fs::read_to_string(two.etc("cluster.boot")).unwrap().contains("node_name=mta2\n"));
 
-    let made = token(&server, "mta2", "1s");
+    let new_token = token(&server, "mta2", "1s");
     eventually("the token expires", || {
         let mut command = two.eccfg(&["register"]);
-        let printed = command.env("ECCFG_TOKEN", &made).output().unwrap();
+        let printed = command.env("ECCFG_TOKEN", &new_token).output().unwrap();
         String::from_utf8_lossy(&printed.stderr).contains("the token is invalid, expired")
     });
 }
@@ -147,8 +148,8 @@ fn node_can_report_only_for_itself() {
     // One node's key with the other's name.
     let stolen = fs::read_to_string(key(&one)).unwrap().replace("node mta1", "node mta2");
     fs::write(key(&one), stolen).unwrap();
-    let refused = one.fails(3, "pull --auto");
-    assert!(refused.contains("this is the key of mta1, which cannot report for mta2"), "{refused}");
+    let denied = one.fails(3, "pull --auto");
+    assert!(denied.contains("this is the key of mta1, which cannot report for mta2"), "{denied}");
     // The shared password cannot report for a node that has a key.
     let report = "/subclusters?name=default&node=mta2&reload=failed";
     assert_eq!(server.curl_as("ecuser", report).method("POST").status, 200);
@@ -160,8 +161,11 @@ fn second_machine_cannot_silently_take_a_registered_name() {
     let server = Server::start();
     let one = node(&server, "mta1");
     let two = machine(&server, "mta1");
-    let told = two.bootstrap("");
-    assert!(told.contains("there is a node mta1 already, which admin has registered"), "{told}");
+    let printed = two.bootstrap("");
+    assert!(
+        printed.contains("there is a node mta1 already, which admin has registered"),
+        "{printed}"
+    );
     one.ok("pull --auto");
 }
 
@@ -187,8 +191,8 @@ fn the_shared_password_can_be_switched_off() {
     eventually("the password is rejected", || {
         server.curl_as("ecuser", "/subclusters").send().status == 403
     });
-    let refused = two.fails(3, "pull --auto");
-    assert!(refused.contains("the shared node password is disabled"), "{refused}");
+    let denied = two.fails(3, "pull --auto");
+    assert!(denied.contains("the shared node password is disabled"), "{denied}");
     one.ok("pull --auto");
     clone.push_file("ecconfigd.conf", "shared_node_password = on\n");
     eventually("the password is accepted again", || {
@@ -202,8 +206,8 @@ fn clone_can_be_renamed_without_affecting_the_original() {
     let mut one = node(&server, "mta1");
     one.password = machine(&server, "mta2").password;
     let of_first = fs::read(key(&one)).unwrap();
-    let told = one.ok("register --node-name mta2");
-    assert!(told.contains("If no other machine is mta1: eccfg nodes forget mta1"), "{told}");
+    let printed = one.ok("register --node-name mta2");
+    assert!(printed.contains("If no other machine is mta1: eccfg nodes forget mta1"), "{printed}");
     let of_clone = fs::read(key(&one)).unwrap();
     for key_of in [&of_first, &of_clone] {
         fs::write(key(&one), key_of).unwrap();
@@ -247,8 +251,8 @@ fn node_can_write_only_its_own_files() {
     // With a message, the node creates the commit itself.
     for (code, message) in [(3, ""), (1, "-m Why")] {
         let line = format!("put running --running-command 'echo false' {message}");
-        let refused = one.fails(code, &line);
-        assert!(refused.contains("node mta1 can only write to mta1/"), "{refused}");
+        let denied = one.fails(code, &line);
+        assert!(denied.contains("node mta1 can only write to mta1/"), "{denied}");
     }
     assert_eq!(server.bare("default", &["show", "running:mta2/running.conf"]), "two\n");
 }

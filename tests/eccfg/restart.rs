@@ -89,9 +89,9 @@ fn options_of_other_nodes_are_not_reported() {
     clone.push_file("mta2/ecelerity.conf", "SpoolBase = \"/mta2\"\n");
     machine.ok("pull");
     clone.push_file("mta1/ecelerity.conf", "SpoolBase = \"/mta1\"\n");
-    let told = machine.warns("pull");
-    assert!(told.contains("to apply SpoolBase (mta1/ecelerity.conf:1)\n"), "{told}");
-    assert!(!told.contains("mta2"), "{told}");
+    let printed = machine.warns("pull");
+    assert!(printed.contains("to apply SpoolBase (mta1/ecelerity.conf:1)\n"), "{printed}");
+    assert!(!printed.contains("mta2"), "{printed}");
 }
 
 #[test]
@@ -104,7 +104,10 @@ fn update_succeeds_even_if_the_restart_cannot_be_recorded() {
     );
     fs::create_dir(machine.etc(".eccfg/conf/state.json.new")).unwrap();
     clone.push_file(ROOT, with_spool(&machine, "/new"));
-    let told = machine.warns("pull");
-    assert!(told.contains(NEEDED) && told.contains("cannot record the pending restart"), "{told}");
+    let printed = machine.warns("pull");
+    assert!(
+        printed.contains(NEEDED) && printed.contains("cannot record the pending restart"),
+        "{printed}"
+    );
     assert_eq!(state(&machine), "no-reload");
 }

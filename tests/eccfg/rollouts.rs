@@ -94,8 +94,8 @@ fn a_bad_revision_stops_at_the_first_wave() {
         site.status().contains("stopped in wave 1 of 2: mta1: reload failed")
     });
     assert_eq!(site.files(), ["first", "first", "first"]);
-    let told = site.nodes[1].fails(1, "rollout wait");
-    assert!(told.contains("rollout of revision 3 stopped"), "{told}");
+    let printed = site.nodes[1].fails(1, "rollout wait");
+    assert!(printed.contains("rollout of revision 3 stopped"), "{printed}");
 
     site.clone.push_file("a.conf", "fixed\n");
     eventually("the next one reaches all", || {
@@ -133,8 +133,8 @@ fn withdrawn_revision_can_be_rolled_back_from_the_node_that_committed_it() {
     let site = Site::new("bake = 0");
     site.nodes[0].commit_file("a.conf", "bad\n");
     eventually("the node reverts", || {
-        let told = text(&site.pull(0));
-        assert!(!told.contains("older or unrelated"), "{told}");
+        let printed = text(&site.pull(0));
+        assert!(!printed.contains("older or unrelated"), "{printed}");
         site.files()[0] == "first"
     });
     site.nodes[0].ok("rollback --yes 2");
@@ -205,8 +205,8 @@ fn report_with_the_shared_password_cannot_stop_a_rollout() {
     eventually("it starts", || site.status().contains("is in wave 1 of 2"));
     let commit = site.clone.rev("HEAD");
     let report = format!("name=default&node=zzz&commit=&refused={commit}&error=x");
-    let question = site.server.curl_as("ecuser", &format!("/subclusters?{report}"));
-    assert_eq!(question.method("POST").status, 200);
+    let poll = site.server.curl_as("ecuser", &format!("/subclusters?{report}"));
+    assert_eq!(poll.method("POST").status, 200);
     eventually("the first node has it", || {
         site.pull(0);
         site.files()[0] == "second"
@@ -288,8 +288,8 @@ fn now_option_skips_the_waves() {
 fn commit_can_request_waves_when_the_settings_have_none() {
     let site = Site::with_settings("");
     site.nodes[2].write("a.conf", "second\n");
-    let told = site.nodes[2].fails(1, "commit --waves canery -m Second");
-    assert!(told.contains("invalid wave \"canery\""), "{told}");
+    let printed = site.nodes[2].fails(1, "commit --waves canery -m Second");
+    assert!(printed.contains("invalid wave \"canery\""), "{printed}");
     assert!(site.nodes[2].fails(1, "commit --bake 5 -m Second").contains("requires waves"));
     site.nodes[2].ok("commit --waves canary,100% --bake 3600 -m Second");
     eventually("the first wave has it", || {

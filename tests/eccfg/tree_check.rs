@@ -11,17 +11,18 @@ use crate::machine::{ECCFG, Machine};
 /// Configures a check that rejects files containing `broken`, plus further settings.
 pub fn check_with(machine: &Machine, command: &str, settings: &str) {
     // grep exits with 1 if it finds nothing, and with 2 on a read error.
-    let judge = "grep -rn --include='*.conf' broken \"$ECCFG_TREE\"; test $? = 1";
-    let noted = machine.root.join("judged");
-    let command = format!("echo \"$ECCFG_TREE\" >>'{}'; {command} {{ {judge}; }}", noted.display());
+    let search = "grep -rn --include='*.conf' broken \"$ECCFG_TREE\"; test $? = 1";
+    let record = machine.root.join("judged");
+    let command =
+        format!("echo \"$ECCFG_TREE\" >>'{}'; {command} {{ {search}; }}", record.display());
     let command = shlex::try_quote(&command).unwrap();
     machine.write_etc("environment", &format!("ECCFG_CHECK={command}\n{settings}\n"));
 }
 
 /// The paths of the trees that were checked.
-fn judged(machine: &Machine) -> Vec<String> {
-    let noted = fs::read_to_string(machine.root.join("judged")).unwrap_or_default();
-    noted.lines().map(str::to_owned).collect()
+fn checked(machine: &Machine) -> Vec<String> {
+    let record = fs::read_to_string(machine.root.join("judged")).unwrap_or_default();
+    record.lines().map(str::to_owned).collect()
 }
 
 /// A server, a clone to push from, and a machine with a working copy.
@@ -44,18 +45,18 @@ fn rejected_files_never_go_live_and_the_reason_is_reported() {
     clone.write("new.conf", "new\n");
     clone.push_file("x.conf", "broken\n");
     let printed = machine.fails(9, "pull");
-    let why = "revision 3 failed its configuration check";
-    assert!(printed.contains(why) && printed.contains("x.conf:1:broken"), "{printed}");
+    let reason = "revision 3 failed its configuration check";
+    assert!(printed.contains(reason) && printed.contains("x.conf:1:broken"), "{printed}");
     assert_eq!((machine.read("x.conf"), machine.read("mine")), ("1\n".into(), "mine\n".into()));
     assert!(!machine.has("new.conf"));
     assert_eq!((inode(), machine.reloads()), (before, 0));
     machine.assert_no_leftovers();
-    let told = machine.fails(1, "nodes default");
-    assert!(told.contains("  failed\n") && told.contains(why), "{told}");
+    let printed = machine.fails(1, "nodes default");
+    assert!(printed.contains("  failed\n") && printed.contains(reason), "{printed}");
     assert!(machine.node_details().contains("x.conf:1:broken"), "{}", machine.node_details());
     machine.ok("revert x.conf");
-    assert!(machine.fails(1, "nodes default").contains(why), "it is still rejected");
-    assert_eq!(judged(&machine), [machine.etc(".conf.new").to_str().unwrap()]);
+    assert!(machine.fails(1, "nodes default").contains(reason), "it is still rejected");
+    assert_eq!(checked(&machine), [machine.etc(".conf.new").to_str().unwrap()]);
 }
 
 #[test]
@@ -98,12 +99,12 @@ fn rejected_revision_is_retried_on_request_or_with_a_newer_one() {
             && printed.contains("eccfg pull --retry"),
         "{printed}"
     );
-    assert_eq!(judged(&machine).len(), 1);
+    assert_eq!(checked(&machine).len(), 1);
     machine.fails(9, "pull --retry");
-    assert_eq!(judged(&machine).len(), 2);
+    assert_eq!(checked(&machine).len(), 2);
     clone.push_file("y.conf", "2\n");
     machine.fails(9, "pull --auto");
-    assert_eq!(judged(&machine).len(), 3);
+    assert_eq!(checked(&machine).len(), 3);
     clone.push_file("x.conf", "2\n");
     assert!(machine.ok("pull --auto").contains("U    x.conf\n"));
     assert_eq!(machine.reloads(), 1);
@@ -121,8 +122,8 @@ fn rejected_revision_is_retried_on_request_or_with_a_newer_one() {
 #[test]
 fn single_file_update_is_checked_with_the_full_tree_and_swaps_only_that_file() {
     let (_server, clone, machine) = site();
-    let noted = machine.root.join("files");
-    let note = format!("(cd \"$ECCFG_TREE\"; find . ! -type d >'{}');", noted.display());
+    let record = machine.root.join("files");
+    let note = format!("(cd \"$ECCFG_TREE\"; find . ! -type d >'{}');", record.display());
     check_with(&machine, &note, "");
     machine.write("mine", "mine\n");
     let inode = || fs::metadata(&machine.conf).unwrap().ino();
@@ -130,11 +131,11 @@ fn single_file_update_is_checked_with_the_full_tree_and_swaps_only_that_file() {
     clone.push_file("x.conf", "broken\n");
     assert!(machine.fails(9, "pull").contains("x.conf:1:broken"));
     assert_eq!(machine.read("x.conf"), "1\n");
-    let judged = fs::read_to_string(noted).unwrap();
-    let judged = judged.lines().map(|path| path.trim_start_matches("./"));
-    let mut judged: Vec<&str> = judged.filter(|path| !path.ends_with(".git")).collect();
-    judged.sort_unstable();
-    assert_eq!(judged, machine.files());
+    let checked = fs::read_to_string(record).unwrap();
+    let checked = checked.lines().map(|path| path.trim_start_matches("./"));
+    let mut checked: Vec<&str> = checked.filter(|path| !path.ends_with(".git")).collect();
+    checked.sort_unstable();
+    assert_eq!(checked, machine.files());
     clone.push_file("x.conf", "2\n");
     machine.ok("pull");
     assert_eq!((machine.read("x.conf"), inode()), ("2\n".into(), before));
@@ -167,7 +168,7 @@ fn failed_live_check_reverts_and_keeps_concurrent_edits() {
     let printed = machine.fails(9, "pull");
     assert!(printed.contains("x.conf:1:broken"), "{printed}");
     assert!(printed.contains("kept in new.conf.mine"), "{printed}");
-    assert_eq!(judged(&machine), [machine.conf.to_str().unwrap()]);
+    assert_eq!(checked(&machine), [machine.conf.to_str().unwrap()]);
     assert_eq!(machine.read("x.conf"), "1\n");
     assert_eq!(machine.read("old"), "mine\nlate\n");
     assert_eq!(machine.read("late"), "late\n");
@@ -223,22 +224,22 @@ fn validate_config_is_the_default_check_and_runs_on_live_files() {
     let (_server, clone, machine) = site();
     let program = machine.root.join("opt/msys/ecelerity/bin/validate_config");
     fs::create_dir_all(program.parent().unwrap()).unwrap();
-    let says = |words: &str, code: u8| {
+    let install_check = |words: &str, code: u8| {
         let conf = machine.conf.display();
         let script =
             format!("#!/bin/sh\ngrep -q new '{conf}/x.conf' && echo \"{words}\"\nexit {code}\n");
         fs::write(&program, script).unwrap();
         fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
     };
-    let mistake = "Syntax error in x.conf at line 1 near 'new'";
+    let syntax_error = "Syntax error in x.conf at line 1 near 'new'";
     for (words, code, is_accepted) in [
         ("Configuration valid", 0, true),
         ("Configuration valid", 20, true),
-        (mistake, 0, false),
-        (mistake, 1, false),
+        (syntax_error, 0, false),
+        (syntax_error, 1, false),
         ("no license", 1, false),
     ] {
-        says(words, code);
+        install_check(words, code);
         let content = format!("new {words} {code}\n");
         clone.push_file("x.conf", &content);
         let output = machine.run("pull");
@@ -270,9 +271,9 @@ fn dry_run_prints_the_result_of_the_check_and_changes_nothing() {
     let (_server, clone, machine) = site();
     check_with(&machine, "", "");
     clone.push_file("x.conf", "2\n");
-    let told = machine.ok("pull --dry-run");
+    let printed = machine.ok("pull --dry-run");
     assert_eq!(
-        told,
+        printed,
         "U    x.conf\n\
          The configuration check passed.\n\
          Dry run: no files were changed. To apply these changes, run `eccfg pull`.\n\
@@ -285,7 +286,7 @@ fn dry_run_prints_the_result_of_the_check_and_changes_nothing() {
     machine.assert_clean();
     check_with(&machine, "", "ECCFG_CHECK_LIVE=yes");
     assert!(machine.ok("pull --dry-run").contains("Skipped the configuration check"));
-    assert_eq!(judged(&machine).len(), 2);
+    assert_eq!(checked(&machine).len(), 2);
     assert_eq!(machine.read("x.conf"), "1\n");
     check_with(&machine, "", "ECCFG_CHECK_LIVE=perhaps");
     assert!(machine.fails(1, "pull").contains("expected yes or no"));
@@ -297,8 +298,8 @@ fn rejected_revision_can_be_rolled_back_here_with_yes() {
     check_with(&machine, "", "");
     clone.push_file("x.conf", "broken\n");
     machine.fails(9, "pull");
-    let told = machine.ok("rollback --yes 2");
-    assert!(told.contains("Committed revision 4.\n"), "{told}");
+    let printed = machine.ok("rollback --yes 2");
+    assert!(printed.contains("Committed revision 4.\n"), "{printed}");
     machine.ok("nodes default");
     assert_eq!(server.revision("default"), 4);
     machine.assert_clean();

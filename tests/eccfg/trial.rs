@@ -64,7 +64,7 @@ fn kill_at_each_step(paths: &[&str]) {
             publish(&new);
             machine.write("default/mine", &new);
             let mut pull = WatchedProcess::begin(&machine, &["pull"]);
-            let is_over = !pull.wait_for_changes(step);
+            let has_exited = !pull.wait_for_changes(step);
             pull.child.kill().unwrap();
             let killed = text(&pull.child.wait_with_output().unwrap());
             let found = content(&machine, paths);
@@ -79,7 +79,7 @@ fn kill_at_each_step(paths: &[&str]) {
             let edits = ["default/mine", "default/late"].map(|path| machine.read(path));
             assert_eq!(edits, [&new[..], &new[..]]);
             machine.assert_no_leftovers();
-            if is_over {
+            if has_exited {
                 break;
             }
             kills += 1;

@@ -36,7 +36,7 @@ impl UpdateStage {
     pub const ALL: [Self; 4] =
         [Self::Building, Self::BeforeExchange, Self::AfterExchange, Self::Cleanup];
 
-    fn is_told_by(self, mask: EventMask, name: &str) -> bool {
+    fn is_signaled_by(self, mask: EventMask, name: &str) -> bool {
         match self {
             Self::Building => mask.contains(EventMask::CREATE) && name == ".conf.new",
             Self::BeforeExchange => mask.contains(EventMask::MOVED_TO) && name == "pending",
@@ -92,7 +92,7 @@ impl WatchedProcess {
 
     /// Waits for this stage. Returns false if the process exits first.
     pub fn wait_for(&mut self, stage: UpdateStage) -> bool {
-        self.wait_until(&format!("{stage:?}"), |mask, name| stage.is_told_by(mask, name))
+        self.wait_until(&format!("{stage:?}"), |mask, name| stage.is_signaled_by(mask, name))
     }
 
     /// Waits for this many file changes. Returns false if the process exits first.
@@ -111,7 +111,7 @@ impl WatchedProcess {
         let deadline = Instant::now() + TIMEOUT;
         let mut buffer = [0; 4096];
         loop {
-            let is_over = self.child.try_wait().unwrap().is_some();
+            let has_exited = self.child.try_wait().unwrap().is_some();
             let found = match self.events.read_events(&mut buffer) {
                 Ok(mut all) => all.any(|event| {
                     let name = event.name.and_then(|name| name.to_str()).unwrap_or_default();
@@ -119,7 +119,7 @@ impl WatchedProcess {
                 }),
                 Err(_) => false,
             };
-            if found || is_over {
+            if found || has_exited {
                 return found;
             }
             assert!(Instant::now() < deadline, "timed out waiting for {what}");
@@ -163,7 +163,7 @@ impl StoppedProcess {
     pub fn resume(mut self) -> Output {
         kill(pid(&self.child), SIGCONT).unwrap();
         let (out, err) = (self.child.stdout.take().unwrap(), self.child.stderr.take().unwrap());
-        let (stdout, stderr) = (all_of(out), all_of(err));
+        let (stdout, stderr) = (read_all(out), read_all(err));
         Output { status: self.child.wait().unwrap(), stdout, stderr }
     }
 }
@@ -175,7 +175,7 @@ impl Drop for StoppedProcess {
     }
 }
 
-fn all_of(mut stream: impl std::io::Read) -> Vec<u8> {
+fn read_all(mut stream: impl std::io::Read) -> Vec<u8> {
     let mut all = Vec::new();
     stream.read_to_end(&mut all).unwrap();
     all

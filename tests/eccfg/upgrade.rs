@@ -57,7 +57,7 @@ fn node(server: &Server, name: &str) -> Machine {
 }
 
 #[track_caller]
-fn assert_takes_the_next_revision(server: &Server, machine: &Machine) {
+fn assert_pulls_the_next_revision(server: &Server, machine: &Machine) {
     server.git().clone_of("default").push_file("default/a.conf", "# fixed\n");
     machine.ok("pull --auto");
     assert_eq!(machine.read("default/a.conf"), "# fixed\n");
@@ -81,7 +81,7 @@ fn a_rejected_revision_a_pending_hook_and_a_local_edit_are_kept() {
     let reported = &server.curl("/nodes?subcluster=default").send().json()[0];
     assert!(reported["revision"] == 2 && reported["rejected"] == 3, "{reported}");
     assert_eq!(reported["confirmed"], true, "{reported}");
-    assert_takes_the_next_revision(&server, &machine);
+    assert_pulls_the_next_revision(&server, &machine);
     assert_eq!(machine.ok("status"), "M    default/common.conf\n");
 }
 
@@ -95,6 +95,6 @@ fn a_revision_that_was_not_confirmed_yet_is_reverted_and_checked_again() {
     assert!(text(&output).contains("reverted an update that was interrupted"), "{}", text(&output));
     // Reloads with the previous files, the new ones, and the previous ones again.
     assert_eq!((&*machine.read("default/a.conf"), machine.reloads()), ("# good\n", 3));
-    assert_takes_the_next_revision(&server, &machine);
+    assert_pulls_the_next_revision(&server, &machine);
     machine.assert_clean();
 }

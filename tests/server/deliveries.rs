@@ -13,7 +13,7 @@ fn delivery_times_count_from_the_publication_of_the_revision() {
     let first = clone.rev("HEAD");
     assert_eq!(deliveries(&server), json!([]), "nothing is new since the start");
     (1..=4).for_each(|node| report(&server, node, &first, "ok"));
-    let begun = Instant::now();
+    let start = Instant::now();
     let second = clone.push_file("a.conf", "a\n");
     eventually("the revision is known", || deliveries(&server)[0]["revision"] == 2);
     report(&server, 1, &second, "ok");
@@ -21,18 +21,18 @@ fn delivery_times_count_from_the_publication_of_the_revision() {
     report(&server, 3, &second, "ok");
     // This is its first report, so it may have had the revision for a long time.
     report(&server, 5, &second, "ok");
-    let told = deliveries(&server);
-    assert_eq!((&told[0]["nodes"], &told[0]["slowest"]), (&json!(2), &json!("mta3")));
+    let response = deliveries(&server);
+    assert_eq!((&response[0]["nodes"], &response[0]["slowest"]), (&json!(2), &json!("mta3")));
     report(&server, 2, &second, "ok");
-    let told = deliveries(&server);
-    assert_eq!((&told[0]["nodes"], &told[0]["slowest"]), (&json!(3), &json!("mta2")));
-    let time = |name: &str| told[0][name].as_u64().unwrap();
-    assert!(time("p50") < time("p95") && time("p95") == time("max"), "{told}");
-    assert!(u128::from(time("max")) <= begun.elapsed().as_millis(), "{told}");
+    let response = deliveries(&server);
+    assert_eq!((&response[0]["nodes"], &response[0]["slowest"]), (&json!(3), &json!("mta2")));
+    let time = |name: &str| response[0][name].as_u64().unwrap();
+    assert!(time("p50") < time("p95") && time("p95") == time("max"), "{response}");
+    assert!(u128::from(time("max")) <= start.elapsed().as_millis(), "{response}");
     clone.push_file("a.conf", "b\n");
     eventually("the next one comes first", || deliveries(&server)[0]["revision"] == 3);
     assert_eq!(deliveries(&server)[0]["p50"], Value::Null);
-    assert_eq!(deliveries(&server)[1], told[0], "earlier times are kept");
+    assert_eq!(deliveries(&server)[1], response[0], "earlier times are kept");
     assert_eq!(server.curl("/subclusters/west/deliveries").send().status, 404);
 }
 

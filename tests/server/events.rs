@@ -142,12 +142,12 @@ impl Events {
 
     /// The rest of the next line that begins with this prefix.
     #[track_caller]
-    fn line_of(&mut self, beginning: &str) -> String {
-        self.try_line_of(beginning).expect("line not found")
+    fn line_of(&mut self, prefix: &str) -> String {
+        self.try_line_of(prefix).expect("line not found")
     }
 
-    fn try_line_of(&mut self, beginning: &str) -> Option<String> {
-        self.lines.by_ref().find_map(|line| Some(line.unwrap().strip_prefix(beginning)?.to_owned()))
+    fn try_line_of(&mut self, prefix: &str) -> Option<String> {
+        self.lines.by_ref().find_map(|line| Some(line.unwrap().strip_prefix(prefix)?.to_owned()))
     }
 }
 

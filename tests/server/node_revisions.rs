@@ -13,11 +13,11 @@ fn lists_the_newest_and_the_rejected_revision() {
     let first = clone.rev("HEAD");
     let second = clone.push_file("a.conf", "a\n");
     clone.push_file("a.conf", "b\n");
-    let told = report(&server, &format!("commit={first}&refused={second}&version=4.1.0"));
-    assert_eq!((&told["revision"], &told["newest"]), (&json!(1), &json!(3)));
-    assert_eq!((&told["rejected"], &told["version"]), (&json!(2), &json!("4.1.0")));
-    let told = report(&server, &format!("commit={second}"));
-    assert_eq!((&told["rejected"], &told["version"]), (&Value::Null, &Value::Null));
+    let response = report(&server, &format!("commit={first}&refused={second}&version=4.1.0"));
+    assert_eq!((&response["revision"], &response["newest"]), (&json!(1), &json!(3)));
+    assert_eq!((&response["rejected"], &response["version"]), (&json!(2), &json!("4.1.0")));
+    let response = report(&server, &format!("commit={second}"));
+    assert_eq!((&response["rejected"], &response["version"]), (&Value::Null, &Value::Null));
 }
 
 #[test]
@@ -25,7 +25,7 @@ fn since_is_the_first_report_of_the_revision() {
     let mut server = Server::start();
     let clone = server.git().clone_of("default");
     let first = clone.rev("HEAD");
-    let begun = report(&server, &format!("commit={first}"))["since"].as_u64().unwrap();
+    let start = report(&server, &format!("commit={first}"))["since"].as_u64().unwrap();
     assert!(server.stop().success());
     // Backdate the report by an hour.
     let text = fs::read_to_string(server.state("nodes")).unwrap();
@@ -35,15 +35,15 @@ fn since_is_the_first_report_of_the_revision() {
     fs::write(server.state("nodes"), reports.to_string()).unwrap();
     let server = server.start_again(Options::default());
     let again = report(&server, &format!("commit={first}"));
-    assert_eq!(again["since"], json!(begun - 3600));
+    assert_eq!(again["since"], json!(start - 3600));
     let second = server.git().clone_of("default").push_file("a.conf", "a\n");
-    assert!(report(&server, &format!("commit={second}"))["since"].as_u64().unwrap() >= begun);
+    assert!(report(&server, &format!("commit={second}"))["since"].as_u64().unwrap() >= start);
 }
 
 /// Sends a report and returns the node's row.
 #[track_caller]
-fn report(server: &Server, what: &str) -> Value {
-    let path = format!("/subclusters?name=default&node=mta1&{what}");
+fn report(server: &Server, fields: &str) -> Value {
+    let path = format!("/subclusters?name=default&node=mta1&{fields}");
     assert_eq!(server.curl_as("ecuser", &path).send().status, 200);
     server.curl("/nodes").send().json()[0].clone()
 }

@@ -14,10 +14,10 @@ fn lists_each_nodes_revision_and_lag() {
     let global = server.git().clone_of("global").rev("HEAD");
     clone.push_file("a.conf", "a\n");
     let third = clone.push_file("a.conf", "b\n");
-    say(&server, &format!("name=default&name=global&node=mta1&commit={first}&commit={global}"));
-    say(&server, &format!("name=default&node=MTA2&commit={third}&reload=ok"));
-    let told = nodes(&server, "");
-    let what = |line: &Value| {
+    report(&server, &format!("name=default&name=global&node=mta1&commit={first}&commit={global}"));
+    report(&server, &format!("name=default&node=MTA2&commit={third}&reload=ok"));
+    let response = nodes(&server, "");
+    let fields = |line: &Value| {
         json!([
             line["node"],
             line["subcluster"],
@@ -30,9 +30,9 @@ fn lists_each_nodes_revision_and_lag() {
             line["error"]
         ])
     };
-    let told: Vec<Value> = told.iter().map(what).collect();
+    let response: Vec<Value> = response.iter().map(fields).collect();
     assert_eq!(
-        json!(told),
+        json!(response),
         json!([
             ["mta1", "default", first, 1, 2, true, "behind", null, null],
             ["mta1", "global", global, 1, 0, false, "ok", null, null],
@@ -47,11 +47,11 @@ fn lists_each_nodes_revision_and_lag() {
 #[test]
 fn list_can_be_filtered_by_subcluster() {
     let server = Server::start();
-    say(&server, "name=default&name=global&node=mta1");
-    say(&server, "name=global&node=mta2");
+    report(&server, "name=default&name=global&node=mta1");
+    report(&server, "name=global&node=mta2");
     let names = |query: &str| {
-        let told = nodes(&server, query);
-        told.iter().map(|line| line["node"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
+        let response = nodes(&server, query);
+        response.iter().map(|line| line["node"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
     assert_eq!(names("?subcluster=default"), ["mta1"]);
     assert_eq!(names("?subcluster=global"), ["mta1", "mta2"]);
@@ -62,11 +62,11 @@ fn list_can_be_filtered_by_subcluster() {
 fn unknown_commit_is_behind_by_an_unknown_amount() {
     let server = Server::start();
     let id = "0123456789abcdef0123456789abcdef01234567";
-    say(&server, &format!("name=default&node=mta1&commit={id}"));
-    say(&server, "name=default&node=mta2");
+    report(&server, &format!("name=default&node=mta1&commit={id}"));
+    report(&server, "name=default&node=mta2");
     for line in nodes(&server, "") {
-        let told = (&line["revision"], &line["behind"], &line["is_behind"]);
-        assert_eq!(told, (&Value::Null, &Value::Null, &json!(true)), "{line}");
+        let response = (&line["revision"], &line["behind"], &line["is_behind"]);
+        assert_eq!(response, (&Value::Null, &Value::Null, &json!(true)), "{line}");
     }
 }
 
@@ -74,15 +74,15 @@ fn unknown_commit_is_behind_by_an_unknown_amount() {
 fn latest_report_wins_but_an_omitted_reload_result_is_kept() {
     let server = Server::start();
     let commit = server.git().clone_of("default").rev("HEAD");
-    say(&server, "name=default&name=global&node=mta1&reload=failed&error=no%20memory");
-    say(&server, &format!("name=default&node=mta1&commit={commit}"));
-    let told = nodes(&server, "");
-    assert_eq!(told.len(), 1, "it has left the other subcluster");
+    report(&server, "name=default&name=global&node=mta1&reload=failed&error=no%20memory");
+    report(&server, &format!("name=default&node=mta1&commit={commit}"));
+    let response = nodes(&server, "");
+    assert_eq!(response.len(), 1, "it has left the other subcluster");
     assert_eq!(
-        (&told[0]["commit"], &told[0]["reload"], &told[0]["error"]),
+        (&response[0]["commit"], &response[0]["reload"], &response[0]["error"]),
         (&json!(commit), &json!("failed"), &json!("no memory"))
     );
-    say(&server, "name=default&node=mta1&reload=ok");
+    report(&server, "name=default&node=mta1&reload=ok");
     assert_eq!(
         (&nodes(&server, "")[0]["reload"], &nodes(&server, "")[0]["error"]),
         (&json!("ok"), &Value::Null)
@@ -105,7 +105,7 @@ fn long_poll_is_recorded_when_it_arrives() {
 #[test]
 fn invalid_reports_are_rejected_and_not_stored() {
     let server = Server::start();
-    for (query, told) in [
+    for (query, response) in [
         ("node=", "node= must be a host name\n"),
         ("node=a%20b", "node= must be a host name\n"),
         ("node=..%2Fa", "node= must be a host name\n"),
@@ -118,11 +118,11 @@ fn invalid_reports_are_rejected_and_not_stored() {
         ),
         ("node=a&commit=&commit=", "more commit= than name= parameters\n"),
     ] {
-        let reply = ask(&server, &format!("name=default&{query}"));
-        assert_eq!((reply.status, &*reply.text()), (400, told), "{query}");
+        let reply = poll(&server, &format!("name=default&{query}"));
+        assert_eq!((reply.status, &*reply.text()), (400, response), "{query}");
     }
-    assert_eq!(ask(&server, "name=default&node=a%0ab").status, 400);
-    assert_eq!(ask(&server, "name=west&node=mta1").status, 404);
+    assert_eq!(poll(&server, "name=default&node=a%0ab").status, 400);
+    assert_eq!(poll(&server, "name=west&node=mta1").status, 404);
     assert_eq!(nodes(&server, ""), [] as [Value; 0]);
 }
 
@@ -143,7 +143,7 @@ fn readers_can_list_nodes_but_their_reports_are_ignored() {
 #[test]
 fn reports_survive_a_restart_and_a_damaged_file_loses_only_them() {
     let server = Server::start();
-    say(&server, "name=default&node=mta1&reload=failed&error=why");
+    report(&server, "name=default&node=mta1&reload=failed&error=why");
     let before = nodes(&server, "");
     let server = server.restart();
     let without_age = |mut lines: Vec<Value>| {
@@ -162,9 +162,9 @@ fn reports_survive_a_restart_and_a_damaged_file_loses_only_them() {
 #[test]
 fn silent_node_goes_offline_and_then_expires() {
     let mut server = Server::start();
-    say(&server, "name=default&node=late");
-    say(&server, "name=default&node=old");
-    say(&server, "name=default&node=present");
+    report(&server, "name=default&node=late");
+    report(&server, "name=default&node=old");
+    report(&server, "name=default&node=present");
     assert!(server.stop().success());
     let text = fs::read_to_string(server.state("nodes")).unwrap();
     let mut lines: Vec<Value> = serde_json::from_str(&text).unwrap();
@@ -178,41 +178,41 @@ fn silent_node_goes_offline_and_then_expires() {
     }
     fs::write(server.state("nodes"), json!(lines).to_string()).unwrap();
     let server = server.start_again(Options::default());
-    let told = nodes(&server, "");
-    let told: Vec<_> =
-        told.iter().map(|line| json!([line["node"], line["state"] == "offline"])).collect();
-    assert_eq!(json!(told), json!([["late", true], ["present", false]]));
+    let response = nodes(&server, "");
+    let response: Vec<_> =
+        response.iter().map(|line| json!([line["node"], line["state"] == "offline"])).collect();
+    assert_eq!(json!(response), json!([["late", true], ["present", false]]));
 }
 
-fn ask(server: &Server, query: &str) -> Reply {
+fn poll(server: &Server, query: &str) -> Reply {
     server.curl_as("ecuser", &format!("/subclusters?{query}")).send()
 }
 
 #[track_caller]
-fn say(server: &Server, query: &str) {
-    let reply = ask(server, query);
+fn report(server: &Server, query: &str) {
+    let reply = poll(server, query);
     assert_eq!(reply.status, 200, "{}", reply.text());
 }
 
 #[track_caller]
 fn nodes(server: &Server, query: &str) -> Vec<Value> {
-    let told = server.curl(&format!("/nodes{query}")).send().json();
-    told.as_array().unwrap().clone()
+    let response = server.curl(&format!("/nodes{query}")).send().json();
+    response.as_array().unwrap().clone()
 }
 
 /// Maximum number of nodes that one address may report for.
-const MOST_OF_ADDRESS: u64 = 5_000;
+const MAX_PER_ADDRESS: u64 = 5_000;
 
 #[test]
 fn flood_of_names_evicts_no_other_node() {
     let mut server = Server::start();
-    say(&server, "name=default&node=mta1");
+    report(&server, "name=default&node=mta1");
     assert!(server.stop().success());
     let text = fs::read_to_string(server.state("nodes")).unwrap();
     let mut lines: Vec<Value> = serde_json::from_str(&text).unwrap();
     assert_eq!(lines[0]["from"], "127.0.0.1");
     // Simulate that many reports from the same address.
-    for number in 0..MOST_OF_ADDRESS - 1 {
+    for number in 0..MAX_PER_ADDRESS - 1 {
         let mut forged = lines[0].clone();
         forged["node"] = json!(format!("forged{number}"));
         forged["since"] = json!(forged["since"].as_u64().unwrap() + 1000);
@@ -221,8 +221,8 @@ fn flood_of_names_evicts_no_other_node() {
     fs::write(server.state("nodes"), json!(lines).to_string()).unwrap();
     let server = server.start_again(Options::default());
     let before = nodes(&server, "").len();
-    (0..3).for_each(|number| say(&server, &format!("name=default&node=more{number}")));
-    let told = nodes(&server, "");
-    assert!(told.len() < before, "{} and then {}", before, told.len());
-    assert!(told.iter().any(|line| line["node"] == "mta1"));
+    (0..3).for_each(|number| report(&server, &format!("name=default&node=more{number}")));
+    let response = nodes(&server, "");
+    assert!(response.len() < before, "{} and then {}", before, response.len());
+    assert!(response.iter().any(|line| line["node"] == "mta1"));
 }

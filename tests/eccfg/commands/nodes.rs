@@ -12,13 +12,13 @@ fn up_to_date_nodes_get_one_row_each_and_exit_status_0() {
     assert_eq!(one.ok("nodes"), "No nodes have reported yet.\n");
     one.ok("pull");
     two.ok("pull");
-    let told = one.ok("nodes");
+    let printed = one.ok("nodes");
     let lines: Vec<Vec<&str>> =
-        told.lines().map(|line| line.split_whitespace().collect()).collect();
+        printed.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(lines[0], HEADING);
     assert_eq!(lines[1][..4], ["mta1", "default", "1", "1"]);
     assert_eq!(lines[2][..4], ["mta2", "default", "1", "1"]);
-    assert!(told.ends_with("  ok\n\n2 nodes: 2 ok\n"), "{told}");
+    assert!(printed.ends_with("  ok\n\n2 nodes: 2 ok\n"), "{printed}");
     assert_eq!(one.node_states("nodes"), ["ok", "ok"]);
     assert!(!one.ok("nodes default").contains("GLOBAL"));
 }
@@ -35,10 +35,11 @@ fn failed_and_behind_options_filter_the_list() {
     one.ok("pull");
     two.fails(1, "pull");
     let listed = |options: &str| {
-        let told = one.run(&format!("nodes {options} default"));
-        assert_eq!(told.status.code(), Some(1), "{options}");
-        let told = text(&told);
-        let names = told.lines().filter(|line| line.starts_with("mta") && line.contains(" ago  "));
+        let printed = one.run(&format!("nodes {options} default"));
+        assert_eq!(printed.status.code(), Some(1), "{options}");
+        let printed = text(&printed);
+        let names =
+            printed.lines().filter(|line| line.starts_with("mta") && line.contains(" ago  "));
         names.map(|line| line[..4].to_owned()).collect::<Vec<_>>()
     };
     assert_eq!(listed("--failed"), ["mta2"]);
@@ -56,9 +57,9 @@ fn exit_status_is_1_until_a_lagging_node_has_pulled() {
     two.ok("pull");
     one.commit_file("new.conf", "new\n");
     one.ok("pull");
-    let told = one.fails(1, "nodes default");
-    assert!(told.contains("1 of 2 nodes is not running the newest revision"), "{told}");
-    let late = told.lines().find(|line| line.starts_with("mta2")).unwrap();
+    let printed = one.fails(1, "nodes default");
+    assert!(printed.contains("1 of 2 nodes is not running the newest revision"), "{printed}");
+    let late = printed.lines().find(|line| line.starts_with("mta2")).unwrap();
     assert_eq!(late.split_whitespace().collect::<Vec<_>>()[2..5], ["1", "of", "2"]);
     assert!(late.ends_with("behind"), "{late}");
     two.ok("pull");
@@ -76,9 +77,9 @@ fn single_node_can_be_shown_and_the_count_is_of_nodes_not_rows() {
     one.commit_file("global/new.conf", "new\n");
     assert!(one.fails(1, "nodes").contains("2 of 2 nodes are not running"), "not rows");
     one.ok("pull");
-    let told = one.fails(1, "nodes MTA2");
-    assert!(told.starts_with("Node:         mta2\n") && !told.contains("mta1"), "{told}");
-    assert!(told.contains("node mta2 is not running the newest revision"), "{told}");
+    let printed = one.fails(1, "nodes MTA2");
+    assert!(printed.starts_with("Node:         mta2\n") && !printed.contains("mta1"), "{printed}");
+    assert!(printed.contains("node mta2 is not running the newest revision"), "{printed}");
     assert!(one.ok("nodes mta1").contains("\nState:        ok\n"));
     assert!(one.fails(1, "nodes mta3").contains("unknown node or subcluster \"mta3\""));
 }
@@ -114,10 +115,10 @@ fn list_shows_why_a_node_is_behind() {
     two.write("both.conf", "two\n");
     one.ok("commit --add-all -m One");
     two.fails(1, "pull");
-    let told = one.fails(1, "nodes default");
+    let printed = one.fails(1, "nodes default");
     assert!(
-        told.contains("mta2: pull aborted: local edits to both.conf conflict with revision 2\n"),
-        "{told}"
+        printed.contains("mta2: pull aborted: local edits to both.conf conflict with revision 2\n"),
+        "{printed}"
     );
     two.ok("pull --theirs");
     assert!(!one.ok("nodes default").contains("pull aborted"));
@@ -129,11 +130,11 @@ fn failed_reload_is_shown_until_it_succeeds() {
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.commit_file("new.conf", "new\n");
     assert_eq!(two.pull_while_down("echo no memory; false").status.code(), Some(7));
-    let told = one.fails(1, "nodes default");
-    let late = told.lines().find(|line| line.starts_with("mta2")).unwrap();
+    let printed = one.fails(1, "nodes default");
+    let late = printed.lines().find(|line| line.starts_with("mta2")).unwrap();
     assert_eq!(late.split_whitespace().nth(2), Some("2"));
     assert!(late.ends_with("  failed") && !late.contains(" of "), "{late}");
-    assert!(told.contains("\nmta2: reload failed\n  no memory\n"), "{told}");
+    assert!(printed.contains("\nmta2: reload failed\n  no memory\n"), "{printed}");
     let details = one.fails(1, "nodes mta2");
     let failure = "Command:      echo no memory; false\nResult:       exited with status 1\nOutput:\n  no memory\n";
     assert!(details.contains(failure), "{details}");
@@ -152,15 +153,15 @@ fn nodes_with_the_same_name_are_listed_separately() {
     two.ok("pull");
     one.commit_file("new.conf", "new\n");
     one.ok("pull");
-    let told = one.fails(1, "nodes default");
-    let lines: Vec<&str> = told.lines().filter(|line| line.starts_with("mta ")).collect();
-    assert_eq!(lines.len(), 2, "{told}");
+    let printed = one.fails(1, "nodes default");
+    let lines: Vec<&str> = printed.lines().filter(|line| line.starts_with("mta ")).collect();
+    assert_eq!(lines.len(), 2, "{printed}");
     assert_eq!(
-        told.matches("mta: one of 2 nodes with this name, at 127.0.0.1\n").count(),
+        printed.matches("mta: one of 2 nodes with this name, at 127.0.0.1\n").count(),
         2,
-        "{told}"
+        "{printed}"
     );
-    assert_eq!(lines.iter().filter(|line| line.ends_with("  behind")).count(), 1, "{told}");
+    assert_eq!(lines.iter().filter(|line| line.ends_with("  behind")).count(), 1, "{printed}");
 }
 
 #[test]

@@ -15,8 +15,8 @@ fn local_edits_are_shown_until_they_are_reverted() {
     machine.write("new.conf", "new\n");
     age_last_scan(&machine);
     machine.ok("pull");
-    let told = machine.ok("nodes default");
-    assert!(told.contains("  drift\n\nmta1: uncommitted changes: a.conf\n"), "{told}");
+    let printed = machine.ok("nodes default");
+    assert!(printed.contains("  drift\n\nmta1: uncommitted changes: a.conf\n"), "{printed}");
     machine.ok("revert a.conf");
     machine.ok("pull");
     assert!(!machine.ok("nodes default").contains("drift"));

@@ -38,9 +38,9 @@ fn fails_immediately_when_a_node_rejects_the_revision() {
     let mut pull = two.eccfg(&["pull"]);
     pull.env("ECCFG_CHECK", "echo no such option; false");
     assert_eq!(pull.output().unwrap().status.code(), Some(9));
-    let told = one.fails(1, "nodes wait 2");
-    assert!(told.contains("1 of 2 nodes rejected revision 2 of default"), "{told}");
-    assert!(told.contains("no such option"), "{told}");
+    let printed = one.fails(1, "nodes wait 2");
+    assert!(printed.contains("1 of 2 nodes rejected revision 2 of default"), "{printed}");
+    assert!(printed.contains("no such option"), "{printed}");
     // A newer revision may succeed, so the command waits again.
     one.commit_file("new.conf", "newer\n");
     one.ok("pull");
@@ -60,9 +60,9 @@ fn fails_immediately_when_a_node_has_reverted() {
     let mut pull = two.eccfg(&["pull"]);
     let reload = format!("test ! -e '{}'", two.conf.join("new.conf").display());
     assert_eq!(pull.env("ECCFG_RELOAD", reload).output().unwrap().status.code(), Some(9));
-    let told = one.fails(1, "nodes wait");
-    assert!(told.contains("1 of 2 nodes rejected revision 2 of default"), "{told}");
-    assert!(told.contains("mta2: revision 2 failed to load"), "{told}");
+    let printed = one.fails(1, "nodes wait");
+    assert!(printed.contains("1 of 2 nodes rejected revision 2 of default"), "{printed}");
+    assert!(printed.contains("mta2: revision 2 failed to load"), "{printed}");
 }
 
 #[test]
@@ -87,8 +87,11 @@ fn a_node_runs_a_revision_only_while_its_mail_server_is_healthy() {
     for _ in 0..2 {
         assert!(node.pull_while_down("true").status.success());
         for command in ["nodes", "nodes wait --timeout 0", "nodes wait HEAD global --timeout 0"] {
-            let told = node.fails(1, command);
-            assert!(told.contains("  unconfirmed\n") && !told.contains("  ok\n"), "{told}");
+            let printed = node.fails(1, command);
+            assert!(
+                printed.contains("  unconfirmed\n") && !printed.contains("  ok\n"),
+                "{printed}"
+            );
         }
         node.ok("pull");
         assert_eq!(node.node_states("nodes default"), ["ok"]);

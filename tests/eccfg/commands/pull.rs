@@ -81,8 +81,8 @@ fn local_changes_are_merged() {
     two.write("x.conf", "1\n2\n3\n4\n5\n6\n7\n8\ntwo\n");
     two.write("unknown.conf", "unknown\n");
     two.remove("default/common.conf");
-    let told = two.ok("pull");
-    assert!(told.contains("G    x.conf\n"), "{told}");
+    let printed = two.ok("pull");
+    assert!(printed.contains("G    x.conf\n"), "{printed}");
     assert_eq!(two.read("x.conf"), "one\n2\n3\n4\n5\n6\n7\n8\ntwo\n");
     assert_eq!(two.ok("status"), "!    default/common.conf\n?    unknown.conf\nM    x.conf\n");
     assert_eq!(
@@ -94,7 +94,7 @@ fn local_changes_are_merged() {
 
 #[test]
 fn conflicts_abort_the_pull_and_are_listed() {
-    let pair = Overlap::new();
+    let pair = ConflictingPair::new();
     let before = fs::metadata(&pair.two.conf).unwrap().ino();
     let printed = pair.two.fails(1, "pull");
     assert!(printed.contains("C    both.conf  (changed both locally and upstream)\n"), "{printed}");
@@ -120,7 +120,7 @@ fn conflicts_abort_the_pull_and_are_listed() {
 
 #[test]
 fn mine_keeps_the_local_side() {
-    let pair = Overlap::new();
+    let pair = ConflictingPair::new();
     let two = &pair.two;
     two.ok("pull --mine");
     assert_eq!(two.read("both.conf"), "mine\n");
@@ -134,7 +134,7 @@ fn mine_keeps_the_local_side() {
 
 #[test]
 fn theirs_takes_the_new_side() {
-    let pair = Overlap::new();
+    let pair = ConflictingPair::new();
     let two = &pair.two;
     two.ok("pull -theirs");
     assert_eq!(two.read("both.conf"), "theirs\n");
@@ -147,7 +147,7 @@ fn theirs_takes_the_new_side() {
 
 #[test]
 fn manual_leaves_conflict_markers_and_blocks_commits() {
-    let pair = Overlap::new();
+    let pair = ConflictingPair::new();
     let (one, two) = (&pair.one, &pair.two);
     let printed = two.fails(1, "pull --manual");
     for path in ["both.conf", "gone.conf", "left.conf", "new.conf"] {
@@ -252,7 +252,7 @@ fn next_pull_retries_a_failed_reload() {
 
 #[test]
 fn next_pull_reloads_after_a_conflict_is_resolved() {
-    let pair = Overlap::new();
+    let pair = ConflictingPair::new();
     let two = &pair.two;
     two.fails(1, "pull --manual");
     two.write("both.conf", "both\n");
@@ -437,13 +437,13 @@ fn untracked_file_that_blocks_a_directory_is_not_lost() {
     clone.push_file("other", "x\n");
     let printed = machine.fails(1, "pull");
     assert!(printed.contains("thing") || printed.contains("other"), "{printed}");
-    for way in ["--mine", "--theirs", "--manual"] {
-        machine.run(&format!("pull {way}"));
+    for strategy in ["--mine", "--theirs", "--manual"] {
+        machine.run(&format!("pull {strategy}"));
         let is_kept = machine.files().iter().any(|path| {
             path.starts_with("thing") && fs::read(machine.conf.join(path)).unwrap() == b"mine\n"
         });
-        assert!(is_kept || way == "--theirs", "{way}: {:?}", machine.files());
-        assert_eq!(machine.read("other/mine"), "mine\n", "{way}");
+        assert!(is_kept || strategy == "--theirs", "{strategy}: {:?}", machine.files());
+        assert_eq!(machine.read("other/mine"), "mine\n", "{strategy}");
     }
 }
 
@@ -474,13 +474,13 @@ fn git_gc_and_worktree_prune_are_harmless() {
 }
 
 /// Two nodes with conflicting changes of every kind. The second has not pulled yet.
-struct Overlap {
+struct ConflictingPair {
     one: Machine,
     two: Machine,
     _server: Server,
 }
 
-impl Overlap {
+impl ConflictingPair {
     fn new() -> Self {
         let server = Server::start();
         let clone = server.git().clone_of("default");
@@ -566,8 +566,11 @@ fn a_node_moves_to_the_subcluster_that_cluster_boot_names() {
     machine.ok("commit -m Mine default/common.conf");
     assert_eq!((server.revision("west"), server.revision("default")), (3, 2));
     machine.write_etc("cluster.boot", "cluster_name=default\n");
-    let told = machine.ok("pull");
-    assert!(told.contains("A    default.conf\n") && told.contains("D    west.conf\n"), "{told}");
+    let printed = machine.ok("pull");
+    assert!(
+        printed.contains("A    default.conf\n") && printed.contains("D    west.conf\n"),
+        "{printed}"
+    );
     assert_eq!(machine.ok("status"), "?    own.conf\n");
     assert_eq!(
         machine.git(".", &["config", "remote.origin.url"]).trim(),
@@ -640,15 +643,18 @@ fn a_dry_run_shows_what_would_change_and_changes_nothing() {
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     assert_eq!(two.ok("pull --dry-run"), "Already up to date.\n");
     one.commit_file("default/new.conf", "new\n");
-    let told = two.ok("pull --dry-run");
+    let printed = two.ok("pull --dry-run");
     assert_eq!(
-        told,
+        printed,
         "A    default/new.conf\nDry run: no files were changed. To apply these changes, run `eccfg pull`.\n"
     );
     two.write("default/new.conf", "mine\n");
-    let told = two.fails(1, "pull --dry-run");
-    assert!(told.contains("C    default/new.conf  (added both locally and upstream)"), "{told}");
-    assert!(told.contains("`eccfg diff --server`"), "{told}");
+    let printed = two.fails(1, "pull --dry-run");
+    assert!(
+        printed.contains("C    default/new.conf  (added both locally and upstream)"),
+        "{printed}"
+    );
+    assert!(printed.contains("`eccfg diff --server`"), "{printed}");
     assert!(two.ok("pull --dry-run --theirs").contains("U    default/new.conf"));
     assert_eq!(two.read("default/new.conf"), "mine\n");
     assert!(two.ok("info").contains("\nRevision: 1\n"));

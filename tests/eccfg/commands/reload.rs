@@ -18,7 +18,7 @@ fn pull(server: &Server, machine: &Machine, reload: Option<&str>) -> Output {
     command.output().unwrap()
 }
 
-fn pull_as_it_is(machine: &Machine, reload: &str) -> Output {
+fn pull_with_reload(machine: &Machine, reload: &str) -> Output {
     machine.eccfg(&["pull"]).env("ECCFG_RELOAD", reload).output().unwrap()
 }
 
@@ -56,7 +56,7 @@ fn rejection_is_detected_from_the_output_despite_exit_status_0() {
         let output = pull(&server, &machine, Some(&reload));
         assert_eq!(output.status.code(), Some(9), "{}", text(&output));
         assert!(text(&output).contains("no such module"), "{}", text(&output));
-        assert_eq!(pull_as_it_is(&machine, "true").status.code(), Some(9), "it stays rejected");
+        assert_eq!(pull_with_reload(&machine, "true").status.code(), Some(9), "it stays rejected");
     }
     let line = format!("put running -u admin --running-command \"{refusal}\"");
     assert!(machine.fails(1, &line).contains("no such module"));
@@ -66,14 +66,14 @@ fn rejection_is_detected_from_the_output_despite_exit_status_0() {
 fn configured_command_must_exist_but_ec_console_is_optional() {
     let server = Server::start();
     let machine = Machine::of(&server);
-    for (reload, code, why) in
+    for (reload, code, reason) in
         [("/nowhere/ec_console x", 9, "not found"), ("/etc/passwd", 7, "denied")]
     {
         let output = pull(&server, &machine, Some(reload));
         assert_eq!(output.status.code(), Some(code), "{}", text(&output));
-        assert!(text(&output).contains(why), "{}", text(&output));
+        assert!(text(&output).contains(reason), "{}", text(&output));
         assert_eq!(machine.node_states("nodes"), ["failed"]);
-        assert!(machine.node_details().contains(why), "{}", machine.node_details());
+        assert!(machine.node_details().contains(reason), "{}", machine.node_details());
     }
     assert!(Command::new("ec_console").output().is_err(), "this machine has a mail server");
     for expects_warning in [true, false] {
@@ -108,7 +108,7 @@ fn hook_receives_the_changed_paths_after_the_reload() {
     let hook = format!("echo \"hook: $(xargs)\" >>'{}'; test ! -e '{0}.fails'", calls.display());
     let reload = format!("echo reload >>'{}'; test ! -e '{0}.fails'", calls.display());
     machine.write_etc("environment", &format!("ECCFG_HOOK={}\n", shlex::try_quote(&hook).unwrap()));
-    let pull = || pull_as_it_is(&machine, &reload).status.code();
+    let pull = || pull_with_reload(&machine, &reload).status.code();
     let fails = machine.root.join("calls.fails");
     let clone = server.git().clone_of("default");
     clone.write("a.conf", "1\n");

@@ -99,7 +99,7 @@ fn commit_made_during_the_prompt_is_not_undone() {
     machine.commit_file("new.conf", "1\n");
     let clone = server.git().clone_of("default");
     let commit = |_: &str| _ = clone.push_file("theirs.conf", "theirs\n");
-    let (code, shown) = machine.answers_while("rollback 1", &[(QUESTION, "y")], commit);
+    let (code, shown) = machine.interact_while("rollback 1", &[(QUESTION, "y")], commit);
     assert_eq!(code, Some(1), "{shown}");
     assert!(shown.contains("default has just received a new revision"), "{shown}");
     machine.ok("pull");
@@ -195,7 +195,7 @@ fn failed_pull_after_a_rollback_reports_that_the_commit_succeeded() {
     machine.commit_file("default/new.conf", "1\n");
     let conf = machine.conf.clone();
     let edit = |_: &str| std::fs::write(conf.join("default/new.conf"), "mine\n").unwrap();
-    let (code, shown) = machine.answers_while("rollback 1", &[(QUESTION, "y")], edit);
+    let (code, shown) = machine.interact_while("rollback 1", &[(QUESTION, "y")], edit);
     assert_eq!(code, Some(1), "{shown}");
     assert!(
         shown.contains("will reach the other nodes, but this node could not pull it"),

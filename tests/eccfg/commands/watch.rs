@@ -24,7 +24,7 @@ fn each_commit_is_pulled_and_reloaded_automatically() {
     }
     server.wait_for_log_times("waits for news", 4);
     assert_eq!(
-        watch.told(),
+        watch.stdout(),
         "A    new.conf\nOK: default at revision 2, global at revision 1.\n\
         U    new.conf\nOK: default at revision 3, global at revision 1.\n\
         U    new.conf\nOK: default at revision 4, global at revision 1.\n"
@@ -55,8 +55,8 @@ fn uses_a_single_connection() {
         clone.push_file("new.conf", format!("{number}\n"));
     }
     server.wait_for_log_times("waits for news", 4);
-    let told = fs::read_to_string(machine.root.join("watch.err")).unwrap();
-    assert_eq!(told.matches("TLS handshake complete").count(), 1, "{told}");
+    let stdout = fs::read_to_string(machine.root.join("watch.err")).unwrap();
+    assert_eq!(stdout.matches("TLS handshake complete").count(), 1, "{stdout}");
     drop(watch);
 }
 
@@ -83,9 +83,9 @@ fn it_exits_when_its_directory_is_replaced() {
     fs::create_dir(&etc).unwrap();
     eventually("it exits", || !watch.is_running());
     assert!(
-        watch.trouble().contains("moved, unmounted or covered by a mount"),
+        watch.errors().contains("moved, unmounted or covered by a mount"),
         "{}",
-        watch.trouble()
+        watch.errors()
     );
 }
 
@@ -122,13 +122,13 @@ fn reconnects_and_reports_an_outage_once() {
     let watch = Watch::start(&machine);
     server.wait_for_log("waits for news");
     assert!(server.stop().success());
-    eventually("that it is away is told", || watch.trouble().contains("connection refused"));
+    eventually("that it is away is told", || watch.errors().contains("connection refused"));
     let server = server.start_again(listening(&address));
     git.clone_of("default").push_file("new.conf", "new\n");
     eventually("the change is here", || machine.has("new.conf"));
-    let told = watch.told();
-    assert!(told.starts_with(&format!("Reconnected to {address}.\n")), "{told}");
-    assert_eq!(watch.trouble().matches("connection refused").count(), 1);
+    let stdout = watch.stdout();
+    assert!(stdout.starts_with(&format!("Reconnected to {address}.\n")), "{stdout}");
+    assert_eq!(watch.errors().matches("connection refused").count(), 1);
     drop(server);
 }
 
@@ -156,12 +156,12 @@ fn reports_a_conflict_and_tries_the_next_revision() {
     server.wait_for_log("waits for news");
     machine.write("both.conf", "mine\n");
     clone.push_file("both.conf", "theirs\n");
-    eventually("the conflict is reported", || watch.trouble().contains("pull aborted"));
+    eventually("the conflict is reported", || watch.errors().contains("pull aborted"));
     assert_eq!(machine.read("both.conf"), "mine\n");
     server.wait_for_log_times("waits for news", 2);
     clone.push_file("both.conf", "mine\n");
     eventually("the revision without a conflict is pulled", || {
-        watch.told().contains("at revision 4")
+        watch.stdout().contains("at revision 4")
     });
 }
 
@@ -176,12 +176,12 @@ fn reports_a_failed_check_once_and_tries_the_next_revision() {
     clone.push_file("new.conf", "broken\n");
     server.wait_for_log_times("waits for news", 2);
     let summary = "revision 2 failed its configuration check";
-    assert_eq!(watch.trouble().matches(summary).count(), 1, "{}", watch.trouble());
+    assert_eq!(watch.errors().matches(summary).count(), 1, "{}", watch.errors());
     assert!(machine.fails(1, "nodes").contains(summary));
     drop(watch);
     let watch = Watch::start(&machine);
     server.wait_for_log_times("waits for news", 3);
-    assert_eq!(watch.trouble(), "", "it was already reported");
+    assert_eq!(watch.errors(), "", "it was already reported");
     clone.push_file("new.conf", "new\n");
     eventually("the change is here", || machine.has("new.conf"));
 }
@@ -192,12 +192,12 @@ fn it_waits_until_the_machine_is_bootstrapped() {
     let machine = Machine::new(&server);
     fs::create_dir_all(&machine.root).unwrap();
     let watch = Watch::start(&machine);
-    eventually("what is missing is told", || watch.trouble().contains("there is no working copy"));
+    eventually("what is missing is told", || watch.errors().contains("there is no working copy"));
     // Stored first, or watch might find a working copy but no password.
     machine.store_password(&server);
     machine.bootstrap("");
     server.wait_for_log("waits for news");
-    assert_eq!(watch.trouble().lines().count(), 1, "{}", watch.trouble());
+    assert_eq!(watch.errors().lines().count(), 1, "{}", watch.errors());
 }
 
 #[test]
@@ -246,13 +246,14 @@ impl<'a> Watch<'a> {
         Self { machine, child: command.spawn().unwrap() }
     }
 
-    fn told(&self) -> String {
+    fn stdout(&self) -> String {
         fs::read_to_string(self.machine.root.join("watch.out")).unwrap()
     }
 
-    fn trouble(&self) -> String {
-        let told = fs::read_to_string(self.machine.root.join("watch.err")).unwrap();
-        told.lines()
+    fn errors(&self) -> String {
+        let stdout = fs::read_to_string(self.machine.root.join("watch.err")).unwrap();
+        stdout
+            .lines()
             .filter(|line| line.starts_with("error: ") || line.starts_with("warning: "))
             .map(|line| format!("{line}\n"))
             .collect()
@@ -278,7 +279,7 @@ impl Drop for Watch<'_> {
             let _ = self.stop(Signal::SIGTERM);
         }
         if std::thread::panicking() {
-            eprintln!("watch printed: {}{}", self.told(), self.trouble());
+            eprintln!("watch printed: {}{}", self.stdout(), self.errors());
         }
     }
 }
