@@ -139,7 +139,7 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
         eventually("all nodes have the good revision", || all_at(&nodes, &good));
         push(&machines, number, &bad);
         let have_reverted = |nodes: &[Node]| {
-            let refusals = |node: &Node| node.log().matches("this node has gone back").count();
+            let refusals = |node: &Node| node.log().matches("reverted to revision").count();
             nodes.iter().all(|node| refusals(node) > number)
         };
         eventually("all nodes have reverted", || have_reverted(&nodes));

@@ -143,7 +143,7 @@ fn a_node_that_rejected_the_newest_revision_still_reports_its_health() {
 }
 
 #[test]
-fn a_mail_server_that_needs_a_moment_gets_it() {
+fn slow_mail_server_gets_time_to_become_healthy() {
     let site = Site::new(60);
     site.healthy_if("grep -q first $runs || if mkdir $runs.1 || mkdir $runs.2; then false; fi");
     site.clone.push_file("default/a.conf", "second\n");

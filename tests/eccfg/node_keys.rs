@@ -298,5 +298,5 @@ fn key_grants_access_only_to_its_nodes_subcluster() {
     move_to("north");
     machine.store_password(&server);
     machine.ok("pull --auto");
-    assert!(machine.has("north"), "the password of all nodes still opens everything");
+    assert!(machine.has("north"), "the shared password still grants access to everything");
 }

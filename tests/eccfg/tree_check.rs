@@ -12,7 +12,7 @@ use crate::machine::{ECCFG, Machine};
 pub fn check_with(machine: &Machine, command: &str, settings: &str) {
     // grep exits with 1 if it finds nothing, and with 2 on a read error.
     let search = "grep -rn --include='*.conf' broken \"$ECCFG_TREE\"; test $? = 1";
-    let record = machine.root.join("judged");
+    let record = machine.root.join("checked");
     let command =
         format!("echo \"$ECCFG_TREE\" >>'{}'; {command} {{ {search}; }}", record.display());
     let command = shlex::try_quote(&command).unwrap();
@@ -21,7 +21,7 @@ pub fn check_with(machine: &Machine, command: &str, settings: &str) {
 
 /// The paths of the trees that were checked.
 fn checked(machine: &Machine) -> Vec<String> {
-    let record = fs::read_to_string(machine.root.join("judged")).unwrap_or_default();
+    let record = fs::read_to_string(machine.root.join("checked")).unwrap_or_default();
     record.lines().map(str::to_owned).collect()
 }
 

@@ -29,7 +29,7 @@ def happen(server):
     for name in ("mta1", "mta2"):
         _pull(server, name)
     server.commit("default", {FILE: BAD}, "Use the new gateway", "hostmaster")
-    until("the first node refuses it", lambda: "gone back" in _pull(server, "mta1"))
+    until("the first node refuses it", lambda: "reverted to revision" in _pull(server, "mta1"))
     until("it stops", lambda: server.get("/subclusters/default/rollout")["state"] == "stopped")
 
 

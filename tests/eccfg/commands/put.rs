@@ -112,7 +112,7 @@ fn nothing_is_saved_if_the_running_command_fails() {
     let machine = Machine::of(&server);
     for (command, why) in [
         ("echo not running >&2; exit 1", "not running"),
-        ("true", "it said nothing"),
+        ("true", "exited with status 0"),
         ("echo half; exit 1", "half"),
     ] {
         let output = machine

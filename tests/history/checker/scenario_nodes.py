@@ -70,14 +70,14 @@ def a_key_is_taken_to_another_machine_which_is_renamed_then(fleet):
     shutil.copy(victim.etc / ".eccfg/key", thief.etc / ".eccfg/key")
     thief.eccfg("pull", "--auto")
     victim.eccfg("pull", "--auto")
-    assert "one of 2 with this name" in victim.eccfg("nodes", victim.name, code=None)
+    assert "one of 2 nodes with this name" in victim.eccfg("nodes", victim.name, code=None)
     key = thief.etc / ".eccfg/key"
     key.write_text(key.read_text().replace(victim.name, "mta0", 1))
     assert "can only write to" in thief.eccfg("put", "running", "--running-command", "echo a = 1", code=3)
     assert "cannot report for mta0" in thief.eccfg("pull", "--auto", code=3)
     victim.kill()
     for node in (victim, thief):
-        node.administer("nodes", "forget", node.name)
+        node.administer("nodes", "remove", node.name)
         node.name += "-renamed"
         node.administer("register", "--node-name", node.name)
     fleet.start()

@@ -40,7 +40,7 @@ def a_good_change_goes_out_in_waves(fleet):
 def a_reload_fails_in_the_first_wave(fleet):
     good = fleet.nodes[0].file.read_text()
     bad = fleet.commit("refused")
-    assert "has stopped in wave 1 of 4: mta0" in fleet.nodes[1].eccfg("rollout", "wait", code=1)
+    assert "stopped in wave 1 of 4: mta0" in fleet.nodes[1].eccfg("rollout", "wait", code=1)
     fleet.wait_for(good)
     assert fleet.have_seen(bad) == fleet.nodes[:1]
     return f"the canary was back after {time_to_go_back(fleet.nodes[0]):.2f} s"
