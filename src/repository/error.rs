@@ -37,7 +37,7 @@ pub enum Error {
     #[error("{0}")]
     BadPack(String),
     /// The client is no longer waiting for the result.
-    #[error("client disconnected")]
+    #[error("the client disconnected")]
     Cancelled,
     /// A ref cannot be created or updated. The reason is shown to clients.
     #[error("{0}")]

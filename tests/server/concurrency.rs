@@ -31,7 +31,7 @@ fn concurrent_pushes_to_one_branch_are_committed_or_rejected() {
     late.lock().unwrap().truncate(pushers / 5);
     acknowledged.extend(retry(&late));
     acknowledged.sort_unstable();
-    let races = server.log().matches("refused: fetch first").count();
+    let races = server.log().matches("of default: fetch first").count();
     println!("{} of {pushers} pushers acknowledged, {races} lost a race", acknowledged.len());
     assert!(acknowledged.len() > AT_A_TIME && races > 0);
 

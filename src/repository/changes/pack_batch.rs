@@ -32,7 +32,7 @@ impl Subcluster {
     /// Publishes the objects of several committed changes as one pack, without syncing it. Blocks.
     ///
     /// # Errors
-    /// If a pack is damaged, or the new one cannot be written.
+    /// If a pack is corrupt, or the new one cannot be written.
     pub fn publish_batch(&self, packs: &[InlinePack]) -> Result<(), Error> {
         let packs: Vec<_> = packs.iter().map(InlinePack::indexed).collect();
         let corrupt = || Error::BadPack("a pack in the raft log is corrupt".into());

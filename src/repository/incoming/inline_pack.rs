@@ -37,7 +37,7 @@ impl InlinePack {
     /// Loads a quarantined pack, if it is small enough.
     ///
     /// # Errors
-    /// If the pack cannot be read or is damaged.
+    /// If the pack cannot be read or is corrupt.
     pub fn of(quarantine: &Quarantine) -> Result<Option<Self>, Error> {
         if let Some(inline) = quarantine.inline() {
             return Ok(Some(inline.clone()));

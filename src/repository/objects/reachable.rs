@@ -18,7 +18,7 @@ pub(crate) enum BlobCheck {
 /// Calls `found` once for each object that is reachable from `tips`.
 ///
 /// # Errors
-/// [`Error::Corrupt`] at the first object that is missing or damaged.
+/// [`Error::Corrupt`] at the first object that is missing or corrupt.
 pub(crate) fn walk(
     repository: &Repository,
     tips: impl IntoIterator<Item = Oid>,

@@ -30,7 +30,7 @@ const MAX_PATHS: usize = 20;
 pub struct Pusher<'a> {
     /// The account name.
     pub account: &'a str,
-    /// What it may write.
+    /// Which refs the account may update.
     pub rights: PushRights<'a>,
     /// The reason given for deploying the change despite validation errors.
     pub force_invalid: Option<&'a str>,

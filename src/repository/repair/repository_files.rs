@@ -249,7 +249,7 @@ impl RepositoryFiles {
     /// has each object.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] at the first object that is missing or damaged.
+    /// [`Error::Corrupt`] at the first object that is missing or corrupt.
     pub fn check(&self, refs: &[Ref], exists: impl Fn(Id) -> bool) -> Result<usize, Error> {
         let mut count = 0;
         let tips = refs.iter().map(|(_, id)| Oid::from(*id));

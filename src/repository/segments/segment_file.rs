@@ -38,7 +38,7 @@ impl Segment {
         Ok(Self { path, pack, bases, tips, inner, joined, length })
     }
 
-    /// Reads the ids of all objects, sorted. They are not kept in memory.
+    /// Reads the sorted object IDs from the file. They are not cached in memory.
     pub(super) fn ids(&self) -> io::Result<Vec<Oid>> {
         Ok(read_table(&File::open(&self.path)?)?.0.ids)
     }

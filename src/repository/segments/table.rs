@@ -20,7 +20,7 @@ pub(super) struct Table {
     pub(super) tips: Vec<Oid>,
     /// The other commits of the segment. Empty for a base pack.
     pub(super) inner: Vec<Oid>,
-    /// The ids of all objects, sorted.
+    /// The IDs of all objects, sorted.
     pub(super) ids: Vec<Oid>,
     /// The number of segments joined since the last delta search.
     pub(super) joined: u32,
