@@ -29,7 +29,7 @@ fn first_notification_is_ready_and_the_port_is_open() {
     let (address, rest) = status.unwrap().split_once("; ").unwrap();
     TcpStream::connect(address).unwrap();
     let subclusters =
-        "stands alone; 2 subclusters (default at 1, global at 1); certificate valid until ";
+        "standalone; 2 subclusters (default at 1, global at 1); certificate valid until ";
     assert!(rest.starts_with(subclusters), "{rest}");
     kill(Pid::from_raw(child.id() as i32), Signal::SIGTERM).unwrap();
     assert!(child.wait().unwrap().success());

@@ -33,7 +33,7 @@ impl ReadReplicaTracker {
         if view.current.iter().any(is_new)
             || self.last_polled.is_none_or(|at| at.elapsed() > POLL_INTERVAL)
         {
-            self.call(view, leader).await;
+            self.poll(view, leader).await;
         }
         let has_no_vote =
             |id: &u64| self.is_read_replica.get(id).copied().unwrap_or(!view.voters.contains(id));
@@ -42,7 +42,7 @@ impl ReadReplicaTracker {
         view.silent = self.silent.clone();
     }
 
-    async fn call(&mut self, view: &MembershipView, leader: &Member) {
+    async fn poll(&mut self, view: &MembershipView, leader: &Member) {
         let mut requests = JoinSet::new();
         for (&id, member) in view.members.iter().filter(|(id, _)| **id != leader.id) {
             let link = leader.machine.peers.link(member, LinkPurpose::Control);

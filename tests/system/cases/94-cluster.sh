@@ -12,7 +12,7 @@ who() { # PATH
     in_host stat --format '%U:%G %a' "$1"
 }
 says_no_leader() {
-    in_host systemctl status ecconfigd | grep 'NO LEADER: nothing can be changed' >/dev/null
+    in_host systemctl status ecconfigd | grep 'NO LEADER: cannot accept changes' >/dev/null
 }
 
 leads_not() { # NAME
@@ -35,7 +35,7 @@ for host in cm1 cm2 cm3; do
     at "$host" hand_over "$(package)"
     check "$host: install" at "$host" block 1
     check_within 10 "$host: it answers" at "$host" live
-    check_output 'stands alone' "$host: it stands alone" at "$host" status
+    check_output 'standalone' "$host: it stands alone" at "$host" status
 done
 check "cm1: the administrator's password" at cm1 set_password admin "$secret"
 check "cm1: list the members" at cm1 block 2 "$secret" "$secret"
@@ -55,8 +55,8 @@ for host in cm2 cm3; do
 done
 check_within 60 "all of them vote" at cm1 members_are 3 3
 PASSWORD=$secret
-check_output 'MASTER of 3 members' "the status of the first tells how it stands" at cm1 status
-check_output 'SLAVE of cm1, 3 members' "so does that of another" at cm3 status
+check_output 'leader of 3 members' "the status of the first tells how it stands" at cm1 status
+check_output 'follower of cm1, 3 members' "so does that of another" at cm3 status
 check "cm2: look at it" at cm2 block 4 "$secret" "$secret"
 check_equal "cm1 cm2 cm3" "$(tr -d '\r' <"$WORK/output" | grep -E '^cm[123]( cm[123])*$' | paste -sd ' ')" \
     "eccfg tells who is MASTER and who are SLAVES"
@@ -87,7 +87,7 @@ at cm1 host_halt
 check_within 30 "without the first: a commit through the second" at cm2 change two
 took "from the loss of the leader to a commit"
 check_within 10 "another one leads" at cm2 leads_not cm1
-check_output 'DOES NOT ANSWER' "ecconfigd members tells that one is away" at cm3 in_host "$ecconfigd" members
+check_output ' unreachable ' "ecconfigd members tells that one is away" at cm3 in_host "$ecconfigd" members
 check_code 1 "and so does its exit code" at cm3 in_host "$ecconfigd" members
 begin
 at cm1 host_boot
@@ -132,7 +132,7 @@ in_clone=$WORK/clone-global
 at cm2 git_admin clone --quiet "$(at cm2 repository global)" "$in_clone"
 sed -i 's/"192.0.2.3"/"cm3"/' "$in_clone/msgc_server.conf"
 check "a name in the place of an address" at cm2 commit "$in_clone" note.conf "cm3 has a name"
-check_within 30 "is how the member is reached" at cm1 sh_in_host "$ecconfigd members | grep -q 'cm3:2027 .* log at'"
+check_within 30 "is how the member is reached" at cm1 sh_in_host "$ecconfigd members | grep -q 'cm3:2027 .* ok '"
 
 # The next version.
 for host in cm1 cm2 cm3; do
@@ -172,7 +172,7 @@ check "the two go on" at cm1 change six
 # Of two, one is lost for good.
 at cm1 host_halt
 check_output '^six$' "one of two: files are read" at cm2 curl_as admin "$server/config/default/boot/default/cluster.conf"
-check_output 'fewer than half' "one of two: a commit is refused" at cm2 change seven
+check_output 'no quorum' "one of two: a commit is refused" at cm2 change seven
 check "cm2: go on alone" at cm2 block 5
 check "cm2: commits are taken" at cm2 change seven
-check_output 'stands alone' "cm2: it stands alone" at cm2 status
+check_output 'standalone' "cm2: it stands alone" at cm2 status

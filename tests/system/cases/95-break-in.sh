@@ -40,7 +40,7 @@ said() { # PATTERN
     grep -E -- "$1" "$WORK/output"
 }
 names() {
-    in_host "$ecconfigd" members | awk '{ print $1 }' | paste -sd ' '
+    in_host "$ecconfigd" members | awk '!NF { below = 1 } NR > 1 && !below { print $1 }' | paste -sd ' '
 }
 
 # A client that reads, from whichever server answers first. A line for each time that none did.

@@ -21,14 +21,14 @@ newest_revision() {
     curl_as admin "$server/subclusters/default?consistent" | sed 's/.*"revision":\([0-9]*\).*/\1/'
 }
 nobody_is_behind() { # COUNT
-    in_host "$ecconfigd" members >"$WORK/members" && [ "$(grep -c ', 0 behind' "$WORK/members")" -eq "$1" ]
+    in_host "$ecconfigd" members >"$WORK/members" && [ "$(awk '$6 == "0"' "$WORK/members" | wc -l)" -eq "$1" ]
 }
 # A member that comes back may cause an election, so these ask anew each time.
 role_is_true() { # COUNT OF MEMBERS
     local now
     now=$(leader) && case $now in
-        "$host_machine") status_has "MASTER of $1 members" ;;
-        *) status_has "SLAVE of $now, $1 members" ;;
+        "$host_machine") status_has "leader of $1 members" ;;
+        *) status_has "follower of $now, $1 members" ;;
     esac
 }
 revision_is_true() {
@@ -67,7 +67,7 @@ cp "$in_clone/msgc_server.conf" "$WORK/all-listed"
 sed -i '/cm3/d' "$in_clone/msgc_server.conf"
 check "cm3 is taken out of the list" at cm1 commit "$in_clone" note.conf "cm3 leaves"
 check_within 15 "cm3, removed: /readyz" at cm3 ready_is 503 removed:
-check_within 5 "cm3, removed: the status" at cm3 status_has "NO MEMBER of the cluster any more"
+check_within 5 "cm3, removed: the status" at cm3 status_has "REMOVED from the cluster"
 check_code 1 "cm3, removed: ecconfigd members" at cm3 in_host "$ecconfigd" members
 check_output 'is no member of the cluster any more' "cm3, removed: the journal" at cm3 journal -p warning
 check_code 22 "cm3, removed: nothing old is served" at cm3 curl_as admin "$server/config/default/boot/default/cluster.conf"
@@ -153,5 +153,5 @@ at cm2 host_halt
 check_within 20 "cm3, alone: /readyz" at cm3 ready_is 503 no-leader:
 check "cm3 goes on alone" at cm3 block 1
 check_within 20 "cm3, recovered: /readyz" at cm3 ready_is 200 ok
-check_within 10 "cm3, recovered: the status" at cm3 status_has "stands alone"
+check_within 10 "cm3, recovered: the status" at cm3 status_has "standalone"
 check "cm3 takes commits" at cm3 change four

@@ -31,8 +31,8 @@ set_password() { # ACCOUNT WORD [OPTIONS…]
 }
 members_are() { # ALL VOTERS: and all of them answer, as seen from here
     in_host "$ecconfigd" members >"$WORK/members" &&
-        [ "$(grep -vc 'ADMITTED, NO MEMBER' "$WORK/members")" -eq "$1" ] &&
-        [ "$(grep -cE ' (leader|follower) ' "$WORK/members")" -eq "$2" ]
+        [ "$(awk '$4 == "ok"' "$WORK/members" | wc -l)" -eq "$1" ] &&
+        [ "$(awk '$3 ~ /^(leader|follower|witness)$/' "$WORK/members" | wc -l)" -eq "$2" ]
 }
 leader() { # the name, once there is one
     { in_host "$ecconfigd" members || true; } | awk '$3 == "leader" { print $1 }' | grep .
