@@ -85,7 +85,7 @@ pub fn save_edits(
 
 /// Consumes the working copy, because it can no longer write objects to disk afterwards.
 fn patch(working_copy: WorkingCopy) -> Result<Vec<u8>, Error> {
-    let style = PatchStyle { colors: Colors::NONE, form: PatchFormat::Lines };
+    let style = PatchStyle { colors: Colors::NONE, format: PatchFormat::Lines };
     let mut patch = Vec::new();
     for (number, checkout) in working_copy.checkouts.iter().enumerate() {
         checkout.keep_new_objects_in_memory()?;
