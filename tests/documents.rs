@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use clap::error::ErrorKind;
 
 #[path = "../examples/documents/commands.rs"]
 mod commands;
@@ -246,76 +249,155 @@ fn the_tests_reuse_every_dependency_that_the_programs_have_built() {
     assert!(rebuilt.is_empty(), "dev-dependencies enable more features of {rebuilt:#?}");
 }
 
-/// What may follow the program's name in a sentence.
-const PROSE: [&str; 27] = [
-    "again",
-    "and",
-    "as",
-    "checked",
-    "did",
-    "does",
-    "exchanges",
-    "has",
-    "have",
-    "holds",
-    "is",
-    "knows",
-    "logs",
-    "may",
-    "or",
-    "prints",
-    "read",
-    "runs",
-    "send",
-    "that",
-    "to",
-    "uses",
-    "waits",
-    "were",
-    "will",
-    "with",
-    "writes",
-];
+#[test]
+fn every_command_in_a_message_parses() {
+    let mut programs = [ecconfigd_eccfg::command(), ecconfigd::daemon::command()];
+    let files =
+        ["src", "compat", "packaging", "systemd"].iter().flat_map(|dir| sources(Path::new(dir)));
+    let is_test = |file: &Path| file.iter().any(|part| part == "tests" || part == "tests.rs");
+    let (mut count, mut failures) = (0, Vec::new());
+    for file in files.filter(|file| !is_test(file)) {
+        let text = message_text(&file);
+        for program in &mut programs {
+            for (start, _) in text.match_indices(&format!("`{} ", program.get_name())) {
+                let command = text[start + 1..].split('`').next().unwrap();
+                // A message may mention a command by name, but one that it tells the user to run must be complete.
+                let must_be_complete =
+                    text[..start].trim_end_matches(['\\', ' ']).ends_with(" run");
+                if let Err(error) = parse_template(program, command, must_be_complete) {
+                    failures.push(format!("{}: `{command}`\n{error}", file.display()));
+                }
+                count += 1;
+            }
+        }
+    }
+    assert!(count > 50, "found only {count} commands");
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
 
 #[test]
-fn every_command_that_a_text_names_exists() {
-    let files = ["src", "docs", "compat", "systemd"].iter().flat_map(|dir| sources(Path::new(dir)));
-    let mut named = BTreeSet::new();
-    for file in files.chain([PathBuf::from("README.md")]) {
-        // A command of an example may be broken into lines.
-        let text = fs::read_to_string(&file).unwrap_or_default();
-        let text = text.split("#[cfg(test)]").next().unwrap_or_default();
-        let text = text.replace("\\-", "-").replace("\\\n", " ");
-        let lines = text.lines().filter(|line| !line.trim_start().starts_with("//"));
-        named.extend(lines.flat_map(commands_in));
+fn invalid_commands_in_messages_are_detected() {
+    let mut eccfg = ecconfigd_eccfg::command();
+    for command in ["eccfg nonsense", "eccfg pull --nonsense", "eccfg rollback", "eccfg info FILE"]
+    {
+        assert!(parse_template(&mut eccfg, command, true).is_err(), "{command}");
     }
-    assert!(named.contains("subcluster resume") && named.len() > 15, "{named:?}");
-    for command in named {
-        let words = command.split(' ').chain(["--help"]);
-        let output = Command::new(env!("CARGO_BIN_EXE_eccfg")).args(words).output().unwrap();
-        assert!(output.status.success(), "a text names `eccfg {command}`, which does not exist");
+    for command in
+        ["eccfg restore -r {number} FILE...", "eccfg rollout{option}", "eccfg log | head"]
+    {
+        assert!(parse_template(&mut eccfg, command, true).is_ok(), "{command}");
     }
 }
 
-/// The commands of eccfg in a line, without options and arguments.
-fn commands_in(line: &str) -> Vec<String> {
-    let calls = line.split("eccfg ").skip(1);
-    let command = |call: &str| {
-        let mut words = call.split([' ', '`', '"', '\'', ')', ',', '.', ':', ';', '|']).peekable();
-        while let Some(option) = words.next_if(|word| word.starts_with('-')) {
-            // Only these have a value that is a word of its own.
-            words.next_if(|_| ["-u", "--username", "--wc", "--root"].contains(&option));
+/// The text of a file without Rust comments and unit tests, with continuation lines joined and quotes unescaped.
+fn message_text(file: &Path) -> String {
+    let text = fs::read_to_string(file).unwrap_or_default();
+    let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let lines = text.lines().map(str::trim_start).filter(|line| !line.starts_with("//"));
+    lines.collect::<Vec<_>>().join("\n").replace("\\\n", "").replace("\\\"", "\"")
+}
+
+/// Succeeds if the command parses with some combination of sample values in place of its placeholders.
+fn parse_template(
+    program: &mut clap::Command,
+    template: &str,
+    must_be_complete: bool,
+) -> Result<(), clap::Error> {
+    const SAMPLES: [&str; 6] = ["1", "1h", "a=a", "administrator", "json", "127.0.0.1:1"];
+    if let Some(Range { start, end }) = first_placeholder(template) {
+        let (before, after) = (&template[..start], &template[end..]);
+        // A format argument may also be an optional part of the command.
+        let empty = template[start..].starts_with('{').then_some("");
+        let mut errors = Vec::new();
+        for sample in SAMPLES.into_iter().chain(empty) {
+            match parse_template(program, &format!("{before}{sample}{after}"), must_be_complete) {
+                Ok(()) => return Ok(()),
+                Err(error) => errors.push(error),
+            }
         }
-        let is_command = |word: &&str| {
-            word.starts_with(|c: char| c.is_ascii_lowercase()) && word.chars().all(is_of_action)
-        };
-        let first = words.next().filter(is_command).filter(|word| !PROSE.contains(word))?;
-        match first {
-            "subcluster" => Some(format!("subcluster {}", words.next().filter(is_command)?)),
-            _ => Some(first.to_owned()),
+        return Err(errors.swap_remove(0));
+    }
+    let command = template.trim_end_matches('\\').replace("...", "").replace(['[', ']'], "");
+    let words =
+        shlex::split(&command).unwrap_or_else(|| panic!("unbalanced quotes in `{command}`"));
+    let words = words.iter().take_while(|word| !word.starts_with(['|', '<', '>', '&', ';']));
+    let Err(error) = program.try_get_matches_from_mut(words) else { return Ok(()) };
+    match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Ok(()),
+        ErrorKind::MissingRequiredArgument
+        | ErrorKind::MissingSubcommand
+        | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
+            if !must_be_complete =>
+        {
+            Ok(())
+        }
+        // An option that is mentioned without its value.
+        ErrorKind::InvalidValue
+            if !must_be_complete && error.to_string().contains("none was supplied") =>
+        {
+            Ok(())
+        }
+        _ => Err(error),
+    }
+}
+
+/// The first `{argument}`, `$variable`, `@FIELD@` or upper-case word in a command.
+fn first_placeholder(command: &str) -> Option<Range<usize>> {
+    let starts_placeholder = |&(index, c): &(usize, char)| {
+        let is_word_start = !command[..index].ends_with(|c: char| c.is_alphanumeric() || c == '-');
+        "{$@".contains(c) || c.is_ascii_uppercase() && is_word_start
+    };
+    let (start, first) = command.char_indices().find(starts_placeholder)?;
+    let rest = &command[start + 1..];
+    let length = match first == '{' || rest.starts_with('{') {
+        true => rest.find('}')? + 1,
+        false => {
+            rest.find(|c: char| !c.is_alphanumeric() && !"_@".contains(c)).unwrap_or(rest.len())
         }
     };
-    calls.filter_map(command).collect()
+    Some(start..start + 1 + length)
+}
+
+#[test]
+fn every_eccfg_command_in_the_documentation_exists() {
+    let mut named = BTreeSet::new();
+    for file in sources(Path::new("docs")).into_iter().chain([PathBuf::from("README.md")]) {
+        let text = fs::read_to_string(&file).unwrap_or_default().replace("\\-", "-");
+        let code: Vec<&str> = match file.extension().is_some_and(|extension| extension == "md") {
+            true => text.split('`').skip(1).step_by(2).collect(),
+            false => vec![&text],
+        };
+        named.extend(code.into_iter().flat_map(str::lines).filter_map(eccfg_command));
+    }
+    assert!(named.contains("pull") && named.len() > 15, "{named:?}");
+    for command in named {
+        let words = command.split(' ').chain(["--help"]);
+        let output = Command::new(env!("CARGO_BIN_EXE_eccfg")).args(words).output().unwrap();
+        assert!(
+            output.status.success(),
+            "the documentation names `eccfg {command}`, which does not exist"
+        );
+    }
+}
+
+/// The command that a line of code or of a manual page invokes, without its options and arguments.
+fn eccfg_command(line: &str) -> Option<String> {
+    let prefixes = ["$ ", "sudo ", ".B ", ".BR ", ".BI ", "\""];
+    let line =
+        prefixes.iter().fold(line.trim_start(), |line, prefix| line.trim_start_matches(*prefix));
+    let mut words =
+        line.strip_prefix("eccfg ")?.split([' ', '"', '\'', ')', ',', ';', '|']).peekable();
+    while let Some(option) = words.next_if(|word| word.starts_with('-')) {
+        // Only these global options are written with a separate value.
+        words.next_if(|_| ["-u", "--username", "--wc", "--root"].contains(&option));
+    }
+    let is_command = |word: &&str| {
+        word.starts_with(|c: char| c.is_ascii_lowercase()) && word.chars().all(is_of_action)
+    };
+    match words.next().filter(is_command)? {
+        "subcluster" => Some(format!("subcluster {}", words.next().filter(is_command)?)),
+        command => Some(command.to_owned()),
+    }
 }
 
 #[test]
