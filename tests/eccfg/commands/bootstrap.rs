@@ -14,14 +14,14 @@ use crate::machine::{ECCFG, Machine};
 fn bootstrap_creates_and_lists_every_directory_and_file() {
     let server = Server::start();
     let machine = Machine::new(&server);
-    let told = machine.bootstrap("");
-    let mut made = machine.files();
-    assert!(made.contains(&"default/ecelerity.conf".to_owned()), "{made:?}");
-    made.extend(["default".to_owned(), "global".to_owned()]);
-    made.sort();
+    let stdout = machine.bootstrap("");
+    let mut created = machine.files();
+    assert!(created.contains(&"default/ecelerity.conf".to_owned()), "{created:?}");
+    created.extend(["default".to_owned(), "global".to_owned()]);
+    created.sort();
     let conf = machine.conf.display();
-    let made: String = made.iter().map(|path| format!("A    {conf}/{path}\n")).collect();
-    assert!(told.starts_with(&made), "{told}");
+    let created: String = created.iter().map(|path| format!("A    {conf}/{path}\n")).collect();
+    assert!(stdout.starts_with(&created), "{stdout}");
     machine.assert_clean();
     assert_eq!(
         machine.git(".", &["log", "--format=%s"]),
@@ -160,12 +160,12 @@ fn login_connection_and_trust_failures_have_distinct_exit_codes() {
 fn wc_option_selects_another_directory() {
     let server = Server::start();
     let machine = Machine::new(&server);
-    let place = machine.root.join("elsewhere/here");
-    machine.bootstrap(&format!("-wc {}", place.display()));
+    let directory = machine.root.join("elsewhere/here");
+    machine.bootstrap(&format!("-wc {}", directory.display()));
     assert!(!machine.conf.exists());
-    assert!(place.join("default/ecelerity.conf").exists());
-    fs::write(place.join("default/new.conf"), "new\n").unwrap();
-    let status = |option: &str| machine.ok(&format!("{option} {} status", place.display()));
+    assert!(directory.join("default/ecelerity.conf").exists());
+    fs::write(directory.join("default/new.conf"), "new\n").unwrap();
+    let status = |option: &str| machine.ok(&format!("{option} {} status", directory.display()));
     for option in ["--wc", "-wc", "--working-copy", "-work", "-w", "--w"] {
         assert_eq!(status(option), "?    default/new.conf\n", "{option}");
     }
@@ -178,12 +178,12 @@ fn wc_option_selects_another_directory() {
 fn symlinked_working_copy_remains_a_symlink() {
     let server = Server::start();
     let machine = Machine::new(&server);
-    let place = machine.root.join("disk/conf");
-    fs::create_dir_all(&place).unwrap();
+    let directory = machine.root.join("disk/conf");
+    fs::create_dir_all(&directory).unwrap();
     fs::create_dir_all(machine.conf.parent().unwrap()).unwrap();
-    std::os::unix::fs::symlink(&place, &machine.conf).unwrap();
+    std::os::unix::fs::symlink(&directory, &machine.conf).unwrap();
     machine.bootstrap("");
-    assert!(machine.conf.is_symlink() && place.join("default").is_dir());
+    assert!(machine.conf.is_symlink() && directory.join("default").is_dir());
     machine.write("default/new.conf", "new\n");
     let typed = machine.conf.join("default/new.conf");
     assert_eq!(machine.ok(&format!("status {}", typed.display())), "?    default/new.conf\n");
@@ -195,18 +195,18 @@ fn listed_server_that_was_never_started_gets_instructions_to_join() {
     let global = server.git().clone_of("global");
     let list = "msgc_server {\n  peers = [\n    cm1.example.com = \"192.0.2.1\"\n  ]\n}\n";
     global.push_file("msgc_server.conf", list);
-    for (name, is_told) in [("CM1", true), ("mta1", false)] {
+    for (name, is_listed) in [("CM1", true), ("mta1", false)] {
         let machine = Machine::new(&server);
         machine.write_etc("cluster.boot", &format!("cluster_name=default\nnode_name={name}\n"));
         let printed = machine.bootstrap("");
         assert_eq!(
             printed.contains("its ecconfigd has never been started"),
-            is_told,
+            is_listed,
             "{name}: {printed}"
         );
         assert_eq!(
             printed.contains(&format!("eccfg join {}", machine.server)),
-            is_told,
+            is_listed,
             "{printed}"
         );
     }

@@ -59,8 +59,8 @@ fn check_works_in_a_git_clone() {
         assert_eq!(code, Some(10), "{shown}");
         assert!(shown.contains(" default/listeners.conf:4:16\n"), "{shown}");
     }
-    let no_mistakes = (Some(0), "No problems found in 1 file.\n".to_owned());
-    assert_eq!(check(&["check", "common.conf"]), no_mistakes);
+    let no_problems = (Some(0), "No problems found in 1 file.\n".to_owned());
+    assert_eq!(check(&["check", "common.conf"]), no_problems);
     // On a node, an unrelated git repository is ignored.
     machine.bootstrap("");
     assert_eq!(check(&["check"]).0, Some(10));

@@ -7,9 +7,9 @@ use crate::machine::Machine;
 fn clone_creates_an_exact_copy_in_one_commit() {
     let server = Server::start();
     let machine = machine_with_nodes(&server);
-    let told = machine.ok("clone n1 n2");
+    let stdout = machine.ok("clone n1 n2");
     assert_eq!(
-        told,
+        stdout,
         "Committed revision 3.\nUpdated n2. To undo this, run `eccfg revert-revision 3`.\n"
     );
     assert_eq!(machine.git(".", &["log", "--format=%s", "-1", "origin/boot"]), "Clone n1 to n2\n");
@@ -41,10 +41,10 @@ fn destination_is_created_and_paths_can_be_absolute() {
     let server = Server::start();
     let machine = machine_with_nodes(&server);
     let source = machine.conf.join("n1");
-    let told = machine.ok(&format!("clone {}/ deep/n3/", source.display()));
+    let stdout = machine.ok(&format!("clone {}/ deep/n3/", source.display()));
     assert!(
-        told.ends_with("Created deep/n3. To get it on this node, run `eccfg pull`.\n"),
-        "{told}"
+        stdout.ends_with("Created deep/n3. To get it on this node, run `eccfg pull`.\n"),
+        "{stdout}"
     );
     machine.ok("pull");
     assert_eq!(machine.read("deep/n3/sub/b.conf"), "b\n");
@@ -84,7 +84,7 @@ fn local_changes_are_not_copied() {
 fn invalid_paths_are_rejected() {
     let server = Server::start();
     let machine = machine_with_nodes(&server);
-    for (line, code, why) in [
+    for (line, code, reason) in [
         ("clone nowhere n2", 1, "directory nowhere not found in the latest revision"),
         ("clone n1/a.conf n2", 1, "directory n1/a.conf not found"),
         ("clone n1 n1", 2, "must be different directories in the same repository"),
@@ -97,7 +97,7 @@ fn invalid_paths_are_rejected() {
         ("clone n1 ../x", 2, "is outside the working copy"),
     ] {
         let printed = machine.fails(code, line);
-        assert!(printed.contains(why), "{line}: {printed}");
+        assert!(printed.contains(reason), "{line}: {printed}");
     }
     assert_eq!(server.revision("default"), 2);
 }

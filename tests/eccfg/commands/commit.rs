@@ -126,9 +126,9 @@ fn only_named_files_are_committed() {
     machine.write("default/other.conf", "new\n");
     machine.write("global/all.conf", "new\n");
     machine.remove("default/eccluster.conf");
-    let told = machine.ok("commit default/common.conf default/new.conf default/eccluster.conf");
+    let stdout = machine.ok("commit default/common.conf default/new.conf default/eccluster.conf");
     assert_eq!(
-        told,
+        stdout,
         "Sending        default/common.conf\n\
          Deleting       default/eccluster.conf\n\
          Adding         default/new.conf\n\
@@ -164,12 +164,12 @@ fn editor_backups_are_committed_only_if_named() {
     machine.write("global/a.conf~", "left\n");
     machine.assert_clean();
     assert_eq!(machine.ok("commit --add-all default"), "Nothing to commit\n");
-    let told = machine.ok("status --ignored");
+    let stdout = machine.ok("status --ignored");
     let lines: Vec<String> = left.iter().map(|name| format!("I    default/{name}\n")).collect();
-    assert_eq!(told, lines.concat() + "I    global/a.conf~\n");
+    assert_eq!(stdout, lines.concat() + "I    global/a.conf~\n");
     assert_eq!(machine.ok("status --ignored global"), "I    global/a.conf~\n");
-    let told = machine.ok("commit default/a.conf.orig");
-    assert!(told.starts_with("Adding         default/a.conf.orig\n"), "{told}");
+    let stdout = machine.ok("commit default/a.conf.orig");
+    assert!(stdout.starts_with("Adding         default/a.conf.orig\n"), "{stdout}");
     machine.assert_clean();
 }
 
@@ -201,8 +201,8 @@ fn message_can_be_written_in_an_editor() {
         machine.answers("commit", &[])
     };
     for (script, code) in [("exit 3", 1), ("echo '# nothing' >>\"$1\"", 2)] {
-        let (ended, shown) = commit(script);
-        assert_eq!((ended, server.revision("default")), (Some(code), 1), "{shown}");
+        let (exit_code, shown) = commit(script);
+        assert_eq!((exit_code, server.revision("default")), (Some(code), 1), "{shown}");
     }
     let (code, shown) = commit("cat \"$1\"; printf 'Why\\n\\nBecause\\n# no\\n' >\"$1\"");
     assert_eq!(code, Some(0), "{shown}");
@@ -259,10 +259,10 @@ fn concurrent_changes_to_other_files_do_not_block_a_commit() {
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("default/one.conf", "one\n");
     two.write("default/two.conf", "two\n");
-    let told = two.ok("commit --add-all -m Two");
+    let stdout = two.ok("commit --add-all -m Two");
     assert!(
-        told.contains("Committed revision 3.\nThe server also has changes from others"),
-        "{told}"
+        stdout.contains("Committed revision 3.\nThe server also has changes from others"),
+        "{stdout}"
     );
     assert!(two.ok("info").contains("\nRevision: 1\n"));
     two.assert_clean();
@@ -271,9 +271,9 @@ fn concurrent_changes_to_other_files_do_not_block_a_commit() {
     two.commit_file("default/two.conf", "two again\n");
     two.assert_clean();
     assert_eq!(server.revision("default"), 4);
-    let told = two.ok("pull");
-    assert!(told.contains("A    default/one.conf\n"), "{told}");
-    assert!(!told.contains("two.conf"), "{told}");
+    let stdout = two.ok("pull");
+    assert!(stdout.contains("A    default/one.conf\n"), "{stdout}");
+    assert!(!stdout.contains("two.conf"), "{stdout}");
     two.assert_clean();
     one.ok("pull");
     assert_eq!(one.read("default/two.conf"), "two again\n");
@@ -307,8 +307,8 @@ fn identical_concurrent_change_is_not_a_conflict() {
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("default/common.conf", "same\n");
     two.write("default/common.conf", "same\n");
-    let told = two.ok("commit -m Two");
-    assert!(told.contains("the server already has these changes"), "{told}");
+    let stdout = two.ok("commit -m Two");
+    assert!(stdout.contains("the server already has these changes"), "{stdout}");
     two.assert_clean();
     assert_eq!(server.revision("default"), 2);
     two.ok("pull");

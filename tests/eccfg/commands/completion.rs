@@ -14,7 +14,7 @@ fn revisions_files_subclusters_and_nodes_are_completed() {
     machine.commit_file("n1/deep/a.conf", "a\n");
     machine.ok("subcluster create west");
     machine.ok("pull");
-    for (line, offers) in [
+    for (line, expected) in [
         ("log -r ", "2\n1"),
         ("rollback ", "2\n1"),
         ("diff n1/", "n1/deep/"),
@@ -26,16 +26,16 @@ fn revisions_files_subclusters_and_nodes_are_completed() {
         ("stat", "status"),
         ("log --one", "--oneline"),
     ] {
-        let offered = offered(&machine, line);
+        let completions = completions(&machine, line);
         // Options are listed after the values wherever an option is allowed.
         let is_option = |value: &&str| value.starts_with("--") && !line.ends_with("--one");
-        let values: Vec<&str> = offered.lines().filter(|value| !is_option(value)).collect();
-        assert_eq!(values.join("\n"), offers, "{line}");
+        let values: Vec<&str> = completions.lines().filter(|value| !is_option(value)).collect();
+        assert_eq!(values.join("\n"), expected, "{line}");
     }
 }
 
 /// The completions that bash receives for a partial command line.
-fn offered(machine: &Machine, line: &str) -> String {
+fn completions(machine: &Machine, line: &str) -> String {
     let root = machine.root.to_str().unwrap();
     let words = ["eccfg", "--root", root].into_iter().chain(line.split(' '));
     let words: Vec<&str> = words.collect();

@@ -126,8 +126,11 @@ fn log_notes_newer_revisions_on_the_server() {
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("new.conf", "1\n");
     one.commit_file("new.conf", "2\n");
-    let told = two.warns("log");
-    assert!(told.contains("up to revision 1, and the server has 2 newer revisions"), "{told}");
+    let printed = two.warns("log");
+    assert!(
+        printed.contains("up to revision 1, and the server has 2 newer revisions"),
+        "{printed}"
+    );
     two.ok("pull");
     two.ok("log");
     server.kill();

@@ -8,7 +8,7 @@ use crate::machine::Machine;
 const LINES: &str = "1\n2\n3\n4\n5\n6\n7\n8\n9\n";
 
 /// A machine that has this file, and a clone for changing it upstream.
-fn begin(path: &str, content: impl AsRef<[u8]>) -> (Server, Machine, Clone) {
+fn setup(path: &str, content: impl AsRef<[u8]>) -> (Server, Machine, Clone) {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.push_file(path, content);
@@ -23,7 +23,7 @@ fn rename(clone: &Clone, from: &str, to: &str) {
 
 #[test]
 fn mode_and_contents_of_a_binary_file_are_merged() {
-    let (_server, machine, clone) = begin("key", b"\0old");
+    let (_server, machine, clone) = setup("key", b"\0old");
     machine.chmod("key", 0o755);
     clone.push_file("key", b"\0new");
     machine.ok("pull");
@@ -32,7 +32,7 @@ fn mode_and_contents_of_a_binary_file_are_merged() {
 
 #[test]
 fn upstream_rename_onto_a_new_local_file_removes_the_old_name() {
-    let (_server, machine, clone) = begin("old.conf", LINES);
+    let (_server, machine, clone) = setup("old.conf", LINES);
     machine.write("new.conf", "mine\n");
     rename(&clone, "old.conf", "new.conf");
     clone.push_file("other.conf", "other\n");
@@ -45,7 +45,7 @@ fn upstream_rename_onto_a_new_local_file_removes_the_old_name() {
 
 #[test]
 fn file_renamed_on_both_sides_gets_both_names_and_all_changes() {
-    let (_server, machine, clone) = begin("old.conf", LINES);
+    let (_server, machine, clone) = setup("old.conf", LINES);
     machine.remove("old.conf");
     machine.write("mine.conf", LINES.replace('1', "mine"));
     machine.git(".", &["add", "--all"]);
@@ -63,7 +63,7 @@ fn file_renamed_on_both_sides_gets_both_names_and_all_changes() {
 
 #[test]
 fn local_rename_and_upstream_deletion_conflict_under_the_new_name() {
-    let (_server, machine, clone) = begin("old.conf", LINES);
+    let (_server, machine, clone) = setup("old.conf", LINES);
     fs::rename(machine.conf.join("old.conf"), machine.conf.join("new.conf")).unwrap();
     machine.git(".", &["add", "--all"]);
     fs::remove_file(clone.path.join("old.conf")).unwrap();
@@ -79,7 +79,7 @@ fn local_rename_and_upstream_deletion_conflict_under_the_new_name() {
 
 #[test]
 fn empty_file_replaced_by_a_symlink_is_not_treated_as_a_rename() {
-    let (_server, machine, clone) = begin("empty", "");
+    let (_server, machine, clone) = setup("empty", "");
     clone.write("another", "");
     fs::remove_file(clone.path.join("empty")).unwrap();
     std::os::unix::fs::symlink("another", clone.path.join("empty")).unwrap();
@@ -92,7 +92,7 @@ fn empty_file_replaced_by_a_symlink_is_not_treated_as_a_rename() {
 #[test]
 fn changes_to_adjacent_lines_are_merged() {
     for option in ["", "--theirs"] {
-        let (_server, machine, clone) = begin("a", LINES);
+        let (_server, machine, clone) = setup("a", LINES);
         machine.write("a", LINES.replace('4', "mine"));
         clone.push_file("a", LINES.replace('5', "theirs"));
         machine.ok(&format!("pull {option}"));

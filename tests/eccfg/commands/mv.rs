@@ -17,11 +17,11 @@ fn files_and_directories_are_renamed_and_keep_their_history() {
     machine.ok("commit -m Moved");
     assert_eq!(machine.read("default/n2/b.conf"), "1\n2\n3\n");
     machine.assert_clean();
-    for (line, why) in [
+    for (line, reason) in [
         ("mv nowhere.conf x.conf", "does not exist"),
         ("mv default/common.conf default/ecelerity.conf", "already exists"),
         ("mv default default/n2/x", "into itself"),
     ] {
-        assert!(machine.fails(1, line).contains(why), "{line}");
+        assert!(machine.fails(1, line).contains(reason), "{line}");
     }
 }

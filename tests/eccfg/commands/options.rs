@@ -58,11 +58,11 @@ fn help_groups_the_commands_and_lists_common_options_last() {
     let server = Server::start();
     let machine = Machine::new(&server);
     for help in [machine.fails(2, ""), machine.ok("help"), machine.ok("-h"), machine.ok("--help")] {
-        let place = |text: &str| help.find(text).unwrap_or_else(|| panic!("no {text}: {help}"));
+        let position = |text: &str| help.find(text).unwrap_or_else(|| panic!("no {text}: {help}"));
         let titles =
             ["Usage: ", "\nInspect:\n", "\nChange:\n", "\nSubclusters:\n", "\nThis node:\n"];
-        assert!(titles.map(place).is_sorted(), "{help}");
-        assert!(place("  subcluster create") < place("\nOptions:\n"), "{help}");
+        assert!(titles.map(position).is_sorted(), "{help}");
+        assert!(position("  subcluster create") < position("\nOptions:\n"), "{help}");
     }
     let help = machine.ok("help log");
     assert!(help.find("--oneline").unwrap() < help.find("\nCommon options:\n").unwrap(), "{help}");
@@ -87,8 +87,8 @@ fn svn_commands_work_as_silent_aliases() {
     assert!(machine.fails(2, "pull -r 1").contains("eccfg rollback 1 goes back"));
     assert!(machine.fails(2, "show 1:default/common.conf").contains("eccfg cat -r 1 default/com"));
     assert!(machine.fails(2, "status -u").contains("eccfg pull --dry-run"));
-    let told = machine.fails(2, "push");
-    assert!(told.contains("`eccfg commit` sends changes to the server directly"), "{told}");
+    let printed = machine.fails(2, "push");
+    assert!(printed.contains("`eccfg commit` sends changes to the server directly"), "{printed}");
     assert!(machine.fails(2, "comit").contains("'commit'"));
 }
 
@@ -99,18 +99,18 @@ fn short_r_is_never_an_abbreviation_of_root() {
     machine.commit_file("new.conf", "new\n");
     machine.ok("rollback --yes -r 1");
     assert!(!machine.has("new.conf"));
-    let told = machine.fails(2, "status -r 1");
-    assert!(told.contains("unexpected argument '-r'"), "{told}");
+    let printed = machine.fails(2, "status -r 1");
+    assert!(printed.contains("unexpected argument '-r'"), "{printed}");
 }
 
 #[test]
 fn closed_pipe_is_ignored_and_full_disk_is_reported() {
     let server = Server::start();
     let machine = Machine::of(&server);
-    let mut gone = machine.eccfg(&["cat", "default/ecelerity.conf"]);
+    let mut closed_pipe = machine.eccfg(&["cat", "default/ecelerity.conf"]);
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
-    assert_eq!(succeeds(gone.stdout(writer).output().unwrap()), "");
+    assert_eq!(succeeds(closed_pipe.stdout(writer).output().unwrap()), "");
     let mut full = machine.eccfg(&["cat", "default/ecelerity.conf"]);
     full.stdout(std::fs::File::create("/dev/full").unwrap());
     let output = full.output().unwrap();
@@ -130,10 +130,10 @@ fn exit_status_is_explained_in_the_journal() {
     let stream = format!("{}:{}", metadata.dev(), metadata.ino());
     let status = machine.eccfg(&["pull"]).env("JOURNAL_STREAM", stream).stderr(journal).status();
     assert_eq!(status.unwrap().code(), Some(4));
-    let told = fs::read_to_string(&path).unwrap();
-    let (message, _) = told.split_once("\nhint: ").unwrap();
+    let printed = fs::read_to_string(&path).unwrap();
+    let (message, _) = printed.split_once("\nhint: ").unwrap();
     assert!(
         message.ends_with("\nnote: exit status 4: the server is unreachable or failed"),
-        "{told}"
+        "{printed}"
     );
 }

@@ -14,7 +14,7 @@ fn second_command_reports_that_it_is_waiting() {
     let server = Server::start();
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
-    let held = hold(&machine);
+    let held = lock_working_copy(&machine);
     let mut second = machine.eccfg(&["pull"]).stdout(Stdio::piped()).spawn().unwrap();
     let mut printed = [0; 8];
     second.stdout.as_mut().unwrap().read_exact(&mut printed).unwrap();
@@ -31,9 +31,9 @@ fn automatic_pull_is_skipped_while_the_working_copy_is_locked() {
     let machine = Machine::of(&server);
     machine.store_password(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
-    let held = hold(&machine);
-    let told = machine.ok("pull --auto");
-    assert!(told.contains("Skipped: another eccfg process is running."), "{told}");
+    let held = lock_working_copy(&machine);
+    let stdout = machine.ok("pull --auto");
+    assert!(stdout.contains("Skipped: another eccfg process is running."), "{stdout}");
     assert_eq!(machine.ok("pull --auto --quiet"), "");
     drop(held);
     machine.ok("pull --auto");
@@ -44,7 +44,7 @@ fn automatic_pull_is_skipped_while_the_working_copy_is_locked() {
 fn read_only_commands_do_not_wait_for_the_lock() {
     let server = Server::start();
     let machine = Machine::of(&server);
-    let _held = hold(&machine);
+    let _held = lock_working_copy(&machine);
     for line in ["status", "diff", "log", "info", "cat default/common.conf", "pull"] {
         machine.ok(line);
     }
@@ -59,11 +59,11 @@ fn concurrent_commits_from_many_nodes_lose_nothing() {
         for (number, node) in nodes.iter().enumerate() {
             node.write(&format!("n{number}/{round}.conf"), format!("{number} {round}\n"));
         }
-        let begun: Vec<_> = nodes
+        let children: Vec<_> = nodes
             .iter()
             .map(|node| node.eccfg(&["commit", "-q", "--add-all", "-m", "Why"]).spawn().unwrap())
             .collect();
-        for mut child in begun {
+        for mut child in children {
             assert!(child.wait().unwrap().success());
         }
     }
@@ -76,7 +76,7 @@ fn concurrent_commits_from_many_nodes_lose_nothing() {
     server.fsck("default");
 }
 
-fn hold(machine: &Machine) -> Flock<File> {
+fn lock_working_copy(machine: &Machine) -> Flock<File> {
     let file = File::options().append(true).open(machine.etc(".eccfg/conf/lock")).unwrap();
     Flock::lock(file, FlockArg::LockExclusive).unwrap()
 }

@@ -12,8 +12,8 @@ fn passwd_changes_the_password_of_the_logged_in_account() {
     machine.ok("subcluster clusters");
 
     let new = "four words of mine";
-    let said = succeeds(run_with_input(&mut machine.eccfg(&["passwd"]), format!("{new}\n")));
-    assert_eq!(said, "Password changed. It will reach the other servers within seconds.\n");
+    let stdout = succeeds(run_with_input(&mut machine.eccfg(&["passwd"]), format!("{new}\n")));
+    assert_eq!(stdout, "Password changed. It will reach the other servers within seconds.\n");
     assert!(!machine.run("subcluster clusters").status.success());
     machine.password = new.into();
     machine.ok("subcluster clusters");

@@ -14,9 +14,9 @@ fn pushing_account_is_shown_wherever_the_author_is() {
     clone.write("new.conf", "2\n");
     clone.git(&["add", "."]);
     succeeds(clone.git(&["commit", "--quiet", "--author=Joe <joe@example.com>", "-m", "Of Joe"]));
-    let answer = text(&clone.git(&["push"]));
-    assert!(answer.contains("remote: Committed revision 3."), "{answer}");
-    assert!(answer.contains("remote: Authors: Jane, Joe (via admin)"), "{answer}");
+    let printed = text(&clone.git(&["push"]));
+    assert!(printed.contains("remote: Committed revision 3."), "{printed}");
+    assert!(printed.contains("remote: Authors: Jane, Joe (via admin)"), "{printed}");
 
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
@@ -72,25 +72,25 @@ fn copy_with_history_keeps_the_pushing_accounts() {
         "secret of joe\n",
     ));
     server.git().clone_of("default").push_file("new.conf", "of Jane\n");
-    let told = "<p>Revision 2: Jane (via admin)</p>";
-    eventually("the push is recorded", || page(&server, "default", "").contains(told));
+    let expected = "<p>Revision 2: Jane (via admin)</p>";
+    eventually("the push is recorded", || page(&server, "default", "").contains(expected));
     assert_eq!(copy(&server, "east", true).status, 201);
-    eventually("the copy is recorded", || page(&server, "east", "").contains(told));
+    eventually("the copy is recorded", || page(&server, "east", "").contains(expected));
 }
 
 #[test]
 fn pushed_by_query_accepts_only_commit_ids() {
     let server = Server::start();
     let commit = server.git().clone_of("default").push_file("new.conf", "of Jane\n");
-    let ask = |query: &str| server.curl(&format!("/subclusters/default{query}")).send();
+    let get = |query: &str| server.curl(&format!("/subclusters/default{query}")).send();
     let other = "0".repeat(40);
     eventually("the push is recorded", || {
-        let reply = ask(&format!("?commit={other}&commit={commit}")).json();
+        let reply = get(&format!("?commit={other}&commit={commit}")).json();
         reply["pushed_by"] == json!({ &commit: "admin" })
     });
-    assert_eq!(ask(&format!("?commit={other}")).json()["pushed_by"], json!({}));
-    assert!(ask("").json().get("pushed_by").is_none());
-    assert_eq!(ask("?commit=2").status, 400);
+    assert_eq!(get(&format!("?commit={other}")).json()["pushed_by"], json!({}));
+    assert!(get("").json().get("pushed_by").is_none());
+    assert_eq!(get("?commit=2").status, 400);
 }
 
 #[test]
@@ -101,8 +101,8 @@ fn log_shows_the_reason_for_force_invalid() {
     clone.commit("A listener");
     succeeds(clone.git(&["push", "-o", "force-invalid=the site begins"]));
     let machine = Machine::of(&server);
-    let told = "\nValidation overridden: the site begins\n";
-    eventually("the reason is recorded", || machine.ok("log").matches(told).count() == 1);
+    let expected = "\nValidation overridden: the site begins\n";
+    eventually("the reason is recorded", || machine.ok("log").matches(expected).count() == 1);
     let revisions = checked_json("eccfg log", &machine.ok("log --format json"));
     let forced = [0, 1].map(|index| revisions[index]["forced"].clone());
     assert_eq!(forced, [json!("the site begins"), json!(null)]);

@@ -43,7 +43,7 @@ fn put_replaces_a_symlink_with_a_regular_file() {
 fn invalid_source_or_destination_is_rejected() {
     let server = Server::start();
     let machine = Machine::of(&server);
-    for (line, code, why) in [
+    for (line, code, reason) in [
         ("put /nowhere/x n1/x.conf", 6, "/nowhere/x: No such file"),
         ("put /etc/passwd", 2, "missing destination for /etc/passwd"),
         ("put /etc/passwd default", 1, "cannot create default: default/"),
@@ -52,7 +52,7 @@ fn invalid_source_or_destination_is_rejected() {
         ("put /etc/passwd global", 2, "include the file name"),
     ] {
         let printed = machine.fails(code, line);
-        assert!(printed.contains(why), "{line}: {printed}");
+        assert!(printed.contains(reason), "{line}: {printed}");
     }
     assert_eq!(server.revision("default"), 1);
 }
@@ -110,7 +110,7 @@ fn unattended_put_logs_in_as_the_service_account() {
 fn nothing_is_saved_if_the_running_command_fails() {
     let server = Server::start();
     let machine = Machine::of(&server);
-    for (command, why) in [
+    for (command, reason) in [
         ("echo not running >&2; exit 1", "not running"),
         ("true", "exited with status 0"),
         ("echo half; exit 1", "half"),
@@ -120,7 +120,7 @@ fn nothing_is_saved_if_the_running_command_fails() {
             .output();
         let printed = text(&output.unwrap());
         assert!(
-            printed.contains("cannot save the running configuration") && printed.contains(why),
+            printed.contains("cannot save the running configuration") && printed.contains(reason),
             "{printed}"
         );
     }

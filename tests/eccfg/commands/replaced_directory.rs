@@ -28,18 +28,18 @@ fn commands_warn_and_act_on_the_new_directory() {
     let server = Server::start();
     let machine = Machine::of(&server);
     push_two_files(&server, "1\n");
-    let told = in_directory(&machine, "default", "eccfg pull; ls; eccfg status; eccfg info");
-    assert!(told.contains("not told to reload") && told.contains(": / ("), "{told}");
-    assert_eq!(told.matches("to enter the new directory, run `cd .`\n").count(), 2, "{told}");
-    assert!(!told.contains("\na.conf\n"), "the shell itself cannot see them: {told}");
+    let printed = in_directory(&machine, "default", "eccfg pull; ls; eccfg status; eccfg info");
+    assert!(printed.contains("not told to reload") && printed.contains(": / ("), "{printed}");
+    assert_eq!(printed.matches("to enter the new directory, run `cd .`\n").count(), 2, "{printed}");
+    assert!(!printed.contains("\na.conf\n"), "the shell itself cannot see them: {printed}");
     push_two_files(&server, "2\n");
-    let told = in_directory(
+    let printed = in_directory(
         &machine,
         "default",
         "eccfg pull; eccfg cat a.conf; eccfg status .; cd .; cat a.conf; eccfg status",
     );
-    assert_eq!(told.matches("run `cd .`\n").count(), 2, "{told}");
-    assert!(told.ends_with("\n2\n"), "{told}");
+    assert_eq!(printed.matches("run `cd .`\n").count(), 2, "{printed}");
+    assert!(printed.ends_with("\n2\n"), "{printed}");
 }
 
 #[test]
@@ -50,10 +50,10 @@ fn warning_about_a_deleted_directory_suggests_cd() {
     let clone = server.git().clone_of("default");
     clone.git(&["rm", "-rq", "old"]);
     clone.push_file("new.conf", "1\n");
-    let told = in_directory(&machine, "old", "eccfg pull; eccfg status");
-    let way_out = format!(
+    let printed = in_directory(&machine, "old", "eccfg pull; eccfg status");
+    let hint = format!(
         "deleted the current directory\nhint: to return to the working copy, run `cd {}`\n",
         machine.conf.display()
     );
-    assert!(told.ends_with(&way_out), "{told}");
+    assert!(printed.ends_with(&hint), "{printed}");
 }

@@ -14,9 +14,9 @@ fn deleted_file_is_restored() {
     assert_eq!(machine.read("n1/new.conf"), "2\n", "the deletion was not committed");
     machine.remove("n1/new.conf");
     machine.ok("commit --delete-all -m Gone");
-    let told = machine.ok("restore n1/new.conf");
+    let printed = machine.ok("restore n1/new.conf");
     assert_eq!(
-        told,
+        printed,
         "A    n1/new.conf\nRestored from revision 3. To deploy it, run `eccfg commit`.\n"
     );
     assert_eq!(machine.ok("status"), "A    n1/new.conf\n");
@@ -56,13 +56,13 @@ fn each_deleted_file_with_the_same_name_can_be_restored() {
         machine.remove("n1/new.conf");
         machine.ok("commit --delete-all -m Gone");
     }
-    let told = machine.warns("restore n1/new.conf");
+    let printed = machine.warns("restore n1/new.conf");
     assert_eq!(machine.read("n1/new.conf"), "two\n");
     assert!(
-        told.contains(
+        printed.contains(
             "deleted after revision 2\nhint: to restore that file instead, run `eccfg restore -r 2 n1/new.conf`"
         ),
-        "{told}"
+        "{printed}"
     );
     assert_eq!(machine.ok("restore -r 2 n1/new.conf").lines().next(), Some("M    n1/new.conf"));
     assert_eq!(machine.read("n1/new.conf"), "one\n");

@@ -14,9 +14,11 @@ fn rollback_commits_the_earlier_files_and_pulls_them() {
     machine.write("default/other.conf", "other\n");
     machine.remove("default/common.conf");
     machine.ok("commit --add-all --delete-all -m Wrong");
-    let told = machine.ok("rollback --yes 2");
-    assert!(told.contains("Committed revision 4.\n"), "{told}");
-    assert!(told.contains("U    default/new.conf\n") && told.contains("D    default/other.conf\n"));
+    let stdout = machine.ok("rollback --yes 2");
+    assert!(stdout.contains("Committed revision 4.\n"), "{stdout}");
+    assert!(
+        stdout.contains("U    default/new.conf\n") && stdout.contains("D    default/other.conf\n")
+    );
     assert_eq!(machine.read("default/new.conf"), "1\n");
     assert!(machine.has("default/common.conf") && !machine.has("default/other.conf"));
     machine.assert_clean();
@@ -26,8 +28,8 @@ fn rollback_commits_the_earlier_files_and_pulls_them() {
         "admin Roll back to revision 2\n"
     );
     assert_eq!(machine.ok("cat -r 3 default/new.conf"), "2\n", "no history is lost");
-    let told = machine.ok("rollback r2 -m Again");
-    assert!(told.contains("Nothing to commit\n"), "{told}");
+    let stdout = machine.ok("rollback r2 -m Again");
+    assert!(stdout.contains("Nothing to commit\n"), "{stdout}");
     assert_eq!(machine.ok("rollback --mess Forward -y 3 --quiet"), "");
     assert_eq!(machine.git(".", &["log", "-1", "--format=%s"]), "Forward\n");
 }
@@ -64,9 +66,9 @@ fn global_can_be_rolled_back() {
     let machine = Machine::of(&server);
     machine.commit_file("global/all.conf", "1\n");
     machine.commit_file("global/all.conf", "2\n");
-    let told = machine.ok("rollback --global --yes 2");
-    assert!(told.contains("    M    global/all.conf\n"), "{told}");
-    assert!(told.contains("Committed revision 4 of global.\n"), "{told}");
+    let stdout = machine.ok("rollback --global --yes 2");
+    assert!(stdout.contains("    M    global/all.conf\n"), "{stdout}");
+    assert!(stdout.contains("Committed revision 4 of global.\n"), "{stdout}");
     assert_eq!(machine.read("global/all.conf"), "1\n");
     machine.assert_clean();
 }
@@ -139,8 +141,8 @@ fn revert_revision_keeps_later_revisions() {
     machine.ok("commit --add-all -m Wrong");
     machine.commit_file("a.conf", lines("wrong", "right"));
     machine.commit_file("b.conf", "b\n");
-    let told = machine.ok("revert-revision --yes 3");
-    assert!(told.contains("    r3 | ") && !told.contains("    r4 | "), "{told}");
+    let stdout = machine.ok("revert-revision --yes 3");
+    assert!(stdout.contains("    r3 | ") && !stdout.contains("    r4 | "), "{stdout}");
     assert_eq!(machine.read("a.conf"), lines("1", "right"));
     assert!(machine.has("b.conf") && !machine.has("added.conf"));
     machine.assert_clean();

@@ -16,11 +16,11 @@ fn subclusters_can_be_created_copied_and_listed() {
         "Created subcluster east with the history of default.\n"
     );
     assert_eq!(server.revision("east"), 2);
-    let told = machine.ok("subcluster copy default west");
-    assert!(told.starts_with("Copied the files of default to west as revision 2."), "{told}");
-    assert!(told.ends_with("`eccfg revert-revision 2` on a node of west.\n"), "{told}");
-    let told = machine.ok("subcluster copy default west");
-    assert_eq!(told, "Subcluster west already has the files of default.\n");
+    let stdout = machine.ok("subcluster copy default west");
+    assert!(stdout.starts_with("Copied the files of default to west as revision 2."), "{stdout}");
+    assert!(stdout.ends_with("`eccfg revert-revision 2` on a node of west.\n"), "{stdout}");
+    let stdout = machine.ok("subcluster copy default west");
+    assert_eq!(stdout, "Subcluster west already has the files of default.\n");
     assert_eq!(server.curl("/config/west/boot/default/new.conf").send().text(), "1\n");
     assert!(machine.ok("subcluster clusters").contains("east"));
     for line in ["copy --with-history default west", "copy default north"] {
@@ -97,9 +97,9 @@ fn deletion_needs_the_name_typed_and_can_be_undone() {
     machine.ok("subcluster delete --yes west");
     machine.ok("subcluster create west");
     assert_eq!(server.revision("west"), 1);
-    for (name, why) in [("default", "every cluster needs it"), ("nowhere", "nowhere")] {
+    for (name, reason) in [("default", "every cluster needs it"), ("nowhere", "nowhere")] {
         let printed = machine.fails(1, &format!("subcluster delete --yes {name}"));
-        assert!(printed.contains(why), "{printed}");
+        assert!(printed.contains(reason), "{printed}");
     }
     assert!(
         machine.fails(1, "subcluster undelete nowhere").contains("no copy of a deleted subcluster")

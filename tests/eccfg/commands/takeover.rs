@@ -24,7 +24,7 @@ fn takeover(machine: &Machine) -> String {
     format!("takeover --fingerprint {} {}", machine.fingerprint, machine.server)
 }
 
-fn keeps_everything(client: &str) {
+fn assert_takeover_preserves_changes(client: &str) {
     let (server, svn, machine) = site(client);
     svn.run("sed -i 1s/1/theirs/ boot/default/a.conf; ci");
     svn.run_in(&machine.conf.join("default"), &format!(
@@ -58,10 +58,10 @@ fn keeps_everything(client: &str) {
 #[test]
 #[ignore = "needs Subversion"]
 fn mixed_revision_working_copy_keeps_its_local_changes() {
-    keeps_everything("svn");
+    assert_takeover_preserves_changes("svn");
 }
 
-fn agrees_on_what_is_modified(client: &str) {
+fn assert_status_matches_subversion(client: &str) {
     let (server, svn, machine) = site(client);
     svn.run(r"cd boot/default; svn ps svn:executable x b.conf; svn ps svn:externals '^/boot/default/c.conf external' .
         printf '# $Rev::    $\n#\n#\n' >edited; svn add edited; svn ps svn:keywords 'rev Id' edited; ci
@@ -85,7 +85,7 @@ fn agrees_on_what_is_modified(client: &str) {
 #[test]
 #[ignore = "needs Subversion"]
 fn modes_keywords_and_line_endings_are_not_local_changes() {
-    agrees_on_what_is_modified("svn");
+    assert_status_matches_subversion("svn");
 }
 
 #[test]
@@ -93,8 +93,8 @@ fn modes_keywords_and_line_endings_are_not_local_changes() {
 fn subversion_1_6_working_copy_is_converted() {
     let client = "java -Dsvnkit.wc.17=false -cp '/usr/share/svnkit/*:/usr/share/java/svnkit.jar:/usr/share/java/lz4-java.jar' org.tmatesoft.svn.cli.SVN";
     assert!(site(client).2.read("default/.svn/entries").starts_with("10\n"));
-    keeps_everything(client);
-    agrees_on_what_is_modified(client);
+    assert_takeover_preserves_changes(client);
+    assert_status_matches_subversion(client);
 }
 
 #[test]
@@ -102,13 +102,13 @@ fn subversion_1_6_working_copy_is_converted() {
 fn diverged_outdated_or_conflicted_working_copy_is_rejected() {
     let (server, svn, machine) = site("svn");
     let (other, before) = (Svn::new("west", ""), machine.files());
-    for (script, why) in [
+    for (script, reason) in [
         ("", "but the server's latest is 1"),
         (&HISTORY.replace("# $n", "# other"), "does not match this working copy"),
     ] {
         other.run(script);
         succeeds(server.ecconfigd(&["import-svn", other.path(), "west"], ""));
-        assert!(machine.fails(1, &takeover(&machine)).contains(why));
+        assert!(machine.fails(1, &takeover(&machine)).contains(reason));
         assert_eq!(machine.files(), before);
     }
     for command in ["pull", "bootstrap"] {

@@ -129,12 +129,12 @@ fn file_externals_and_changes_inside_scheduled_copies_are_kept() {
 fn switched_path_and_different_history_have_distinct_errors() {
     let (_server, machine) = site(SvnDump::new(&["boot"]).add("boot/a", "1\n", &[]));
     machine.write("a", "2\n");
-    for (more, why) in [
+    for (more, reason) in [
         (&*format!("3={URL}/b"), "has switched paths: a"),
         ("", "does not match this working copy"),
     ] {
         write_entries(&machine, "", "", &[&file("a", "2\n", more)]);
-        assert!(machine.fails(1, &takeover(&machine)).contains(why), "{why}");
+        assert!(machine.fails(1, &takeover(&machine)).contains(reason), "{reason}");
     }
 }
 

@@ -19,8 +19,8 @@ fn unknown_key_is_rejected_until_it_is_trusted() {
     let wrong =
         machine.fails(5, &format!("trust --fingerprint {} {}", machine.fingerprint, moved.server));
     assert!(wrong.contains(&moved.fingerprint), "{wrong}");
-    let told = machine.ok(&format!("trust --fingerprint {} {}", moved.fingerprint, moved.server));
-    assert_eq!(told, format!("This node now trusts {}.\n", moved.server));
+    let stdout = machine.ok(&format!("trust --fingerprint {} {}", moved.fingerprint, moved.server));
+    assert_eq!(stdout, format!("This node now trusts {}.\n", moved.server));
     let mut pull = machine.eccfg(&["pull", "--allow-older"]);
     let output = pull.env("ECCFG_PASSWORD", &moved.password).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));

@@ -17,9 +17,9 @@ fn two_nodes_share_a_configuration() {
     boot.write("default/ecelerity.conf", format!("# Edited.\n{before}"));
     assert_eq!(boot.ok("status"), "M    default/ecelerity.conf\n");
     assert!(boot.ok("diff").contains("\n+# Edited.\n"));
-    let told = boot.ok("commit --message 'Edit it'");
-    assert!(told.starts_with("Sending        default/ecelerity.conf\n"), "{told}");
-    assert!(told.contains("Transmitting file data.\nCommitted revision 2.\n"), "{told}");
+    let printed = boot.ok("commit --message 'Edit it'");
+    assert!(printed.starts_with("Sending        default/ecelerity.conf\n"), "{printed}");
+    assert!(printed.contains("Transmitting file data.\nCommitted revision 2.\n"), "{printed}");
     assert!(two.ok("pull").starts_with("U    default/ecelerity.conf\n"));
     assert_eq!(two.read("default/ecelerity.conf"), boot.read("default/ecelerity.conf"));
     assert_eq!(two.reloads(), 1);
@@ -27,14 +27,14 @@ fn two_nodes_share_a_configuration() {
     // Edit both repositories: the node's directory and global.
     boot.write("boot/ecelerity.conf", "# Of the node boot.\n");
     boot.write("global/msgc_server.conf", "# Of all.\n");
-    let told = boot.ok("commit --add-all -m 'Own and all'");
-    assert!(told.contains("Committed revision 3.\n"), "{told}");
-    assert!(told.contains("Committed revision 2 of global.\n"), "{told}");
+    let printed = boot.ok("commit --add-all -m 'Own and all'");
+    assert!(printed.contains("Committed revision 3.\n"), "{printed}");
+    assert!(printed.contains("Committed revision 2 of global.\n"), "{printed}");
     two.ok("pull");
     assert_eq!(two.read("global/msgc_server.conf"), "# Of all.\n");
 
     // Both nodes edit the same line. There are three ways to resolve the conflict.
-    for (round, way) in ["--mine", "--theirs", "--manual"].into_iter().enumerate() {
+    for (round, strategy) in ["--mine", "--theirs", "--manual"].into_iter().enumerate() {
         let line = |who: &str| format!("# {who} {round}\n{before}");
         boot.write("default/ecelerity.conf", line("boot"));
         boot.ok("commit -m 'By boot'");
@@ -47,7 +47,7 @@ fn two_nodes_share_a_configuration() {
         let printed = two.fails(1, "pull");
         assert!(printed.contains("C    default/ecelerity.conf"), "{printed}");
         assert_eq!(two.read("default/ecelerity.conf"), line("two"), "nothing was changed");
-        match way {
+        match strategy {
             "--mine" => {
                 two.ok("pull --mine");
                 assert_eq!(two.read("default/ecelerity.conf"), line("two"));
@@ -79,8 +79,11 @@ fn two_nodes_share_a_configuration() {
 
     // Clone the first node's directory to the second, then overlay it.
     two.ok("clone boot two");
-    let told = two.warns("pull");
-    assert!(told.contains("must be restarted: the directory two of this node is new"), "{told}");
+    let printed = two.warns("pull");
+    assert!(
+        printed.contains("must be restarted: the directory two of this node is new"),
+        "{printed}"
+    );
     assert_eq!(two.read("two/ecelerity.conf"), "# Of the node boot.\n");
     two.commit_file("two/own.conf", "own\n");
     boot.ok("pull");
