@@ -69,19 +69,20 @@ pub fn is_page(path: &str) -> bool {
 ///
 /// # Errors
 /// [`Error::Unauthorized`] for non-browser clients without a password, and server errors. Other errors become pages.
-pub async fn answer, => XX(
+pub async fn handle(
     console: &Console,
     client: IpAddr,
     request: Request<RequestBody>,
     admitted: impl FnOnce(&Caller),
 ) -> Result<Response<Body>, Error> {
     let name = request.uri().path().strip_prefix(PREFIX).unwrap_or_default().to_owned();
-    let asset =
-        |kind, content: &'static str| Ok(response::new_response(StatusCode::OK, kind, full(content)));
+    let asset = |kind, content: &'static str| {
+        Ok(response::new_response(StatusCode::OK, kind, full(content)))
+    };
     match &*name {
         "style.css" => return asset("text/css", include_str!("html/style.css")),
         "live.js" => return asset("text/javascript", include_str!("html/live.js")),
-        "login" => return login::answer, => XX(console, client, request).await,
+        "login" => return login::handle(console, client, request).await,
         _ => {}
     }
     let visitor = match Visitor::of(console, client, &request, name != "events").await {
@@ -105,13 +106,13 @@ pub async fn answer, => XX(
         visitor => visitor?,
     };
     admitted(&visitor.caller);
-    match answer, => XX_visitor(console, &name, visitor.clone(), request).await {
+    match handle_visitor(console, &name, visitor.clone(), request).await {
         Err(error) if !error.is_ours() => Ok(Page::of_error(&error).respond(Some(&visitor))),
-        answer, => XX => answer, => XX,
+        result => result,
     }
 }
 
-async fn answer, => XX_visitor(
+async fn handle_visitor(
     console: &Console,
     name: &str,
     visitor: Visitor,
@@ -158,7 +159,7 @@ async fn change(
             page.section("Your text", Preformatted { text: typed.into() });
             Ok(page.respond(Some(&visitor)))
         }
-        answer, => XX => answer, => XX,
+        result => result,
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::task;
 use tokio::time::sleep;
 
 use super::deliveries::{self, RevisionDelivery};
-use super::exchange::{Question, answer, read_deliveries, read_reports};
+use super::exchange::{Question, read_deliveries, read_reports, respond};
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
 use crate::shared_keys::SharedKeys;
@@ -48,7 +48,7 @@ impl NodeReports {
     pub(crate) fn load(file: PathBuf, log: Arc<Log>) -> Self {
         let local = Arc::new(NodeRegistry::load(file));
         let shared = local.clone();
-        log.share_node_reports(Box::new(move |question| answer(&shared, question)));
+        log.share_node_reports(Box::new(move |question| respond(&shared, question)));
         let (shared_keys, last, asking_deliveries) = Default::default();
         Self { local, shared_keys, log, last, asking_deliveries }
     }

@@ -32,7 +32,7 @@ struct End {
 }
 
 /// Responds to another member. Returns `None` if the request is unknown or the response would be too large.
-pub(crate) fn answer(nodes: &NodeRegistry, question: Value) -> Option<Vec<u8>> {
+pub(crate) fn respond(nodes: &NodeRegistry, question: Value) -> Option<Vec<u8>> {
     match serde_json::from_value(question).ok()? {
         Question::Reports => write(&nodes.all()),
         Question::Deliveries(subcluster) => write(&nodes.deliveries(&subcluster)),

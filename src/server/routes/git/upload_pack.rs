@@ -89,11 +89,11 @@ async fn fetch(
     let request = Arc::new(request);
     let answer = loop {
         let (shared, subcluster, request) = (app.clone(), subcluster.clone(), request.clone());
-        let work = move |answer: Sender<_>| {
-            let is_wanted = || !answer.is_closed();
+        let work = move |sender: Sender<_>| {
+            let is_wanted = || !sender.is_closed();
             let found = subcluster.fetch(&request, end, &shared.spool_dir, &is_wanted);
             // The client may have disconnected.
-            let _ = answer.send(found);
+            let _ = sender.send(found);
         };
         match app.pools.packs.run_with_sender(caller, work).await? {
             // Another fetch is building the same pack. Wait for it without occupying a worker.
