@@ -30,7 +30,7 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 
 use self::html::{Page, Preformatted, see_other};
 use self::login::Visitor;
-use self::parameters::{Parameters, address};
+use self::parameters::{Parameters, url};
 use self::state::ConsoleState;
 use self::visit::Visit;
 
@@ -39,7 +39,7 @@ const PREFIX: &str = "/console/";
 /// Maximum size of a form, in bytes: enough for the largest editable file with every byte percent-encoded.
 const MAX_FORM: usize = 1 << 20;
 
-const SESSION_ENDED: &str = "your session has expired\n\
+const SESSION_EXPIRED: &str = "your session has expired\n\
      note: nothing was changed\n\
      hint: to recover your text, log in from another tab and then reload this page";
 
@@ -92,13 +92,13 @@ pub async fn handle(
         }
         // Do not redirect: the browser only preserves the submitted text while it stays at this URL.
         Err(Error::Unauthorized)
-            if name == "edit" && request.method() == Method::POST && is_of_person(&request) =>
+            if name == "edit" && request.method() == Method::POST && is_from_browser(&request) =>
         {
-            return Ok(Page::of_error(&Error::Forbidden(SESSION_ENDED.into())).respond(None));
+            return Ok(Page::of_error(&Error::Forbidden(SESSION_EXPIRED.into())).respond(None));
         }
-        Err(Error::Unauthorized) if is_of_person(&request) => {
+        Err(Error::Unauthorized) if is_from_browser(&request) => {
             let wanted = request.uri().path_and_query().filter(|_| request.method().is_safe());
-            return Ok(see_other(&address(
+            return Ok(see_other(&url(
                 "login",
                 &[("next", &wanted.map_or("/", |it| it.as_str()))],
             )));
@@ -107,7 +107,7 @@ pub async fn handle(
     };
     admitted(&visitor.caller);
     match handle_visitor(console, &name, visitor.clone(), request).await {
-        Err(error) if !error.is_ours() => Ok(Page::of_error(&error).respond(Some(&visitor))),
+        Err(error) if !error.should_log() => Ok(Page::of_error(&error).respond(Some(&visitor))),
         result => result,
     }
 }
@@ -132,7 +132,7 @@ async fn handle_visitor(
     let mut visit = Visit::new(app, visitor, &request);
     let _share = app.quotas.requests.take_for(&visit.visitor.caller, request_bytes(&request))?;
     drop(request);
-    visit.ask_members(needs).await;
+    visit.fetch_from_members(needs).await;
     let caller = visit.visitor.caller.clone();
     app.pools
         .views
@@ -154,7 +154,7 @@ async fn change(
     let typed = form.get("content").to_owned();
     let visit = Visit { parameters: form, ..Visit::new(app, visitor.clone(), &request) };
     match act(console, name, visit).await {
-        Err(error) if !typed.is_empty() && !error.is_ours() => {
+        Err(error) if !typed.is_empty() && !error.should_log() => {
             let mut page = Page::of_error(&error);
             page.section("Your text", Preformatted { text: typed.into() });
             Ok(page.respond(Some(&visitor)))
@@ -176,7 +176,7 @@ async fn act(console: &Console, name: &str, visit: Visit) -> Result<Response<Bod
 }
 
 /// Whether the request comes from a browser that sent no password.
-fn is_of_person(request: &Request<RequestBody>) -> bool {
+fn is_from_browser(request: &Request<RequestBody>) -> bool {
     let accepted = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
     accepted.is_some_and(|it| it.contains("text/html"))
         && !request.headers().contains_key(AUTHORIZATION)

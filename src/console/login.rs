@@ -13,7 +13,7 @@ use hyper::{Method, Request, Response, StatusCode, Uri};
 use subtle::ConstantTimeEq;
 
 use crate::html::{HtmlForm, Page, see_other};
-use crate::parameters::{Parameters, address};
+use crate::parameters::{Parameters, url};
 use crate::{Console, is_page};
 
 /// The prefix makes browsers accept the cookie from this host only (RFC 6265bis, section 4.1.3.2).
@@ -83,7 +83,7 @@ impl Visitor {
 
     pub(crate) fn log_out(&self, console: &Console) -> Response<Body> {
         self.cookie.iter().for_each(|cookie| console.state.end(cookie));
-        with_cookie(see_other(&address("login", &[])), "; Max-Age=0")
+        with_cookie(see_other(&url("login", &[])), "; Max-Age=0")
     }
 }
 
@@ -91,7 +91,7 @@ impl Visitor {
 ///
 /// # Errors
 /// If the form times out or is too large.
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     console: &Console,
     client: IpAddr,
     mut request: Request<RequestBody>,
@@ -137,8 +137,8 @@ fn next_page(wanted: &str) -> String {
 
 fn page(form: &Parameters, failure: Option<(StatusCode, String)>) -> Response<Body> {
     let mut page = Page::new("Log in");
-    if let Some((status, sentence)) = failure {
-        page.fail(status, &sentence);
+    if let Some((status, message)) = failure {
+        page.fail(status, &message);
     }
     let fields = HtmlForm::post("login", "").hidden("next", form.get("next"));
     page.add(

@@ -64,7 +64,7 @@ impl Parameters {
 }
 
 /// The URL of a page. Empty parameters are omitted.
-pub(crate) fn address(page: &str, values: &[(&str, &dyn Display)]) -> String {
+pub(crate) fn url(page: &str, values: &[(&str, &dyn Display)]) -> String {
     let values = values
         .iter()
         .map(|(name, value)| (name, value.to_string()))

@@ -10,9 +10,9 @@ use parking_lot::Mutex;
 use sha2::Sha256;
 
 /// A session expires after this long without a page view.
-const IDLE_LIMIT: Duration = Duration::from_secs(30 * 60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// A session always expires this long after login.
-const ABSOLUTE_LIMIT: Duration = Duration::from_secs(12 * 60 * 60);
+const MAX_LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
 /// Maximum number of sessions per account. The least recently used session is evicted first.
 const MAX_SESSIONS: usize = 32;
 
@@ -27,7 +27,7 @@ pub(crate) struct ConsoleSession {
     pub(crate) account: String,
     /// Identifies the password that the session was created with.
     pub(crate) stamp: String,
-    begun: Instant,
+    started: Instant,
     used: Instant,
 }
 
@@ -57,7 +57,7 @@ impl ConsoleState {
         let session = ConsoleSession {
             account: account.to_owned(),
             stamp: stamp.to_owned(),
-            begun: now,
+            started: now,
             used: now,
         };
         sessions.insert(self.tag("session", &cookie), session);
@@ -87,7 +87,7 @@ impl ConsoleState {
 
 impl ConsoleSession {
     fn is_valid(&self, now: Instant) -> bool {
-        now < self.used + IDLE_LIMIT && now < self.begun + ABSOLUTE_LIMIT
+        now < self.used + IDLE_TIMEOUT && now < self.started + MAX_LIFETIME
     }
 }
 

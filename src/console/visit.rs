@@ -13,7 +13,7 @@ use hyper::header::HOST;
 
 use crate::html::{HtmlForm, Paragraph, Phrase};
 use crate::login::Visitor;
-use crate::parameters::{Parameters, address};
+use crate::parameters::{Parameters, url};
 
 /// Data that a page needs from the other members.
 #[derive(PartialEq, Eq)]
@@ -61,7 +61,7 @@ impl Visit {
         }
     }
 
-    pub(crate) async fn ask_members(&mut self, needs: &[Need]) {
+    pub(crate) async fn fetch_from_members(&mut self, needs: &[Need]) {
         let App { log, nodes, .. } = &*self.app;
         let wants = |need| needs.contains(&need);
         let name = self.parameters.get("s").to_owned();
@@ -123,16 +123,16 @@ impl Visit {
             .filter(|(_, target)| *target != page && (1..=last).contains(target));
         let links = targets
             .map(|(label, target)| Phrase::link(label, self.parameters.with("page", target)));
-        let place =
+        let position =
             (last > 1).then(|| format!("{} to {} of {count}", range.start + 1, range.end).into());
-        (range, Paragraph::links(place.into_iter().chain(links)))
+        (range, Paragraph::links(position.into_iter().chain(links)))
     }
 }
 
 impl Location<'_> {
     /// The URL of a page about a path in this revision.
-    pub(crate) fn address(&self, page: &str, path: &str) -> String {
-        address(page, &[("s", &self.name), ("r", &self.revision), ("path", &path)])
+    pub(crate) fn url(&self, page: &str, path: &str) -> String {
+        url(page, &[("s", &self.name), ("r", &self.revision), ("path", &path)])
     }
 
     pub(crate) fn in_form(&self, form: HtmlForm) -> HtmlForm {

@@ -168,8 +168,8 @@ impl App {
     pub fn start_tasks(self: &Arc<Self>) {
         tokio::spawn(supervisor::task("node report file", self.nodes.local.clone().save_changes()));
         tokio::spawn(supervisor::task("login file", self.clone().save_logins_continuously()));
-        tokio::spawn(supervisor::task("node removals", self.clone().forget_nodes()));
-        tokio::spawn(supervisor::task("deliveries", self.clone().note_revisions()));
+        tokio::spawn(supervisor::task("node removals", self.clone().apply_node_removals()));
+        tokio::spawn(supervisor::task("deliveries", self.clone().record_publications()));
         tokio::spawn(supervisor::task("settings", self.clone().follow_settings()));
         tokio::spawn(supervisor::task("member list", self.member_list.follow()));
         tokio::spawn(supervisor::task("rollouts", rollouts::drive(self.clone())));
@@ -203,10 +203,10 @@ impl App {
     /// Reopens repositories that may have been repaired. This runs in the background, so that a hung disk does not delay
     /// responses about other repositories.
     pub fn reopen(self: &Arc<Self>, names: Vec<String>) {
-        let Ok(alone) = self.reopening.clone().try_lock_owned() else { return };
+        let Ok(guard) = self.reopening.clone().try_lock_owned() else { return };
         let store = self.store.clone();
         task::spawn_blocking(move || {
-            let _alone = alone;
+            let _guard = guard;
             for name in names {
                 // The reason was logged when the repository was found to be unreadable.
                 let _ = store.get(&name);
@@ -235,11 +235,11 @@ impl App {
     }
 
     /// Drops the reports of nodes that were removed through another member.
-    async fn forget_nodes(self: Arc<Self>) {
+    async fn apply_node_removals(self: Arc<Self>) {
         let mut named = self.log.removed_nodes();
         loop {
             match named.recv().await {
-                Ok(node) => _ = self.nodes.local.forget(&node),
+                Ok(node) => _ = self.nodes.local.remove_node(&node),
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return,
             }
@@ -247,7 +247,7 @@ impl App {
     }
 
     /// Records when each revision is published, for the delivery times.
-    async fn note_revisions(self: Arc<Self>) {
+    async fn record_publications(self: Arc<Self>) {
         let heads = || {
             let names = self.store.names().into_iter().map(|name| name.as_str().to_owned());
             let head = |name: String| {
@@ -263,13 +263,13 @@ impl App {
             changes.changed().await;
             // Subscribe before reading, so that no change is missed in between.
             changes = ChangeListener::new(&self, &[]);
-            let present = heads();
-            for (name, commit) in &present {
+            let current = heads();
+            for (name, commit) in &current {
                 if known.get(name).is_some_and(|before| before != commit) {
-                    self.nodes.local.revision_made_known(name, *commit);
+                    self.nodes.local.record_publication(name, *commit);
                 }
             }
-            known = present;
+            known = current;
         }
     }
 

@@ -9,7 +9,7 @@ use ecconfigd_http::Requester;
 use ecconfigd_repository::Author;
 
 use crate::error::Error;
-use crate::node_identity::ProvenNode;
+use crate::node_identity::AuthenticatedNode;
 
 /// The account or node that a request authenticated as, and the client's address.
 #[derive(Clone, Debug)]
@@ -19,7 +19,7 @@ pub struct Caller {
     /// The peer of the connection.
     pub client: IpAddr,
     /// The node, if it authenticated with its key.
-    pub node: Option<ProvenNode>,
+    pub node: Option<AuthenticatedNode>,
 }
 
 impl Caller {
@@ -37,17 +37,17 @@ impl Caller {
     ///
     /// # Errors
     /// [`Error::Forbidden`] with `reason` and the caller's role.
-    pub fn require_administrator(&self, refusal: &'static str) -> Result<(), Error> {
+    pub fn require_administrator(&self, reason: &'static str) -> Result<(), Error> {
         match self.is_administrator() {
             true => Ok(()),
-            false => Err(self.forbidden(refusal)),
+            false => Err(self.forbidden(reason)),
         }
     }
 
     /// The error for a request that the caller's role does not permit.
-    pub fn forbidden(&self, refusal: &str) -> Error {
+    pub fn forbidden(&self, reason: &str) -> Error {
         let Account { name, role, .. } = &self.account;
-        Error::Forbidden(format!("{refusal} ({name} has the {role} role)").into())
+        Error::Forbidden(format!("{reason} ({name} has the {role} role)").into())
     }
 
     /// An audit record of something that the caller has just done.

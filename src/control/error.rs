@@ -28,7 +28,7 @@ pub enum Error {
     #[error("method not allowed (this URL supports {0})")]
     BadMethod(&'static str),
     #[error("unknown HTTP method (method names are upper case)")]
-    NoMethod,
+    UnknownMethod,
     #[error("a valid username and password are required")]
     Unauthorized,
     /// The client authenticated with a key that is not registered.
@@ -40,7 +40,7 @@ pub enum Error {
     Forbidden(Cow<'static, str>),
     /// The named server is not a cluster member. The message lists the members.
     #[error("{0}")]
-    NoMember(String),
+    NotAMember(String),
     #[error("unsupported content type or content encoding")]
     BadContentType,
     #[error("the content type must be application/json")]
@@ -58,11 +58,11 @@ pub enum Error {
     )]
     Removed,
     #[error("this server is a witness and does not serve clients; use another server")]
-    OnlyVotes,
+    Witness,
     #[error("timed out reading the request body")]
     TooSlow,
     #[error("the client disconnected")]
-    ClientGone,
+    ClientDisconnected,
     #[error("the requested range is outside the file")]
     BadRange { length: u64 },
     #[error("a worker thread panicked")]
@@ -99,20 +99,22 @@ impl Error {
     fn code(&self) -> ErrorCode {
         match self {
             Self::NoRoute => ErrorCode::NoSuchRoute,
-            Self::BadUrl | Self::BadRequest(_) | Self::ClientGone => ErrorCode::InvalidRequest,
+            Self::BadUrl | Self::BadRequest(_) | Self::ClientDisconnected => {
+                ErrorCode::InvalidRequest
+            }
             Self::BadMethod(_) => ErrorCode::MethodNotAllowed,
-            Self::NoMethod => ErrorCode::UnknownMethod,
+            Self::UnknownMethod => ErrorCode::UnknownMethod,
             Self::Unauthorized => ErrorCode::Unauthenticated,
             Self::UnknownKey => ErrorCode::UnknownKey,
             Self::Forbidden(_) => ErrorCode::Forbidden,
             Self::BadContentType | Self::NotJson => ErrorCode::UnsupportedMediaType,
             Self::TooLarge(_) => ErrorCode::TooLarge,
-            Self::NoMember(_) => ErrorCode::NoSuchMember,
+            Self::NotAMember(_) => ErrorCode::NoSuchMember,
             Self::TooManyLogins => ErrorCode::TooManyLogins,
             Self::Busy => ErrorCode::Busy,
             Self::Joining => ErrorCode::Joining,
             Self::Removed => ErrorCode::Removed,
-            Self::OnlyVotes => ErrorCode::Witness,
+            Self::Witness => ErrorCode::Witness,
             Self::TooSlow => ErrorCode::RequestTimeout,
             Self::BadRange { .. } => ErrorCode::RangeNotSatisfiable,
             Self::Panicked => ErrorCode::Internal,
@@ -170,14 +172,14 @@ impl Error {
 
     /// Whether this is a server error that has not been logged yet. An unreadable repository is logged when it is first
     /// detected.
-    pub fn is_ours(&self) -> bool {
+    pub fn should_log(&self) -> bool {
         let is_known = matches!(
             self,
-            Self::NoMethod
+            Self::UnknownMethod
                 | Self::Busy
                 | Self::Joining
                 | Self::Removed
-                | Self::OnlyVotes
+                | Self::Witness
                 | Self::Repository(repository::Error::Unreadable { .. })
         );
         self.status().is_server_error() && !is_known

@@ -51,11 +51,11 @@ pub async fn register(
         || key.is_some_and(|key| app.log.state().node_keys.allows(&hash, key, unix_now()));
     // Another member may have created it a moment ago.
     let throttle = &app.logins.throttle;
-    if !is_valid() && !throttle.was_refused(client, &digest) && !throttle.is_slowed(client) {
+    if !is_valid() && !throttle.was_rejected(client, &digest) && !throttle.is_throttled(client) {
         let _ = app.log.catch_up().await;
     }
     if !is_valid() {
-        return Err(login::refuse(app, "a join token", client, digest).into());
+        return Err(login::reject_login(app, "a join token", client, digest).into());
     }
     node_keys::run(app, client, change).await?;
     let who = format!("node {}", wanted.node);

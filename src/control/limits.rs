@@ -45,7 +45,7 @@ pub const MAX_DELIVERIES: usize = 10;
 /// Memory used per node and revision for those delivery times, in bytes.
 pub const ARRIVAL_BYTES: usize = 128;
 /// A node's report expires after this long without a poll.
-pub const NODE_FORGOTTEN_AFTER: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+pub const NODE_REPORT_TTL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// The delay between the first unsaved report and writing the reports to disk.
 pub const NODES_SAVE_DELAY: Duration = Duration::from_secs(30);
 /// How often the last login times are written to disk.
@@ -62,7 +62,7 @@ pub const MAX_JSON_BODY: u64 = 4 << 10;
 /// Maximum uncompressed size of a file that a node saves, in bytes.
 pub const MAX_SAVED_FILE: u64 = 8 << 20;
 /// Once a batch of saved files reaches this many bytes, further files go into the next commit.
-pub const MAX_SAVED_TOGETHER: usize = 16 << 20;
+pub const MAX_SAVED_BATCH: usize = 16 << 20;
 /// Maximum size of a push as git sends it, in bytes.
 pub const MAX_PUSH_BODY: u64 = 2 << 30;
 /// Maximum memory for requests that are waiting for a password check or for other members, in bytes.
@@ -140,7 +140,7 @@ mod tests {
     use ecconfigd_repository::{MAX_EXAMINED_BYTES, MAX_SITE_BYTES, PackLimits};
 
     use super::*;
-    use crate::login::REFUSED_BYTES;
+    use crate::login::REJECTED_BYTES;
 
     /// The base and the result of the largest delta that a node may push.
     const DELTA_BYTES: usize = 2 * PackLimits::NODE.object as usize;
@@ -157,7 +157,7 @@ mod tests {
         ("bodies", MAX_BODIES_IN_MEMORY),
         ("chunks being spooled", MAX_CONCURRENT_WRITES * (256 << 10)),
         ("logins", MAX_LOGINS * LOGIN_BYTES),
-        ("rejected passwords", REFUSED_BYTES),
+        ("rejected passwords", REJECTED_BYTES),
         ("hashes", MAX_CONCURRENT_HASHES * HASH_BYTES),
         ("node reports and their serialized copy", 2 * MAX_NODES * NODE_BYTES),
         ("delivery times", MAX_DELIVERIES * MAX_NODES * ARRIVAL_BYTES),
@@ -166,8 +166,8 @@ mod tests {
         ("cached files", MAX_CACHED_BYTES),
         ("validation cache", MAX_EXAMINED_BYTES),
         ("most recently validated files", MAX_SITE_BYTES),
-        ("responses", MAX_ANSWERS),
-        ("small responses", MAX_SMALL_ANSWERS),
+        ("responses", MAX_RESPONSE_BYTES),
+        ("small responses", MAX_SMALL_RESPONSE_BYTES),
         ("large files being copied", MAX_CONCURRENT_LARGE_READS * MAX_OBJECT),
         ("pushes waiting for the log", MAX_PROPOSED_PUSHES * PROPOSED_BYTES),
         ("deltas in pushes from nodes", (MAX_CONCURRENT_PUSHES - RESERVED_PUSHES) * DELTA_BYTES),

@@ -14,7 +14,7 @@ use crate::error::Error;
 
 /// A node that authenticated with its key in the TLS handshake.
 #[derive(Clone, Debug)]
-pub struct ProvenNode {
+pub struct AuthenticatedNode {
     /// Its name, in lower case.
     pub name: String,
     /// The subcluster with which it was registered.
@@ -22,7 +22,7 @@ pub struct ProvenNode {
     key: Arc<str>,
 }
 
-impl ProvenNode {
+impl AuthenticatedNode {
     /// Authenticates the node with this key.
     ///
     /// # Errors
@@ -73,7 +73,7 @@ pub async fn revoked(app: &App, caller: &Caller) -> Error {
 /// # Errors
 /// `wrong-subcluster` if the caller is a node that is registered with another subcluster.
 pub fn require_access(app: &App, caller: &Caller, wanted: &str) -> Result<(), Error> {
-    let Some(ProvenNode { name, subcluster, .. }) = &caller.node else { return Ok(()) };
+    let Some(AuthenticatedNode { name, subcluster, .. }) = &caller.node else { return Ok(()) };
     Ok(roles::check_node_access(&app.settings().settings, name, subcluster, wanted)?)
 }
 
@@ -89,11 +89,11 @@ pub fn may_report(
     machine: Option<&str>,
 ) -> Result<bool, Error> {
     match &caller.node {
-        Some(ProvenNode { name, key, .. }) if name == node => {
+        Some(AuthenticatedNode { name, key, .. }) if name == node => {
             app.nodes.shared_keys.note(key, name, caller.client, machine);
             Ok(true)
         }
-        Some(ProvenNode { name, .. }) => Err(Error::Forbidden(
+        Some(AuthenticatedNode { name, .. }) => Err(Error::Forbidden(
             format!("the key of node {name} cannot be used to report for node {node}").into(),
         )),
         None => Ok(caller.is_administrator() || !app.log.state().node_keys.is_registered(node)),
@@ -118,7 +118,7 @@ pub fn saver(app: &App, caller: &Caller, node: &str) -> Result<Caller, Error> {
             let account = Account { name: SERVICE.to_owned(), role: Role::Service };
             Ok(Caller { account, client: caller.client, node: None })
         }
-        Some(ProvenNode { name, .. }) => {
+        Some(AuthenticatedNode { name, .. }) => {
             Err(Error::Forbidden(format!("node {name} may only write to {name}/").into()))
         }
     }

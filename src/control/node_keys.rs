@@ -113,7 +113,7 @@ pub async fn remove_node(
         .pushes
         .run(caller.client, move || rollouts::unhold(&worker, &name, &author))
         .await??;
-    let known = app.nodes.local.forget(node);
+    let known = app.nodes.local.remove_node(node);
     let missed = app.log.remove_node_reports(node).await;
     let what = format!("removed node {}", node.escape_debug());
     app.log.audit(caller.audit_record(what));

@@ -15,7 +15,7 @@ use crate::limits::MAX_NODES;
 /// Maximum length of a machine ID, in bytes.
 const MAX_MACHINE: usize = 32;
 /// The minimum interval between warnings about the same key.
-const TOLD_FOR: Duration = Duration::from_secs(3600);
+const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The machines that this server has seen using each key.
 #[derive(Default)]
@@ -25,7 +25,7 @@ pub(crate) struct SharedKeys(Mutex<HashMap<Arc<str>, KeyUse>>);
 struct KeyUse {
     /// The machine that used the key last, and the one before.
     last: [Option<Box<str>>; 2],
-    told: Option<Instant>,
+    warned_at: Option<Instant>,
 }
 
 impl SharedKeys {
@@ -57,11 +57,12 @@ impl SharedKeys {
         let is_back = before.as_deref() == Some(machine);
         known.last.swap(0, 1);
         known.last[0] = Some(machine.into());
-        let is_told = known.told.is_some_and(|told| told.elapsed() < TOLD_FOR);
-        if is_back && !is_told {
-            known.told = Some(Instant::now());
+        let has_warned =
+            known.warned_at.is_some_and(|warned_at| warned_at.elapsed() < WARNING_INTERVAL);
+        if is_back && !has_warned {
+            known.warned_at = Some(Instant::now());
         }
-        is_back && !is_told
+        is_back && !has_warned
     }
 }
 

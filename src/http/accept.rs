@@ -18,7 +18,7 @@ use crate::drain::Drain;
 use crate::limits::{ANONYMOUS_DRAIN_TIMEOUT, DRAIN_TIMEOUT};
 
 /// How long to wait for a connection to close when there are no file descriptors left.
-const NO_DESCRIPTOR_PAUSE: Duration = Duration::from_millis(500);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A listening socket.
 pub struct Listener {
@@ -127,7 +127,7 @@ impl<H: Handler> Acceptor<H> {
         self.out_of_descriptors = true;
         tokio::select! {
             Some(_) = self.connections.join_next() => {}
-            () = sleep(NO_DESCRIPTOR_PAUSE) => {}
+            () = sleep(ACCEPT_BACKOFF) => {}
         }
     }
 

@@ -10,7 +10,7 @@ use hyper::body::{Frame, SizeHint};
 
 use crate::connection::delivery::Delivery;
 use crate::in_flight::InFlight;
-use crate::limits::{ANSWER_PIECE, HTTP1_BUFFER};
+use crate::limits::{HTTP1_BUFFER, RESPONSE_CHUNK};
 use crate::response::Body;
 
 /// A response body. Until it is dropped, its request counts as in flight and its memory counts against the quota.
@@ -19,7 +19,7 @@ use crate::response::Body;
 /// likes. But it only polls for another chunk when its buffers have space. The last byte is therefore sent as a separate
 /// chunk: by the time hyper polls for it, everything before it has been sent. Large chunks are split, so that a slow
 /// client's progress is visible.
-pub(crate) struct AnswerBody {
+pub(crate) struct ResponseBody {
     body: Body,
     /// Data from the inner body that hyper has not polled for yet.
     rest: Option<Bytes>,
@@ -27,7 +27,7 @@ pub(crate) struct AnswerBody {
     in_flight: Arc<InFlight>,
 }
 
-impl AnswerBody {
+impl ResponseBody {
     pub(crate) fn new(body: Body, delivery: Arc<Delivery>, in_flight: Arc<InFlight>) -> Self {
         Self { body, rest: None, delivery, in_flight }
     }
@@ -35,20 +35,20 @@ impl AnswerBody {
     fn cut(&mut self, mut data: Bytes) -> Bytes {
         let unwatched = if self.in_flight.is_http2() { 1 } else { HTTP1_BUFFER };
         let length = match data.len() {
-            length if length > ANSWER_PIECE => ANSWER_PIECE,
+            length if length > RESPONSE_CHUNK => RESPONSE_CHUNK,
             // For a streamed response, the last chunk is either small or already requested by the client.
             length if length > unwatched && hyper::body::Body::is_end_stream(&self.body) => {
                 length - 1
             }
             length => length,
         };
-        let piece = data.split_to(length);
+        let chunk = data.split_to(length);
         self.rest = Some(data).filter(|rest| !rest.is_empty());
-        piece
+        chunk
     }
 }
 
-impl hyper::body::Body for AnswerBody {
+impl hyper::body::Body for ResponseBody {
     type Data = Bytes;
     type Error = io::Error;
 
@@ -88,7 +88,7 @@ impl hyper::body::Body for AnswerBody {
     }
 }
 
-impl Drop for AnswerBody {
+impl Drop for ResponseBody {
     fn drop(&mut self) {
         self.delivery.taken();
     }
@@ -103,21 +103,21 @@ mod tests {
     use super::super::response::full;
     use super::*;
 
-    async fn pieces(is_http2: bool, length: usize) -> Vec<usize> {
+    async fn chunks(is_http2: bool, length: usize) -> Vec<usize> {
         let in_flight = RequestsInFlight::new(is_http2, Arc::default()).start();
-        let mut body = AnswerBody::new(full(vec![0; length]), Arc::default(), in_flight);
-        let mut pieces = Vec::new();
+        let mut body = ResponseBody::new(full(vec![0; length]), Arc::default(), in_flight);
+        let mut chunks = Vec::new();
         while !body.is_end_stream() {
-            pieces.push(body.frame().await.unwrap().unwrap().into_data().unwrap().len());
+            chunks.push(body.frame().await.unwrap().unwrap().into_data().unwrap().len());
         }
-        pieces
+        chunks
     }
 
     #[tokio::test]
     async fn last_byte_is_sent_as_a_separate_chunk() {
-        assert_eq!(pieces(true, 100).await, [99, 1]);
-        assert_eq!(pieces(true, ANSWER_PIECE + 10).await, [ANSWER_PIECE, 9, 1]);
-        assert_eq!(pieces(false, HTTP1_BUFFER).await, [HTTP1_BUFFER]);
-        assert_eq!(pieces(false, HTTP1_BUFFER + 1).await, [HTTP1_BUFFER, 1]);
+        assert_eq!(chunks(true, 100).await, [99, 1]);
+        assert_eq!(chunks(true, RESPONSE_CHUNK + 10).await, [RESPONSE_CHUNK, 9, 1]);
+        assert_eq!(chunks(false, HTTP1_BUFFER).await, [HTTP1_BUFFER]);
+        assert_eq!(chunks(false, HTTP1_BUFFER + 1).await, [HTTP1_BUFFER, 1]);
     }
 }

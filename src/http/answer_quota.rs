@@ -14,12 +14,12 @@ use hyper::body::{Body as _, Frame, SizeHint};
 use crate::Error;
 use crate::in_flight::InFlight;
 use crate::limits::{
-    ANSWER_IN_PIECES, MAX_ANSWERS, MAX_ANSWERS_PER_ADDRESS, MAX_SMALL_ANSWERS,
-    MAX_SMALL_ANSWERS_PER_ADDRESS, RESERVED_ANSWERS, RESERVED_SMALL_ANSWERS, SMALL_ANSWER,
-    STREAM_BYTES,
+    MAX_RESPONSE_BYTES, MAX_RESPONSE_BYTES_PER_ADDRESS, MAX_SMALL_RESPONSE_BYTES,
+    MAX_SMALL_RESPONSE_BYTES_PER_ADDRESS, RESERVED_RESPONSE_BYTES, RESERVED_SMALL_RESPONSE_BYTES,
+    SMALL_RESPONSE, STREAM_BYTES, STREAMED_RESPONSE_BYTES,
 };
 use crate::quota::{Quota, QuotaShare, Requester};
-use crate::response::{Body, ReadInPieces};
+use crate::response::{Body, StreamedBody};
 
 /// Marks a response that reports a completed change. It must always be sent, so its share was reserved in advance.
 #[derive(Clone)]
@@ -30,26 +30,30 @@ pub struct Reserved(Arc<QuotaShare>);
 pub struct CountedStream(pub Arc<QuotaShare>);
 
 /// The memory for responses that clients have not read yet.
-pub struct AnswerQuota {
+pub struct ResponseQuota {
     large: Arc<Quota>,
     /// Includes the HTTP/2 streams that they are sent on.
     small: Arc<Quota>,
 }
 
-impl Default for AnswerQuota {
+impl Default for ResponseQuota {
     fn default() -> Self {
         Self {
-            large: Quota::with_reserve(RESERVED_ANSWERS, MAX_ANSWERS, MAX_ANSWERS_PER_ADDRESS),
+            large: Quota::with_reserve(
+                RESERVED_RESPONSE_BYTES,
+                MAX_RESPONSE_BYTES,
+                MAX_RESPONSE_BYTES_PER_ADDRESS,
+            ),
             small: Quota::with_reserve(
-                RESERVED_SMALL_ANSWERS,
-                MAX_SMALL_ANSWERS,
-                MAX_SMALL_ANSWERS_PER_ADDRESS,
+                RESERVED_SMALL_RESPONSE_BYTES,
+                MAX_SMALL_RESPONSE_BYTES,
+                MAX_SMALL_RESPONSE_BYTES_PER_ADDRESS,
             ),
         }
     }
 }
 
-impl AnswerQuota {
+impl ResponseQuota {
     /// Reserves memory for a response of up to `bytes`, before the work that it reports begins.
     ///
     /// # Errors
@@ -76,17 +80,17 @@ impl AnswerQuota {
             return Ok(counted(response, share, None));
         }
         let stream = extensions.remove::<CountedStream>().map(|CountedStream(share)| share);
-        let is_in_pieces = extensions.remove::<ReadInPieces>().is_some();
+        let is_streamed = extensions.remove::<StreamedBody>().is_some();
         let content = match response.body().size_hint().exact() {
-            Some(bytes) if !is_in_pieces => usize::try_from(bytes).unwrap_or(usize::MAX),
-            _ => ANSWER_IN_PIECES,
+            Some(bytes) if !is_streamed => usize::try_from(bytes).unwrap_or(usize::MAX),
+            _ => STREAMED_RESPONSE_BYTES,
         };
-        let is_small = content <= SMALL_ANSWER;
+        let is_small = content <= SMALL_RESPONSE;
         // It fits in hyper's HTTP/1 buffer, which the connection has anyway.
         if is_small && !in_flight.is_http2() {
             return Ok(response);
         }
-        let bytes = match stream.is_some() || in_flight.is_alone() {
+        let bytes = match stream.is_some() || in_flight.is_only_request() {
             true => content,
             false => content.saturating_add(STREAM_BYTES),
         };

@@ -15,7 +15,7 @@ pub(crate) struct RequestsInFlight {
     read_ahead: Arc<ReadAhead>,
     count: AtomicUsize,
     /// Whether the newest request is a long poll.
-    waits_for_news: AtomicBool,
+    is_long_poll: AtomicBool,
     started: Notify,
     ended: Notify,
 }
@@ -23,14 +23,14 @@ pub(crate) struct RequestsInFlight {
 impl RequestsInFlight {
     pub(crate) fn new(is_http2: bool, read_ahead: Arc<ReadAhead>) -> Arc<Self> {
         let (started, ended) = (Notify::new(), Notify::new());
-        let (count, waits_for_news) = Default::default();
-        Arc::new(Self { is_http2, read_ahead, count, waits_for_news, started, ended })
+        let (count, is_long_poll) = Default::default();
+        Arc::new(Self { is_http2, read_ahead, count, is_long_poll, started, ended })
     }
 
     /// Counts a request until the last clone of the returned guard is dropped.
     pub(crate) fn start(self: &Arc<Self>) -> Arc<InFlight> {
         self.count.fetch_add(1, Ordering::Relaxed);
-        self.waits_for_news.store(false, Ordering::Relaxed);
+        self.is_long_poll.store(false, Ordering::Relaxed);
         self.started.notify_waiters();
         Arc::new(InFlight(self.clone()))
     }
@@ -40,8 +40,8 @@ impl RequestsInFlight {
     }
 
     /// Whether the newest request is a long poll, which may not need the connection for minutes.
-    pub(crate) fn waits_for_news(&self) -> bool {
-        self.waits_for_news.load(Ordering::Relaxed)
+    pub(crate) fn is_long_poll(&self) -> bool {
+        self.is_long_poll.load(Ordering::Relaxed)
     }
 
     /// Returns when there has been no request for this long.
@@ -66,17 +66,17 @@ impl InFlight {
     }
 
     /// Records that body bytes have been consumed.
-    pub(crate) fn has_taken(&self, bytes: usize) {
-        self.0.read_ahead.has_taken(bytes);
+    pub(crate) fn record_consumed(&self, bytes: usize) {
+        self.0.read_ahead.record_consumed(bytes);
     }
 
     /// Marks the request as a long poll, which allows its connection to be parked.
-    pub fn mark_waiting(&self) {
-        self.0.waits_for_news.store(true, Ordering::Relaxed);
+    pub fn mark_long_poll(&self) {
+        self.0.is_long_poll.store(true, Ordering::Relaxed);
     }
 
     /// Whether its connection has no other request in flight.
-    pub(crate) fn is_alone(&self) -> bool {
+    pub(crate) fn is_only_request(&self) -> bool {
         self.0.count() == 1
     }
 }
@@ -84,7 +84,7 @@ impl InFlight {
 impl Drop for InFlight {
     fn drop(&mut self) {
         if self.0.count.fetch_sub(1, Ordering::Relaxed) == 1 {
-            self.0.read_ahead.is_idle();
+            self.0.read_ahead.reset();
         }
         self.0.ended.notify_waiters();
     }

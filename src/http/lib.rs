@@ -11,8 +11,6 @@
 
 mod accept;
 mod admission;
-mod answer_body;
-mod answer_quota;
 mod connection;
 mod drain;
 mod in_flight;
@@ -20,6 +18,8 @@ pub mod limits;
 mod quota;
 mod request_body;
 pub mod response;
+mod response_body;
+mod response_quota;
 mod work_pool;
 
 use std::net::IpAddr;
@@ -34,11 +34,11 @@ use self::response::Body;
 
 pub use self::accept::{Acceptor, Listener, Ping};
 pub use self::admission::{ConnectedClient, ConnectionSlot, ConnectionSlots, WaitingHead};
-pub use self::answer_quota::{AnswerQuota, CountedStream, Reserved};
 pub use self::drain::Drain;
 pub use self::in_flight::InFlight;
 pub use self::quota::{Quota, QuotaShare, Requester, network};
 pub use self::request_body::{RequestBody, request_bytes};
+pub use self::response_quota::{CountedStream, Reserved, ResponseQuota};
 pub use self::work_pool::{WorkPermit, WorkPool};
 
 /// Why this layer rejects a request.

@@ -76,25 +76,25 @@ pub const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 // Responses
 
 /// The chunk size for streaming a file from disk.
-pub const FILE_PIECE: usize = 64 << 10;
+pub const FILE_CHUNK: usize = 64 << 10;
 /// Maximum size of any response chunk. The client must read each chunk within `WRITE_TIMEOUT`.
-pub const ANSWER_PIECE: usize = 256 << 10;
+pub const RESPONSE_CHUNK: usize = 256 << 10;
 /// Maximum memory for responses that clients have not read yet, in bytes.
-pub const MAX_ANSWERS: usize = 56 << 20;
-/// The per-address share of [`MAX_ANSWERS`].
-pub const MAX_ANSWERS_PER_ADDRESS: usize = 42 << 20;
-/// The part of [`MAX_ANSWERS`] that is reserved for administrators.
-pub const RESERVED_ANSWERS: usize = 8 << 20;
+pub const MAX_RESPONSE_BYTES: usize = 56 << 20;
+/// The per-address share of [`MAX_RESPONSE_BYTES`].
+pub const MAX_RESPONSE_BYTES_PER_ADDRESS: usize = 42 << 20;
+/// The part of [`MAX_RESPONSE_BYTES`] that is reserved for administrators.
+pub const RESERVED_RESPONSE_BYTES: usize = 8 << 20;
 /// The memory charged for a streamed response: the chunks that hyper holds, plus one being read.
-pub const ANSWER_IN_PIECES: usize = 3 * FILE_PIECE;
-/// Responses up to this size have their own quota, so they can be sent when large ones exhaust [`MAX_ANSWERS`].
-pub const SMALL_ANSWER: usize = 4 << 10;
+pub const STREAMED_RESPONSE_BYTES: usize = 3 * FILE_CHUNK;
+/// Responses up to this size have their own quota, so they can be sent when large ones exhaust [`MAX_RESPONSE_BYTES`].
+pub const SMALL_RESPONSE: usize = 4 << 10;
 /// Maximum memory for small responses that clients have not read yet, in bytes.
-pub const MAX_SMALL_ANSWERS: usize = 12 << 20;
-/// The per-address share of [`MAX_SMALL_ANSWERS`].
-pub const MAX_SMALL_ANSWERS_PER_ADDRESS: usize = 9 << 20;
-/// The part of [`MAX_SMALL_ANSWERS`] that is reserved for administrators.
-pub const RESERVED_SMALL_ANSWERS: usize = 2 << 20;
+pub const MAX_SMALL_RESPONSE_BYTES: usize = 12 << 20;
+/// The per-address share of [`MAX_SMALL_RESPONSE_BYTES`].
+pub const MAX_SMALL_RESPONSE_BYTES_PER_ADDRESS: usize = 9 << 20;
+/// The part of [`MAX_SMALL_RESPONSE_BYTES`] that is reserved for administrators.
+pub const RESERVED_SMALL_RESPONSE_BYTES: usize = 2 << 20;
 /// The memory overhead of an HTTP/2 stream while its response is being sent. [`CONNECTION_BYTES`] covers the first stream
 /// of a connection.
 pub const STREAM_BYTES: usize = 16 << 10;

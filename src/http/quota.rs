@@ -62,7 +62,7 @@ struct Taken {
 pub struct QuotaShare {
     quota: Arc<Quota>,
     network: IpAddr,
-    is_administrators: bool,
+    is_privileged: bool,
     amount: usize,
 }
 
@@ -96,8 +96,8 @@ impl Quota {
         amount: usize,
     ) -> Result<QuotaShare, Error> {
         let (quota, network) = (self.clone(), network(caller.address()));
-        let is_administrators = caller.is_privileged();
-        let mut share = QuotaShare { quota, network, is_administrators, amount: 0 };
+        let is_privileged = caller.is_privileged();
+        let mut share = QuotaShare { quota, network, is_privileged, amount: 0 };
         share.resize(amount)?;
         Ok(share)
     }
@@ -119,18 +119,18 @@ impl QuotaShare {
         }
         let mut taken = self.quota.taken.lock();
         let others = taken.total - self.amount;
-        let of_network = taken.by_network.get(&self.network).copied().unwrap_or_default();
-        let of_network = of_network - self.amount;
+        let network_total = taken.by_network.get(&self.network).copied().unwrap_or_default();
+        let network_total = network_total - self.amount;
         let Quota { total, per_address, reserved, .. } = *self.quota;
-        let is_too_much = match self.is_administrators {
+        let exceeds_limit = match self.is_privileged {
             true => others + amount > total,
-            false => others + amount > total - reserved || of_network + amount > per_address,
+            false => others + amount > total - reserved || network_total + amount > per_address,
         };
-        if amount > self.amount && is_too_much {
+        if amount > self.amount && exceeds_limit {
             return Err(Error::Busy);
         }
         taken.total = others + amount;
-        match of_network + amount {
+        match network_total + amount {
             0 => drop(taken.by_network.remove(&self.network)),
             some => drop(taken.by_network.insert(self.network, some)),
         }

@@ -61,7 +61,7 @@ impl Body for RequestBody {
         match &mut self.body {
             Some(body) => {
                 let frame = ready!(Pin::new(body).poll_frame(context));
-                self.in_flight.has_taken(data_length(&frame));
+                self.in_flight.record_consumed(data_length(&frame));
                 Poll::Ready(frame)
             }
             None => Poll::Ready(None),
@@ -96,7 +96,7 @@ async fn discard(mut body: Incoming, in_flight: &InFlight) {
     let mut discarded = 0;
     while let frame @ Some(Ok(_)) = body.frame().await {
         let length = data_length(&frame);
-        in_flight.has_taken(length);
+        in_flight.record_consumed(length);
         discarded += length;
         if discarded > MAX_DISCARDED_BODY {
             return;

@@ -17,7 +17,7 @@ pub type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// Marks a streamed response, which is never entirely in memory.
 #[derive(Clone)]
-pub struct ReadInPieces;
+pub struct StreamedBody;
 
 /// The content type of plain text.
 pub const TEXT: &str = "text/plain; charset=utf-8";
@@ -49,15 +49,15 @@ pub fn without_body(response: Response<Body>) -> Response<Body> {
 
 /// Builds a response. Its headers forbid scripts, content sniffing and caching, because nearly all responses require
 /// authentication, which a cache would bypass.
-pub fn answer(status: StatusCode, content_type: &str, body: Body) -> Response<Body> {
+pub fn new_response(status: StatusCode, content_type: &str, body: Body) -> Response<Body> {
     let mut response = Response::new(body);
     *response.status_mut() = status;
-    *response.headers_mut() = headers_of(content_type);
+    *response.headers_mut() = default_headers(content_type);
     response
 }
 
 /// The standard headers of a response with this content type.
-pub fn headers_of(content_type: &str) -> HeaderMap {
+pub fn default_headers(content_type: &str) -> HeaderMap {
     /// Leaves capacity for headers that are added later.
     const HEADERS: usize = 12;
     let mut headers = HeaderMap::with_capacity(HEADERS);
@@ -72,12 +72,12 @@ pub fn headers_of(content_type: &str) -> HeaderMap {
 
 /// A plain-text response, with a newline appended.
 pub fn text(status: StatusCode, line: &str) -> Response<Body> {
-    answer(status, TEXT, full(format!("{line}\n")))
+    new_response(status, TEXT, full(format!("{line}\n")))
 }
 
 /// A permanent redirect.
 pub fn redirect(to: &str) -> Response<Body> {
-    let mut response = answer(StatusCode::PERMANENT_REDIRECT, TEXT, empty());
+    let mut response = new_response(StatusCode::PERMANENT_REDIRECT, TEXT, empty());
     // The target is derived from the request's URL, so it is a valid header value.
     if let Ok(location) = HeaderValue::from_str(to) {
         response.headers_mut().insert(LOCATION, location);

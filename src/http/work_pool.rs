@@ -17,15 +17,18 @@ use crate::quota::{Quota, Requester, network};
 
 /// The permits for one kind of blocking work.
 pub struct WorkPool {
-    all: PlaceQueue,
+    all: FairSemaphore,
     /// The permits that are not reserved for administrators. Other callers must acquire one of these first.
-    unreserved: PlaceQueue,
+    unreserved: FairSemaphore,
 }
 
 impl WorkPool {
-    /// A pool with `places` permits, of which `reserved` are for administrators.
-    pub fn new(places: usize, reserved: usize) -> Self {
-        Self { all: PlaceQueue::new(places), unreserved: PlaceQueue::new(places - reserved) }
+    /// A pool with `permits` permits, of which `reserved` are for administrators.
+    pub fn new(permits: usize, reserved: usize) -> Self {
+        Self {
+            all: FairSemaphore::new(permits),
+            unreserved: FairSemaphore::new(permits - reserved),
+        }
     }
 
     /// Runs blocking work on a separate thread as soon as any permit is free, including a reserved one.
@@ -37,8 +40,8 @@ impl WorkPool {
         client: IpAddr,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
-        let place = WorkPermit { _any: self.all.take(client).await?, _unreserved: None };
-        place.run(|sender| _ = sender.send(work())).await
+        let permit = WorkPermit { _any: self.all.take(client).await?, _unreserved: None };
+        permit.run(|sender| _ = sender.send(work())).await
     }
 
     /// Runs blocking work for a caller, whose role determines whether it may use a reserved permit.
@@ -63,14 +66,14 @@ impl WorkPool {
         caller: &impl Requester,
         work: impl FnOnce(Sender<T>) + Send + 'static,
     ) -> Result<T, Error> {
-        self.place_for(caller).await?.run(work).await
+        self.acquire_for(caller).await?.run(work).await
     }
 
     /// Acquires a permit that the caller may use.
     ///
     /// # Errors
     /// [`Error::Busy`] if none becomes free in time.
-    pub async fn place_for(&self, caller: &impl Requester) -> Result<WorkPermit, Error> {
+    pub async fn acquire_for(&self, caller: &impl Requester) -> Result<WorkPermit, Error> {
         let unreserved = match caller.is_privileged() {
             true => None,
             false => Some(self.unreserved.take(caller.address()).await?),
@@ -79,9 +82,9 @@ impl WorkPool {
     }
 
     /// Exchanges the permit of running work for one from this pool, if one is free.
-    pub fn take_over(&self, place: &mut WorkPermit) {
+    pub fn exchange_permit(&self, permit: &mut WorkPermit) {
         if let Ok(free) = self.all.free.clone().try_acquire_owned() {
-            *place = WorkPermit { _any: free, _unreserved: None };
+            *permit = WorkPermit { _any: free, _unreserved: None };
         }
     }
 
@@ -112,14 +115,14 @@ impl WorkPermit {
         self,
         work: impl FnOnce(Sender<T>) + Send + 'static,
     ) -> Result<T, Error> {
-        self.run_with_place(|sender, _| work(sender)).await
+        self.run_with_permit(|sender, _| work(sender)).await
     }
 
-    /// Runs work that may exchange its permit ([`WorkPool::take_over`]). The work logs within the caller's span.
+    /// Runs work that may exchange its permit ([`WorkPool::exchange_permit`]). The work logs within the caller's span.
     ///
     /// # Errors
     /// [`Error::Panicked`] if the work panics.
-    pub async fn run_with_place<T: Send + 'static>(
+    pub async fn run_with_permit<T: Send + 'static>(
         mut self,
         work: impl FnOnce(Sender<T>, &mut Self) + Send + 'static,
     ) -> Result<T, Error> {
@@ -134,43 +137,43 @@ impl WorkPermit {
 ///
 /// Only one request per address waits on the semaphore, and the address's other requests wait behind that one. Addresses
 /// are therefore served round-robin, however many requests each has.
-struct PlaceQueue {
+struct FairSemaphore {
     free: Arc<Semaphore>,
     waiting: Arc<Quota>,
-    turns: Mutex<HashMap<IpAddr, Weak<Semaphore>>>,
+    gates: Mutex<HashMap<IpAddr, Weak<Semaphore>>>,
 }
 
-impl PlaceQueue {
-    fn new(places: usize) -> Self {
+impl FairSemaphore {
+    fn new(permits: usize) -> Self {
         let waiting = Quota::new(MAX_QUEUED, MAX_QUEUED_PER_ADDRESS);
-        Self { free: Arc::new(Semaphore::new(places)), waiting, turns: Mutex::default() }
+        Self { free: Arc::new(Semaphore::new(permits)), waiting, gates: Mutex::default() }
     }
 
     async fn take(&self, client: IpAddr) -> Result<OwnedSemaphorePermit, Error> {
-        if let Ok(place) = self.free.clone().try_acquire_owned() {
-            return Ok(place);
+        if let Ok(permit) = self.free.clone().try_acquire_owned() {
+            return Ok(permit);
         }
         let _waiting = self.waiting.take(client, 1)?;
-        let turn = self.turn_of(client);
-        let place = async {
-            let _turn = turn.acquire().await;
+        let gate = self.gate_of(client);
+        let permit = async {
+            let _gate = gate.acquire().await;
             self.free.clone().acquire_owned().await
         };
-        match timeout(QUEUE_TIMEOUT, place).await {
-            Ok(place) => Ok(place.expect("the semaphore is never closed")),
+        match timeout(QUEUE_TIMEOUT, permit).await {
+            Ok(permit) => Ok(permit.expect("the semaphore is never closed")),
             Err(_) => Err(Error::Busy),
         }
     }
 
     /// The lock that serializes the waiting requests of one address.
-    fn turn_of(&self, client: IpAddr) -> Arc<Semaphore> {
-        let mut turns = self.turns.lock();
-        turns.retain(|_, turn| turn.strong_count() > 0);
-        let known = turns.entry(network(client)).or_default();
+    fn gate_of(&self, client: IpAddr) -> Arc<Semaphore> {
+        let mut gates = self.gates.lock();
+        gates.retain(|_, gate| gate.strong_count() > 0);
+        let known = gates.entry(network(client)).or_default();
         known.upgrade().unwrap_or_else(|| {
-            let turn = Arc::new(Semaphore::new(1));
-            *known = Arc::downgrade(&turn);
-            turn
+            let gate = Arc::new(Semaphore::new(1));
+            *known = Arc::downgrade(&gate);
+            gate
         })
     }
 }
@@ -197,7 +200,7 @@ mod tests {
         let pool = Arc::new(WorkPool::new(1, 0));
         let (started, is_started) = oneshot::channel();
         let (end, ends) = mpsc::channel::<()>();
-        let asking = {
+        let request = {
             let pool = pool.clone();
             let work = move || {
                 let _ = started.send(());
@@ -206,8 +209,8 @@ mod tests {
             tokio::spawn(async move { pool.run(HERE, work).await })
         };
         is_started.await.unwrap();
-        asking.abort();
-        assert!(asking.await.unwrap_err().is_cancelled());
+        request.abort();
+        assert!(request.await.unwrap_err().is_cancelled());
         assert_eq!(pool.all.free.available_permits(), 0);
         let next = tokio::spawn(async move { pool.run(HERE, || "done").await });
         drop(end);
@@ -218,10 +221,10 @@ mod tests {
     async fn canceled_request_leaves_the_queue() {
         let pool = Arc::new(WorkPool::new(0, 0));
         let waiting = pool.clone();
-        let asking = tokio::spawn(async move { waiting.run(HERE, || ()).await });
+        let request = tokio::spawn(async move { waiting.run(HERE, || ()).await });
         until_waiting(&pool, 1).await;
-        asking.abort();
-        assert!(asking.await.unwrap_err().is_cancelled());
+        request.abort();
+        assert!(request.await.unwrap_err().is_cancelled());
         assert_eq!(pool.all.waiting.taken(), 0);
     }
 

@@ -11,8 +11,8 @@ use crate::routes::{Resource, Route};
 /// Treats the first line as a URL, and the remaining lines as the headers of a conditional or range request.
 pub fn http_request(data: &[u8]) {
     let mut lines = data.split(|&byte| byte == b'\n');
-    let Ok(address) = std::str::from_utf8(lines.next().unwrap_or_default()) else { return };
-    let (path, query) = address.split_once('?').map_or((address, None), |(p, q)| (p, Some(q)));
+    let Ok(url) = std::str::from_utf8(lines.next().unwrap_or_default()) else { return };
+    let (path, query) = url.split_once('?').map_or((url, None), |(p, q)| (p, Some(q)));
     if let Ok(Route::Subcluster { resource: Resource::File { path, .. }, .. }) =
         Route::parse(path, query)
     {
@@ -31,8 +31,8 @@ pub fn http_request(data: &[u8]) {
     let content = Bytes::from_static(b"# common.conf\n");
     let file =
         Representation::new("text/plain", FileContent::Memory(content), Id::ZERO, 1_795_400_000);
-    if let Ok(answer) = file.respond(&headers) {
-        let is_part = answer.headers().contains_key(CONTENT_RANGE);
-        assert_eq!(is_part, answer.status() == StatusCode::PARTIAL_CONTENT);
+    if let Ok(response) = file.respond(&headers) {
+        let is_part = response.headers().contains_key(CONTENT_RANGE);
+        assert_eq!(is_part, response.status() == StatusCode::PARTIAL_CONTENT);
     }
 }

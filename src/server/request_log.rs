@@ -84,7 +84,7 @@ impl RequestLog {
             Error::TooLarge(_) => METRICS.refusals.count("too_large"),
             _ => {}
         }
-        if error.is_ours() {
+        if error.should_log() {
             let message_id = error.event();
             tracing::error!(message_id, %request_id, %client, "{what} from {client} failed: {cause}");
         } else {
@@ -93,7 +93,7 @@ impl RequestLog {
     }
 
     /// Logs the response's status and duration, and adds the request ID header for changes.
-    pub(crate) fn answered(&self, response: &mut Response<Body>) {
+    pub(crate) fn completed(&self, response: &mut Response<Body>) {
         let Self { id: request_id, client, .. } = self;
         let what = self.summary();
         if self.is_change() {

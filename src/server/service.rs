@@ -10,9 +10,11 @@ use ecconfigd_base::message::{Label, Message};
 use ecconfigd_console::{self as console, Console};
 use ecconfigd_control::{App, Caller, Error, limits, node_identity};
 use ecconfigd_git::protocol::{MEMBERS_HEADER, Service};
-use ecconfigd_http::response::{Body, JSON, answer, empty, full, redirect, text, without_body};
+use ecconfigd_http::response::{
+    Body, JSON, empty, full, new_response, redirect, text, without_body,
+};
 use ecconfigd_http::{
-    AnswerQuota, ConnectionSlot, Handler, InFlight, RequestBody, Requester, WaitingHead,
+    ConnectionSlot, Handler, InFlight, RequestBody, Requester, ResponseQuota, WaitingHead,
     request_bytes,
 };
 use ecconfigd_policy::roles;
@@ -45,7 +47,7 @@ const CONSISTENT: &str = "consistent";
 pub struct Server {
     pub(crate) app: Arc<App>,
     pub(crate) started: SystemTime,
-    pub(crate) answers: AnswerQuota,
+    pub(crate) response_quota: ResponseQuota,
     pub(crate) files: FileService,
     console: Console,
 }
@@ -56,7 +58,13 @@ impl Server {
         let (console, files) =
             (Console::new(app.clone(), subclusters::all_events), FileService::default());
         files.start_tasks();
-        Self { app, started: SystemTime::now(), answers: AnswerQuota::default(), files, console }
+        Self {
+            app,
+            started: SystemTime::now(),
+            response_quota: ResponseQuota::default(),
+            files,
+            console,
+        }
     }
 
     /// The response for an error. If the response quota is exhausted, this is a 503 without a body.
@@ -67,7 +75,7 @@ impl Server {
         to: &dyn Requester,
         in_flight: &InFlight,
     ) -> Response<Body> {
-        let counted = self.answers.count(error_response(error, as_problem), to, in_flight);
+        let counted = self.response_quota.count(error_response(error, as_problem), to, in_flight);
         counted.unwrap_or_else(|busy| error_response(&busy.into(), false).map(|_| empty()))
     }
 }
@@ -102,7 +110,7 @@ impl Handler for Server {
         (request, head): (Box<Request<RequestBody>>, Option<WaitingHead>),
         in_flight: &InFlight,
     ) -> Response<Body> {
-        slot.client().is_active();
+        slot.client().record_activity();
         let log = RequestLog::new(client, &request);
         let is_head = *request.method() == Method::HEAD;
         let as_problem = wants_problem(&request);
@@ -112,7 +120,8 @@ impl Handler for Server {
             .instrument(log.span())
             .await;
         let to: &dyn Requester = progress.caller.as_ref().map_or(&client, |caller| caller);
-        let result = result.and_then(|response| Ok(self.answers.count(response, to, in_flight)?));
+        let result =
+            result.and_then(|response| Ok(self.response_quota.count(response, to, in_flight)?));
         let mut response = result.unwrap_or_else(|error| {
             log.failed(&error);
             self.failure(&error, as_problem, to, in_flight)
@@ -130,7 +139,7 @@ impl Handler for Server {
         {
             response.headers_mut().insert(MEMBERS_HEADER, list);
         }
-        log.answered(&mut response);
+        log.completed(&mut response);
         if is_head { without_body(response) } else { response }
     }
 }
@@ -181,9 +190,9 @@ async fn respond(
     if app.log.is_removed() {
         return Err(Error::Removed);
     }
-    if let Some(token) = node_keys::token_of(request.headers()) {
+    if let Some(token) = node_keys::bearer_token(request.headers()) {
         if app.log.is_witness() {
-            return Err(Error::OnlyVotes);
+            return Err(Error::Witness);
         }
         let client = (&**slot.client(), client);
         return Box::pin(node_keys::register_with_token(app, &token, client, &request)).await;
@@ -205,7 +214,7 @@ async fn respond(
     if app.log.is_witness()
         && !(matches!(route, Ok(Route::Members | Route::Metrics)) && require_get(&request).is_ok())
     {
-        return Err(Error::OnlyVotes);
+        return Err(Error::Witness);
     }
     let route = route?;
     if request.uri().query().is_some_and(|query| query.split('&').any(|word| word == CONSISTENT)) {
@@ -223,7 +232,7 @@ async fn respond(
             require_get(&request)?;
             Box::pin(nodes::get(app, caller, query)).await
         }
-        Route::Node(name) => Box::pin(nodes::forget(app, &name, caller, &request)).await,
+        Route::Node(name) => Box::pin(nodes::remove(app, &name, caller, &request)).await,
         Route::NodeKeys => {
             require_get(&request)?;
             Ok(node_keys::list(app))
@@ -235,18 +244,18 @@ async fn respond(
         Route::Metrics => Box::pin(metrics::get(server, client, *request)).await,
         Route::Password => Box::pin(password::put(app, caller, *request)).await,
         Route::Members => Box::pin(members::handle(app, caller, *request)).await,
-        Route::Member(name) => Box::pin(members::answer_for_one(app, name, caller, *request)).await,
+        Route::Member(name) => Box::pin(members::handle_one(app, name, caller, *request)).await,
         Route::Subclusters(route) => subclusters::handle(app, route, caller, request).await,
         Route::Subcluster { name, resource } => {
             let subcluster = app.subcluster(caller, name).await?;
             node_identity::require_access(app, caller, subcluster.name().as_str())?;
             progress.subcluster = Some(subcluster.clone());
-            answer_for_subcluster(server, subcluster, resource, caller, request).await
+            handle_subcluster(server, subcluster, resource, caller, request).await
         }
     }
 }
 
-async fn answer_for_subcluster(
+async fn handle_subcluster(
     server: &Server,
     subcluster: Arc<Subcluster>,
     resource: Resource,
@@ -301,7 +310,7 @@ fn list(app: &App, request: &Request<RequestBody>) -> Response<Body> {
 fn error_response(error: &Error, as_problem: bool) -> Response<Body> {
     let mut response = if as_problem {
         let document = serde_json::to_string(&error.problem().document()).unwrap_or_default();
-        answer(error.status(), PROBLEM_JSON, full(document + "\n"))
+        new_response(error.status(), PROBLEM_JSON, full(document + "\n"))
     } else {
         text(error.status(), &Message::new(error.public()).render(Label::Error, false))
     };

@@ -59,12 +59,12 @@ impl<'a> SourceFile<'a> {
             .split_inclusive('\n')
             .scan(0, |at, line| Some(std::mem::replace(at, *at + line.len())));
         let format = Format::of(path).filter(|_| text.len() <= MAX_PARSED);
-        let has_colours =
+        let has_colors =
             matches!(format, Some(Format::Configuration | Format::MsgcServer | Format::Settings));
         Self {
             text,
             starts: starts.collect(),
-            tokens: if has_colours { tokens(text) } else { Vec::new() },
+            tokens: if has_colors { tokens(text) } else { Vec::new() },
             diagnostics: format
                 .map(|format| analyze(format, text.as_bytes()).into_own_diagnostics())
                 .unwrap_or_default(),

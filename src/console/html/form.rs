@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use askama::Template;
 
-use crate::parameters::address;
+use crate::parameters::url;
 
 /// Browsers drop a newline right after `<textarea>`, so the template adds one to preserve a file's leading newline.
 #[derive(Template)]
@@ -47,7 +47,7 @@ impl Field {
 impl HtmlForm {
     /// A form that navigates to a page.
     pub(crate) fn get(page: &str) -> Self {
-        Self { method: "get", action: address(page, &[]), fields: Vec::new(), buttons: Vec::new() }
+        Self { method: "get", action: url(page, &[]), fields: Vec::new(), buttons: Vec::new() }
     }
 
     /// A form that changes something.

@@ -3,7 +3,7 @@
 use askama::Template;
 use ecconfigd_base::message::Message;
 use ecconfigd_control::Error;
-use ecconfigd_http::response::{Body, answer, full, redirect};
+use ecconfigd_http::response::{Body, full, new_response, redirect};
 use hyper::header::{CONTENT_SECURITY_POLICY, HeaderValue, REFERRER_POLICY};
 use hyper::{Response, StatusCode};
 
@@ -87,7 +87,7 @@ impl Page {
 
     pub(crate) fn respond(&self, visitor: Option<&Visitor>) -> Response<Body> {
         let html = Frame { page: self, visitor }.to_string();
-        let mut response = answer(self.status, "text/html; charset=utf-8", full(html));
+        let mut response = new_response(self.status, "text/html; charset=utf-8", full(html));
         response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
         response.headers_mut().insert(REFERRER_POLICY, HeaderValue::from_static("same-origin"));
         response
@@ -95,8 +95,8 @@ impl Page {
 }
 
 /// A 303 redirect.
-pub(crate) fn see_other(address: &str) -> Response<Body> {
-    let mut response = redirect(address);
+pub(crate) fn see_other(url: &str) -> Response<Body> {
+    let mut response = redirect(url);
     *response.status_mut() = StatusCode::SEE_OTHER;
     response
 }

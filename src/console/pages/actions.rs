@@ -3,7 +3,7 @@
 use ecconfigd_api::{ErrorCode, RolloutAction, RolloutPhase, RolloutRequest};
 use ecconfigd_control::Error;
 use ecconfigd_control::push::{Push, PushOptions};
-use ecconfigd_control::rollouts::{self, give_order};
+use ecconfigd_control::rollouts::{self, execute};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::ChangeSource;
@@ -16,7 +16,7 @@ use hyper::Response;
 use super::changes::add_changes;
 use super::phrases::revisions;
 use crate::html::{HtmlForm, Page, Paragraph, see_other};
-use crate::parameters::address;
+use crate::parameters::url;
 use crate::visit::{Location, Visit};
 
 /// Maximum number of undone revisions that are listed for a rollback.
@@ -50,15 +50,15 @@ pub(super) fn add_buttons(visit: &Visit, at: &Location<'_>, page: &mut Page) {
 pub(super) fn rollout(visit: &Visit) -> Result<Response<Body>, Error> {
     let (at, caller) = (visit.location()?, &visit.visitor.caller);
     let command = match visit.parameters.get("do") {
-        _ if at.revision != at.newest => return Err(overtaken()),
+        _ if at.revision != at.newest => return Err(outdated()),
         "pause" => RolloutAction::Pause,
         "resume" => RolloutAction::Resume,
         "abort" => RolloutAction::Abort,
         "retry" => RolloutAction::Retry,
         _ => return Err(Error::BadRequest("unknown rollout command".into())),
     };
-    give_order((&visit.app, caller), &at.subcluster, RolloutRequest { command, node: None })?;
-    Ok(see_other(&at.address("revision", "")))
+    execute((&visit.app, caller), &at.subcluster, RolloutRequest { command, node: None })?;
+    Ok(see_other(&at.url("revision", "")))
 }
 
 /// Shows what a rollback would undo, and asks for confirmation.
@@ -85,7 +85,7 @@ pub(super) fn confirm_rollback(visit: &Visit) -> Result<Page, Error> {
 
 pub(super) fn rollback(visit: &Visit) -> Result<Response<Body>, Error> {
     let at = visit.location()?;
-    let shown = visit.parameters.number("newest")?.ok_or_else(overtaken)?;
+    let shown = visit.parameters.number("newest")?.ok_or_else(outdated)?;
     commit(visit, &at, shown, NewFiles::FromRevision(at.revision))
 }
 
@@ -120,9 +120,9 @@ pub(super) fn commit(
         )
     };
     match push(boot.clone()) {
-        Ok(_) => Ok(see_other(&address("revision", &[("s", &at.name), ("r", &(parent + 1))]))),
-        Err(Error::Repository(repository::Error::Stale { .. })) => Err(overtaken()),
-        Err(Error::Problem(why)) if why.code == ErrorCode::ApprovalRequired => {
+        Ok(_) => Ok(see_other(&url("revision", &[("s", &at.name), ("r", &(parent + 1))]))),
+        Err(Error::Repository(repository::Error::Stale { .. })) => Err(outdated()),
+        Err(Error::Problem(problem)) if problem.code == ErrorCode::ApprovalRequired => {
             let name = format!("{:.7}", boot.new);
             push(RefCommand {
                 name: format!("refs/heads/proposals/{name}"),
@@ -139,7 +139,7 @@ pub(super) fn commit(
     }
 }
 
-fn overtaken() -> Error {
+fn outdated() -> Error {
     repository::Error::BadRef(
         "a newer revision has just been committed\nnote: nothing was changed\nhint: reload the page to review it".into(),
     )

@@ -47,14 +47,17 @@ pub(super) fn add_changes(
     let paths = browse::changed_files(&at.subcluster, from, at.revision)?;
     let (shown, links) = visit.paged(paths.len(), FILES);
     page.add(Paragraph::of(&format!("{} changed.", counted(paths.len(), "file"))));
-    let begun = Instant::now();
+    let started = Instant::now();
     for path in &paths[shown] {
-        let alone = format!("{}&from={from}", at.address("compare", path));
-        if page.bytes() > MAX_BYTES || begun.elapsed() > TIME_LIMIT {
-            page.add(Paragraph::links([Phrase::link(format_args!("Changes to {path}"), alone)]));
+        let full_diff = format!("{}&from={from}", at.url("compare", path));
+        if page.bytes() > MAX_BYTES || started.elapsed() > TIME_LIMIT {
+            page.add(Paragraph::links([Phrase::link(
+                format_args!("Changes to {path}"),
+                full_diff,
+            )]));
             continue;
         }
-        let all = |count| Phrase::link(format_args!("All {count} lines"), alone.clone());
+        let all = |count| Phrase::link(format_args!("All {count} lines"), full_diff.clone());
         add_file(at, from, path, page, |count| {
             (0..ROWS, Paragraph::links((count > ROWS).then(|| all(count))))
         })?;
@@ -77,12 +80,12 @@ fn add_file(
     );
     let phrase = match (&old, &new) {
         (_, BrowsedPath::Missing) => {
-            Phrase::link(format_args!("{path} (deleted)"), at.address("history", path))
+            Phrase::link(format_args!("{path} (deleted)"), at.url("history", path))
         }
         (BrowsedPath::Missing, _) => {
-            Phrase::link(format_args!("{path} (new)"), at.address("files", path))
+            Phrase::link(format_args!("{path} (new)"), at.url("files", path))
         }
-        _ => Phrase::link(path, at.address("files", path)),
+        _ => Phrase::link(path, at.url("files", path)),
     };
     page.add(Heading { phrase });
     if [&old, &new].iter().any(|file| matches!(file, BrowsedPath::Opaque(..))) {

@@ -87,7 +87,7 @@ pub(super) fn accounts(visit: &Visit) -> Result<Page, Error> {
 pub(super) fn audit(visit: &Visit) -> Result<Page, Error> {
     visit.visitor.caller.require_administrator("only administrators may see the audit trail")?;
     let mut records = visit.app.log.state().audit.records();
-    records.extend(visit.app.logins.refused());
+    records.extend(visit.app.logins.failures());
     records.sort_by_key(|record| record.when);
     records.reverse();
     let (shown, links) = visit.paged(records.len(), ROWS);
@@ -108,8 +108,8 @@ pub(super) fn notifications(visit: &Visit) -> Result<Page, Error> {
         let state = match (failure, is_finished) {
             (None, true) => Phrase::marked("ok", "sent"),
             (None, false) => Phrase::marked("pending", "pending"),
-            (Some(why), true) => Phrase::marked("failed", &format!("failed: {why}")),
-            (Some(why), false) => Phrase::marked("behind", &format!("retrying: {why}")),
+            (Some(reason), true) => Phrase::marked("failed", &format!("failed: {reason}")),
+            (Some(reason), false) => Phrase::marked("behind", &format!("retrying: {reason}")),
         };
         [utc(event.time).into(), receiver.as_str().into(), event.text.as_str().into(), state]
     };

@@ -11,7 +11,7 @@ use hyper::Response;
 use super::actions::commit;
 use super::changes::ROWS;
 use crate::html::{DiffRows, HtmlForm, Page, Paragraph, Phrase, SourceFile, SourceLines};
-use crate::parameters::address;
+use crate::parameters::url;
 use crate::visit::{Location, Visit};
 
 /// Maximum size of an editable file, in bytes.
@@ -57,12 +57,12 @@ fn form(visit: &Visit, at: &Location<'_>, text: &str) -> HtmlForm {
 
 pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let at = visit.location()?;
-    let (original, present) =
+    let (original, current) =
         (original(&at)?, browse::content(&at.subcluster, at.newest, at.path)?);
     let text = with_line_ends_of(original.text(), visit.parameters.get("content"));
     let mut page = Page::new(format!("Edit {}", at.title()));
     let result = match visit.parameters.get("do") {
-        _ if present != original => Err(repository::Error::BadRef("this file has changed since you opened it\nhint: copy your change, then edit the newest version".into()).into()),
+        _ if current != original => Err(repository::Error::BadRef("this file has changed since you opened it\nhint: copy your change, then edit the newest version".into()).into()),
         "commit" => commit(visit, &at, at.newest, NewFiles::Edited(at.path, &text)).map(Some),
         _ => Ok(None),
     };
@@ -76,14 +76,14 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
         }
         Err(error) => page.fail(error.status(), &format!("Change rejected: {}", error.public())),
     }
-    if present != original {
+    if current != original {
         page.add(Paragraph::links([Phrase::link(
             "The newest version",
-            address("files", &[("s", &at.name), ("path", &at.path)]),
+            url("files", &[("s", &at.name), ("path", &at.path)]),
         )]));
         page.section(
             "Their change",
-            DiffRows::new(&at.title(), original.text(), present.text())?.block(0..ROWS),
+            DiffRows::new(&at.title(), original.text(), current.text())?.block(0..ROWS),
         );
     }
     add_findings(&at, &text, &mut page);

@@ -9,7 +9,7 @@ use super::phrases::{revision_link, revisions};
 use crate::html::{
     FactList, HtmlForm, HtmlTable, Page, Paragraph, Phrase, SourceFile, SourceLines,
 };
-use crate::parameters::address;
+use crate::parameters::url;
 use crate::visit::{Location, Visit};
 
 /// Directory entries per page.
@@ -21,12 +21,12 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
     let found = browse::content(&at.subcluster, at.revision, at.path)?;
     let mut page = Page::new(at.title());
-    let link = |label, page| Phrase::link(label, at.address(page, at.path));
+    let link = |label, page| Phrase::link(label, at.url(page, at.path));
     let blame = matches!(found, BrowsedPath::Text(_)).then(|| link("Blame", "blame"));
     let edit = (visit.is_administrator() && at.revision == at.newest && is_editable(&found))
         .then(|| link("Edit", "edit"));
     let above = at.path.rsplit_once('/').map_or("", |(above, _)| above);
-    let up = (!at.path.is_empty()).then(|| Phrase::link("Up", at.address("files", above)));
+    let up = (!at.path.is_empty()).then(|| Phrase::link("Up", at.url("files", above)));
     let always = [revision_link(at.name, at.revision), link("History", "history")];
     page.add(Paragraph::links(up.into_iter().chain(always).chain(blame).chain(edit)));
     match &found {
@@ -68,7 +68,7 @@ fn add_lines(
 fn add_directory(visit: &Visit, at: &Location<'_>, names: &[String], page: &mut Page) {
     let (shown, links) = visit.paged(names.len(), ENTRIES);
     let row = |name: &String| {
-        [Phrase::link(name, at.address("files", format!("{}/{name}", at.path).trim_matches('/')))]
+        [Phrase::link(name, at.url("files", format!("{}/{name}", at.path).trim_matches('/')))]
     };
     page.add(search_form(at, ""));
     page.add(HtmlTable::new(["Name"], names[shown].iter().map(row)));
@@ -88,16 +88,16 @@ pub(super) fn search(visit: &Visit) -> Result<Page, Error> {
     if wanted.is_empty() {
         return Ok(page);
     }
-    let (hits, is_whole) = browse::search(&at.subcluster, at.revision, at.path, wanted)?;
+    let (hits, is_complete) = browse::search(&at.subcluster, at.revision, at.path, wanted)?;
     let row = |SearchHit { path, line }| {
-        let file = at.address("files", &path);
+        let file = at.url("files", &path);
         let Some((number, text)) = line else {
             return [Phrase::link(path, file), Phrase::default()];
         };
-        let place = format!("{file}&page={}#L{number}", number.div_ceil(LINES));
-        [Phrase::link(format_args!("{path}:{number}"), place), Phrase::marked("typed", &text)]
+        let position = format!("{file}&page={}#L{number}", number.div_ceil(LINES));
+        [Phrase::link(format_args!("{path}:{number}"), position), Phrase::marked("typed", &text)]
     };
-    if !is_whole {
+    if !is_complete {
         page.add(Paragraph::marked(
             "behind",
             "There may be more: search for a longer text, or in one directory.",
@@ -147,7 +147,7 @@ pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
             utc(facts.time),
             facts.subject()
         );
-        Some(Phrase::link(text, address("revision", &[("s", &at.name), ("r", &facts.number)])))
+        Some(Phrase::link(text, url("revision", &[("s", &at.name), ("r", &facts.number)])))
     });
     Ok(page)
 }

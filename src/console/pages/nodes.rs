@@ -15,7 +15,7 @@ const NODES: usize = 100;
 const ANY: &str = "(any)";
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
-    let rows = chosen(visit)?;
+    let rows = filtered_rows(visit)?;
     let (shown, links) = visit.paged(rows.len(), NODES);
     let row = |row: &FleetRow<'_>| {
         [
@@ -28,7 +28,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     };
     let mut page = Page::live("Nodes");
     page.add(form(visit));
-    phrases::warn_of_silent_members(visit, &mut page);
+    phrases::warn_of_unreachable_members(visit, &mut page);
     page.add(HtmlTable::new(
         ["Node", "State", "Runs", "Seen", "Details"],
         rows[shown].iter().map(row),
@@ -37,18 +37,18 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     Ok(page)
 }
 
-fn chosen(visit: &Visit) -> Result<Vec<FleetRow<'_>>, Error> {
+fn filtered_rows(visit: &Visit) -> Result<Vec<FleetRow<'_>>, Error> {
     let wanted = |name| Some(visit.parameters.get(name)).filter(|value| !["", ANY].contains(value));
     let (name, revision) =
         (visit.parameters.get("q").to_lowercase(), visit.parameters.number("r")?);
     let mut rows = visit.fleet();
     rows.retain(|row| {
         // The `global` row usually repeats the node's other row.
-        let is_news = row.part.subcluster != GLOBAL
+        let is_relevant = row.part.subcluster != GLOBAL
             || row.state() == NodeState::Behind
             || row.assessment.has_rejected && row.received.report.error.is_none()
             || row.received.report.parts.len() == 1;
-        wanted("s").map_or(is_news, |subcluster| row.part.subcluster == subcluster)
+        wanted("s").map_or(is_relevant, |subcluster| row.part.subcluster == subcluster)
             && wanted("state").is_none_or(|state| row.state().word() == state)
             && row.node().contains(&name)
             && (revision.is_none() || revision_of(visit, row) == revision)

@@ -16,7 +16,7 @@ use ecconfigd_validation::counted;
 use super::cluster::member_table;
 use super::phrases::{self, ago, node_link, revision_link};
 use crate::html::{HtmlTable, Page, Paragraph, Phrase};
-use crate::parameters::address;
+use crate::parameters::url;
 use crate::visit::Visit;
 
 /// Maximum number of failed nodes listed, and of proposals per subcluster.
@@ -27,24 +27,24 @@ const LAST_CHANGES: usize = 8;
 const CERTIFICATE_DAYS: i64 = 28;
 
 /// Where the problem is, what it is, and what to do.
-type Trouble = [Phrase; 3];
+type Issue = [Phrase; 3];
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let (rows, names) = (visit.fleet(), visit.app.store.names());
     let counts = fleet::counts(&rows);
-    let mut troubles = troubles_of_servers(visit);
+    let mut issues = server_issues(visit);
     let machines = rows.chunk_by(|one, next| std::ptr::eq(one.received, next.received));
     let failed = machines
         .filter_map(|rows| rows.iter().find(|row| row.state() == NodeState::Failed))
         .take(NAMED);
-    troubles.extend(
+    issues.extend(
         failed
             .map(|row| [node_link(row.node()), row.reason().into(), phrases::culprit(visit, row)]),
     );
     let (mut lines, mut newest) = (Vec::new(), Vec::new());
     for name in names.iter().map(|name| name.as_str()) {
         let Some(Ok(subcluster)) = visit.app.store.get_if_open(name) else {
-            troubles.push([
+            issues.push([
                 name.into(),
                 "Its repository cannot be read.".into(),
                 typed("journalctl -u ecconfigd"),
@@ -53,13 +53,13 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
         };
         let (snapshot, counts) =
             (subcluster.snapshot(), counts.get(name).copied().unwrap_or_default());
-        troubles.extend(troubles_of_subcluster(name, &snapshot, counts));
+        issues.extend(subcluster_issues(name, &snapshot, counts));
         let Some(facts) =
             snapshot.head.and_then(|head| browse::facts(&subcluster, head.revision).ok())
         else {
             continue;
         };
-        let files = Phrase::link(name, address("files", &[("s", &name)]));
+        let files = Phrase::link(name, url("files", &[("s", &name)]));
         lines.push([
             files,
             revision_link(name, facts.number),
@@ -71,13 +71,11 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
         newest.push((name, facts));
     }
     let mut page = Page::live("Overview");
-    match troubles.is_empty() {
+    match issues.is_empty() {
         true => page.add(Paragraph::marked("fine", "No problems found.")),
-        false => {
-            page.section("Needs attention", HtmlTable::new(["Where", "What", "Next"], troubles))
-        }
+        false => page.section("Needs attention", HtmlTable::new(["Where", "What", "Next"], issues)),
     }
-    phrases::warn_of_silent_members(visit, &mut page);
+    phrases::warn_of_unreachable_members(visit, &mut page);
     page.section(
         "Subclusters",
         HtmlTable::new(["Subcluster", "Revision", "Author", "When", "Rollout", "Nodes"], lines),
@@ -87,19 +85,19 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     Ok(page)
 }
 
-fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
+fn server_issues(visit: &Visit) -> Vec<Issue> {
     let (log, pair) = (&visit.app.log, visit.app.tls.pair());
     let own = log
         .impairment()
         .filter(|_| visit.members.is_empty())
         .map(|it| (log.members().own_name(), it.to_string()));
     let members = visit.members.iter().filter_map(|it| Some((&*it.name, it.problem()?))).chain(own);
-    let mut troubles: Vec<Trouble> = members
+    let mut issues: Vec<Issue> = members
         .map(|(name, what)| [name.into(), what.into(), typed("systemctl status ecconfigd")])
         .collect();
     if pair.days_left(SystemTime::now()) <= CERTIFICATE_DAYS {
         let what = format!("The certificate expires on {}.", pair.expiry_date());
-        troubles.push([
+        issues.push([
             log.members().own_name().into(),
             what.into(),
             "Install a new one in /var/ecconfigd/apache.".into(),
@@ -110,29 +108,25 @@ fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
     let last: BTreeMap<_, _> = tried.map(|(_, it)| (&it.receiver, it)).collect();
     let active = visit.app.settings();
     if let Some(problem) = &active.problem {
-        troubles.push([
-            "global".into(),
-            problem.to_string().into(),
-            typed("ecconfigd check global"),
-        ]);
+        issues.push(["global".into(), problem.to_string().into(), typed("ecconfigd check global")]);
     }
     let receivers = &active.settings.receivers;
     let failures =
         receivers.iter().filter_map(|it| Some((&it.name, last.get(&it.name)?.failure.as_ref()?)));
     for (receiver, reason) in failures {
-        let next = Phrase::link("Show notifications", address("notifications", &[]));
-        troubles.push([
+        let next = Phrase::link("Show notifications", url("notifications", &[]));
+        issues.push([
             receiver.clone().into(),
             format!("Delivery is failing ({reason}).").into(),
             next,
         ]);
     }
-    troubles
+    issues
 }
 
-fn troubles_of_subcluster(name: &str, snapshot: &Snapshot, counts: StateCounts) -> Vec<Trouble> {
-    let mut troubles = Vec::new();
-    let mut add = |what: String, next| troubles.push([name.into(), what.into(), next]);
+fn subcluster_issues(name: &str, snapshot: &Snapshot, counts: StateCounts) -> Vec<Issue> {
+    let mut issues = Vec::new();
+    let mut add = |what: String, next| issues.push([name.into(), what.into(), next]);
     if let Some(author) = &snapshot.overrides.conflict {
         add(
             format!("{} put this subcluster into CONFLICT.", author.who),
@@ -154,7 +148,7 @@ fn troubles_of_subcluster(name: &str, snapshot: &Snapshot, counts: StateCounts) 
     for (state, count) in present(counts).filter(|(it, _)| *it < NodeState::Held) {
         // Every node is also in `global`.
         if name != GLOBAL || state == NodeState::Behind {
-            let list = address("nodes", &[("s", &name), ("state", &state.word())]);
+            let list = url("nodes", &[("s", &name), ("state", &state.word())]);
             add(
                 format!("{} {}", counted(count, "node"), state.word()),
                 Phrase::link("List them", list),
@@ -167,7 +161,7 @@ fn troubles_of_subcluster(name: &str, snapshot: &Snapshot, counts: StateCounts) 
             typed(&format!("eccfg approve {}", proposal.name)),
         );
     }
-    troubles
+    issues
 }
 
 fn present(counts: StateCounts) -> impl Iterator<Item = (NodeState, usize)> {
@@ -179,7 +173,7 @@ fn bar(name: &str, counts: StateCounts) -> Phrase {
     let words: Vec<String> = parts.iter().map(|(word, count)| format!("{count} {word}")).collect();
     match parts.is_empty() {
         true => "none yet".into(),
-        false => Phrase::link(words.join(", "), address("nodes", &[("s", &name)])).with_bar(&parts),
+        false => Phrase::link(words.join(", "), url("nodes", &[("s", &name)])).with_bar(&parts),
     }
 }
 

@@ -7,18 +7,18 @@ use ecconfigd_control::rollouts;
 use ecconfigd_repository::{RevisionInfo, Snapshot};
 
 use crate::html::{HtmlTable, Page, Paragraph, Phrase};
-use crate::parameters::address;
+use crate::parameters::url;
 use crate::visit::Visit;
 
 pub(super) fn revision_link(subcluster: &str, number: u64) -> Phrase {
     Phrase::link(
         format_args!("{subcluster} r{number}"),
-        address("revision", &[("s", &subcluster), ("r", &number)]),
+        url("revision", &[("s", &subcluster), ("r", &number)]),
     )
 }
 
 pub(super) fn node_link(name: &str) -> Phrase {
-    Phrase::link(name, address("node", &[("name", &name)]))
+    Phrase::link(name, url("node", &[("name", &name)]))
 }
 
 pub(super) fn state(row: &FleetRow<'_>) -> Phrase {
@@ -51,7 +51,7 @@ pub(super) fn culprit(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
         visit.app.author(name, &facts),
         facts.subject()
     );
-    Phrase::link(text, address("revision", &[("s", &name), ("r", &facts.number)]))
+    Phrase::link(text, url("revision", &[("s", &name), ("r", &facts.number)]))
 }
 
 /// Formats a Unix timestamp relative to now.
@@ -94,7 +94,7 @@ pub(super) fn revisions<'a>(
 }
 
 /// Warns that the list of nodes may be incomplete.
-pub(super) fn warn_of_silent_members(visit: &Visit, page: &mut Page) {
+pub(super) fn warn_of_unreachable_members(visit: &Visit, page: &mut Page) {
     for member in visit.reports.iter().flat_map(|reports| &reports.silent) {
         page.add(Paragraph::marked(
             "failed",

@@ -11,22 +11,22 @@ use ecconfigd_validation::counted;
 use super::changes::add_changes;
 use super::{actions, phrases};
 use crate::html::{FactList, Page, Paragraph, Phrase, Preformatted};
-use crate::parameters::address;
+use crate::parameters::url;
 use crate::visit::{Location, Visit};
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
     let facts = browse::facts(&at.subcluster, at.revision)?;
     let mut page = Page::new(format!("Revision {} of {}", at.revision, at.name));
-    let neighbours = [("Older", at.revision - 1), ("Newer", at.revision + 1)]
+    let neighbors = [("Older", at.revision - 1), ("Newer", at.revision + 1)]
         .into_iter()
         .filter(|(_, it)| (1..=at.newest).contains(it));
-    let neighbours = neighbours.map(|(label, number)| {
-        Phrase::link(label, address("revision", &[("s", &at.name), ("r", &number)]))
+    let neighbors = neighbors.map(|(label, number)| {
+        Phrase::link(label, url("revision", &[("s", &at.name), ("r", &number)]))
     });
     let others = [("Files", "files"), ("History", "history"), ("Compare", "compare")];
     page.add(Paragraph::links(
-        neighbours.chain(others.map(|(label, page)| Phrase::link(label, at.address(page, "")))),
+        neighbors.chain(others.map(|(label, page)| Phrase::link(label, at.url(page, "")))),
     ));
     page.add(Preformatted { text: facts.message.as_str().into() });
     page.add(FactList::new(
@@ -62,15 +62,14 @@ fn spread(visit: &Visit, at: &Location<'_>, facts: &RevisionInfo) -> Vec<(&'stat
     let rows = visit.fleet();
     let parts = || rows.iter().map(|row| row.part).filter(|part| part.subcluster == at.name);
     let running = parts().filter(|part| part.commit == Some(facts.commit)).count();
-    let refusing = parts()
+    let rejecting = parts()
         .filter(|part| part.refused == Some(facts.commit) && part.refused != part.commit)
         .count();
-    let mut spread =
-        vec![("Runs on", Phrase::link(counted(running, "node"), at.address("nodes", "")))];
-    if refusing > 0 {
+    let mut spread = vec![("Runs on", Phrase::link(counted(running, "node"), at.url("nodes", "")))];
+    if rejecting > 0 {
         spread.push((
             "Rejected by",
-            Phrase::link(counted(refusing, "node"), address("nodes", &[("state", &"failed")])),
+            Phrase::link(counted(rejecting, "node"), url("nodes", &[("state", &"failed")])),
         ));
     }
     let delays = visit.deliveries.iter().find(|it| it.commit == facts.commit).map(|it| it.delays());

@@ -20,10 +20,10 @@ use crate::limits::{MAX_LOGINS, MAX_LOGINS_PER_ADDRESS};
 type Key = (IpAddr, [u8; 32]);
 
 /// `None` while the check is running.
-type LoginResult = Option<Result<Account, LoginRefusal>>;
+type LoginResult = Option<Result<Account, LoginError>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LoginRefusal {
+pub(crate) enum LoginError {
     /// The name is unknown or the password wrong.
     WrongPassword,
     /// The address has too many failed logins and too many delayed ones.
@@ -73,11 +73,11 @@ impl LoginAttempts {
         if pending.results.len() >= MAX_LOGINS {
             return Err(Error::Busy);
         }
-        let of_network = pending.by_network.entry(key.0).or_default();
-        if *of_network >= MAX_LOGINS_PER_ADDRESS {
+        let network_total = pending.by_network.entry(key.0).or_default();
+        if *network_total >= MAX_LOGINS_PER_ADDRESS {
             return Err(Error::TooManyLogins);
         }
-        *of_network += 1;
+        *network_total += 1;
         let (result, receiver) = watch::channel(None);
         pending.results.insert(key, receiver.clone());
         Ok((PendingLogin(receiver), Some(LoginAttempt { attempts: self.clone(), key, result })))
@@ -86,7 +86,7 @@ impl LoginAttempts {
 
 impl LoginAttempt {
     /// Sends the result to all waiting requests.
-    pub(crate) fn finish(self, result: Result<Account, LoginRefusal>) {
+    pub(crate) fn finish(self, result: Result<Account, LoginError>) {
         self.result.send_replace(Some(result));
     }
 }
@@ -117,13 +117,13 @@ impl PendingLogin {
     }
 }
 
-impl From<LoginRefusal> for Error {
-    fn from(refusal: LoginRefusal) -> Self {
-        match refusal {
-            LoginRefusal::WrongPassword => Self::Unauthorized,
-            LoginRefusal::TooMany => Self::TooManyLogins,
-            LoginRefusal::Busy => Self::Busy,
-            LoginRefusal::Failed => Self::Panicked,
+impl From<LoginError> for Error {
+    fn from(rejection: LoginError) -> Self {
+        match rejection {
+            LoginError::WrongPassword => Self::Unauthorized,
+            LoginError::TooMany => Self::TooManyLogins,
+            LoginError::Busy => Self::Busy,
+            LoginError::Failed => Self::Panicked,
         }
     }
 }
@@ -150,7 +150,7 @@ mod tests {
         let (second, none) = attempts.join(HERE, tag(1)).unwrap();
         assert!(none.is_none());
         assert!(attempts.join(THERE, tag(1)).unwrap().1.is_some());
-        attempt.unwrap().finish(Err(LoginRefusal::WrongPassword));
+        attempt.unwrap().finish(Err(LoginError::WrongPassword));
         for pending in [first, second] {
             assert!(matches!(pending.result().await, Err(Error::Unauthorized)));
         }

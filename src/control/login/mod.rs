@@ -25,12 +25,12 @@ use self::password::OfferedCredentials;
 use self::throttle::LoginThrottle;
 use crate::{App, Caller, Error};
 
-pub(crate) use self::password::refuse;
+pub(crate) use self::password::reject_login;
 #[cfg(test)]
-pub(crate) use self::throttle::REFUSED_BYTES;
+pub(crate) use self::throttle::REJECTED_BYTES;
 
 /// How many failed logins are remembered. They are not replicated, or anyone could flush the audit trail with them.
-const MAX_REFUSED: usize = 100;
+const MAX_REJECTED: usize = 100;
 
 /// The replicated accounts and those in this host's files.
 pub struct AccountStore {
@@ -58,8 +58,8 @@ impl AccountStore {
     /// If they cannot be read, in which case the previous accounts stay in use.
     pub fn reload(&self) -> Result<(), accounts::Error> {
         self.current.reload(|previous| {
-            let of_cluster = self.log.accounts();
-            let accounts = Accounts::load(&self.file, &self.htdigest, of_cluster)?;
+            let replicated = self.log.accounts();
+            let accounts = Accounts::load(&self.file, &self.htdigest, replicated)?;
             for name in accounts.ignored_htdigest_changes(previous) {
                 tracing::warn!(
                     account = name,
@@ -75,9 +75,9 @@ impl AccountStore {
     /// The accounts as they are on disk right now. File changes are otherwise detected with a delay, and a new password
     /// should work immediately. Blocks.
     pub fn fresh(&self) -> Arc<Accounts> {
-        let of_cluster = self.log.accounts();
+        let replicated = self.log.accounts();
         let known = self.current.load();
-        if !known.are_current(&self.file, &self.htdigest, of_cluster.as_ref())
+        if !known.are_current(&self.file, &self.htdigest, replicated.as_ref())
             && let Err(error) = self.reload()
         {
             tracing::error!("cannot reload the accounts, keeping the previous ones: {error}");
@@ -92,13 +92,13 @@ pub struct Logins {
     attempts: Arc<LoginAttempts>,
     /// The time and address of each account's last login to this server.
     pub last: LastLogins,
-    refused: Mutex<VecDeque<AuditRecord>>,
+    failures: Mutex<VecDeque<AuditRecord>>,
 }
 
 impl Logins {
     pub(crate) fn load(layout: &Layout) -> Self {
-        let (throttle, attempts, refused) = Default::default();
-        Self { throttle, attempts, last: LastLogins::load(layout.logins()), refused }
+        let (throttle, attempts, failures) = Default::default();
+        Self { throttle, attempts, last: LastLogins::load(layout.logins()), failures }
     }
 
     /// Saves the last login times. Blocks.
@@ -108,11 +108,11 @@ impl Logins {
     }
 
     /// An unknown name is not recorded, because it may be a password typed into the wrong field.
-    fn note_refused(&self, name: &str, is_known: bool, client: IpAddr) {
+    fn record_failure(&self, name: &str, is_known: bool, client: IpAddr) {
         let who = if is_known { name } else { "an unknown user" };
-        let mut refused = self.refused.lock();
-        refused.truncate(MAX_REFUSED - 1);
-        refused.push_front(AuditRecord::now(
+        let mut failures = self.failures.lock();
+        failures.truncate(MAX_REJECTED - 1);
+        failures.push_front(AuditRecord::now(
             who,
             client.to_string(),
             "failed to log in to this server",
@@ -120,8 +120,8 @@ impl Logins {
     }
 
     /// The most recent failed logins, newest first.
-    pub fn refused(&self) -> VecDeque<AuditRecord> {
-        self.refused.lock().clone()
+    pub fn failures(&self) -> VecDeque<AuditRecord> {
+        self.failures.lock().clone()
     }
 }
 
@@ -142,11 +142,11 @@ pub async fn log_in(
 ) -> Result<Caller, Error> {
     if name.len() > MAX_NAME || password.len() > MAX_PASSWORD {
         let tag = app.accounts.load().tag(name, password);
-        return Err(password::refuse(app, "?", client, tag).into());
+        return Err(password::reject_login(app, "?", client, tag).into());
     }
     let recalled = app.accounts.load().recall(name, password);
     if let Some(account) = recalled
-        && app.logins.throttle.lets_pass(client, &account.name)
+        && app.logins.throttle.is_exempt(client, &account.name)
     {
         return admit(app, account, client);
     }
@@ -175,7 +175,7 @@ async fn check(
     client: IpAddr,
 ) -> Result<Account, Error> {
     let tag = app.accounts.load().tag(name, password);
-    if app.logins.throttle.was_refused(client, &tag) {
+    if app.logins.throttle.was_rejected(client, &tag) {
         return Err(Error::Unauthorized);
     }
     let (pending, attempt) = app.logins.attempts.join(client, tag)?;

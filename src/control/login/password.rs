@@ -8,7 +8,7 @@ use ecconfigd_base::events;
 use ecconfigd_base::metrics::METRICS;
 use tokio::time::sleep;
 
-use super::attempts::LoginRefusal;
+use super::attempts::LoginError;
 use super::throttle::{Decision, FREE_FAILURES};
 use crate::app::App;
 
@@ -26,31 +26,31 @@ impl OfferedCredentials {
     ///
     /// # Errors
     /// If the login is rejected.
-    pub(crate) async fn check(&self, app: &Arc<App>) -> Result<Account, LoginRefusal> {
+    pub(crate) async fn check(&self, app: &Arc<App>) -> Result<Account, LoginError> {
         let Self { name, client, .. } = self;
-        let mut turn = app.logins.throttle.turn(*client).await?;
+        let mut permit = app.logins.throttle.permit(*client).await?;
         // The password may have been verified while this request waited for the lock.
         let recalled = app.accounts.load().recall(name, &self.password);
         match app.logins.throttle.decide(*client, name, recalled.is_some()) {
             Decision::Check => {}
-            Decision::Refuse => return Err(LoginRefusal::TooMany),
+            Decision::Reject => return Err(LoginError::TooMany),
             Decision::Delay(delay) => {
-                drop(turn);
+                drop(permit);
                 sleep(delay).await;
                 app.logins.throttle.delayed(*client);
-                turn = app.logins.throttle.turn(*client).await?;
+                permit = app.logins.throttle.permit(*client).await?;
             }
         }
         let account = match recalled {
             Some(account) => account,
             None => self.verify(app).await?,
         };
-        drop(turn);
+        drop(permit);
         app.logins.throttle.succeeded(*client, &account.name);
         Ok(account)
     }
 
-    async fn verify(&self, app: &Arc<App>) -> Result<Account, LoginRefusal> {
+    async fn verify(&self, app: &Arc<App>) -> Result<Account, LoginError> {
         let (name, password, worker) = (self.name.clone(), self.password.clone(), app.clone());
         let verified = app.pools.hashes.run(self.client, move || {
             let accounts = worker.accounts.fresh();
@@ -66,9 +66,9 @@ impl OfferedCredentials {
         });
         match verified.await {
             Ok(Some(account)) => Ok(account),
-            Ok(None) => Err(refuse(app, &self.name, self.client, self.tag)),
-            Err(ecconfigd_http::Error::Busy) => Err(LoginRefusal::Busy),
-            Err(_) => Err(LoginRefusal::Failed),
+            Ok(None) => Err(reject_login(app, &self.name, self.client, self.tag)),
+            Err(ecconfigd_http::Error::Busy) => Err(LoginError::Busy),
+            Err(_) => Err(LoginError::Failed),
         }
     }
 }
@@ -89,17 +89,17 @@ fn rehash(app: &App, account: &Account, password: &str) {
 }
 
 /// Counts a failed login and logs it.
-pub(crate) fn refuse(app: &App, name: &str, client: IpAddr, tag: [u8; 32]) -> LoginRefusal {
+pub(crate) fn reject_login(app: &App, name: &str, client: IpAddr, tag: [u8; 32]) -> LoginError {
     METRICS.auth_failures.inc();
     let failures = app.logins.throttle.failed(client, tag);
     let account = name.escape_default().to_string();
-    log_refused(&account, client, failures);
-    app.logins.note_refused(name, app.accounts.load().contains(name), client);
-    LoginRefusal::WrongPassword
+    log_failure(&account, client, failures);
+    app.logins.record_failure(name, app.accounts.load().contains(name), client);
+    LoginError::WrongPassword
 }
 
 /// Logs each of the first few failures and then exponentially fewer, so that an attacker cannot flood the log.
-fn log_refused(account: &str, client: IpAddr, failures: u32) {
+fn log_failure(account: &str, client: IpAddr, failures: u32) {
     if failures <= FREE_FAILURES {
         tracing::info!(
             account,

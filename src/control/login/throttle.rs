@@ -11,12 +11,12 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use super::attempts::LoginRefusal;
+use super::attempts::LoginError;
 
 /// How many failed logins are allowed without a delay, to tolerate typos.
 pub(crate) const FREE_FAILURES: u32 = 5;
 /// The failure count drops by one per interval.
-const FORGIVEN_AFTER: Duration = Duration::from_secs(30);
+const DECAY_INTERVAL: Duration = Duration::from_secs(30);
 /// The delay after the first counted failure. Each further failure doubles it.
 const FIRST_DELAY: Duration = Duration::from_millis(250);
 const MAX_DELAY: Duration = Duration::from_secs(8);
@@ -27,13 +27,13 @@ const MAX_ADDRESSES: usize = 16_384;
 /// Maximum number of trusted accounts per address.
 const MAX_ACCOUNTS: usize = 64;
 /// Repeating a wrong password within this time does not count as another guess.
-const REFUSED_FOR: Duration = Duration::from_secs(60);
+const REJECTION_TTL: Duration = Duration::from_secs(60);
 /// Maximum number of rejected passwords that are remembered per address.
-const MAX_REFUSED: usize = 16;
+const MAX_REJECTED: usize = 16;
 /// Worst-case memory for rejected passwords.
 #[cfg(test)]
-pub(crate) const REFUSED_BYTES: usize =
-    MAX_ADDRESSES * MAX_REFUSED * size_of::<([u8; 32], Instant)>();
+pub(crate) const REJECTED_BYTES: usize =
+    MAX_ADDRESSES * MAX_REJECTED * size_of::<([u8; 32], Instant)>();
 
 /// Failed logins by address.
 #[derive(Default)]
@@ -46,11 +46,11 @@ struct Record {
     last: Instant,
     delayed: u32,
     /// Serializes the password checks of this address.
-    turn: Arc<Semaphore>,
+    semaphore: Arc<Semaphore>,
     /// Accounts that have logged in from this address. Their cached passwords are exempt from throttling.
     trusted: Vec<String>,
     /// The tags of recently rejected credentials, with the time of rejection.
-    refused: Vec<([u8; 32], Instant)>,
+    rejected: Vec<([u8; 32], Instant)>,
 }
 
 /// How to handle a login.
@@ -61,7 +61,7 @@ pub(crate) enum Decision {
     /// Wait this long first, then call [`LoginThrottle::delayed`].
     Delay(Duration),
     /// Reject the login without checking the password.
-    Refuse,
+    Reject,
 }
 
 impl LoginThrottle {
@@ -69,27 +69,30 @@ impl LoginThrottle {
     /// addresses.
     ///
     /// # Errors
-    /// [`LoginRefusal::Busy`] on timeout.
-    pub(crate) async fn turn(&self, client: IpAddr) -> Result<OwnedSemaphorePermit, LoginRefusal> {
-        let turn = {
+    /// [`LoginError::Busy`] on timeout.
+    pub(crate) async fn semaphore(
+        &self,
+        client: IpAddr,
+    ) -> Result<OwnedSemaphorePermit, LoginError> {
+        let semaphore = {
             let mut addresses = self.addresses.lock();
-            record(&mut addresses, client).turn.clone()
+            record(&mut addresses, client).semaphore.clone()
         };
-        match timeout(QUEUE_TIMEOUT, turn.acquire_owned()).await {
-            Ok(turn) => Ok(turn.expect("the semaphore is never closed")),
-            Err(_) => Err(LoginRefusal::Busy),
+        match timeout(QUEUE_TIMEOUT, semaphore.acquire_owned()).await {
+            Ok(semaphore) => Ok(semaphore.expect("the semaphore is never closed")),
+            Err(_) => Err(LoginError::Busy),
         }
     }
 
     /// Whether a cached password of `account` bypasses throttling. If so, this records a successful login.
-    pub(crate) fn lets_pass(&self, client: IpAddr, account: &str) -> bool {
+    pub(crate) fn is_exempt(&self, client: IpAddr, account: &str) -> bool {
         let mut addresses = self.addresses.lock();
         let record = record(&mut addresses, client);
-        let passes = record.lets_pass(account);
-        if passes {
+        let exempt = record.is_exempt(account);
+        if exempt {
             record.trust(account);
         }
-        passes
+        exempt
     }
 
     /// Decides how to handle a login. A cached password (`is_recalled`) is never delayed if `account` has logged in from
@@ -98,18 +101,18 @@ impl LoginThrottle {
         let mut addresses = self.addresses.lock();
         let Some(record) = addresses.get_mut(&network(client)) else { return Decision::Check };
         let counted = record.counted();
-        if counted == 0 || is_recalled && record.lets_pass(account) {
+        if counted == 0 || is_recalled && record.is_exempt(account) {
             return Decision::Check;
         }
         if record.delayed == MAX_DELAYED {
-            return Decision::Refuse;
+            return Decision::Reject;
         }
         record.delayed += 1;
         Decision::Delay((FIRST_DELAY * (1 << (counted - 1).min(16))).min(MAX_DELAY))
     }
 
     /// Whether logins from this address are being delayed.
-    pub(crate) fn is_slowed(&self, client: IpAddr) -> bool {
+    pub(crate) fn is_throttled(&self, client: IpAddr) -> bool {
         self.addresses.lock().get_mut(&network(client)).is_some_and(|record| record.counted() > 0)
     }
 
@@ -122,22 +125,22 @@ impl LoginThrottle {
 
     /// Whether these credentials were rejected recently. This keeps nodes with an outdated password from counting as
     /// guesses and locking out other users at the same address.
-    pub(crate) fn was_refused(&self, client: IpAddr, tag: &[u8; 32]) -> bool {
+    pub(crate) fn was_rejected(&self, client: IpAddr, tag: &[u8; 32]) -> bool {
         let addresses = self.addresses.lock();
-        let refused = addresses.get(&network(client)).map(|record| &record.refused);
-        refused.into_iter().flatten().any(|(it, at)| it == tag && at.elapsed() < REFUSED_FOR)
+        let rejected = addresses.get(&network(client)).map(|record| &record.rejected);
+        rejected.into_iter().flatten().any(|(it, at)| it == tag && at.elapsed() < REJECTION_TTL)
     }
 
     /// Counts a failed login and returns the address's failure count.
     pub(crate) fn failed(&self, client: IpAddr, tag: [u8; 32]) -> u32 {
         let mut addresses = self.addresses.lock();
         let record = record(&mut addresses, client);
-        record.refused.retain(|(it, at)| *it != tag && at.elapsed() < REFUSED_FOR);
-        if record.refused.len() == MAX_REFUSED {
-            record.refused.remove(0);
+        record.rejected.retain(|(it, at)| *it != tag && at.elapsed() < REJECTION_TTL);
+        if record.rejected.len() == MAX_REJECTED {
+            record.rejected.remove(0);
         }
-        record.refused.push((tag, Instant::now()));
-        record.forgive();
+        record.rejected.push((tag, Instant::now()));
+        record.decay();
         record.failures = record.failures.saturating_add(1);
         record.last = Instant::now();
         record.failures
@@ -153,12 +156,12 @@ impl LoginThrottle {
 
 impl Record {
     fn new() -> Self {
-        let turn = Arc::new(Semaphore::new(1));
-        let (trusted, refused) = Default::default();
-        Self { failures: 0, last: Instant::now(), delayed: 0, turn, trusted, refused }
+        let semaphore = Arc::new(Semaphore::new(1));
+        let (trusted, rejected) = Default::default();
+        Self { failures: 0, last: Instant::now(), delayed: 0, semaphore, trusted, rejected }
     }
 
-    fn lets_pass(&mut self, account: &str) -> bool {
+    fn is_exempt(&mut self, account: &str) -> bool {
         self.counted() == 0 || self.trusted.iter().any(|name| name == account)
     }
 
@@ -170,15 +173,15 @@ impl Record {
 
     /// The number of failures beyond [`FREE_FAILURES`].
     fn counted(&mut self) -> u32 {
-        self.forgive();
+        self.decay();
         self.failures.saturating_sub(FREE_FAILURES)
     }
 
-    fn forgive(&mut self) {
-        let forgiven = self.last.elapsed().as_secs() / FORGIVEN_AFTER.as_secs();
-        if forgiven > 0 {
+    fn decay(&mut self) {
+        let decayed = self.last.elapsed().as_secs() / DECAY_INTERVAL.as_secs();
+        if decayed > 0 {
             self.failures =
-                self.failures.saturating_sub(u32::try_from(forgiven).unwrap_or(u32::MAX));
+                self.failures.saturating_sub(u32::try_from(decayed).unwrap_or(u32::MAX));
             self.last = Instant::now();
         }
     }
@@ -187,12 +190,12 @@ impl Record {
 fn record(addresses: &mut HashMap<IpAddr, Record>, client: IpAddr) -> &mut Record {
     let network = network(client);
     if !addresses.contains_key(&network) {
-        make_room(addresses);
+        evict(addresses);
     }
     addresses.entry(network).or_insert_with(Record::new)
 }
 
-fn make_room(addresses: &mut HashMap<IpAddr, Record>) {
+fn evict(addresses: &mut HashMap<IpAddr, Record>) {
     if addresses.len() < MAX_ADDRESSES {
         return;
     }
@@ -224,8 +227,8 @@ mod tests {
         let sixth = guessed(FREE_FAILURES + 1).decide(HERE, "admin", false);
         let seventh = guessed(FREE_FAILURES + 2).decide(HERE, "admin", false);
         assert_eq!(sixth, Decision::Delay(FIRST_DELAY));
-        assert!(!guessed(FREE_FAILURES).is_slowed(HERE));
-        assert!(guessed(FREE_FAILURES + 1).is_slowed(HERE));
+        assert!(!guessed(FREE_FAILURES).is_throttled(HERE));
+        assert!(guessed(FREE_FAILURES + 1).is_throttled(HERE));
         assert_eq!(seventh, Decision::Delay(FIRST_DELAY * 2));
         assert_eq!(guessed(1000).decide(HERE, "admin", false), Decision::Delay(MAX_DELAY));
     }
@@ -247,9 +250,9 @@ mod tests {
     #[test]
     fn rejected_passwords_are_remembered_per_address() {
         let throttle = LoginThrottle::default();
-        (0..=MAX_REFUSED as u8).for_each(|number| _ = throttle.failed(HERE, [number; 32]));
-        assert!(throttle.was_refused(HERE, &[1; 32]) && !throttle.was_refused(THERE, &[1; 32]));
-        assert!(!throttle.was_refused(HERE, &[0; 32]), "the oldest entry is evicted");
+        (0..=MAX_REJECTED as u8).for_each(|number| _ = throttle.failed(HERE, [number; 32]));
+        assert!(throttle.was_rejected(HERE, &[1; 32]) && !throttle.was_rejected(THERE, &[1; 32]));
+        assert!(!throttle.was_rejected(HERE, &[0; 32]), "the oldest entry is evicted");
     }
 
     #[test]
@@ -258,7 +261,7 @@ mod tests {
         for _ in 0..MAX_DELAYED {
             assert_eq!(throttle.decide(HERE, "admin", false), Decision::Delay(MAX_DELAY));
         }
-        assert_eq!(throttle.decide(HERE, "admin", false), Decision::Refuse);
+        assert_eq!(throttle.decide(HERE, "admin", false), Decision::Reject);
         throttle.delayed(HERE);
         assert_eq!(throttle.decide(HERE, "admin", false), Decision::Delay(MAX_DELAY));
     }

@@ -5,7 +5,7 @@ use std::time::{Instant, SystemTime};
 use ecconfigd_api::Timestamp;
 
 /// In milliseconds. Smaller differences are slewing or the time between two readings.
-const SMALLEST_STEP: i64 = 5000;
+const MIN_STEP: i64 = 5000;
 
 /// The current time on this server's clock.
 pub fn now() -> Timestamp {
@@ -32,7 +32,7 @@ impl Clock {
         let passed = self.read.saturating_duration_since(last.read).as_millis();
         let passed = i64::try_from(passed).unwrap_or(i64::MAX);
         let step = self.time.offset_from(last.time).saturating_sub(passed);
-        if step.abs() < SMALLEST_STEP { 0 } else { step }
+        if step.abs() < MIN_STEP { 0 } else { step }
     }
 
     /// A clock that has just been stepped by `milliseconds`.

@@ -14,7 +14,7 @@ use tokio::task;
 use tokio::time::sleep;
 
 use super::deliveries::{self, RevisionDelivery};
-use super::exchange::{Question, read_deliveries, read_reports, respond};
+use super::exchange::{ReportRequest, read_deliveries, read_reports, respond};
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
 use crate::shared_keys::SharedKeys;
@@ -40,7 +40,7 @@ pub struct NodeReports {
     /// The start and end of the last query, and its result.
     last: Mutex<Option<(Range<Instant>, Weak<AllReports>)>>,
     /// Serializes queries for deliveries. It is a separate lock, so that they cannot delay rollouts.
-    asking_deliveries: Mutex<()>,
+    deliveries_lock: Mutex<()>,
 }
 
 impl NodeReports {
@@ -48,9 +48,9 @@ impl NodeReports {
     pub(crate) fn load(file: PathBuf, log: Arc<Log>) -> Self {
         let local = Arc::new(NodeRegistry::load(file));
         let shared = local.clone();
-        log.share_node_reports(Box::new(move |question| respond(&shared, question)));
-        let (shared_keys, last, asking_deliveries) = Default::default();
-        Self { local, shared_keys, log, last, asking_deliveries }
+        log.share_node_reports(Box::new(move |request| respond(&shared, request)));
+        let (shared_keys, last, deliveries_lock) = Default::default();
+        Self { local, shared_keys, log, last, deliveries_lock }
     }
 
     /// All reports received before this call by any member that responds within a second.
@@ -67,35 +67,37 @@ impl NodeReports {
         let called = Instant::now();
         let mut last = self.last.lock().await;
         // Measure the age from the end of the query, or a hung member would make every result too old.
-        if let Some((asked, all)) = &*last
-            && (asked.start >= called || !age.is_zero() && asked.end + age >= called)
+        if let Some((query, all)) = &*last
+            && (query.start >= called || !age.is_zero() && query.end + age >= called)
             && let Some(all) = all.upgrade()
         {
             return all;
         }
-        let begun = Instant::now();
-        let responses = self.log.node_reports(&json!(Question::Reports)).await;
+        let started = Instant::now();
+        let responses = self.log.node_reports(&json!(ReportRequest::Reports)).await;
         let nodes = self.local.clone();
         let all = task::spawn_blocking(move || merge(nodes.all(), responses)).await;
         let all = Arc::new(all.expect("merging lists does not panic"));
-        *last = Some((begun..Instant::now(), Arc::downgrade(&all)));
-        let kept = all.clone();
+        *last = Some((started..Instant::now(), Arc::downgrade(&all)));
+        let retained = all.clone();
         // Not supervised: it only keeps the result alive for a moment.
         tokio::spawn(async move {
             sleep(age).await;
-            drop(kept);
+            drop(retained);
         });
         all
     }
 
     /// The deliveries of a subcluster's recent revisions, from all members that respond within a second.
     pub async fn deliveries(&self, subcluster: String) -> Vec<RevisionDelivery> {
-        let _one_at_a_time = self.asking_deliveries.lock().await;
+        let _one_at_a_time = self.deliveries_lock.lock().await;
         let own = self.local.deliveries(&subcluster);
-        let others = self.log.node_reports(&json!(Question::Deliveries(subcluster))).await;
+        let others = self.log.node_reports(&json!(ReportRequest::Deliveries(subcluster))).await;
         let merged = task::spawn_blocking(move || {
-            let others =
-                others.responses.iter().flat_map(|(came, answer)| read_deliveries(*came, answer));
+            let others = others
+                .responses
+                .iter()
+                .flat_map(|(received_at, response)| read_deliveries(*received_at, response));
             deliveries::merge(own.into_iter().chain(others))
         });
         merged.await.expect("merging lists does not panic")
@@ -104,11 +106,11 @@ impl NodeReports {
 
 /// Merges this server's reports with those of the other members.
 fn merge(mut reports: Vec<ReceivedReport>, others: NodeReportResponses) -> AllReports {
-    let is_alone = others.responses.is_empty();
-    for (came, answer) in &others.responses {
-        reports.extend(read_reports(*came, answer));
+    let is_standalone = others.responses.is_empty();
+    for (received_at, response) in &others.responses {
+        reports.extend(read_reports(*received_at, response));
     }
-    if !is_alone {
+    if !is_standalone {
         reports = newest_of_each(reports);
     }
     AllReports { reports, silent: others.silent }
@@ -125,10 +127,10 @@ fn newest_of_each(mut reports: Vec<ReceivedReport>) -> Vec<ReceivedReport> {
         is_same
     });
     let mut is_current = Vec::with_capacity(reports.len());
-    for namesakes in reports.chunk_by(|a, b| a.report.node == b.report.node) {
+    for same_name in reports.chunk_by(|a, b| a.report.node == b.report.node) {
         // As in the local registry, an active node replaces offline nodes with the same name.
-        let last = last_seen(namesakes.iter());
-        for addresses in namesakes.chunk_by(|a, b| a.report.instance == b.report.instance) {
+        let last = last_seen(same_name.iter());
+        for addresses in same_name.chunk_by(|a, b| a.report.instance == b.report.instance) {
             let last_anywhere = last_seen(addresses.iter());
             let last_local = last_seen(addresses.iter().filter(|received| is_local(received)));
             is_current.extend(addresses.iter().map(|received| {
@@ -188,12 +190,12 @@ mod tests {
     #[test]
     fn nodes_with_the_same_name_are_listed_until_they_go_offline() {
         let (one, other) = ("192.0.2.1", "192.0.2.2");
-        let gone = OFFLINE_AFTER.as_secs() + 10;
+        let offline = OFFLINE_AFTER.as_secs() + 10;
         let reports = [received("mta", 7, one, 60), received("mta", 7, other, 1)];
         assert_eq!(left(&reports).len(), 2);
-        let reports = [received("mta", 7, one, gone), received("mta", 8, other, 1)];
+        let reports = [received("mta", 7, one, offline), received("mta", 8, other, 1)];
         assert_eq!(left(&reports), [(8, other.into())]);
-        let reports = [received("mta", 7, one, gone), received("mta1", 8, other, 1)];
+        let reports = [received("mta", 7, one, offline), received("mta1", 8, other, 1)];
         assert_eq!(left(&reports).len(), 2, "a different name");
     }
 

@@ -17,7 +17,7 @@ use super::registry::NodeRegistry;
 /// A request from another member.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Question {
+pub(super) enum ReportRequest {
     /// The latest [`ReceivedReport`] of each node.
     Reports,
     /// Each [`RevisionDelivery`] of this subcluster.
@@ -32,10 +32,10 @@ struct End {
 }
 
 /// Responds to another member. Returns `None` if the request is unknown or the response would be too large.
-pub(crate) fn respond(nodes: &NodeRegistry, question: Value) -> Option<Vec<u8>> {
-    match serde_json::from_value(question).ok()? {
-        Question::Reports => write(&nodes.all()),
-        Question::Deliveries(subcluster) => write(&nodes.deliveries(&subcluster)),
+pub(crate) fn respond(nodes: &NodeRegistry, request: Value) -> Option<Vec<u8>> {
+    match serde_json::from_value(request).ok()? {
+        ReportRequest::Reports => write(&nodes.all()),
+        ReportRequest::Deliveries(subcluster) => write(&nodes.deliveries(&subcluster)),
     }
 }
 
@@ -54,26 +54,29 @@ fn write(elements: &[impl Serialize]) -> Option<Vec<u8>> {
 
 /// Parses the reports in a response and converts their times to this server's clock. Invalid reports are skipped.
 pub(super) fn read_reports(
-    came: SystemTime,
-    answer: &[u8],
+    received_at: SystemTime,
+    response: &[u8],
 ) -> impl Iterator<Item = ReceivedReport> {
     let shifted = |(it, offset): (ReceivedReport, _)| Some(it.checked()?.shifted(offset));
-    read(came, answer).filter_map(shifted)
+    read(received_at, response).filter_map(shifted)
 }
 
 /// Like [`read_reports`], for deliveries.
 pub(super) fn read_deliveries(
-    came: SystemTime,
-    answer: &[u8],
+    received_at: SystemTime,
+    response: &[u8],
 ) -> impl Iterator<Item = RevisionDelivery> {
-    read(came, answer).map(|(it, offset): (RevisionDelivery, _)| it.shifted(offset))
+    read(received_at, response).map(|(it, offset): (RevisionDelivery, _)| it.shifted(offset))
 }
 
 /// Parses the elements of a response, each paired with the milliseconds by which our clock is ahead. Elements in an
 /// unknown format are skipped.
-fn read<T: DeserializeOwned>(came: SystemTime, answer: &[u8]) -> impl Iterator<Item = (T, i64)> {
-    let mut lines = answer.rsplit(|&byte| byte == b'\n');
+fn read<T: DeserializeOwned>(
+    received_at: SystemTime,
+    response: &[u8],
+) -> impl Iterator<Item = (T, i64)> {
+    let mut lines = response.rsplit(|&byte| byte == b'\n');
     let end = lines.next().and_then(|line| serde_json::from_slice::<End>(line).ok());
-    let offset = end.map(|end| Timestamp::from(came).offset_from(end.now));
+    let offset = end.map(|end| Timestamp::from(received_at).offset_from(end.now));
     lines.filter_map(move |line| Some((serde_json::from_slice(line).ok()?, offset?)))
 }

@@ -27,7 +27,7 @@ use tokio::time::sleep;
 use super::clock::{self, Clock};
 use super::deliveries::{Deliveries, RevisionDelivery};
 use super::received::{ReceivedReport, Sender};
-use crate::limits::{MAX_NODES, MAX_NODES_PER_ADDRESS, NODE_FORGOTTEN_AFTER, NODES_SAVE_DELAY};
+use crate::limits::{MAX_NODES, MAX_NODES_PER_ADDRESS, NODE_REPORT_TTL, NODES_SAVE_DELAY};
 
 /// The latest reports of all nodes that poll this server.
 pub struct NodeRegistry {
@@ -73,7 +73,7 @@ impl NodeRegistry {
     }
 
     /// Removes a node's reports. Returns whether there were any.
-    pub fn forget(&self, node: &str) -> bool {
+    pub fn remove_node(&self, node: &str) -> bool {
         let mut reports = self.lock();
         let senders: Vec<Sender> = reports
             .by_sender
@@ -94,12 +94,12 @@ impl NodeRegistry {
     /// All reports that have not expired, sorted by node name.
     pub fn all(&self) -> Vec<ReceivedReport> {
         let mut reports = self.lock();
-        reports.remove_silent();
+        reports.remove_expired();
         reports.by_sender.values().cloned().collect()
     }
 
     /// Records that this server has just published a revision.
-    pub(crate) fn revision_made_known(&self, subcluster: &str, commit: Id) {
+    pub(crate) fn record_publication(&self, subcluster: &str, commit: Id) {
         let Reports { deliveries, by_sender, .. } = &mut *self.lock();
         deliveries.begin(subcluster, commit, by_sender.values());
     }
@@ -148,11 +148,11 @@ impl Reports {
             }
             self.deliveries.note(&before, &received);
         } else if self.nodes_of.get(&received.from).is_some_and(|nodes| *nodes >= max_per_address) {
-            self.make_room(received.from);
+            self.evict(received.from);
         } else if self.by_sender.len() >= max
             && let Some((largest, _)) = self.nodes_of.iter().max_by_key(|(_, nodes)| **nodes)
         {
-            self.make_room(*largest);
+            self.evict(*largest);
         }
         *self.nodes_of.entry(received.from).or_default() += 1;
         self.by_sender.insert(sender, received);
@@ -161,10 +161,11 @@ impl Reports {
     /// Removes offline entries with the same name. They are usually the same node, before its address changed or before it
     /// was reinstalled.
     fn remove_predecessors(&mut self, sender: &Sender) {
-        let gone = clock::now().minus(OFFLINE_AFTER);
-        let namesakes = self.by_sender.range(Sender::first_of(&sender.node)..);
-        let namesakes = namesakes.take_while(|(other, _)| other.node == sender.node);
-        let silent = namesakes.filter(|(other, received)| *other != sender && received.seen < gone);
+        let offline = clock::now().minus(OFFLINE_AFTER);
+        let same_name = self.by_sender.range(Sender::first_of(&sender.node)..);
+        let same_name = same_name.take_while(|(other, _)| other.node == sender.node);
+        let silent =
+            same_name.filter(|(other, received)| *other != sender && received.seen < offline);
         let silent: Vec<Sender> = silent.map(|(other, _)| other.clone()).collect();
         silent.iter().for_each(|other| _ = self.remove(other));
     }
@@ -181,11 +182,11 @@ impl Reports {
     }
 
     /// Evicts a sixteenth of this network's nodes, which amortizes the cost over the following reports.
-    fn make_room(&mut self, from: Option<IpAddr>) {
-        let gone = clock::now().minus(OFFLINE_AFTER);
+    fn evict(&mut self, from: Option<IpAddr>) {
+        let offline = clock::now().minus(OFFLINE_AFTER);
         let theirs = self.by_sender.values().filter(|received| received.from == from);
         let mut theirs: Vec<_> = theirs
-            .map(|received| match received.seen < gone {
+            .map(|received| match received.seen < offline {
                 true => (false, Reverse(Timestamp::default()), received.seen, received.sender()),
                 false => (true, Reverse(received.since), Timestamp::default(), received.sender()),
             })
@@ -207,8 +208,8 @@ impl Reports {
         }
     }
 
-    fn remove_silent(&mut self) {
-        let limit = clock::now().minus(NODE_FORGOTTEN_AFTER);
+    fn remove_expired(&mut self) {
+        let limit = clock::now().minus(NODE_REPORT_TTL);
         let silent = self.by_sender.values().filter(|received| received.seen <= limit);
         let silent: Vec<Sender> = silent.map(ReceivedReport::sender).collect();
         silent.iter().for_each(|sender| _ = self.remove(sender));
@@ -276,20 +277,21 @@ mod tests {
         nodes.all().into_iter().map(|received| received.report.node).collect()
     }
 
-    fn count(nodes: &NodeRegistry, beginning: &str) -> usize {
-        names(nodes).iter().filter(|name| name.starts_with(beginning)).count()
+    fn count(nodes: &NodeRegistry, prefix: &str) -> usize {
+        names(nodes).iter().filter(|name| name.starts_with(prefix)).count()
     }
 
     #[test]
     fn flood_of_forged_names_does_not_evict_real_nodes() {
         let nodes = registry();
-        let begun = 100;
-        (0..20).for_each(|number| insert(&nodes, received(&format!("mta{number}"), ago(begun), 1)));
+        let started = 100;
+        (0..20)
+            .for_each(|number| insert(&nodes, received(&format!("mta{number}"), ago(started), 1)));
         // These share their address with the attacker.
         (0..20)
-            .for_each(|number| insert(&nodes, received(&format!("near{number}"), ago(begun), 2)));
+            .for_each(|number| insert(&nodes, received(&format!("near{number}"), ago(started), 2)));
         for number in 0..1000 {
-            insert(&nodes, received(&format!("forged{number}"), ago(begun - number / 20), 2));
+            insert(&nodes, received(&format!("forged{number}"), ago(started - number / 20), 2));
         }
         assert_eq!((count(&nodes, "mta"), count(&nodes, "near")), (20, 20));
         assert!(count(&nodes, "forged") <= MAX_PER_ADDRESS - 20);
@@ -309,8 +311,8 @@ mod tests {
     #[test]
     fn offline_nodes_are_evicted_first() {
         let nodes = registry();
-        let gone = ago(OFFLINE_AFTER.as_secs() + 10);
-        (0..8).for_each(|number| insert(&nodes, received(&format!("gone{number}"), gone, 1)));
+        let offline = ago(OFFLINE_AFTER.as_secs() + 10);
+        (0..8).for_each(|number| insert(&nodes, received(&format!("gone{number}"), offline, 1)));
         (0..40).for_each(|number| insert(&nodes, received(&format!("mta{number}"), ago(0), 1)));
         insert(&nodes, received("new", ago(0), 1));
         assert_eq!((count(&nodes, "gone"), count(&nodes, "mta")), (4, 40));
@@ -320,7 +322,7 @@ mod tests {
     fn per_address_counts_match_the_entries() {
         let nodes = registry();
         for number in 0..500_u32 {
-            let silent = if number % 7 == 0 { NODE_FORGOTTEN_AFTER.as_secs() + 9 } else { 0 };
+            let silent = if number % 7 == 0 { NODE_REPORT_TTL.as_secs() + 9 } else { 0 };
             let name = format!("mta{}", number % 90);
             insert(&nodes, received(&name, ago(silent), (number % 5) as u8));
         }
@@ -332,8 +334,8 @@ mod tests {
     #[test]
     fn old_reports_expire() {
         let nodes = registry();
-        insert(&nodes, received("old", ago(NODE_FORGOTTEN_AFTER.as_secs() + 1), 1));
-        insert(&nodes, received("new", ago(NODE_FORGOTTEN_AFTER.as_secs() - 60), 1));
+        insert(&nodes, received("old", ago(NODE_REPORT_TTL.as_secs() + 1), 1));
+        insert(&nodes, received("new", ago(NODE_REPORT_TTL.as_secs() - 60), 1));
         assert_eq!(names(&nodes), ["new"]);
     }
 
@@ -347,8 +349,8 @@ mod tests {
         }
         insert(&nodes, received("mta10", ago(0), 1));
         assert_eq!(names(&nodes), ["mta1", "mta1", "mta1", "mta10"]);
-        let gone = ago(OFFLINE_AFTER.as_secs() + 10);
-        nodes.lock().by_sender.values_mut().for_each(|received| received.seen = gone);
+        let offline = ago(OFFLINE_AFTER.as_secs() + 10);
+        nodes.lock().by_sender.values_mut().for_each(|received| received.seen = offline);
         insert(&nodes, twin);
         assert_eq!(names(&nodes), ["mta1", "mta10"]);
     }

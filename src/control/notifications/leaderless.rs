@@ -13,8 +13,8 @@ use super::INTERVAL;
 use crate::app::App;
 
 /// Longer than any election.
-const PATIENCE: Duration = Duration::from_secs(15);
-const PAUSE: Duration = Duration::from_secs(60);
+const GRACE_PERIOD: Duration = Duration::from_secs(15);
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Sends a notification whenever the cluster has had no leader for too long.
 pub(crate) async fn watch(app: Arc<App>) {
@@ -24,7 +24,7 @@ pub(crate) async fn watch(app: Arc<App>) {
         // Dropping the set cancels the retries once there is a leader again.
         let (since, mut attempts) = (Instant::now(), JoinSet::new());
         while !app.log.log_status().await.has_leader && !app.log.is_removed() {
-            if since.elapsed() > PATIENCE && attempts.is_empty() {
+            if since.elapsed() > GRACE_PERIOD && attempts.is_empty() {
                 let name = app.log.members().own_name();
                 let text = format!(
                     "{name} has no leader and cannot accept changes. To see which members are unreachable, \
@@ -37,7 +37,7 @@ pub(crate) async fn watch(app: Arc<App>) {
                     .receivers
                     .iter()
                     .filter(|it| wants(it))
-                    .map(|it| tell(it.clone(), event.clone()))
+                    .map(|it| notify(it.clone(), event.clone()))
                     .collect();
             }
             sleep(INTERVAL).await;
@@ -46,12 +46,14 @@ pub(crate) async fn watch(app: Arc<App>) {
     }
 }
 
-async fn tell(receiver: EventReceiver, event: Event) {
-    while let Err(why) = ecconfigd_notify::send(&receiver, event.clone(), |_| String::new()).await {
+async fn notify(receiver: EventReceiver, event: Event) {
+    while let Err(reason) =
+        ecconfigd_notify::send(&receiver, event.clone(), |_| String::new()).await
+    {
         tracing::warn!(
-            "cannot notify {} that there is no leader, will retry: {why}",
+            "cannot notify {} that there is no leader, will retry: {reason}",
             receiver.name
         );
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }

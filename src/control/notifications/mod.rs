@@ -40,9 +40,9 @@ pub(crate) async fn run(app: Arc<App>) {
             app.store.get_if_open(ecconfigd_momentum::GLOBAL).is_some() && !active.is_locked();
         if is_needed && has_settings && app.log.impairment().is_none() {
             // A partitioned or newly elected leader may not know what has already been sent.
-            let leads = app.log.is_leader() && app.log.catch_up().await.is_ok();
-            observe(&app, receivers, leads, &mut nodes_due).await;
-            if leads {
+            let is_leader = app.log.is_leader() && app.log.catch_up().await.is_ok();
+            observe(&app, receivers, is_leader, &mut nodes_due).await;
+            if is_leader {
                 sender.start_due(&app, receivers);
             }
         }
@@ -57,7 +57,7 @@ pub(crate) async fn run(app: Arc<App>) {
 async fn observe(
     app: &Arc<App>,
     receivers: &[EventReceiver],
-    leads: bool,
+    is_leader: bool,
     nodes_due: &mut Instant,
 ) {
     let observer = Observer {
@@ -66,11 +66,12 @@ async fn observe(
         receivers: receivers.to_vec(),
     };
     let mut reports = None;
-    if leads && observer.is_wanted(EventKind::NodeFailed) && Instant::now() >= *nodes_due {
+    if is_leader && observer.is_wanted(EventKind::NodeFailed) && Instant::now() >= *nodes_due {
         reports = Some(app.nodes.recent().await);
         *nodes_due = Instant::now() + NODES_INTERVAL;
     }
-    let changes = task::spawn_blocking(move || observer.look(leads, reports.as_deref())).await;
+    let changes =
+        task::spawn_blocking(move || observer.detect(is_leader, reports.as_deref())).await;
     for change in changes.unwrap_or_default() {
         if let Err(error) = app.log.change_outbox(change).await {
             return tracing::debug!("cannot record an event in the log, will retry: {error}");

@@ -35,9 +35,13 @@ pub(super) struct Observer {
 
 impl Observer {
     /// The outbox changes for all new events.
-    pub(super) fn look(&self, leads: bool, reports: Option<&AllReports>) -> Vec<OutboxChange> {
+    pub(super) fn detect(
+        &self,
+        is_leader: bool,
+        reports: Option<&AllReports>,
+    ) -> Vec<OutboxChange> {
         let mut changes = Vec::from_iter(self.certificate());
-        if !leads {
+        if !is_leader {
             return changes;
         }
         let store = &self.app.store;
@@ -50,11 +54,11 @@ impl Observer {
         changes.extend(reports.into_iter().flat_map(|reports| self.nodes(reports)).flatten());
         let names = store.names();
         changes.extend(
-            self.forget(EventKind::Commit, |name| names.iter().all(|it| it.as_str() != name)),
+            self.clear(EventKind::Commit, |name| names.iter().all(|it| it.as_str() != name)),
         );
         // Drop the state of unwanted kinds, so that subscribing again later does not report a backlog.
         let unwanted = EventKind::VARIANTS.iter().filter(|kind| !self.is_wanted(**kind));
-        changes.extend(unwanted.filter_map(|kind| self.forget(*kind, |_| true)));
+        changes.extend(unwanted.filter_map(|kind| self.clear(*kind, |_| true)));
         changes
     }
 
@@ -105,7 +109,7 @@ impl Observer {
         // A newer revision may already have superseded the stopped one.
         let underway = &snapshot.overrides.rollouts.as_ref()?.underway;
         let rollout = underway.iter().rfind(|it| it.is_stopped() || it.attempt > 0)?;
-        let RolloutState::Stopped(why) = &rollout.state else { return None };
+        let RolloutState::Stopped(reason) = &rollout.state else { return None };
         let observation = self.observe(
             kind,
             name,
@@ -113,7 +117,7 @@ impl Observer {
         )?;
         let facts = browse::facts(subcluster, rollout.target.revision).ok()?;
         let text = format!(
-            "Rollout of revision {} of {name} by {} stopped in wave {}: {why}",
+            "Rollout of revision {} of {name} by {} stopped in wave {}: {reason}",
             facts.number,
             self.app.author(name, &facts),
             rollout.wave() + 1
@@ -135,10 +139,10 @@ impl Observer {
             let states = later.iter().take_while(|row| row.node() == node).map(FleetRow::state);
             let mut states = states.peekable();
             let is_known = states.peek().is_some() || reports.silent.is_empty();
-            let unwell = [NodeState::Failed, NodeState::Offline, NodeState::Unconfirmed];
-            is_known && !states.any(|state| unwell.contains(&state))
+            let unhealthy = [NodeState::Failed, NodeState::Offline, NodeState::Unconfirmed];
+            is_known && !states.any(|state| unhealthy.contains(&state))
         };
-        [self.failed_nodes(&failed), self.forget(EventKind::NodeFailed, has_recovered)]
+        [self.failed_nodes(&failed), self.clear(EventKind::NodeFailed, has_recovered)]
     }
 
     fn failed_nodes(&self, failed: &BTreeMap<&str, FleetRow<'_>>) -> Option<OutboxChange> {
@@ -202,15 +206,12 @@ impl Observer {
         })
     }
 
-    fn forget(&self, kind: EventKind, is_meant: impl Fn(&str) -> bool) -> Option<OutboxChange> {
-        let beginning = format!("{}/", <&str>::from(kind));
-        let meant = self
-            .outbox
-            .observed(&beginning)
-            .filter(|(what, _)| is_meant(what))
-            .take(MAX_OBSERVATIONS);
+    fn clear(&self, kind: EventKind, matches: impl Fn(&str) -> bool) -> Option<OutboxChange> {
+        let prefix = format!("{}/", <&str>::from(kind));
+        let matching =
+            self.outbox.observed(&prefix).filter(|(what, _)| matches(what)).take(MAX_OBSERVATIONS);
         let observations: Vec<_> =
-            meant.filter_map(|(what, _)| self.observe(kind, what, None)).collect();
+            matching.filter_map(|(what, _)| self.observe(kind, what, None)).collect();
         (!observations.is_empty()).then(|| self.notice(kind, observations, Vec::new()))
     }
 

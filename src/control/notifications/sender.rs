@@ -13,7 +13,7 @@ use tokio::task::{self, JoinSet};
 use crate::app::App;
 
 /// The initial and the maximum backoff between attempts.
-const PAUSES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(600)];
+const BACKOFF: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(600)];
 /// A failing notification is abandoned this many seconds after its event.
 const GIVE_UP_AFTER: i64 = 24 * 60 * 60;
 
@@ -38,13 +38,13 @@ impl NotificationSender {
         waiting.sort_by_key(|(key, _)| self.tried.get(*key).map(|(when, _)| *when));
         for (key, notification) in waiting {
             let (name, last) = (&notification.receiver, self.tried.get(key));
-            if last.is_some_and(|(when, pause)| when.elapsed() < *pause)
+            if last.is_some_and(|(when, backoff)| when.elapsed() < *backoff)
                 || self.busy.values().any(|busy| busy == name)
             {
                 continue;
             }
-            let pause = last.map_or(PAUSES[0], |(_, pause)| PAUSES[1].min(*pause * 2));
-            self.tried.insert(key.clone(), (Instant::now(), pause));
+            let backoff = last.map_or(BACKOFF[0], |(_, backoff)| BACKOFF[1].min(*backoff * 2));
+            self.tried.insert(key.clone(), (Instant::now(), backoff));
             let receiver = receivers.iter().find(|receiver| receiver.name == *name).cloned();
             let task = self.running.spawn(attempt(
                 app.clone(),
@@ -89,12 +89,12 @@ async fn attempt(
     let Event { event: kind, id, .. } = event;
     match &failure {
         None => tracing::debug!("notified {name} of {kind} event {id}"),
-        Some(why) if is_finished => {
-            tracing::error!("cannot notify {name} of {kind} event {id}, giving up: {why}")
+        Some(reason) if is_finished => {
+            tracing::error!("cannot notify {name} of {kind} event {id}, giving up: {reason}")
         }
         Some(_) if failure == before => return,
-        Some(why) => tracing::warn!(
-            "cannot notify {name} of {kind} event {id}, will retry for up to a day: {why}"
+        Some(reason) => tracing::warn!(
+            "cannot notify {name} of {kind} event {id}, will retry for up to a day: {reason}"
         ),
     }
     if let Err(error) =
@@ -112,7 +112,7 @@ fn details(app: &App, event: &Event) -> Option<String> {
         return Some(event.nodes.join("\n"));
     };
     let subcluster = app.store.get(event.subcluster.as_deref()?).ok()?;
-    let (patch, is_whole) = browse::patch_between(&subcluster, from, to).ok()?;
-    let rest = if is_whole { "" } else { "\nLarge and binary files are omitted.\n" };
+    let (patch, is_complete) = browse::patch_between(&subcluster, from, to).ok()?;
+    let rest = if is_complete { "" } else { "\nLarge and binary files are omitted.\n" };
     Some(format!("{}\n\n{patch}{rest}", browse::facts(&subcluster, to).ok()?.message))
 }

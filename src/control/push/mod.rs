@@ -32,7 +32,7 @@ use crate::rollouts;
 const ATOMIC_FAILURE: &str = "atomic push failure";
 
 /// Maximum number of references updated together in a non-atomic push. Each needs an open file.
-const MAX_TOGETHER: usize = 64;
+const MAX_BATCH: usize = 64;
 
 /// A push to a subcluster.
 pub struct Push<'a> {
@@ -70,7 +70,7 @@ impl Push<'_> {
     ///
     /// If the pack is accepted, `used_quarantine` is set to the emptied quarantine for the caller to remove. A rejected
     /// push's quarantine is removed here. The push is canceled when `is_wanted` returns false, unless it has already been
-    /// proposed. `only_waits` is called when a small push has nothing left to do but wait for the log.
+    /// proposed. `on_waiting` is called when a small push has nothing left to do but wait for the log.
     ///
     /// # Errors
     /// If the request is malformed or the client has disconnected. Problems with the push itself are in the report.
@@ -79,7 +79,7 @@ impl Push<'_> {
         input: impl BufRead,
         may_rebase: bool,
         is_wanted: &dyn Fn() -> bool,
-        only_waits: impl FnOnce(),
+        on_waiting: impl FnOnce(),
         used_quarantine: &mut Option<Quarantine>,
     ) -> Result<Vec<u8>, Error> {
         let (request, pack) = PushRequest::parse(input)?;
@@ -90,18 +90,18 @@ impl Push<'_> {
             return Ok(self.unpack_failed(&request, error.into()));
         }
         if let Err(error) = self.subcluster.check_not_in_conflict() {
-            return Ok(self.refuse(&request, error.into()));
+            return Ok(self.reject(&request, error.into()));
         }
         let options = match PushOptions::read(&request.options) {
             Ok(options) => options,
-            Err(missing) => return Ok(self.refuse(&request, Error::BadRequest(missing))),
+            Err(missing) => return Ok(self.reject(&request, Error::BadRequest(missing))),
         };
-        let intake = ReceiveOptions { limits: self.allowance(), should_continue: is_wanted };
+        let intake = ReceiveOptions { limits: self.pack_limits(), should_continue: is_wanted };
         let quarantine = match request.has_pack() {
             false => None,
             true => match Quarantine::receive(self.subcluster, pack, &intake) {
                 Ok(quarantine) => Some(quarantine),
-                Err(repository::Error::Cancelled) => return Err(Error::ClientGone),
+                Err(repository::Error::Cancelled) => return Err(Error::ClientDisconnected),
                 Err(error) => return Ok(self.unpack_failed(&request, error.into())),
             },
         };
@@ -115,7 +115,7 @@ impl Push<'_> {
             match self.validate_push(quarantine.as_ref(), &request.commands, pusher, is_wanted) {
                 // The settings are in another repository. Use the report, because git would hide an HTTP error.
                 Err(error @ repository::Error::Unreadable { .. }) => {
-                    return Ok(self.refuse(&request, error.into()));
+                    return Ok(self.reject(&request, error.into()));
                 }
                 validation => validation?,
             };
@@ -130,11 +130,11 @@ impl Push<'_> {
             && request.commands.len() == 1
             && quarantine.iter().all(InlinePack::can_inline)
         {
-            only_waits();
+            on_waiting();
         }
         let outcomes = self.decide(&request, &validation, quarantine.as_ref(), &options);
         // A commit through another member won the race.
-        if matches!(&outcomes[..], [Err(why)] if why.code == ErrorCode::Stale)
+        if matches!(&outcomes[..], [Err(problem)] if problem.code == ErrorCode::Stale)
             && let Some(report) = rebase()
         {
             return Ok(report);
@@ -146,7 +146,7 @@ impl Push<'_> {
     }
 
     /// Rejects all commands without reading the pack.
-    fn refuse(&self, request: &PushRequest, error: Error) -> Vec<u8> {
+    fn reject(&self, request: &PushRequest, error: Error) -> Vec<u8> {
         let refused = |_: &RefCommand| Verdict::Rejected(error.problem());
         let verdicts = request.commands.iter().map(refused).collect();
         let validation = PushValidation { verdicts, ..PushValidation::default() };
@@ -174,7 +174,7 @@ impl Push<'_> {
         )?;
         for verdict in &validation.verdicts {
             match verdict {
-                Verdict::Rejected(why) if why.code == ErrorCode::InvalidConfiguration => {
+                Verdict::Rejected(problem) if problem.code == ErrorCode::InvalidConfiguration => {
                     METRICS.refusals.count("invalid")
                 }
                 Verdict::Rejected(_) => METRICS.refusals.count("policy"),
@@ -222,7 +222,7 @@ impl Push<'_> {
         }
     }
 
-    fn allowance(&self) -> PackLimits {
+    fn pack_limits(&self) -> PackLimits {
         match self.caller.role() {
             Role::Administrator => PackLimits::ADMINISTRATOR,
             Role::Service | Role::Reader => PackLimits::NODE,
@@ -274,7 +274,7 @@ impl Push<'_> {
         };
         match commands.len() {
             0 => Vec::new(),
-            1..=MAX_TOGETHER => match self.propose(commands, pushed) {
+            1..=MAX_BATCH => match self.propose(commands, pushed) {
                 Err(Stale { .. } | BadRef(_) | Locked(_)) if commands.len() > 1 => halves(),
                 result => vec![self.outcome(result); commands.len()],
             },
@@ -320,13 +320,13 @@ impl Push<'_> {
             self.warn_renumbered(applied.renumbered);
         }
         if let Some(boot) = boot {
-            self.deviate_from_waves(boot, pushed.options);
+            self.apply_rollout_options(boot, pushed.options);
         }
         Ok(applied)
     }
 
     /// Skips the waves of a new revision if requested, and audits any override of the rollout settings.
-    fn deviate_from_waves(&self, boot: &RefCommand, options: &PushOptions) {
+    fn apply_rollout_options(&self, boot: &RefCommand, options: &PushOptions) {
         let Self { app, subcluster, caller } = *self;
         let name = subcluster.name();
         let record = |what| app.log.audit(caller.audit_record(what));

@@ -16,7 +16,7 @@ use super::{Push, PushOptions};
 /// How many times a commit is rebased when it races with commits through other members.
 const MAX_ATTEMPTS: usize = 20;
 /// After waiting this long, a commit leaves the queue and races with the others, like a plain git push.
-const TURN_TIME: Duration = Duration::from_secs(20);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The commit queue of each subcluster. tokio's mutex is fair, so it acts as a FIFO queue.
 #[derive(Default)]
@@ -24,9 +24,9 @@ pub struct CommitQueues(Mutex<HashMap<SubclusterName, Arc<tokio::sync::Mutex<()>
 
 impl CommitQueues {
     /// Acquires a subcluster's commit lock. Returns `None` on timeout.
-    pub async fn turn(&self, name: &SubclusterName) -> Option<OwnedMutexGuard<()>> {
+    pub async fn acquire(&self, name: &SubclusterName) -> Option<OwnedMutexGuard<()>> {
         let queue = self.0.lock().entry(name.clone()).or_default().clone();
-        tokio::time::timeout(TURN_TIME, queue.lock_owned()).await.ok()
+        tokio::time::timeout(QUEUE_TIMEOUT, queue.lock_owned()).await.ok()
     }
 }
 
@@ -56,7 +56,7 @@ impl Push<'_> {
             let outcomes = self.decide(&rebased, &validation, Some(&quarantine), options);
             let mut report = Vec::new();
             match &outcomes[0] {
-                Err(why) if why.code == ErrorCode::Stale => continue,
+                Err(problem) if problem.code == ErrorCode::Stale => continue,
                 Err(_) => {}
                 Ok(_) => request.sideband.write(
                     &mut report,

@@ -27,7 +27,9 @@ impl Push<'_> {
         let message = findings_text(validation) + &hints + &committed;
         let finished = request.commands.iter().zip(outcomes);
         let results: Vec<_> = finished
-            .map(|(command, outcome)| result(command, outcome.err().map(|why| why.to_git_reason())))
+            .map(|(command, outcome)| {
+                result(command, outcome.err().map(|problem| problem.to_git_reason()))
+            })
             .collect();
         report(request, Ok(()), &results, &message)
     }

@@ -82,7 +82,7 @@ async fn drive_one(
     let author = ecconfigd_repository::server_author();
     let done = task::spawn_blocking(move || propose(&worker, &changed, proposed, author)).await;
     match done {
-        Ok(Ok(true)) => tell(subcluster, &rollouts, &next),
+        Ok(Ok(true)) => log_progress(subcluster, &rollouts, &next),
         Ok(Ok(false)) | Err(_) => {}
         Ok(Err(error)) => {
             tracing::warn!(subcluster = %subcluster.name(), "cannot advance the rollout, will retry: {error}");
@@ -148,7 +148,7 @@ fn has_registered_node(app: &App, subcluster: &Subcluster, rollouts: &Rollouts) 
 }
 
 /// Logs the progress of a rollout.
-pub(super) fn tell(subcluster: &Subcluster, before: &Rollouts, after: &Rollouts) {
+pub(super) fn log_progress(subcluster: &Subcluster, before: &Rollouts, after: &Rollouts) {
     let name = subcluster.name();
     let Some(rollout) = after.current() else {
         if let Some(target) = after.stable.filter(|_| before.current().is_some()) {
@@ -158,7 +158,7 @@ pub(super) fn tell(subcluster: &Subcluster, before: &Rollouts, after: &Rollouts)
         return;
     };
     let revision = rollout.target.revision;
-    if let RolloutState::Stopped(why) = &rollout.state {
+    if let RolloutState::Stopped(reason) = &rollout.state {
         let back = if rollout.plan.reverts_on_failure {
             "updated nodes will revert"
         } else {
@@ -168,7 +168,7 @@ pub(super) fn tell(subcluster: &Subcluster, before: &Rollouts, after: &Rollouts)
             message_id = events::ROLLOUT_STOPPED,
             subcluster = %name,
             revision,
-            "rollout of revision {revision} of {name} stopped ({back}): {why}",
+            "rollout of revision {revision} of {name} stopped ({back}): {reason}",
         );
     } else if before.current().is_none_or(|it| it.target != rollout.target) {
         tracing::info!(subcluster = %name, revision, "started rollout of revision {revision} of {name} in {} waves", rollout.plan.waves.len());

@@ -134,7 +134,7 @@ const MAX_ATTEMPTS: usize = 10;
 ///
 /// # Errors
 /// If the command does not apply to the current state, or cannot be committed.
-pub fn give_order(
+pub fn execute(
     (app, caller): (&App, &Caller),
     subcluster: &Subcluster,
     RolloutRequest { command, node }: RolloutRequest,
@@ -152,8 +152,8 @@ pub fn give_order(
         RolloutAction::Retry => ("retried", RolloutChange::Retry),
         RolloutAction::Hold => {
             let node = node()?;
-            let present = present_revision(app, subcluster, &node)?;
-            ("held a node in", RolloutChange::Hold(node, present))
+            let current = current_revision(app, subcluster, &node)?;
+            ("held a node in", RolloutChange::Hold(node, current))
         }
         RolloutAction::Unhold => ("released a node in", RolloutChange::Unhold(node()?)),
     };
@@ -176,15 +176,15 @@ pub fn give_order(
 }
 
 /// The revision that a node last reported. Blocks.
-fn present_revision(
+fn current_revision(
     app: &App,
     subcluster: &Subcluster,
     node: &str,
 ) -> Result<Target, crate::Error> {
     let all = Handle::current().block_on(app.nodes.collect());
     let mut commits = all.reports.iter().filter_map(|received| {
-        let is_meant = received.report.node.eq_ignore_ascii_case(node);
-        let mut parts = received.report.parts.iter().filter(|_| is_meant);
+        let is_node = received.report.node.eq_ignore_ascii_case(node);
+        let mut parts = received.report.parts.iter().filter(|_| is_node);
         parts.find(|part| part.subcluster == subcluster.name().as_str())?.commit
     });
     let (commit, node) = (commits.next(), node.escape_debug());

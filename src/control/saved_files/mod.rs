@@ -1,6 +1,6 @@
 //! Commits the files that nodes save. Files that arrive during a commit are batched into the next one.
 
-mod pace;
+mod limiter;
 
 use std::collections::HashMap;
 use std::slice;
@@ -16,11 +16,11 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, Sender};
 
-use self::pace::Pace;
+use self::limiter::RateLimiter;
 use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
-use crate::limits::MAX_SAVED_TOGETHER;
+use crate::limits::MAX_SAVED_BATCH;
 use crate::push::Push;
 
 /// How many times a commit is attempted when it races with commits through other members.
@@ -30,20 +30,20 @@ const MAX_ATTEMPTS: usize = 50;
 #[derive(Default)]
 pub struct SaveQueue {
     /// An entry exists for as long as a task is committing its files.
-    waiting: Mutex<HashMap<Together, Vec<Waiting>>>,
-    paces: Mutex<HashMap<Together, Pace>>,
+    waiting: Mutex<HashMap<BatchKey, Vec<QueuedFile>>>,
+    limiters: Mutex<HashMap<BatchKey, RateLimiter>>,
     /// Notified when enough files are waiting to commit without further delay.
     full: Notify,
 }
 
 /// Files can share a commit if they have the same subcluster and account.
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct Together {
+struct BatchKey {
     subcluster: String,
     account: String,
 }
 
-struct Waiting {
+struct QueuedFile {
     file: Arc<SavedFile>,
     /// Its share of the request body quota.
     _share: QuotaShare,
@@ -62,66 +62,62 @@ impl SaveQueue {
         caller: &Caller,
         (file, _share): (SavedFile, QuotaShare),
     ) -> Result<Option<Id>, Error> {
-        let together = Together {
+        let key = BatchKey {
             subcluster: subcluster.name().to_string(),
             account: caller.account.name.clone(),
         };
         let (result, saved) = oneshot::channel();
-        let waiting = Waiting { file: file.into(), _share, result };
-        if self.add(together.clone(), waiting) {
-            let saving = Saving { app: app.clone(), subcluster, caller: caller.clone() };
+        let waiting = QueuedFile { file: file.into(), _share, result };
+        if self.add(key.clone(), waiting) {
+            let saving = CommitTask { app: app.clone(), subcluster, caller: caller.clone() };
             // A separate task, so that other nodes' files are saved even if this client disconnects. It is supervised
             // because a panic would leave the entry behind, and all later files would wait forever.
-            let save_all = async move { saving.save_all(&together).await };
+            let save_all = async move { saving.save_all(&key).await };
             tokio::spawn(supervisor::finite_task("saved files", save_all));
         }
         saved.await.map_err(|_| Error::Panicked)?
     }
 
     /// Queues a file. Returns whether the caller must start the commit task.
-    fn add(&self, together: Together, waiting: Waiting) -> bool {
-        let begins_herd = self.with_pace(&together, Pace::arrive);
+    fn add(&self, key: BatchKey, waiting: QueuedFile) -> bool {
+        let begins_herd = self.with_limiter(&key, RateLimiter::arrive);
         let mut all = self.waiting.lock();
-        let is_first = !all.contains_key(&together);
-        let files = all.entry(together).or_default();
+        let is_first = !all.contains_key(&key);
+        let files = all.entry(key).or_default();
         files.push(waiting);
-        if begins_herd || is_enough(files) {
+        if begins_herd || is_full_batch(files) {
             self.full.notify_waiters();
         }
         is_first
     }
 
     /// How long to wait for more files before committing.
-    fn delay(&self, together: &Together) -> Duration {
-        if self
-            .waiting
-            .lock()
-            .get(together)
-            .is_none_or(|files| files.is_empty() || is_enough(files))
+    fn delay(&self, key: &BatchKey) -> Duration {
+        if self.waiting.lock().get(key).is_none_or(|files| files.is_empty() || is_full_batch(files))
         {
             return Duration::ZERO;
         }
-        self.with_pace(together, Pace::delay)
+        self.with_limiter(key, RateLimiter::delay)
     }
 
-    fn with_pace<T>(&self, together: &Together, work: fn(&mut Pace, Instant) -> T) -> T {
-        let (mut paces, now) = (self.paces.lock(), Instant::now());
-        work(paces.entry(together.clone()).or_insert(Pace::new(now)), now)
+    fn with_limiter<T>(&self, key: &BatchKey, work: fn(&mut RateLimiter, Instant) -> T) -> T {
+        let (mut limiters, now) = (self.limiters.lock(), Instant::now());
+        work(limiters.entry(key.clone()).or_insert(RateLimiter::new(now)), now)
     }
 
     /// The files for the next commit. `None` means that the queue is empty and the commit task must exit.
-    fn next(&self, together: &Together) -> Option<Vec<Waiting>> {
+    fn next(&self, key: &BatchKey) -> Option<Vec<QueuedFile>> {
         let mut all = self.waiting.lock();
-        let waiting = all.get_mut(together)?;
+        let waiting = all.get_mut(key)?;
         if waiting.is_empty() {
-            all.remove(together);
+            all.remove(key);
             return None;
         }
         let mut bytes = 0;
         let fit = waiting.iter().take_while(|it| {
-            let is_room = bytes < MAX_SAVED_TOGETHER;
+            let has_space = bytes < MAX_SAVED_BATCH;
             bytes += it.file.content.len();
-            is_room
+            has_space
         });
         let count = fit.count();
         Some(waiting.drain(..count).collect())
@@ -129,28 +125,28 @@ impl SaveQueue {
 }
 
 /// Whether to commit these files without delay. Waiting files use up the request body quota.
-fn is_enough(files: &[Waiting]) -> bool {
+fn is_full_batch(files: &[QueuedFile]) -> bool {
     const MANY: usize = 100;
     files.len() >= MANY
-        || files.iter().map(|it| it.file.content.len()).sum::<usize>() >= MAX_SAVED_TOGETHER / 4
+        || files.iter().map(|it| it.file.content.len()).sum::<usize>() >= MAX_SAVED_BATCH / 4
 }
 
 /// The task that commits the queued files of one subcluster.
-struct Saving {
+struct CommitTask {
     app: Arc<App>,
     subcluster: Arc<Subcluster>,
     /// The caller that queued the first file.
     caller: Caller,
 }
 
-impl Saving {
-    async fn save_all(&self, together: &Together) {
+impl CommitTask {
+    async fn save_all(&self, key: &BatchKey) {
         loop {
-            let (full, delay) = (self.app.saves.full.notified(), self.app.saves.delay(together));
+            let (full, delay) = (self.app.saves.full.notified(), self.app.saves.delay(key));
             if !delay.is_zero() {
                 let _ = tokio::time::timeout(delay, full).await;
             }
-            let Some(waiting) = self.app.saves.next(together) else { return };
+            let Some(waiting) = self.app.saves.next(key) else { return };
             let files: Vec<_> = waiting.iter().map(|it| it.file.clone()).collect();
             let results = self.commit_each(&files).await;
             for (waiting, result) in waiting.into_iter().zip(results) {

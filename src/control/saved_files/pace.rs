@@ -14,14 +14,14 @@ const HERD: usize = 60;
 const HERD_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The recent commits and files of one queue.
-pub(super) struct Pace {
+pub(super) struct RateLimiter {
     /// A token bucket of commits, as the time at which it is full again.
     full_at: Instant,
     /// The arrival times of the latest files, up to [`HERD`] of them.
     arrivals: VecDeque<Instant>,
 }
 
-impl Pace {
+impl RateLimiter {
     pub(super) fn new(now: Instant) -> Self {
         Self { full_at: now, arrivals: VecDeque::new() }
     }
@@ -53,27 +53,27 @@ mod tests {
     use super::*;
 
     /// A limiter whose burst allowance is used up.
-    fn busy(now: Instant) -> Pace {
-        let mut pace = Pace::new(now);
-        assert!((0..BURST).all(|_| pace.delay(now).is_zero()));
-        pace
+    fn busy(now: Instant) -> RateLimiter {
+        let mut limiter = RateLimiter::new(now);
+        assert!((0..BURST).all(|_| limiter.delay(now).is_zero()));
+        limiter
     }
 
     #[test]
     fn steady_stream_is_batched_until_an_idle_period() {
         let now = Instant::now();
-        let mut pace = busy(now);
-        assert_eq!([pace.delay(now), pace.delay(now)], [INTERVAL; 2]);
-        assert!((0..300).all(|tenth| !pace.arrive(now + Duration::from_millis(100) * tenth)));
-        assert!(pace.delay(now + INTERVAL * BURST).is_zero());
+        let mut limiter = busy(now);
+        assert_eq!([limiter.delay(now), limiter.delay(now)], [INTERVAL; 2]);
+        assert!((0..300).all(|tenth| !limiter.arrive(now + Duration::from_millis(100) * tenth)));
+        assert!(limiter.delay(now + INTERVAL * BURST).is_zero());
     }
 
     #[test]
     fn the_last_files_of_a_herd_do_not_wait_long() {
         let now = Instant::now();
-        let mut pace = busy(now);
-        assert_eq!((0..300).filter(|_| pace.arrive(now)).count(), 1);
-        assert_eq!(pace.delay(now), HERD_INTERVAL);
-        assert_eq!(pace.delay(now + INTERVAL), INTERVAL);
+        let mut limiter = busy(now);
+        assert_eq!((0..300).filter(|_| limiter.arrive(now)).count(), 1);
+        assert_eq!(limiter.delay(now), HERD_INTERVAL);
+        assert_eq!(limiter.delay(now + INTERVAL), INTERVAL);
     }
 }

@@ -100,7 +100,7 @@ pub async fn override_leader(
 
 fn no_member(app: &App, node: &str) -> Error {
     let (node, members) = (node.escape_default(), app.log.members().names().join(", "));
-    Error::NoMember(format!("{node} is not a member of the cluster (members: {members})"))
+    Error::NotAMember(format!("{node} is not a member of the cluster (members: {members})"))
 }
 
 fn propose_leader(

@@ -45,12 +45,12 @@ impl ConnectedClient {
             is_evicted: AtomicBool::new(false),
             evicted: Notify::new(),
         };
-        client.is_active();
+        client.record_activity();
         Arc::new(client)
     }
 
     /// Records the key that the client authenticated with in the handshake.
-    pub(crate) fn has_key(&self, key: &KeyId) {
+    pub(crate) fn set_key(&self, key: &KeyId) {
         let _ = self.key.set(key.to_string().into());
     }
 
@@ -74,13 +74,13 @@ impl ConnectedClient {
     }
 
     /// Records activity, which only matters for unauthenticated clients.
-    pub fn is_active(&self) {
+    pub fn record_activity(&self) {
         if !self.is_authenticated.load(Ordering::Relaxed) {
-            self.was_active(Instant::now());
+            self.set_last_active(Instant::now());
         }
     }
 
-    pub(crate) fn was_active(&self, when: Instant) {
+    pub(crate) fn set_last_active(&self, when: Instant) {
         let since = when.saturating_duration_since(*EPOCH).as_millis() as u64;
         self.last_active.store(since, Ordering::Relaxed);
     }

@@ -49,7 +49,7 @@ enum Admission {
     /// The client must wait for this signal.
     Waiting(oneshot::Receiver<()>),
     /// Too many clients from its network are already waiting.
-    Refused,
+    Rejected,
 }
 
 impl ConnectionSlots {
@@ -113,16 +113,16 @@ impl ConnectionSlot {
 
     /// Waits until the unauthenticated client may be served. Returns false if it is rejected or the wait times out.
     pub async fn admitted(&self) -> bool {
-        let mut turn = match self.admit() {
+        let mut ready = match self.admit() {
             Admission::Admitted => return true,
-            Admission::Refused => return false,
-            Admission::Waiting(turn) => turn,
+            Admission::Rejected => return false,
+            Admission::Waiting(ready) => ready,
         };
         let deadline = Instant::now() + HANDSHAKE_TIMEOUT.get();
         while Instant::now() < deadline {
-            if let Ok(turn) = timeout(EVICTION_IDLE_TIME, &mut turn).await {
-                self.client.is_active();
-                return turn.is_ok();
+            if let Ok(ready) = timeout(EVICTION_IDLE_TIME, &mut ready).await {
+                self.client.record_activity();
+                return ready.is_ok();
             }
             self.evict_idle();
         }
@@ -149,12 +149,12 @@ impl ConnectionSlot {
         }
         let network = table.networks.entry(network).or_default();
         if network.waiting.len() >= MAX_WAITING_UNAUTHENTICATED {
-            return Admission::Refused;
+            return Admission::Rejected;
         }
-        let (sender, turn) = oneshot::channel();
+        let (sender, ready) = oneshot::channel();
         network.waiting.push_back((self.client.clone(), sender));
         table.waiting += 1;
-        Admission::Waiting(turn)
+        Admission::Waiting(ready)
     }
 
     /// Evicts a connection that became idle while this client was waiting.
@@ -198,23 +198,23 @@ mod tests {
     /// Opens and admits `count` connections from one address.
     fn unauthenticated(slots: &ConnectionSlots, from: u8, count: usize) -> Vec<ConnectionSlot> {
         let connected = (0..count).map(|_| slots.take(address(from)).unwrap());
-        connected.inspect(|place| assert!(matches!(place.admit(), Admission::Admitted))).collect()
+        connected.inspect(|slot| assert!(matches!(slot.admit(), Admission::Admitted))).collect()
     }
 
     /// Keeps the connections from counting as idle, however slow the machine is.
-    fn are_busy(places: &[ConnectionSlot]) {
+    fn mark_busy(connections: &[ConnectionSlot]) {
         let later = Instant::now() + Duration::from_secs(3600);
-        places.iter().for_each(|place| place.client().was_active(later));
+        connections.iter().for_each(|slot| slot.client().set_last_active(later));
     }
 
     fn authenticated(slots: &ConnectionSlots, from: u8, count: usize) -> Vec<ConnectionSlot> {
-        let places = unauthenticated(slots, from, count);
-        places.iter().for_each(|place| place.authenticated());
-        places
+        let connections = unauthenticated(slots, from, count);
+        connections.iter().for_each(|slot| slot.authenticated());
+        connections
     }
 
-    fn evicted(places: &[ConnectionSlot]) -> usize {
-        places.iter().filter(|place| place.client().is_evicted()).count()
+    fn evicted(connections: &[ConnectionSlot]) -> usize {
+        connections.iter().filter(|slot| slot.client().is_evicted()).count()
     }
 
     #[test]
@@ -229,8 +229,8 @@ mod tests {
     fn longest_idle_connection_is_evicted_first() {
         let slots = ConnectionSlots::with_limits(100, 3);
         let first = unauthenticated(&slots, 1, 3);
-        are_busy(&first[..1]);
-        are_busy(&first[2..]);
+        mark_busy(&first[..1]);
+        mark_busy(&first[2..]);
         let _other = unauthenticated(&slots, 2, 1);
         assert!(first[1].client().is_evicted());
         assert_eq!(evicted(&first), 1);
@@ -268,50 +268,50 @@ mod tests {
     #[test]
     fn burst_from_one_address_waits_and_is_then_admitted() {
         let slots = ConnectionSlots::with_limits(100, 2);
-        let mut talking = unauthenticated(&slots, 1, 2);
-        are_busy(&talking);
+        let mut active = unauthenticated(&slots, 1, 2);
+        mark_busy(&active);
         let waiting = slots.take(address(1)).unwrap();
-        let Admission::Waiting(mut turn) = waiting.admit() else { panic!("expected to wait") };
-        assert!(turn.try_recv().is_err());
-        talking[0].authenticated();
-        assert!(turn.try_recv().is_ok());
-        assert_eq!(evicted(&talking), 0);
+        let Admission::Waiting(mut ready) = waiting.admit() else { panic!("expected to wait") };
+        assert!(ready.try_recv().is_err());
+        active[0].authenticated();
+        assert!(ready.try_recv().is_ok());
+        assert_eq!(evicted(&active), 0);
         // It now holds the unauthenticated slot that was freed.
-        are_busy(std::slice::from_ref(&waiting));
+        mark_busy(std::slice::from_ref(&waiting));
         let other = slots.take(address(1)).unwrap();
         assert!(matches!(other.admit(), Admission::Waiting(_)));
-        talking.clear();
+        active.clear();
     }
 
     #[test]
     fn waiting_networks_with_the_fewest_connections_are_admitted_first() {
         let slots = ConnectionSlots::with_limits(100, 2);
-        let mut talking = unauthenticated(&slots, 1, 1);
-        talking.extend(unauthenticated(&slots, 2, 1));
-        are_busy(&talking);
+        let mut active = unauthenticated(&slots, 1, 1);
+        active.extend(unauthenticated(&slots, 2, 1));
+        mark_busy(&active);
         let [one, two] = [1, 3].map(|from| slots.take(address(from)).unwrap());
-        let (Admission::Waiting(mut one_turn), Admission::Waiting(mut two_turn)) =
+        let (Admission::Waiting(mut one_ready), Admission::Waiting(mut two_ready)) =
             (one.admit(), two.admit())
         else {
             panic!("expected to wait")
         };
-        drop(talking.pop());
-        assert!(one_turn.try_recv().is_err());
-        assert!(two_turn.try_recv().is_ok());
+        drop(active.pop());
+        assert!(one_ready.try_recv().is_err());
+        assert!(two_ready.try_recv().is_ok());
     }
 
     #[test]
     fn table_is_empty_after_all_connections_close() {
         let slots = ConnectionSlots::with_limits(16, 3);
         for _ in 0..3 {
-            let mut places: Vec<ConnectionSlot> = Vec::new();
+            let mut connections: Vec<ConnectionSlot> = Vec::new();
             for from in 0..40 {
-                if let Some(place) = slots.take(address(from % 5)) {
-                    let _ = place.admit();
-                    places.push(place);
+                if let Some(slot) = slots.take(address(from % 5)) {
+                    let _ = slot.admit();
+                    connections.push(slot);
                 }
             }
-            places.iter().step_by(2).for_each(|place| place.authenticated());
+            connections.iter().step_by(2).for_each(|slot| slot.authenticated());
         }
         let table = slots.lock();
         assert_eq!((table.connections, table.unauthenticated, table.waiting), (0, 0, 0));

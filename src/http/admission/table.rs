@@ -110,22 +110,22 @@ impl SlotTable {
         while self.waiting > 0 && self.unauthenticated < max_unauthenticated {
             let waiting = self.networks.values_mut().filter(|network| !network.waiting.is_empty());
             let fewest = waiting.min_by_key(|network| network.unauthenticated.len());
-            let Some((client, turn)) = fewest.and_then(|network| network.waiting.pop_front())
+            let Some((client, ready)) = fewest.and_then(|network| network.waiting.pop_front())
             else {
                 return;
             };
             self.waiting -= 1;
-            if turn.send(()).is_ok() {
+            if ready.send(()).is_ok() {
                 self.admit(client);
             }
         }
     }
 
     /// Logs a rate-limited warning about rejected or evicted connections.
-    pub(crate) fn warn(&mut self, client: IpAddr, sentence: impl FnOnce() -> String) {
+    pub(crate) fn warn(&mut self, client: IpAddr, message: impl FnOnce() -> String) {
         if self.warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
             self.warned = Some(Instant::now());
-            tracing::warn!(message_id = events::CONNECTION_LIMIT, %client, "{}", sentence());
+            tracing::warn!(message_id = events::CONNECTION_LIMIT, %client, "{}", message());
         }
     }
 }

@@ -17,7 +17,7 @@ tokio::task_local! {
 pub(crate) struct Delivery {
     /// When the chunk that the client has not read yet was offered.
     offered: Mutex<Option<Instant>>,
-    has_begun: Notify,
+    started: Notify,
 }
 
 impl Delivery {
@@ -36,7 +36,7 @@ impl Delivery {
     pub(crate) fn offered(&self) {
         let before = self.offered.lock().replace(Instant::now());
         if before.is_none() {
-            self.has_begun.notify_one();
+            self.started.notify_one();
         }
     }
 
@@ -50,7 +50,7 @@ impl Delivery {
         loop {
             let offered = *self.offered.lock();
             match offered {
-                None => self.has_begun.notified().await,
+                None => self.started.notified().await,
                 Some(offered) if offered.elapsed() >= limit => return,
                 // Another chunk may have been offered by then.
                 Some(offered) => sleep_until(offered + limit).await,

@@ -12,9 +12,9 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::delivery::Delivery;
-use super::parking::{self, Parking, PendingAnswer};
+use super::parking::{self, Parking, PendingResponse};
 use super::poll_once::poll_once;
-use super::{Connection, Stream, all_answered};
+use super::{Connection, Stream, all_responses_sent};
 use crate::Handler;
 use crate::in_flight::RequestsInFlight;
 use crate::limits::{HEAD_TIMEOUT, HTTP1_BUFFER, WRITE_TIMEOUT};
@@ -24,7 +24,7 @@ const CLOSE: HeaderValue = HeaderValue::from_static("close");
 /// A connection that has been detached from hyper during a long poll.
 struct Parked {
     stream: Stream,
-    answer: PendingAnswer,
+    pending_response: PendingResponse,
     /// Whether hyper had read past the request. That input is lost, so the connection is closed after the response and
     /// the client resends it (RFC 9112, section 9.3.2).
     has_lost_input: bool,
@@ -40,7 +40,7 @@ impl<H: Handler> Connection<H> {
     ) -> hyper::Result<()> {
         // Boxed, so that its memory is freed while the connection is parked.
         while let Some(parked) = Box::pin(self.until_parked(stream, has_unsent, delivery)).await? {
-            let Some(open) = self.answer_parked(parked).await? else { break };
+            let Some(open) = self.respond_parked(parked).await? else { break };
             stream = open;
         }
         Ok(())
@@ -79,37 +79,41 @@ impl<H: Handler> Connection<H> {
             }
             tokio::select! {
                 result = &mut connection => return result,
-                () = all_answered(&requests, has_unsent) => {}
+                () = all_responses_sent(&requests, has_unsent) => {}
             }
             Pin::new(&mut connection).graceful_shutdown();
             // hyper keeps waiting for a partially received request head.
             tokio::select! {
                 result = &mut connection => result,
-                () = all_answered(&requests, has_unsent) => Ok(()),
+                () = all_responses_sent(&requests, has_unsent) => Ok(()),
             }
         };
-        let answer = tokio::select! {
+        let pending_response = tokio::select! {
             biased;
             result = served => return result.map(|()| None),
-            answer = parking.taken() => answer,
+            pending_response = parking.taken() => pending_response,
         };
         let http1::Parts { io, read_buf, .. } = connection.into_parts();
-        Ok(Some(Parked { stream: io.into_inner(), answer, has_lost_input: !read_buf.is_empty() }))
+        Ok(Some(Parked {
+            stream: io.into_inner(),
+            pending_response,
+            has_lost_input: !read_buf.is_empty(),
+        }))
     }
 
     /// Waits for the response and writes it. Returns the stream when hyper is needed again, or `None` if the connection
     /// closes first.
-    async fn answer_parked(&mut self, parked: Parked) -> hyper::Result<Option<Stream>> {
-        let Parked { mut stream, answer, has_lost_input } = parked;
+    async fn respond_parked(&mut self, parked: Parked) -> hyper::Result<Option<Stream>> {
+        let Parked { mut stream, pending_response, has_lost_input } = parked;
         let Ok(mut response) = tokio::select! {
-            answered = answer => answered,
+            result = pending_response => result,
             () = parking::closed(&mut stream) => return Ok(None),
         };
         if has_lost_input {
             response.headers_mut().insert(CONNECTION, CLOSE);
         }
         let is_last = response.headers().get(CONNECTION).is_some_and(|value| value == CLOSE);
-        Box::pin(parking::write_answer(&mut stream, response)).await?;
+        Box::pin(parking::write_response(&mut stream, response)).await?;
         // Stay parked: all nodes get their responses together, and update their files before they poll again.
         let is_needed = !is_last
             && tokio::select! {

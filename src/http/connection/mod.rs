@@ -32,13 +32,13 @@ use self::http2::StreamExecutor;
 use self::socket::Socket;
 use crate::Handler;
 use crate::admission::ConnectionSlot;
-use crate::answer_body::AnswerBody;
 use crate::drain::Drain;
 use crate::in_flight::RequestsInFlight;
 use crate::limits::{
     HANDSHAKE_TIMEOUT, HEAD_TIMEOUT, HTTP2_WINDOW, LAST_REQUEST_TIMEOUT, MAX_HEAD, MAX_STREAMS,
 };
 use crate::request_body::RequestBody;
+use crate::response_body::ResponseBody;
 
 /// Boxed, so that it does not enlarge every future that it passes through.
 type Stream = Box<TlsStream<Socket>>;
@@ -73,10 +73,10 @@ impl<H: Handler> Connection<H> {
         if stream.get_ref().1.alpn_protocol() == Some(MEMBER_PROTOCOL) {
             return self.serve_member(*stream);
         }
-        if let Some(key) = proved_key(&stream) {
-            self.slot.client().has_key(&key);
+        if let Some(key) = client_key(&stream) {
+            self.slot.client().set_key(&key);
         }
-        self.slot.client().is_active();
+        self.slot.client().record_activity();
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
         let result = match is_http2 {
             // Boxed, because nodes use HTTP/1, whose future is smaller.
@@ -109,7 +109,7 @@ impl<H: Handler> Connection<H> {
     /// Serves a member in a separate task, which keeps running while client connections drain, because their last
     /// requests need the other members.
     fn serve_member(self, stream: TlsStream<Socket>) {
-        let Some(key) = proved_key(&stream) else { return };
+        let Some(key) = client_key(&stream) else { return };
         // The handshake has proved that it is a member.
         self.slot.authenticated();
         // Not supervised: a panic closes only this connection.
@@ -150,7 +150,7 @@ impl<H: Handler> Connection<H> {
         connection.as_mut().graceful_shutdown();
         tokio::select! {
             result = &mut connection => result,
-            () = all_answered(&requests, has_unsent) => Ok(()),
+            () = all_responses_sent(&requests, has_unsent) => Ok(()),
         }
     }
 
@@ -165,7 +165,7 @@ impl<H: Handler> Connection<H> {
         requests: &Arc<RequestsInFlight>,
     ) -> impl Service<
         Request<Incoming>,
-        Response = Response<AnswerBody>,
+        Response = Response<ResponseBody>,
         Error = Infallible,
         Future: Send + 'static,
     > + use<H> {
@@ -187,21 +187,21 @@ impl<H: Handler> Connection<H> {
                 if drain.is_requested() && !in_flight.is_http2() {
                     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
                 }
-                let answer = |body| AnswerBody::new(body, Delivery::current(), in_flight);
-                Ok::<Response<AnswerBody>, Infallible>(response.map(answer))
+                let wrap = |body| ResponseBody::new(body, Delivery::current(), in_flight);
+                Ok::<Response<ResponseBody>, Infallible>(response.map(wrap))
             }
         })
     }
 }
 
 /// The key of the client certificate, if one was requested.
-fn proved_key(stream: &TlsStream<Socket>) -> Option<KeyId> {
+fn client_key(stream: &TlsStream<Socket>) -> Option<KeyId> {
     let certificate = stream.get_ref().1.peer_certificates()?.first()?;
     KeyId::of(certificate).ok()
 }
 
 /// Returns when all responses have been sent completely and no new request has arrived for a moment.
-async fn all_answered(requests: &RequestsInFlight, has_unsent: &AtomicBool) {
+async fn all_responses_sent(requests: &RequestsInFlight, has_unsent: &AtomicBool) {
     let has_unsent = || has_unsent.load(Ordering::Relaxed);
     loop {
         let is_sent = !has_unsent();

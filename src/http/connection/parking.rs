@@ -20,20 +20,20 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWrite};
 
-use crate::answer_body::AnswerBody;
 use crate::in_flight::RequestsInFlight;
 use crate::limits::HTTP1_BUFFER;
+use crate::response_body::ResponseBody;
 
-type Answered = Result<Response<AnswerBody>, Infallible>;
+type ResponseResult = Result<Response<ResponseBody>, Infallible>;
 
 /// The response that a parked connection is waiting for.
-pub(super) type PendingAnswer = Pin<Box<dyn Future<Output = Answered> + Send>>;
+pub(super) type PendingResponse = Pin<Box<dyn Future<Output = ResponseResult> + Send>>;
 
 /// Takes over a connection's pending response from hyper.
 pub(super) struct Parking {
     requests: Arc<RequestsInFlight>,
     has_unsent: Arc<AtomicBool>,
-    taken: Mutex<Option<PendingAnswer>>,
+    taken: Mutex<Option<PendingResponse>>,
 }
 
 impl Parking {
@@ -58,29 +58,30 @@ impl Parking {
     pub(super) fn offer<F>(
         self: Arc<Self>,
         is_allowed: bool,
-        answer: F,
-    ) -> impl Future<Output = Answered>
+        pending_response: F,
+    ) -> impl Future<Output = ResponseResult>
     where
-        F: Future<Output = Answered> + Send + Unpin + 'static,
+        F: Future<Output = ResponseResult> + Send + Unpin + 'static,
     {
-        let mut answer = Some(answer);
+        let mut pending_response = Some(pending_response);
         poll_fn(move |context| {
-            let polled = answer.as_mut().map_or(Poll::Pending, |it| Pin::new(it).poll(context));
+            let polled =
+                pending_response.as_mut().map_or(Poll::Pending, |it| Pin::new(it).poll(context));
             // Do not park while the previous response is unsent, or its tail would be lost with hyper's buffer.
             if polled.is_pending()
                 && is_allowed
-                && self.requests.waits_for_news()
+                && self.requests.is_long_poll()
                 && !self.has_unsent.load(Ordering::Relaxed)
-                && let Some(answer) = answer.take()
+                && let Some(pending_response) = pending_response.take()
             {
-                *self.taken.lock() = Some(Box::pin(answer));
+                *self.taken.lock() = Some(Box::pin(pending_response));
             }
             polled
         })
     }
 
     /// Returns the response taken from hyper. It registers no waker, so the same task must poll it after hyper.
-    pub(super) fn taken(&self) -> impl Future<Output = PendingAnswer> {
+    pub(super) fn taken(&self) -> impl Future<Output = PendingResponse> {
         poll_fn(|_| self.taken.lock().take().map_or(Poll::Pending, Poll::Ready))
     }
 }
@@ -93,9 +94,9 @@ pub(super) async fn closed(stream: &mut (impl AsyncBufRead + Unpin)) {
 }
 
 /// Writes the response of a parked connection, and leaves the stream open.
-pub(super) async fn write_answer(
+pub(super) async fn write_response(
     stream: &mut (impl AsyncWrite + Unpin),
-    response: Response<AnswerBody>,
+    response: Response<ResponseBody>,
 ) -> hyper::Result<()> {
     // hyper only writes responses to requests that it has read, so feed it a dummy request. Without `half_close`, it
     // would treat the end of that request as a disconnect.

@@ -39,9 +39,9 @@ mod tests {
     async fn pending_future_wakes_the_task_that_awaits_it() {
         let (sender, receiver) = oneshot::channel();
         let rest = poll_once(receiver);
-        let asking = tokio::spawn(rest);
+        let waiter = tokio::spawn(rest);
         yield_now().await;
         sender.send("done").unwrap();
-        assert_eq!(asking.await.unwrap(), Ok("done"));
+        assert_eq!(waiter.await.unwrap(), Ok("done"));
     }
 }

@@ -35,7 +35,7 @@ impl ReadAhead {
     }
 
     /// Ready when the socket may be read.
-    pub(crate) fn poll_room(&self, context: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_capacity(&self, context: &mut Context<'_>) -> Poll<()> {
         if !self.is_full() {
             return Poll::Ready(());
         }
@@ -45,14 +45,14 @@ impl ReadAhead {
     }
 
     /// Counts bytes read from the socket.
-    pub(crate) fn has_read(&self, bytes: usize) {
+    pub(crate) fn record_read(&self, bytes: usize) {
         if self.is_limited() {
             self.waiting.fetch_add(bytes, Ordering::Relaxed);
         }
     }
 
     /// Counts body bytes that have been consumed.
-    pub(crate) fn has_taken(&self, bytes: usize) {
+    pub(crate) fn record_consumed(&self, bytes: usize) {
         if self.is_limited() {
             let rest = |waiting: usize| Some(waiting.saturating_sub(bytes));
             let _ = self.waiting.fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest);
@@ -61,7 +61,7 @@ impl ReadAhead {
     }
 
     /// Resets the count when no request is in flight.
-    pub(crate) fn is_idle(&self) {
+    pub(crate) fn reset(&self) {
         if self.is_limited() {
             self.waiting.store(0, Ordering::Relaxed);
             self.wake_reader();
@@ -99,24 +99,24 @@ mod tests {
         }
     }
 
-    fn is_woken_by(make_room: fn(&ReadAhead)) -> bool {
+    fn is_woken_by(free_space: fn(&ReadAhead)) -> bool {
         let (read_ahead, woken) = (ReadAhead::default(), Arc::new(Woken::default()));
         let waker = Waker::from(woken.clone());
         let mut context = Context::from_waker(&waker);
         read_ahead.limit();
-        read_ahead.has_read(MAX_UNAUTHENTICATED_READ_AHEAD - 1);
-        assert!(read_ahead.poll_room(&mut context).is_ready());
-        read_ahead.has_read(1);
-        assert!(read_ahead.poll_room(&mut context).is_pending());
-        make_room(&read_ahead);
-        woken.0.load(Ordering::Relaxed) && read_ahead.poll_room(&mut context).is_ready()
+        read_ahead.record_read(MAX_UNAUTHENTICATED_READ_AHEAD - 1);
+        assert!(read_ahead.poll_capacity(&mut context).is_ready());
+        read_ahead.record_read(1);
+        assert!(read_ahead.poll_capacity(&mut context).is_pending());
+        free_space(&read_ahead);
+        woken.0.load(Ordering::Relaxed) && read_ahead.poll_capacity(&mut context).is_ready()
     }
 
     #[test]
     fn blocked_reader_is_woken_when_space_is_freed() {
-        assert!(is_woken_by(|read_ahead| read_ahead.has_taken(1)));
-        assert!(is_woken_by(ReadAhead::is_idle));
+        assert!(is_woken_by(|read_ahead| read_ahead.record_consumed(1)));
+        assert!(is_woken_by(ReadAhead::reset));
         assert!(is_woken_by(ReadAhead::lift_limit));
-        assert!(!is_woken_by(|read_ahead| read_ahead.has_read(1)));
+        assert!(!is_woken_by(|read_ahead| read_ahead.record_read(1)));
     }
 }

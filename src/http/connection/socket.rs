@@ -35,10 +35,10 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        ready!(self.read_ahead.poll_room(context));
+        ready!(self.read_ahead.poll_capacity(context));
         let before = buffer.filled().len();
         let result = self.stream.as_mut().poll_read(context, buffer);
-        self.read_ahead.has_read(buffer.filled().len() - before);
+        self.read_ahead.record_read(buffer.filled().len() - before);
         result
     }
 }
@@ -61,8 +61,8 @@ impl AsyncWrite for Socket {
         self.has_unsent.store(true, Ordering::Relaxed);
         match content {
             // TLS usually writes a single record, for which a plain write is cheaper.
-            [piece] => self.stream.as_mut().poll_write(context, piece),
-            pieces => self.stream.as_mut().poll_write_vectored(context, pieces),
+            [chunk] => self.stream.as_mut().poll_write(context, chunk),
+            chunks => self.stream.as_mut().poll_write_vectored(context, chunks),
         }
     }
 

@@ -16,42 +16,42 @@ const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 /// # Errors
 /// [`Error::Forbidden`].
 pub(crate) fn check<B>(request: &Request<B>) -> Result<(), Error> {
-    let refused = match *request.method() {
+    let is_rejected_request = match *request.method() {
         Method::GET | Method::HEAD => is_embedded(request.headers()),
-        _ => is_foreign(request),
+        _ => is_cross_site(request),
     };
-    match refused {
+    match is_rejected_request {
         true => Err(Error::Forbidden("cross-site requests are not allowed".into())),
         false => Ok(()),
     }
 }
 
 /// Whether the request has none of the headers that browsers add.
-pub(crate) fn is_no_browser(headers: &HeaderMap) -> bool {
+pub(crate) fn is_not_from_browser(headers: &HeaderMap) -> bool {
     ![SEC_FETCH_SITE, ORIGIN, REFERER].iter().any(|name| headers.contains_key(name))
 }
 
 /// Whether another site is trying to embed the response.
 fn is_embedded(headers: &HeaderMap) -> bool {
     let is_link = |mode: &[u8]| mode == b"navigate";
-    is_from_elsewhere(headers) && !all(headers, SEC_FETCH_MODE).all(is_link)
+    has_cross_site_metadata(headers) && !all(headers, SEC_FETCH_MODE).all(is_link)
 }
 
 /// Whether another site sent the request. A different port on this host counts as another site.
-fn is_foreign<B>(request: &Request<B>) -> bool {
+fn is_cross_site<B>(request: &Request<B>) -> bool {
     let headers = request.headers();
-    let is_ours = |from: &[u8]| is_ours(request, from);
-    is_from_elsewhere(headers)
-        || !all(headers, ORIGIN).all(is_ours)
-        || !all(headers, REFERER).all(|referer| is_ours(origin_of(referer)))
+    let is_same_origin = |from: &[u8]| is_same_origin(request, from);
+    has_cross_site_metadata(headers)
+        || !all(headers, ORIGIN).all(is_same_origin)
+        || !all(headers, REFERER).all(|referer| is_same_origin(origin_of(referer)))
 }
 
-fn is_from_elsewhere(headers: &HeaderMap) -> bool {
+fn has_cross_site_metadata(headers: &HeaderMap) -> bool {
     !all(headers, SEC_FETCH_SITE).all(|site| matches!(site, b"same-origin" | b"none"))
 }
 
 /// Whether `origin` matches the request's host.
-fn is_ours<B>(request: &Request<B>, origin: &[u8]) -> bool {
+fn is_same_origin<B>(request: &Request<B>, origin: &[u8]) -> bool {
     let host = request.headers().get(HOST).map(|host| host.as_bytes());
     let authority = request.uri().authority().map(|authority| authority.as_str().as_bytes());
     let origin = origin.strip_prefix(b"https://").unwrap_or_default();
@@ -59,11 +59,11 @@ fn is_ours<B>(request: &Request<B>, origin: &[u8]) -> bool {
 }
 
 /// The scheme and authority of a URL.
-fn origin_of(address: &[u8]) -> &[u8] {
-    let slashes = address.iter().enumerate().filter(|&(_, &byte)| byte == b'/');
+fn origin_of(url: &[u8]) -> &[u8] {
+    let slashes = url.iter().enumerate().filter(|&(_, &byte)| byte == b'/');
     match slashes.map(|(at, _)| at).nth(2) {
-        Some(end) => &address[..end],
-        None => address,
+        Some(end) => &url[..end],
+        None => url,
     }
 }
 
@@ -75,7 +75,7 @@ fn all(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &[u8]> {
 mod tests {
     use super::*;
 
-    fn is_refused(method: &Method, headers: &[(&str, &str)]) -> bool {
+    fn is_rejected(method: &Method, headers: &[(&str, &str)]) -> bool {
         let mut request =
             Request::builder().method(method).uri("/subclusters").header(HOST, "h:2027");
         for &(name, value) in headers {
@@ -93,7 +93,7 @@ mod tests {
                 &[("sec-fetch-site", "none")],
                 &[("origin", "https://h:2027"), ("referer", "https://H:2027/config/")],
             ] {
-                assert!(!is_refused(&method, good), "{method} {good:?}");
+                assert!(!is_rejected(&method, good), "{method} {good:?}");
             }
             for bad in [
                 &[("sec-fetch-site", "cross-site")][..],
@@ -108,7 +108,7 @@ mod tests {
                 &[("sec-fetch-site", "same-origin"), ("origin", "https://evil.example")],
                 &[("referer", "https://evil.example/https://h:2027/")],
             ] {
-                assert!(is_refused(&method, bad), "{method} {bad:?}");
+                assert!(is_rejected(&method, bad), "{method} {bad:?}");
             }
         }
     }
@@ -117,11 +117,11 @@ mod tests {
     fn cross_site_links_are_allowed_but_embedding_is_not() {
         let cross = ("sec-fetch-site", "cross-site");
         for method in [Method::GET, Method::HEAD] {
-            assert!(!is_refused(&method, &[cross, ("sec-fetch-mode", "navigate")]));
+            assert!(!is_rejected(&method, &[cross, ("sec-fetch-mode", "navigate")]));
             for mode in ["no-cors", "cors", "websocket"] {
-                assert!(is_refused(&method, &[cross, ("sec-fetch-mode", mode)]), "{mode}");
+                assert!(is_rejected(&method, &[cross, ("sec-fetch-mode", mode)]), "{mode}");
                 let own = [("sec-fetch-site", "same-origin"), ("sec-fetch-mode", mode)];
-                assert!(!is_refused(&method, &own), "{mode}");
+                assert!(!is_rejected(&method, &own), "{mode}");
             }
         }
     }

@@ -5,7 +5,7 @@ pub(crate) mod cross_site;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ecconfigd_control::node_identity::ProvenNode;
+use ecconfigd_control::node_identity::AuthenticatedNode;
 use ecconfigd_control::{App, Caller, Error, login};
 use ecconfigd_http::{RequestBody, request_bytes};
 use headers::HeaderMapExt;
@@ -25,7 +25,7 @@ pub(crate) async fn authenticate(
     key: Option<&Arc<str>>,
 ) -> Result<Caller, Error> {
     let Some(Authorization(basic)) = request.headers().typed_get::<Authorization<Basic>>() else {
-        return ProvenNode::caller(app, key.ok_or(Error::Unauthorized)?, client);
+        return AuthenticatedNode::caller(app, key.ok_or(Error::Unauthorized)?, client);
     };
     login::log_in(app, (basic.username(), basic.password()), client, || request_bytes(request))
         .await

@@ -19,7 +19,7 @@ use prometheus_client::registry::Registry;
 
 use crate::routes::health;
 
-pub(super) fn of_log(
+pub(super) fn register_log(
     registry: &mut Registry,
     app: &App,
     log: &LogStatus,
@@ -42,13 +42,13 @@ pub(super) fn of_log(
         "Index of the last applied log entry",
         ConstCounter::new(log.applied),
     );
-    let up = labelled(
+    let up = labeled(
         registry,
         "member_up",
         "Whether the member is reachable from this server",
         ["member"],
     );
-    let behind = labelled(
+    let behind = labeled(
         registry,
         "member_behind_entries",
         "Number of log entries that the member is behind",
@@ -60,15 +60,15 @@ pub(super) fn of_log(
     }
 }
 
-pub(super) fn of_subclusters(registry: &mut Registry, app: &App, reports: &AllReports) {
-    let head = labelled(registry, "head_revision", "Number of the newest revision", ["subcluster"]);
-    let nodes = labelled(
+pub(super) fn register_subclusters(registry: &mut Registry, app: &App, reports: &AllReports) {
+    let head = labeled(registry, "head_revision", "Number of the newest revision", ["subcluster"]);
+    let nodes = labeled(
         registry,
         "nodes",
         "Number of nodes in each state, across all members",
         ["subcluster", "state"],
     );
-    let rollouts = labelled(
+    let rollouts = labeled(
         registry,
         "rollouts",
         "Whether the rollout of the newest revision is in this state",
@@ -83,15 +83,15 @@ pub(super) fn of_subclusters(registry: &mut Registry, app: &App, reports: &AllRe
         {
             nodes([name, state.word()], count as u64);
         }
-        let present = status(&snapshot).state;
+        let current = status(&snapshot).state;
         for state in [RolloutPhase::Running, RolloutPhase::Paused, RolloutPhase::Stopped] {
-            rollouts([name, state.into()], (state == present).into());
+            rollouts([name, state.into()], (state == current).into());
         }
     }
 }
 
 /// Blocks.
-pub(super) fn of_server(registry: &mut Registry, app: &App) {
+pub(super) fn register_server(registry: &mut Registry, app: &App) {
     let build = [
         ("version", ecconfigd_base::version::NUMBER),
         ("commit", ecconfigd_base::version::commit()),
@@ -138,7 +138,7 @@ fn gauge(registry: &mut Registry, name: &str, help: &str, value: u64) {
 }
 
 /// Registers a family of gauges and returns a setter for it.
-fn labelled<const N: usize>(
+fn labeled<const N: usize>(
     registry: &mut Registry,
     name: &str,
     help: &str,
@@ -154,7 +154,7 @@ fn labelled<const N: usize>(
 
 /// The standard process metrics. The existing crates for them read files in /proc that the service's sandbox hides
 /// (`ProcSubset=pid`). Unavailable values are omitted. Blocks.
-pub(super) fn of_process(registry: &mut Registry, started: SystemTime) {
+pub(super) fn register_process(registry: &mut Registry, started: SystemTime) {
     if let Ok(time) = clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID) {
         registry.register(
             "process_cpu_seconds",

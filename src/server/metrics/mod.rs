@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_control::Error;
-use ecconfigd_http::response::{Body, answer, full};
+use ecconfigd_http::response::{Body, full, new_response};
 use ecconfigd_http::{RequestBody, request_bytes};
 use hyper::{Request, Response, StatusCode};
 use prometheus_client::encoding::text::{encode, encode_registry};
@@ -34,17 +34,21 @@ pub(crate) async fn get(
     let worker = app.clone();
     let write = move || {
         let mut registry = Registry::default();
-        gauges::of_process(&mut registry, started);
+        gauges::register_process(&mut registry, started);
         let ours = registry.sub_registry_with_prefix("ecconfigd");
         METRICS.requests.register(ours);
-        gauges::of_log(ours, &worker, &log, &members);
-        gauges::of_subclusters(ours, &worker, &reports);
-        gauges::of_server(ours, &worker);
+        gauges::register_log(ours, &worker, &log, &members);
+        gauges::register_subclusters(ours, &worker, &reports);
+        gauges::register_server(ours, &worker);
         let mut text = String::new();
         let written = encode_registry(&mut text, &METRICS.registry)
             .and_then(|()| encode(&mut text, &registry));
         written.expect("writing to a string cannot fail");
         text
     };
-    Ok(answer(StatusCode::OK, OPEN_METRICS, full(app.pools.views.run_for(&client, write).await?)))
+    Ok(new_response(
+        StatusCode::OK,
+        OPEN_METRICS,
+        full(app.pools.views.run_for(&client, write).await?),
+    ))
 }

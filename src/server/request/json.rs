@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ecconfigd_control::limits::MAX_JSON_BODY;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
-use ecconfigd_http::response::{Body, JSON, answer, full};
+use ecconfigd_http::response::{Body, JSON, full, new_response};
 use hyper::body::Body as _;
 use hyper::header::CONTENT_TYPE;
 use hyper::{Request, Response, StatusCode};
@@ -41,7 +41,7 @@ pub(crate) async fn read<T: DeserializeOwned>(
     auth::confirm(app, &head.headers, caller).await?;
     let mut content = Vec::new();
     let mut reader = upload.reader().take(MAX_JSON_BODY + 1);
-    reader.read_to_end(&mut content).map_err(|_| Error::ClientGone)?;
+    reader.read_to_end(&mut content).map_err(|_| Error::ClientDisconnected)?;
     if content.len() as u64 > MAX_JSON_BODY {
         return Err(Error::TooLarge(MAX_JSON_BODY));
     }
@@ -52,7 +52,7 @@ pub(crate) async fn read<T: DeserializeOwned>(
 }
 
 pub(crate) fn respond(status: StatusCode, content: &impl Serialize) -> Response<Body> {
-    answer(status, JSON, full(line(content)))
+    new_response(status, JSON, full(line(content)))
 }
 
 /// Serializes a value as JSON, with a trailing newline for terminals.

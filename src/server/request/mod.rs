@@ -11,10 +11,10 @@ use hyper::{Method, Request, Version};
 /// section 9.1).
 ///
 /// # Errors
-/// [`Error::NoMethod`] if the name contains a lower-case letter.
+/// [`Error::UnknownMethod`] if the name contains a lower-case letter.
 pub(crate) fn require_known<B>(request: &Request<B>) -> Result<(), Error> {
     match request.method().as_str().bytes().any(|letter| letter.is_ascii_lowercase()) {
-        true => Err(Error::NoMethod),
+        true => Err(Error::UnknownMethod),
         false => Ok(()),
     }
 }

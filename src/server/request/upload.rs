@@ -36,7 +36,7 @@ impl Upload {
     ///
     /// # Errors
     /// [`Error::TooLarge`] if it exceeds `limit`. It is still read to the end, because git ignores an earlier response.
-    /// Also [`Error::TooSlow`], [`Error::ClientGone`], [`Error::Busy`] if the quota is exhausted, and disk errors.
+    /// Also [`Error::TooSlow`], [`Error::ClientDisconnected`], [`Error::Busy`] if the quota is exhausted, and disk errors.
     pub(crate) async fn receive(
         headers: &HeaderMap,
         body: RequestBody,
@@ -44,7 +44,7 @@ impl Upload {
         app: &Arc<App>,
         caller: &Caller,
     ) -> Result<Self, Error> {
-        match Self::receive_what_fits(headers, body, limit, app, caller).await? {
+        match Self::receive_partial(headers, body, limit, app, caller).await? {
             (upload, None) => Ok(upload),
             (_, Some(failure)) => Err(failure),
         }
@@ -54,7 +54,7 @@ impl Upload {
     ///
     /// # Errors
     /// The other errors of [`Upload::receive`].
-    pub(crate) async fn receive_what_fits(
+    pub(crate) async fn receive_partial(
         headers: &HeaderMap,
         body: RequestBody,
         limit: u64,
@@ -99,11 +99,12 @@ async fn receive(
     let mut length = body.size_hint().lower();
     let mut gathered = BytesMut::new();
     loop {
-        let pause = BODY_IDLE_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
-        let frame = match timeout(pause, body.frame()).await {
+        let idle_timeout =
+            BODY_IDLE_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+        let frame = match timeout(idle_timeout, body.frame()).await {
             Err(_) => return Err(Error::TooSlow),
             Ok(None) => break,
-            Ok(Some(frame)) => frame.map_err(|_| Error::ClientGone)?,
+            Ok(Some(frame)) => frame.map_err(|_| Error::ClientDisconnected)?,
         };
         let Ok(data) = frame.into_data() else { continue };
         received += data.len() as u64;
@@ -125,18 +126,18 @@ async fn receive(
 
 /// How much of a body stays in memory even if spooling fails. This covers the commands of a push of up to a hundred
 /// branches, which are needed to report the failure to git.
-const BEGINNING: usize = 16 << 10;
+const PREFIX_BYTES: usize = 16 << 10;
 
 /// Writes a body to a [`Spool`]. If the disk fails or the body is rejected, it retains the prefix and the error, and
 /// discards the rest.
 pub(crate) struct BodySpooler {
     writer: Result<SpoolWriter, Error>,
-    beginning: Bytes,
+    prefix: Bytes,
 }
 
 impl BodySpooler {
     pub(crate) fn new(spool_dir: &Path) -> Self {
-        Self { writer: Ok(SpoolWriter::new(spool_dir)), beginning: Bytes::new() }
+        Self { writer: Ok(SpoolWriter::new(spool_dir)), prefix: Bytes::new() }
     }
 
     /// Appends a chunk.
@@ -144,8 +145,8 @@ impl BodySpooler {
     /// # Errors
     /// [`Error::Busy`] if too many writes are in progress. Disk errors are returned by [`BodySpooler::finish`].
     async fn add(mut self, data: Bytes, app: &App, caller: &Caller) -> Result<Self, Error> {
-        if self.beginning.is_empty() {
-            self.beginning = Bytes::copy_from_slice(&data[..data.len().min(BEGINNING)]);
+        if self.prefix.is_empty() {
+            self.prefix = Bytes::copy_from_slice(&data[..data.len().min(PREFIX_BYTES)]);
         }
         let Ok(mut writer) = self.writer else { return Ok(self) };
         let cannot_block = writer.stays_in_memory(data.len());
@@ -161,7 +162,7 @@ impl BodySpooler {
 
     /// Rejects the body if `length` exceeds `limit`.
     fn check_length(self, length: u64, limit: u64) -> Self {
-        let Self { writer, beginning } = self;
+        let Self { writer, prefix } = self;
         let writer = match writer {
             Ok(full) if length > limit => {
                 // Deleting a large file can block.
@@ -170,12 +171,12 @@ impl BodySpooler {
             }
             other => other,
         };
-        Self { writer, beginning }
+        Self { writer, prefix }
     }
 
     /// Bytes of the body that are in memory.
     fn in_memory(&self) -> usize {
-        self.writer.as_ref().map_or(0, SpoolWriter::in_memory) + self.beginning.len()
+        self.writer.as_ref().map_or(0, SpoolWriter::in_memory) + self.prefix.len()
     }
 
     /// Returns the complete body, or its prefix and the error.
@@ -183,7 +184,7 @@ impl BodySpooler {
         let finish = |writer: SpoolWriter| Ok(writer.finish().map_err(repository::Error::from)?);
         match self.writer.and_then(finish) {
             Ok(spool) => (spool, None),
-            Err(failure) => (Spool::Memory(self.beginning), Some(failure)),
+            Err(failure) => (Spool::Memory(self.prefix), Some(failure)),
         }
     }
 }

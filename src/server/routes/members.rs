@@ -16,7 +16,7 @@ use crate::request::{json, require_method};
 /// # Errors
 /// [`Error::BadMethod`]; when admitting a server, [`Error::Forbidden`] unless the caller is an administrator, and
 /// [`Error::BadRequest`] if the name or key is malformed.
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     app: &Arc<App>,
     caller: &Caller,
     request: Request<RequestBody>,
@@ -47,7 +47,7 @@ async fn admit(
 ///
 /// # Errors
 /// [`Error::BadMethod`], and the errors of [`members::remove`].
-pub(crate) async fn answer_for_one(
+pub(crate) async fn handle_one(
     app: &Arc<App>,
     name: String,
     caller: &Caller,

@@ -32,7 +32,7 @@ pub(crate) fn list(app: &App) -> Response<Body> {
 /// # Errors
 /// [`Error::BadMethod`], [`Error::Forbidden`] unless the caller is an administrator, or if the change cannot be
 /// committed.
-pub(crate) async fn answer<B>(
+pub(crate) async fn handle<B>(
     app: &Arc<App>,
     wanted: NodeKeyRequest,
     (caller, client): (&Caller, &ConnectedClient),
@@ -50,7 +50,7 @@ pub(crate) async fn answer<B>(
 }
 
 /// The join token that a request sends instead of a password.
-pub(crate) fn token_of(headers: &HeaderMap) -> Option<String> {
+pub(crate) fn bearer_token(headers: &HeaderMap) -> Option<String> {
     let Authorization(token) = headers.typed_get::<Authorization<Bearer>>()?;
     Some(token.token().to_owned())
 }

@@ -12,7 +12,7 @@ use ecconfigd_fleet::MailServerState;
 use ecconfigd_fleet::rollout::groups_of;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::RequestBody;
-use ecconfigd_http::response::{Body, JSON, answer, full};
+use ecconfigd_http::response::{Body, JSON, full, new_response};
 use ecconfigd_repository::browse;
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Request, Response, StatusCode};
@@ -65,7 +65,7 @@ pub(crate) async fn get(
     // Revision numbers may have to be read from disk.
     let list = move || write_list(&worker, &all.reports, query.subcluster.as_deref());
     let list = app.pools.reads.run_for(caller, list).await?;
-    let mut response = answer(StatusCode::OK, JSON, full(list));
+    let mut response = new_response(StatusCode::OK, JSON, full(list));
     if let Some(silent) = silent.filter(|silent| !silent.is_empty()) {
         response.headers_mut().insert(X_SILENT_MEMBERS, silent);
     }
@@ -77,7 +77,7 @@ pub(crate) async fn get(
 ///
 /// # Errors
 /// [`Error::BadMethod`], and [`Error::Forbidden`] unless the caller is an administrator.
-pub(crate) async fn forget(
+pub(crate) async fn remove(
     app: &Arc<App>,
     node: &str,
     caller: &Caller,

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use ecconfigd_control::Error;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_http::response::{Body, ReadInPieces, answer, empty, full, headers_of};
+use ecconfigd_http::response::{Body, StreamedBody, default_headers, empty, full, new_response};
 use headers::{
     AcceptRanges, ContentRange, ETag, HeaderMap, HeaderMapExt, IfModifiedSince, IfNoneMatch,
     IfRange, LastModified, Range,
@@ -61,7 +61,7 @@ impl Representation {
     ) -> Self {
         let etag: ETag = format!("\"{id}\"").parse().expect("hexadecimal digits in quotes");
         let modified = time(modified);
-        let mut headers = headers_of(content_type);
+        let mut headers = default_headers(content_type);
         headers.typed_insert(etag.clone());
         headers.typed_insert(LastModified::from(modified));
         headers.typed_insert(AcceptRanges::bytes());
@@ -99,7 +99,7 @@ impl Representation {
             return Ok(not_modified);
         }
         let length = self.len();
-        let Some((start, end)) = wanted_range(request, &self.etag, length)? else {
+        let Some((start, end)) = requested_range(request, &self.etag, length)? else {
             return Ok(self.part(StatusCode::OK, 0, length));
         };
         let mut response = self.part(StatusCode::PARTIAL_CONTENT, start, end);
@@ -117,7 +117,7 @@ impl Representation {
             FileContent::Large(file) => {
                 let body = FileBody::new(file.clone(), start, end).boxed_unsync();
                 let mut response = response(status, &self.headers, body);
-                response.extensions_mut().insert(ReadInPieces);
+                response.extensions_mut().insert(StreamedBody);
                 response
             }
         }
@@ -172,8 +172,8 @@ impl TaggedContent {
     /// Responds with 304 if `is_known`, and otherwise with the content.
     pub(crate) fn respond(self, is_known: bool, content_type: &str) -> Response<Body> {
         let mut response = match is_known {
-            true => answer(StatusCode::NOT_MODIFIED, content_type, empty()),
-            false => answer(StatusCode::OK, content_type, full(self.content)),
+            true => new_response(StatusCode::NOT_MODIFIED, content_type, empty()),
+            false => new_response(StatusCode::OK, content_type, full(self.content)),
         };
         response.headers_mut().typed_insert(self.etag);
         response
@@ -194,7 +194,7 @@ fn is_unchanged(request: &HeaderMap, etag: &ETag, modified: SystemTime) -> bool 
 
 /// The requested range as a half-open interval, or `None` for the entire content. A request for several ranges gets the
 /// entire content, as the RFC allows.
-fn wanted_range(
+fn requested_range(
     request: &HeaderMap,
     etag: &ETag,
     length: u64,
@@ -211,8 +211,8 @@ fn wanted_range(
     let mut parts = range.satisfiable_ranges(length);
     let (Some((start, end)), None) = (parts.next(), parts.next()) else {
         return match request.get(hyper::header::RANGE).map(|value| value.as_bytes()) {
-            Some(asked) if is_suffix(asked) && length > 0 => Ok(Some((0, length))),
-            Some(asked) if !asked.contains(&b',') => Err(Error::BadRange { length }),
+            Some(range_header) if is_suffix(range_header) && length > 0 => Ok(Some((0, length))),
+            Some(range_header) if !range_header.contains(&b',') => Err(Error::BadRange { length }),
             _ => Ok(None),
         };
     };
@@ -232,8 +232,8 @@ fn wanted_range(
 
 /// Whether this is a non-empty suffix range. A suffix longer than the content selects all of it (RFC 9110, section
 /// 14.1.3), but the headers crate treats it as unsatisfiable.
-fn is_suffix(asked: &[u8]) -> bool {
-    let digits = asked.strip_prefix(b"bytes=-").unwrap_or_default();
+fn is_suffix(range_header: &[u8]) -> bool {
+    let digits = range_header.strip_prefix(b"bytes=-").unwrap_or_default();
     digits.iter().all(u8::is_ascii_digit) && digits.iter().any(|&digit| digit != b'0')
 }
 

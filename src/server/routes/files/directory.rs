@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use ecconfigd_api::{IndexEntry, IndexKind};
-use ecconfigd_http::response::{Body, JSON, answer, full};
+use ecconfigd_http::response::{Body, JSON, full, new_response};
 use ecconfigd_repository::{DirEntry, EntryKind};
 use hyper::header::{HeaderMap, HeaderValue, VARY};
 use hyper::{Response, StatusCode};
@@ -39,8 +39,10 @@ impl DirectoryIndex<'_> {
     /// Responds with JSON if the client explicitly accepts it, and otherwise with HTML.
     pub(crate) fn respond(&self, headers: &HeaderMap) -> Response<Body> {
         let mut response = match accepts(headers, JSON) {
-            true => answer(StatusCode::OK, "application/json", full(json::line(&self.entries))),
-            false => answer(StatusCode::OK, "text/html; charset=utf-8", full(self.html())),
+            true => {
+                new_response(StatusCode::OK, "application/json", full(json::line(&self.entries)))
+            }
+            false => new_response(StatusCode::OK, "text/html; charset=utf-8", full(self.html())),
         };
         response.headers_mut().insert(VARY, HeaderValue::from_static("accept"));
         response

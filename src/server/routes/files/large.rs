@@ -13,7 +13,7 @@ use bytes::Bytes;
 use ecconfigd_control::Error;
 use ecconfigd_control::limits::{MAX_LARGE_FILES, MAX_LARGE_FILES_PER_ADDRESS};
 use ecconfigd_git::protocol::Id;
-use ecconfigd_http::limits::FILE_PIECE;
+use ecconfigd_http::limits::FILE_CHUNK;
 use ecconfigd_http::{Quota, QuotaShare};
 use ecconfigd_repository::{Spool, Subcluster};
 use hyper::body::{Body, Frame, SizeHint};
@@ -99,14 +99,14 @@ impl Body for FileBody {
             return Poll::Ready(None);
         }
         let (file, offset) = (self.file.clone(), self.offset);
-        let length = FILE_PIECE.min(usize::try_from(self.end - offset).unwrap_or(FILE_PIECE));
+        let length = FILE_CHUNK.min(usize::try_from(self.end - offset).unwrap_or(FILE_CHUNK));
         let reading = self
             .reading
             .get_or_insert_with(|| spawn_blocking(move || file.spool.read_at(offset, length)));
         let read = ready!(Pin::new(reading).poll(context)).map_err(io::Error::other).flatten();
         self.reading = None;
-        if let Ok(piece) = &read {
-            self.offset += piece.len() as u64;
+        if let Ok(chunk) = &read {
+            self.offset += chunk.len() as u64;
         }
         Poll::Ready(Some(read.map(Frame::data)))
     }

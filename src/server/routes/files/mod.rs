@@ -89,16 +89,17 @@ async fn read(
     branch: &str,
     path: &str,
 ) -> Result<Response<Body>, Error> {
-    let (place, found, author) = {
+    let (resolved, found, author) = {
         let (branch, path) = (branch.to_owned(), path.to_owned());
         let (revision, subcluster) = (request.revision.clone(), subcluster.clone());
         let read = move || {
-            let place = subcluster.resolve_revision(&branch, revision.as_deref())?;
-            let found = subcluster.read_path(&place, &path, LARGE_FILE)?;
+            let resolved = subcluster.resolve_revision(&branch, revision.as_deref())?;
+            let found = subcluster.read_path(&resolved, &path, LARGE_FILE)?;
             let is_directory = matches!(found, PathContent::Directory(_));
-            let author =
-                is_directory.then(|| browse::author_of(&subcluster, place.commit)).transpose()?;
-            Ok::<_, repository::Error>((place, found, author))
+            let author = is_directory
+                .then(|| browse::author_of(&subcluster, resolved.commit))
+                .transpose()?;
+            Ok::<_, repository::Error>((resolved, found, author))
         };
         server.app.pools.reads.run_for(request.caller, read).await??
     };
@@ -107,7 +108,7 @@ async fn read(
         PathContent::Directory(entries) => DirectoryIndex {
             title: &request.path,
             revision: request.revision.as_deref(),
-            heading: author.map(|author| heading(&server.app, &subcluster, &place, &author)),
+            heading: author.map(|author| heading(&server.app, &subcluster, &resolved, &author)),
             entries: entries.into_iter().map(index_entry).collect(),
         }
         .respond(request.headers),
@@ -119,28 +120,33 @@ async fn read(
             return Err(repository::Error::NotFound(text).into());
         }
         PathContent::File(blob) => {
-            let file = Arc::new(file(path, blob, &place));
+            let file = Arc::new(file(path, blob, &resolved));
             if request.revision.is_none() {
-                let key = (place.commit, place.revision, path.to_owned());
+                let key = (resolved.commit, resolved.revision, path.to_owned());
                 server.files.cache.insert(key, &file);
             }
             return file.respond(request.headers);
         }
         PathContent::Large(id, length) => {
-            return large(server, subcluster, request, &place, (id, length), path).await;
+            return large(server, subcluster, request, &resolved, (id, length), path).await;
         }
     };
-    add_commit(response.headers_mut(), place.commit, place.revision);
+    add_commit(response.headers_mut(), resolved.commit, resolved.revision);
     Ok(response)
 }
 
 /// The revision and its author, followed by the account that pushed it if they differ.
-fn heading(app: &App, subcluster: &Subcluster, place: &ResolvedRevision, author: &str) -> String {
-    let revision = match place.revision {
+fn heading(
+    app: &App,
+    subcluster: &Subcluster,
+    resolved: &ResolvedRevision,
+    author: &str,
+) -> String {
+    let revision = match resolved.revision {
         Some(number) => format!("Revision {number}"),
-        None => format!("Commit {:.7}", place.commit),
+        None => format!("Commit {:.7}", resolved.commit),
     };
-    let account = app.log.state().pushers.get(subcluster.name().as_str(), place.commit);
+    let account = app.log.state().pushers.get(subcluster.name().as_str(), resolved.commit);
     let account = account.map(|account| format!(" (via {account})")).unwrap_or_default();
     format!("{revision}: {author}{account}")
 }
@@ -150,15 +156,16 @@ async fn large(
     server: &Server,
     subcluster: Arc<Subcluster>,
     request: &FileRequest<'_>,
-    place: &ResolvedRevision,
+    resolved: &ResolvedRevision,
     (id, length): (Id, u64),
     path: &str,
 ) -> Result<Response<Body>, Error> {
-    let answer = |content_type, content| {
-        Representation::new(content_type, content, id, place.time).at(place.commit, place.revision)
+    let represent = |content_type, content| {
+        Representation::new(content_type, content, id, resolved.time)
+            .at(resolved.commit, resolved.revision)
     };
     // Avoid reading the file if the client already has it.
-    let representation = answer(BINARY, FileContent::Memory(Bytes::new()));
+    let representation = represent(BINARY, FileContent::Memory(Bytes::new()));
     if let Some(not_modified) = representation.not_modified(request.headers) {
         return Ok(not_modified);
     }
@@ -172,7 +179,7 @@ async fn large(
             server.app.pools.large_reads.run_for(request.caller, copy).await??
         }
     };
-    answer(content_type(path, file.is_text), FileContent::Large(file)).respond(request.headers)
+    represent(content_type(path, file.is_text), FileContent::Large(file)).respond(request.headers)
 }
 
 /// The newest commit of a branch, and its number if it is a revision of the live configuration.
@@ -196,11 +203,12 @@ fn split_branch<'a>(snapshot: &Snapshot, path: &'a str) -> Result<(&'a str, &'a 
     Err(repository::Error::NotFound(text).into())
 }
 
-fn file(path: &str, blob: Blob, place: &ResolvedRevision) -> Representation {
+fn file(path: &str, blob: Blob, resolved: &ResolvedRevision) -> Representation {
     let Blob { id, content } = blob;
     let content_type = content_type(path, is_text(&content));
     let content = FileContent::Memory(content.into());
-    Representation::new(content_type, content, id, place.time).at(place.commit, place.revision)
+    Representation::new(content_type, content, id, resolved.time)
+        .at(resolved.commit, resolved.revision)
 }
 
 /// Text, JSON or binary, and never a type that a browser would execute.

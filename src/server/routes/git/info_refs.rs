@@ -32,7 +32,7 @@ pub(crate) fn get(
             advertise(service, version, BOOT, subcluster.snapshot().advertised())
         }
     };
-    Ok(git::service_answer(service, "advertisement", full(body)))
+    Ok(git::service_response(service, "advertisement", full(body)))
 }
 
 /// Authorizes a push. Read-only accounts are rejected before they upload anything.

@@ -7,7 +7,7 @@ pub(crate) mod upload_pack;
 
 use ecconfigd_control::Error;
 use ecconfigd_git::protocol::{Service, Version};
-use ecconfigd_http::response::{Body, answer};
+use ecconfigd_http::response::{Body, new_response};
 use hyper::header::{CONTENT_TYPE, HeaderMap};
 use hyper::{Response, StatusCode};
 
@@ -30,7 +30,7 @@ pub(crate) fn check_content_type(headers: &HeaderMap, service: Service) -> Resul
 }
 
 /// A response of the service. `kind` is `advertisement` or `result`.
-pub(crate) fn service_answer(service: Service, kind: &str, body: Body) -> Response<Body> {
+pub(crate) fn service_response(service: Service, kind: &str, body: Body) -> Response<Body> {
     let content_type = format!("application/x-{}-{kind}", service.name());
-    answer(StatusCode::OK, &content_type, body)
+    new_response(StatusCode::OK, &content_type, body)
 }

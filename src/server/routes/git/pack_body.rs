@@ -6,7 +6,7 @@ use std::{io, mem};
 
 use bytes::Bytes;
 use ecconfigd_git::protocol::{Band, Sideband};
-use ecconfigd_http::limits::ANSWER_IN_PIECES;
+use ecconfigd_http::limits::STREAMED_RESPONSE_BYTES;
 use ecconfigd_http::response::{Body, full};
 use ecconfigd_repository::Spool;
 use http_body_util::BodyExt;
@@ -15,7 +15,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 /// How many bytes of the pack are read and framed at a time. A slow client holds at most two chunks in memory, because
 /// hyper only requests the next one when the previous one is almost sent.
-const PIECE: usize = ANSWER_IN_PIECES / 2;
+const CHUNK: usize = STREAMED_RESPONSE_BYTES / 2;
 /// Enough for the packet headers of one chunk, even with the smallest packet size.
 const FRAMING: usize = 512;
 
@@ -42,26 +42,26 @@ struct PackBody {
 /// What the next poll returns.
 enum Next {
     Ready(Vec<u8>),
-    Piece,
+    Chunk,
     Reading(JoinHandle<io::Result<Bytes>>),
     End,
 }
 
 impl PackBody {
     /// The pack is usually in the page cache, where reading it is cheaper than handing the read to another thread.
-    fn read_piece(&mut self) -> Next {
+    fn read_chunk(&mut self) -> Next {
         let offset = self.offset;
-        self.offset += PIECE as u64;
-        if let Some(piece) = self.pack.read_cached_at(offset, PIECE) {
-            return Next::Ready(self.framed(&piece));
+        self.offset += CHUNK as u64;
+        if let Some(chunk) = self.pack.read_cached_at(offset, CHUNK) {
+            return Next::Ready(self.framed(&chunk));
         }
         let pack = self.pack.clone();
-        Next::Reading(spawn_blocking(move || pack.read_at(offset, PIECE)))
+        Next::Reading(spawn_blocking(move || pack.read_at(offset, CHUNK)))
     }
 
-    fn framed(&self, piece: &[u8]) -> Vec<u8> {
-        let mut framed = Vec::with_capacity(piece.len() + FRAMING);
-        self.sideband.write(&mut framed, Band::Data, piece);
+    fn framed(&self, chunk: &[u8]) -> Vec<u8> {
+        let mut framed = Vec::with_capacity(chunk.len() + FRAMING);
+        self.sideband.write(&mut framed, Band::Data, chunk);
         framed
     }
 
@@ -102,12 +102,12 @@ impl hyper::body::Body for PackBody {
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let data = match mem::replace(&mut self.next, Next::End) {
             Next::Ready(data) => {
-                self.next = Next::Piece;
+                self.next = Next::Chunk;
                 data
             }
-            Next::Piece if self.offset >= self.pack.len() => self.finish(),
-            Next::Piece => {
-                self.next = self.read_piece();
+            Next::Chunk if self.offset >= self.pack.len() => self.finish(),
+            Next::Chunk => {
+                self.next = self.read_chunk();
                 return self.poll_frame(context);
             }
             Next::Reading(mut reading) => {
@@ -115,9 +115,9 @@ impl hyper::body::Body for PackBody {
                     self.next = Next::Reading(reading);
                     return Poll::Pending;
                 };
-                self.next = Next::Piece;
+                self.next = Next::Chunk;
                 let read = read.map_err(io::Error::other).flatten();
-                read.map(|piece| self.framed(&piece)).or_else(|error| self.fail(error))?
+                read.map(|chunk| self.framed(&chunk)).or_else(|error| self.fail(error))?
             }
             Next::End => return Poll::Ready(None),
         };
@@ -134,15 +134,15 @@ mod tests {
     /// The response for a pack whose file has been truncated to half its length.
     async fn cut_short(sideband: Sideband) -> io::Result<Bytes> {
         let mut file = tempfile::tempfile().unwrap();
-        file.write_all(&[0; PIECE]).unwrap();
-        let pack = Spool::File(file.into(), 2 * PIECE as u64);
+        file.write_all(&[0; CHUNK]).unwrap();
+        let pack = Spool::File(file.into(), 2 * CHUNK as u64);
         Ok(pack_body(Vec::new(), pack, sideband).collect().await?.to_bytes())
     }
 
     #[tokio::test]
     async fn unreadable_pack_ends_with_a_message_or_aborts_the_response() {
-        let answer = cut_short(Sideband::Large).await.unwrap();
-        assert!(answer.ends_with(b"\x03internal server error (see the server's log)"));
+        let response = cut_short(Sideband::Large).await.unwrap();
+        assert!(response.ends_with(b"\x03internal server error (see the server's log)"));
         assert!(cut_short(Sideband::None).await.is_err());
     }
 }

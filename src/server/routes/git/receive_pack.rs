@@ -7,7 +7,7 @@ use ecconfigd_control::limits::MAX_PUSH_BODY;
 use ecconfigd_control::push::Push;
 use ecconfigd_control::{Caller, Error};
 use ecconfigd_git::protocol::{REBASE_HEADER, Service};
-use ecconfigd_http::limits::SMALL_ANSWER;
+use ecconfigd_http::limits::SMALL_RESPONSE;
 use ecconfigd_http::response::{Body, full};
 use ecconfigd_http::{RequestBody, WorkPermit};
 use ecconfigd_repository::{MAX_FINDINGS, Subcluster};
@@ -25,7 +25,7 @@ use crate::{Server, auth};
 /// [`Error::Forbidden`] if the caller may not push, or if the push cannot be received. Problems with the push itself
 /// are in the report.
 pub(crate) async fn post(
-    Server { app, answers, .. }: &Server,
+    Server { app, response_quota, .. }: &Server,
     subcluster: Arc<Subcluster>,
     caller: &Caller,
     request: Request<RequestBody>,
@@ -33,40 +33,41 @@ pub(crate) async fn post(
     may_push(caller)?;
     let (head, body) = request.into_parts();
     git::check_content_type(&head.headers, Service::ReceivePack)?;
-    let received = Upload::receive_what_fits(&head.headers, body, MAX_PUSH_BODY, app, caller);
+    let received = Upload::receive_partial(&head.headers, body, MAX_PUSH_BODY, app, caller);
     let (upload, failure) = received.await?;
     METRICS.receive_pack_bytes.inc_by(upload.bytes());
     auth::confirm(app, &head.headers, caller).await?;
     // Reserved up front, because the report must be sent once the push has been applied.
-    let report_share = answers.reserve(caller, SMALL_ANSWER + MAX_FINDINGS)?;
+    let report_share = response_quota.reserve(caller, SMALL_RESPONSE + MAX_FINDINGS)?;
     let may_rebase = head.headers.contains_key(REBASE_HEADER) && caller.is_administrator();
-    let _turn = if may_rebase { app.commit_queues.turn(subcluster.name()).await } else { None };
+    let _commit_lock =
+        if may_rebase { app.commit_queues.acquire(subcluster.name()).await } else { None };
     let (worker, pusher) = (app.clone(), caller.clone());
-    let work = move |answer: Sender<_>, place: &mut WorkPermit| {
+    let work = move |sender: Sender<_>, permit: &mut WorkPermit| {
         let push = Push { app: &worker, subcluster: &subcluster, caller: &pusher };
         let mut used_quarantine = None;
-        let only_waits = || {
+        let on_waiting = || {
             if pusher.is_administrator() {
-                worker.pools.proposed_pushes.take_over(place);
+                worker.pools.proposed_pushes.exchange_permit(permit);
             }
         };
         let report = match failure {
             None => push.run(
                 upload.reader(),
                 may_rebase,
-                &|| !answer.is_closed(),
-                only_waits,
+                &|| !sender.is_closed(),
+                on_waiting,
                 &mut used_quarantine,
             ),
             Some(failure) => push.fail(upload.reader(), failure),
         };
         // The client may have disconnected.
-        let _ = answer.send(report);
+        let _ = sender.send(report);
         // Clean up after responding, because removing the directories takes about as long as the push itself.
         drop(used_quarantine);
     };
-    let report = app.pools.pushes.place_for(caller).await?.run_with_place(work).await??;
-    let mut response = git::service_answer(Service::ReceivePack, "result", full(report));
+    let report = app.pools.pushes.acquire_for(caller).await?.run_with_permit(work).await??;
+    let mut response = git::service_response(Service::ReceivePack, "result", full(report));
     response.extensions_mut().insert(report_share);
     Ok(response)
 }

@@ -48,8 +48,8 @@ pub(crate) async fn post(
     };
     let body = match (command, subcluster.check_not_in_conflict()) {
         (Ok(FetchCommand::Nothing), _) => full(""),
-        (Err(error), _) => refusal(error)?,
-        (_, Err(conflict)) => refusal(conflict.into())?,
+        (Err(error), _) => rejection(error)?,
+        (_, Err(conflict)) => rejection(conflict.into())?,
         (Ok(FetchCommand::LsRefs(ls_refs)), Ok(())) => {
             full(ls_refs.response(BOOT, subcluster.snapshot().advertised()))
         }
@@ -61,7 +61,7 @@ pub(crate) async fn post(
             fetch(app, subcluster, caller, request, end).await?
         }
     };
-    Ok(git::service_answer(Service::UploadPack, "result", body))
+    Ok(git::service_response(Service::UploadPack, "result", body))
 }
 
 fn parse(upload: &Upload, version: Version) -> Result<FetchCommand, Error> {
@@ -87,7 +87,7 @@ async fn fetch(
     end: Option<BatchEnd>,
 ) -> Result<Body, Error> {
     let request = Arc::new(request);
-    let answer = loop {
+    let result = loop {
         let (shared, subcluster, request) = (app.clone(), subcluster.clone(), request.clone());
         let work = move |sender: Sender<_>| {
             let is_wanted = || !sender.is_closed();
@@ -97,24 +97,24 @@ async fn fetch(
         };
         match app.pools.packs.run_with_sender(caller, work).await? {
             // Another fetch is building the same pack. Wait for it without occupying a worker.
-            Err(repository::Error::InProgress(making)) => {
-                app.pools.packs.wait_for(caller, making.finished()).await?;
+            Err(repository::Error::InProgress(build)) => {
+                app.pools.packs.wait_for(caller, build.finished()).await?;
             }
-            answer => break answer,
+            result => break result,
         }
     };
-    match answer {
+    match result {
         Ok(FetchResponse { lines, pack: None }) => Ok(full(lines)),
         Ok(FetchResponse { lines, pack: Some(pack) }) => {
             METRICS.upload_pack_bytes.inc_by(pack.len());
             Ok(pack_body::pack_body(lines, pack, request.sideband))
         }
-        Err(error) => refusal(error.into()),
+        Err(error) => rejection(error.into()),
     }
 }
 
 /// Rejects a well-formed request with an `ERR` line, which git displays. Any other error becomes an HTTP status.
-fn refusal(error: Error) -> Result<Body, Error> {
+fn rejection(error: Error) -> Result<Body, Error> {
     use protocol::Error::{Filter, TooMany, Unsupported};
     use repository::Error::{InConflict, NotFound, Protocol};
     match error {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use ecconfigd_control::limits::{KEEP_ALIVE_INTERVAL, MAX_EVENT_STREAM};
 use ecconfigd_control::{App, Caller, Error, node_identity};
 use ecconfigd_http::QuotaShare;
-use ecconfigd_http::response::{Body, EVENTS, answer};
+use ecconfigd_http::response::{Body, EVENTS, new_response};
 use headers::{ETag, HeaderMap, HeaderMapExt, IfNoneMatch};
 use http_body_util::BodyExt;
 use hyper::body::{Body as HttpBody, Frame};
@@ -36,10 +36,10 @@ pub(super) fn respond(
     let condition = condition.or_else(|| headers.typed_get());
     let known = status.is_known(condition.as_ref()).then(|| status.tag().to_owned());
     let caller = caller.clone();
-    let ends = Instant::now() + MAX_EVENT_STREAM;
-    let events = EventSource { app: app.clone(), names, caller, known, ends, _share: share };
+    let deadline = Instant::now() + MAX_EVENT_STREAM;
+    let events = EventSource { app: app.clone(), names, caller, known, deadline, _share: share };
     let body = EventBody(Box::pin(events.next())).boxed_unsync();
-    let mut response = answer(StatusCode::OK, EVENTS, body);
+    let mut response = new_response(StatusCode::OK, EVENTS, body);
     // Otherwise nginx buffers events until it has 4 kB of them.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     response
@@ -74,7 +74,7 @@ struct EventSource {
     caller: Caller,
     /// The tag of the state that the client has.
     known: Option<String>,
-    ends: Instant,
+    deadline: Instant,
     /// Its share of the long-poll quota.
     _share: QuotaShare,
 }
@@ -87,14 +87,14 @@ impl EventSource {
             let event = status.map(|status| self.event(&status));
             return (self, event);
         };
-        let pause = self.ends.min(Instant::now() + KEEP_ALIVE_INTERVAL.get());
+        let keep_alive_at = self.deadline.min(Instant::now() + KEEP_ALIVE_INTERVAL.get());
         let change = wait_for_change(&self.app, (&self.names, None), known, MAX_EVENT_STREAM);
         let changed = tokio::select! {
-            changed = timeout_at(pause, change) => changed,
+            changed = timeout_at(keep_alive_at, change) => changed,
             _ = node_identity::revoked(&self.app, &self.caller) => return (self, None),
         };
         let is_over = self.is_over();
-        let piece = match changed {
+        let chunk = match changed {
             // A stream that is left open must not outlive its account.
             _ if is_over => None,
             Err(_) => Some(Bytes::from_static(COMMENT)),
@@ -102,11 +102,11 @@ impl EventSource {
             Ok(Err(_)) => None,
             Ok(Ok(status)) => Some(self.event(&status)),
         };
-        (self, piece)
+        (self, chunk)
     }
 
     fn is_over(&self) -> bool {
-        Instant::now() >= self.ends || self.app.drain.is_requested() || !self.is_caller_known()
+        Instant::now() >= self.deadline || self.app.drain.is_requested() || !self.is_caller_known()
     }
 
     fn is_caller_known(&self) -> bool {
@@ -136,8 +136,8 @@ impl HttpBody for EventBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        let (events, piece) = ready!(self.0.as_mut().poll(context));
+        let (events, chunk) = ready!(self.0.as_mut().poll(context));
         self.0 = Box::pin(events.next());
-        Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))
+        Poll::Ready(chunk.map(|chunk| Ok(Frame::data(chunk))))
     }
 }

@@ -29,7 +29,7 @@ pub(crate) use self::route::SubclustersRoute;
 ///
 /// # Errors
 /// [`Error::BadMethod`], and the errors of the route's handler.
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     app: &Arc<App>,
     route: SubclustersRoute,
     caller: &Caller,
@@ -38,16 +38,16 @@ pub(crate) async fn answer(
     match route {
         SubclustersRoute::Status(query) => {
             query.check(&request)?;
-            query.answer(app, caller, request).await
+            query.handle(app, caller, request).await
         }
         // Boxed, so that it does not enlarge the future of every poll.
         SubclustersRoute::One(name, resource) => {
-            Box::pin(answer_for_one(app, name, resource, caller, *request)).await
+            Box::pin(handle_one(app, name, resource, caller, *request)).await
         }
     }
 }
 
-async fn answer_for_one(
+async fn handle_one(
     app: &Arc<App>,
     name: String,
     resource: SubclusterResource,
@@ -102,7 +102,7 @@ async fn answer_for_one(
             require_get(&request)?;
             deliveries::get(app, caller, name).await
         }
-        SubclusterResource::Rollout => rollout::answer(app, name, caller, request).await,
+        SubclusterResource::Rollout => rollout::handle(app, name, caller, request).await,
         SubclusterResource::Proposals => {
             require_get(&request)?;
             proposals::list(app, caller, name).await

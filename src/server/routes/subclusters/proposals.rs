@@ -52,11 +52,11 @@ pub(super) async fn get(
     let proposal = find(&snapshot, &name)?;
     node_identity::require_access(app, caller, subcluster.name().as_str())?;
     let read = move || {
-        let (patch, is_whole) = proposals::patch(&subcluster, &snapshot, &proposal)?;
+        let (patch, is_complete) = proposals::patch(&subcluster, &snapshot, &proposal)?;
         let status = status_of(&worker, &subcluster, &snapshot, &proposal);
         status.map(|status| ProposalStatus {
             patch: Some(patch),
-            patch_is_whole: Some(is_whole),
+            patch_is_whole: Some(is_complete),
             ..status
         })
     };

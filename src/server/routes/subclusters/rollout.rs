@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ecconfigd_control::rollouts::{give_order, status};
+use ecconfigd_control::rollouts::{execute, status};
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
@@ -16,7 +16,7 @@ use crate::request::json;
 /// # Errors
 /// If the subcluster does not exist. For POST, [`Error::Forbidden`] unless the caller is an administrator, and
 /// [`Error::BadRequest`] if the command does not apply to the current state.
-pub(super) async fn answer(
+pub(super) async fn handle(
     app: &Arc<App>,
     name: String,
     caller: &Caller,
@@ -29,9 +29,7 @@ pub(super) async fn answer(
             let administrator = Administrator::new(app, caller)?;
             let command = json::read(app, caller, request).await?;
             let changed = subcluster.clone();
-            administrator
-                .run(move |it| give_order((&it.app, &it.caller), &changed, command))
-                .await?;
+            administrator.run(move |it| execute((&it.app, &it.caller), &changed, command)).await?;
         }
         _ => return Err(Error::BadMethod("GET, HEAD, POST")),
     }

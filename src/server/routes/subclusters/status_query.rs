@@ -15,7 +15,7 @@ use hyper::{Method, Request, Response};
 
 use super::event_stream;
 use super::status::{status_list, wait_for_change};
-use crate::auth::cross_site::is_no_browser;
+use crate::auth::cross_site::is_not_from_browser;
 use crate::routes::members;
 
 /// The header with the sender's machine ID.
@@ -54,7 +54,7 @@ impl StatusQuery {
     /// [`Error::BadMethod`] and [`Error::Forbidden`].
     pub(super) fn check<B>(&self, request: &Request<B>) -> Result<(), Error> {
         match *request.method() {
-            Method::GET if self.report.is_some() && !is_no_browser(request.headers()) => {
+            Method::GET if self.report.is_some() && !is_not_from_browser(request.headers()) => {
                 Err(Error::Forbidden("browsers may not send node reports with GET".into()))
             }
             Method::GET | Method::HEAD | Method::POST => Ok(()),
@@ -66,7 +66,7 @@ impl StatusQuery {
     ///
     /// # Errors
     /// If a subcluster does not exist, and [`Error::Busy`] if there are too many long polls.
-    pub(super) async fn answer(
+    pub(super) async fn handle(
         self,
         app: &Arc<App>,
         caller: &Caller,
@@ -95,18 +95,18 @@ impl StatusQuery {
         // The request may list several tags, but only the one that matched is needed.
         let known = status.tag().to_owned();
         let known_members = members::known_list(headers);
-        request.body().in_flight().mark_waiting();
+        request.body().in_flight().mark_long_poll();
         // Free the request's buffer and any unread body before waiting.
         drop((request, status));
         // Boxed, so that it does not enlarge the future of every connection.
-        let answered = Box::pin(async {
+        let long_poll = Box::pin(async {
             tokio::select! {
                 status = wait_for_change(app, (&names, node.as_deref()), &known, self.wait) => status,
                 () = app.member_list.outdated(known_members) => status_list(app, &names, node.as_deref()),
                 revoked = node_identity::revoked(app, caller) => Err(revoked),
             }
         });
-        let status = answered.await?;
+        let status = long_poll.await?;
         let is_known = status.tag() == known;
         let mut response = status.respond(is_known, JSON);
         response.extensions_mut().insert(CountedStream(Arc::new(share)));
