@@ -72,6 +72,6 @@ fn every_request_reports_a_subcluster_in_conflict() {
         remote.branch("default", "running").unwrap_err(),
     ] {
         assert!(matches!(&error, Error::Conflict(_)), "{error:?}");
-        assert!(error.to_string().contains("eccfg subcluster resolve default"), "{error}");
+        assert!(error.with_hints().contains("eccfg subcluster resolve default"), "{error}");
     }
 }

@@ -58,7 +58,7 @@ class Changes(TestCase):
             self.assertIn(f"{state} in wave 1", browser.press(button).text)
         browser.press("Roll back to before")
         self.server.commit("default", {"unseen": "a"}, "Unseen")
-        self.assertIn("somebody has just committed", browser.press("Roll back").text)
+        self.assertIn("has just been committed", browser.press("Roll back").text)
         self.assertIn("Unseen", browser.open("/console/rollback?s=default&r=2").text)
         self.assertIn("Revision 5 of default", browser.press("Roll back").text)
         self.assertEqual(self.file(incident.FILE), incident.GOOD)

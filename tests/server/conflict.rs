@@ -63,7 +63,7 @@ fn pushes_and_fetches_in_progress_are_rejected() {
     assert!(reply.text().contains(&format!("ERR subcluster-in-conflict: {SENTENCE}")), "{reply:?}");
     let log = server.log();
     assert!(log.contains(&format!(
-        "push of admin from 127.0.0.1 to refs/heads/topic of default refused: {SENTENCE}"
+        "rejected push by admin from 127.0.0.1 to refs/heads/topic of default: {SENTENCE}"
     )));
     assert_eq!(
         server.bare("default", &["for-each-ref", "--format=%(refname)"]),

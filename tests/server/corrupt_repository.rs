@@ -19,7 +19,7 @@ const CORRUPTIONS: &[(&str, Corruption)] = &[
         fs::create_dir(path.join("HEAD")).unwrap();
     }),
     ("without objects", |path| fs::remove_dir_all(path.join("objects")).unwrap()),
-    ("without references", |path| fs::remove_dir_all(path.join("refs")).unwrap()),
+    ("without refs", |path| fs::remove_dir_all(path.join("refs")).unwrap()),
     ("a broken configuration", |path| fs::write(path.join("config"), "[[[").unwrap()),
     ("an empty branch", |path| fs::write(path.join("refs/heads/boot"), "").unwrap()),
     ("a branch with invalid content", |path| {

@@ -112,7 +112,7 @@ fn rejected_push_is_logged_with_its_reason() {
     let clone = git.clone_of("default");
     clone.commit("Not allowed");
     fails(clone.git(&["push", "--quiet"]));
-    let line = "push of ecuser from 127.0.0.1 to refs/heads/boot of default refused: \
+    let line = "rejected push by ecuser from 127.0.0.1 to refs/heads/boot of default: \
                 this account can only push to the running branch";
     assert_eq!(server.log().matches(line).count(), 1, "{}", server.log());
 }

@@ -60,7 +60,7 @@ fn manual_commit_is_served_after_a_reload() {
             "-p",
             "boot",
             "-m",
-            "By hand",
+            "Manual commit",
         ],
     ));
     succeeds(run_git(&server, &["update-ref", "refs/heads/boot", commit.trim()]));
@@ -121,7 +121,7 @@ fn no_reflog_is_created_when_reflogs_are_disabled() {
 fn commit_manually(server: &Server) -> String {
     let tree = succeeds(run_git(server, &["rev-parse", "boot^{tree}"]));
     let who = ["-c", "user.name=Jane", "-c", "user.email=jane@example.com"];
-    let commit = ["commit-tree", tree.trim(), "-p", "boot", "-m", "By hand"];
+    let commit = ["commit-tree", tree.trim(), "-p", "boot", "-m", "Manual commit"];
     let commit = succeeds(run_git(server, &[&who[..], &commit].concat()));
     succeeds(run_git(server, &["update-ref", "refs/heads/boot", commit.trim()]));
     commit.trim().to_owned()

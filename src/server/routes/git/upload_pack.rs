@@ -122,8 +122,10 @@ fn rejection(error: Error) -> Result<Body, Error> {
         | Error::Repository(
             InConflict(_) | NotFound(_) | Protocol(TooMany { .. } | Unsupported(_) | Filter(_)),
         ) => {
-            let mut lines = Vec::new();
-            pkt::line(&mut lines, format_args!("ERR {}", error.problem().to_git_reason()));
+            // No side-band precedes an `ERR` line, so the hints have to be part of it.
+            let (problem, mut lines) = (error.problem(), Vec::new());
+            let hints: String = problem.hints.iter().flat_map(|hint| ["; ", hint]).collect();
+            pkt::line(&mut lines, format_args!("ERR {}{hints}", problem.to_git_reason()));
             Ok(full(lines))
         }
         error => Err(error),
