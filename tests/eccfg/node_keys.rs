@@ -123,7 +123,7 @@ fn a_token_registers_its_node_once() {
             two.fingerprint, two.server
         ),
     );
-    assert!(denied.contains("this token is for the node mta2, not for mta3"), "{denied}");
+    assert!(denied.contains("the join token is for node mta2, not mta3"), "{denied}");
     let arguments =
         ["bootstrap", "--fingerprint", &two.fingerprint, "--node-name", "mta2", "--token", "-"];
     let mut command = two.eccfg(&arguments);
@@ -162,10 +162,7 @@ fn second_machine_cannot_silently_take_a_registered_name() {
     let one = node(&server, "mta1");
     let two = machine(&server, "mta1");
     let printed = two.bootstrap("");
-    assert!(
-        printed.contains("there is a node mta1 already, which admin has registered"),
-        "{printed}"
-    );
+    assert!(printed.contains("node mta1 is already registered (by admin)"), "{printed}");
     one.ok("pull --auto");
 }
 

@@ -103,7 +103,7 @@ fn assert_upgraded(mut server: Server, content: &str, nodes: usize, last_record:
     server.git().clone_of("default").push_file("default/a.conf", "# upgraded\n");
     assert_eq!(server.revision("default"), 3 + nodes);
     let log = server.log();
-    assert!(!log.contains("ERROR") && !log.contains("by hand"), "{log}");
+    assert!(!log.contains("ERROR") && !log.contains("manually"), "{log}");
     assert!(!is_old_member(&server.root));
 }
 

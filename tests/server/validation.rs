@@ -251,7 +251,7 @@ fn what_is_moved_by_hand_is_told_in_the_journal() {
     server.signal(Signal::SIGHUP);
     server.wait_for("READY=1");
     assert_eq!(server.revision("default"), 2);
-    server.wait_for_log(&format!("by hand have what may be a mistake: {MISTAKE}"));
+    server.wait_for_log(&format!("files added manually to subcluster default: {MISTAKE}"));
 }
 
 #[test]

@@ -19,8 +19,8 @@ STOPPING = 45
 # Each member has a disk of its own, in memory, of which only so much is used as is needed.
 ROOM = "16g"
 # What a server says of a log that was put back.
-_WHOLE = "the cluster's log lacks nothing"
-_LACKS = "is a copy of the one that was written|takes part in no election until"
+_WHOLE = "this server can vote again"
+_LACKS = "is a copy and may be out of date|will not vote until it has received"
 _OF_COPIES = re.compile(f"{_LACKS}|{_WHOLE}")
 _COMPLAINT = re.compile(r" (WARN|ERROR) +(.*)")
 

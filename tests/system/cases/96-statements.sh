@@ -69,7 +69,7 @@ check "cm3 is taken out of the list" at cm1 commit "$in_clone" note.conf "cm3 le
 check_within 15 "cm3, removed: /readyz" at cm3 ready_is 503 removed:
 check_within 5 "cm3, removed: the status" at cm3 status_has "REMOVED from the cluster"
 check_code 1 "cm3, removed: ecconfigd members" at cm3 in_host "$ecconfigd" members
-check_output 'is no member of the cluster any more' "cm3, removed: the journal" at cm3 journal -p warning
+check_output 'this server was removed from the cluster' "cm3, removed: the journal" at cm3 journal -p warning
 check_code 22 "cm3, removed: nothing old is served" at cm3 curl_as admin "$server/config/default/boot/default/cluster.conf"
 check_truth "without cm3" cm1 cm2
 cp "$WORK/all-listed" "$in_clone/msgc_server.conf"
