@@ -28,7 +28,7 @@ impl OfferedCredentials {
     /// If the login is rejected.
     pub(crate) async fn check(&self, app: &Arc<App>) -> Result<Account, LoginError> {
         let Self { name, client, .. } = self;
-        let mut permit = app.logins.throttle.permit(*client).await?;
+        let mut permit = app.logins.throttle.acquire(*client).await?;
         // The password may have been verified while this request waited for the lock.
         let recalled = app.accounts.load().recall(name, &self.password);
         match app.logins.throttle.decide(*client, name, recalled.is_some()) {
@@ -38,7 +38,7 @@ impl OfferedCredentials {
                 drop(permit);
                 sleep(delay).await;
                 app.logins.throttle.delayed(*client);
-                permit = app.logins.throttle.permit(*client).await?;
+                permit = app.logins.throttle.acquire(*client).await?;
             }
         }
         let account = match recalled {

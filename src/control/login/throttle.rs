@@ -70,10 +70,7 @@ impl LoginThrottle {
     ///
     /// # Errors
     /// [`LoginError::Busy`] on timeout.
-    pub(crate) async fn semaphore(
-        &self,
-        client: IpAddr,
-    ) -> Result<OwnedSemaphorePermit, LoginError> {
+    pub(crate) async fn acquire(&self, client: IpAddr) -> Result<OwnedSemaphorePermit, LoginError> {
         let semaphore = {
             let mut addresses = self.addresses.lock();
             record(&mut addresses, client).semaphore.clone()

@@ -1,6 +1,6 @@
 //! Commits the files that nodes save. Files that arrive during a commit are batched into the next one.
 
-mod limiter;
+mod rate_limiter;
 
 use std::collections::HashMap;
 use std::slice;
@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, Sender};
 
-use self::limiter::RateLimiter;
+use self::rate_limiter::RateLimiter;
 use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;

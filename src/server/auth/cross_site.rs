@@ -16,11 +16,11 @@ const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 /// # Errors
 /// [`Error::Forbidden`].
 pub(crate) fn check<B>(request: &Request<B>) -> Result<(), Error> {
-    let is_rejected_request = match *request.method() {
+    let is_forged = match *request.method() {
         Method::GET | Method::HEAD => is_embedded(request.headers()),
         _ => is_cross_site(request),
     };
-    match is_rejected_request {
+    match is_forged {
         true => Err(Error::Forbidden("cross-site requests are not allowed".into())),
         false => Ok(()),
     }
