@@ -20,7 +20,7 @@ fn corrupt_packs_are_rejected_without_leftovers() {
     let server = Server::start();
     let before = state(&server);
     for (case, pack, expected) in corrupt_packs() {
-        let reply = push(&server, a_commit().1, &pack);
+        let reply = push(&server, valid_pack().1, &pack);
         assert_eq!(reply.status, 200, "{case}");
         assert!(reply.text().contains(expected), "{case}: {}", reply.text());
         assert!(reply.text().contains("ng refs/heads/x unpacker error"), "{case}");
@@ -31,7 +31,7 @@ fn corrupt_packs_are_rejected_without_leftovers() {
 
 /// Packs with one defect each, and the expected error.
 fn corrupt_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
-    let good = || a_commit().0;
+    let good = || valid_pack().0;
     let bytes = good().bytes();
     let changed = |index: usize, byte: u8| {
         let mut bytes = bytes.clone();
@@ -97,17 +97,20 @@ fn corrupt_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
 fn malformed_objects_are_rejected_without_leftovers() {
     let server = Server::start();
     let before = state(&server);
-    let a_tree = tree(&[("100644", "a", blob(HELLO))]);
+    let valid_tree = tree(&[("100644", "a", blob(HELLO))]);
     let cases: Vec<(&str, Objects)> = vec![
         ("a commit of nonsense", vec![(COMMIT, b"nonsense".to_vec())]),
         ("an empty commit", vec![(COMMIT, Vec::new())]),
         ("a commit of a file", vec![(BLOB, HELLO.into()), (COMMIT, commit(blob(HELLO)))]),
         ("a commit without its tree", vec![(COMMIT, commit(blob(b"elsewhere")))]),
         ("a tree of nonsense", in_commit(b"nonsense".into(), vec![])),
-        ("a tree cut short", in_commit(a_tree[..15].to_vec(), vec![(BLOB, HELLO.into())])),
+        ("a tree cut short", in_commit(valid_tree[..15].to_vec(), vec![(BLOB, HELLO.into())])),
         (
             "a tree with a file mode",
-            in_commit(tree(&[("100644", "a", id(TREE, &a_tree))]), vec![(TREE, a_tree.clone())]),
+            in_commit(
+                tree(&[("100644", "a", id(TREE, &valid_tree))]),
+                vec![(TREE, valid_tree.clone())],
+            ),
         ),
         (
             "a blob with a directory mode",
@@ -212,7 +215,7 @@ fn unsatisfiable_fetches_get_an_err_line() {
 fn malformed_pushes_are_rejected() {
     let server = Server::start();
     let before = state(&server);
-    let (_, commit) = a_commit();
+    let (_, commit) = valid_pack();
     let zero = Oid::ZERO_SHA1;
     let bodies: Vec<Vec<u8>> = vec![
         b"zzzz".into(),
@@ -273,7 +276,7 @@ fn invalid_ref_names_are_rejected() {
 #[test]
 fn clients_cannot_forge_log_entries() {
     let server = Server::start();
-    let (_, commit) = a_commit();
+    let (_, commit) = valid_pack();
     let forged = "2026-01-01T00:00:00Z  INFO admin committed revision 9 of default";
     push_of_name(&server, commit, &format!("refs/heads/x\n{forged}"));
     server.curl(&format!("/config/default/boot/x%0a{}", forged.replace(' ', "%20"))).send();
@@ -288,7 +291,7 @@ fn clients_cannot_forge_log_entries() {
 fn corrupt_gzip_is_a_client_error() {
     let server = Server::start();
     let before = state(&server);
-    let (pack, commit) = a_commit();
+    let (pack, commit) = valid_pack();
     let body = push_body(Oid::ZERO_SHA1, commit, "refs/heads/x", &pack.bytes());
     let packed = gzip(&body);
     let mut wrong_sum = packed.clone();
@@ -318,7 +321,7 @@ fn corrupt_gzip_is_a_client_error() {
 fn decompression_bombs_do_not_exhaust_memory() {
     let server = Server::start();
     let before = state(&server);
-    let (_, commit) = a_commit();
+    let (_, commit) = valid_pack();
     let zeros = vec![0; 100 << 20];
     let packed = zlib(&zeros);
     let base = Oid::hash_object(ObjectType::Blob, &zeros).unwrap();
@@ -407,7 +410,7 @@ fn huge_have_list_is_processed_quickly() {
 fn truncated_push_has_no_leftovers() {
     let server = Server::start();
     let before = state(&server);
-    let (pack, commit) = a_commit();
+    let (pack, commit) = valid_pack();
     let noise: Vec<u8> =
         (0..2_000_000u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
     let body =
@@ -469,7 +472,7 @@ fn in_commit(tree: Vec<u8>, mut objects: Objects) -> Objects {
 }
 
 /// A valid pack, and the ID of its commit.
-fn a_commit() -> (Pack, Oid) {
+fn valid_pack() -> (Pack, Oid) {
     let tree = tree(&[("100644", "a", blob(HELLO))]);
     let commit = commit(id(TREE, &tree));
     let new = id(COMMIT, &commit);

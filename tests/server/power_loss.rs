@@ -5,7 +5,7 @@ use std::fs;
 use crate::fixture::{Options, Server, eventually, succeeds};
 
 enum Lost {
-    Reference,
+    Ref,
     Pack,
     /// A merged pack for several commits, which no log entry names.
     Batch,
@@ -39,7 +39,7 @@ fn loses_power(branch: &str, lost: &[Lost]) -> bool {
     let batch =
         ["pack", "idx"].map(|it| repository.join(format!("objects/pack/pack-{commit}.{it}")));
     let files = lost.iter().flat_map(|lost| match lost {
-        Lost::Reference => vec![repository.join("refs/heads").join(branch)],
+        Lost::Ref => vec![repository.join("refs/heads").join(branch)],
         Lost::Pack => packs().filter(|file| !packs_before.contains(file)).collect(),
         Lost::Batch => batch.to_vec(),
     });
@@ -60,14 +60,14 @@ fn loses_power(branch: &str, lost: &[Lost]) -> bool {
 #[test]
 fn commit_with_an_empty_ref_is_replayed() {
     for branch in ["boot", "topic"] {
-        assert!((0..20).any(|_| loses_power(branch, &[Lost::Reference])));
+        assert!((0..20).any(|_| loses_power(branch, &[Lost::Ref])));
     }
 }
 
 #[test]
 fn commit_with_an_empty_ref_and_pack_is_replayed() {
     for branch in ["boot", "topic"] {
-        assert!((0..20).any(|_| loses_power(branch, &[Lost::Reference, Lost::Pack])));
+        assert!((0..20).any(|_| loses_power(branch, &[Lost::Ref, Lost::Pack])));
     }
 }
 

@@ -182,12 +182,12 @@ fn corrupt_and_missing_segments_are_rebuilt() {
     eventually("there are segments", || segments(&server, "update-").len() == 4);
     let base = segments(&server, "base-");
     assert_eq!(base.len(), 1, "{base:?}");
-    for damage in 0..4 {
+    for corruption in 0..4 {
         server.stop();
         for path in [segments(&server, "base-"), segments(&server, "update-")].concat() {
             let mut bytes = fs::read(&path).unwrap();
             let length = bytes.len();
-            match damage {
+            match corruption {
                 0 => bytes[60] ^= 1,
                 1 => bytes[length - 1] ^= 1,
                 2 => bytes.truncate(length / 2),
