@@ -118,7 +118,11 @@ fn repaired_repository_is_opened_only_once() {
     reload(&mut server);
     let git = server.git();
     let stderr = fails(git.run(&["clone", &git.url("default"), "x"]));
-    assert!(stderr.contains("remote: subcluster default cannot be read at the moment"), "{stderr}");
+    assert!(
+        stderr
+            .contains("remote: error: the server cannot read the repository of subcluster default"),
+        "{stderr}"
+    );
     assert_no_server_path(&server.root, stderr.as_bytes());
     assert_works(&server, "global");
     saved.restore();
@@ -207,7 +211,7 @@ fn errors(log: &str) -> usize {
 fn assert_broken(server: &Server, case: &str) {
     for path in ["", "boot/default/ecelerity.conf", "info/refs?service=git-upload-pack"] {
         let reply = server.curl(&format!("/config/default/{path}")).send();
-        let expected = "subcluster default cannot be read at the moment";
+        let expected = "the server cannot read the repository of subcluster default";
         assert!(reply.status == 503 && reply.text().contains(expected), "{case} {path}: {reply:?}");
     }
     let ready = server.curl_anonymous("/readyz").send();

@@ -430,7 +430,7 @@ fn merge_with_swapped_parents_renumbers_revisions_and_warns() {
     succeeds(clone.git(&["pull", "--quiet", "--no-rebase", "--no-edit"]));
     succeeds(clone.git(&["push", "--quiet"]));
     assert_eq!(server.revision("default"), 3);
-    let warning = "the last 2 revision numbers now name other commits";
+    let warning = "the last 2 revision numbers now refer to different commits";
     let log = server.log();
     assert!(log.lines().any(|line| line.contains(" WARN ") && line.contains(warning)), "{log}");
 }
