@@ -71,7 +71,7 @@ pub enum Error {
     #[error("the new files would fail the configuration check{}", quote_details(&failure_of(.0)))]
     WouldBeRejected(TreeRejection),
     #[error(
-        "commit aborted: cannot ask about new or missing files without a terminal\n{}", printable_truncated_list(.0, 10)
+        "commit aborted: cannot ask about new or missing files without a terminal\n  {}", printable_truncated_list(.0, 10)
     )]
     Undecided(Vec<Vec<u8>>),
     #[error("the configuration has errors")]

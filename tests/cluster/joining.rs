@@ -114,7 +114,7 @@ fn member_that_lost_its_disk_catches_up_from_an_unknown_leader() {
 fn healthy_member_does_not_join_again() {
     let machines = Machines::cluster(2);
     let output = fails(machines.try_join(1));
-    assert!(output.contains("m1 is a member of that cluster and answers"), "{output}");
+    assert!(output.contains("m1 is already an active member of that cluster"), "{output}");
 }
 
 #[test]

@@ -250,5 +250,5 @@ fn second_machine_with_a_running_members_name_is_not_admitted() {
     });
     machines.kill(1);
     let output = succeeds(machines.try_join(3));
-    assert!(output.contains("is admitted to the cluster"), "{output}");
+    assert!(output.contains("was admitted to the cluster"), "{output}");
 }

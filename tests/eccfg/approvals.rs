@@ -40,7 +40,7 @@ fn commit_becomes_a_proposal_that_only_another_administrator_can_approve() {
     let by_node = server.curl_as("ecuser", &format!("/subclusters/default/proposals/{name}"));
     assert_eq!(by_node.json("POST", json!({ "commit": listed[0]["commit"] })).status, 403);
     let approve = format!("{SECOND} approve {name}");
-    let (code, shown) = node.answers(&approve, &[("Approve this? (y/n) ", "n")]);
+    let (code, shown) = node.answers(&approve, &[("Approve this proposal? (y/n) ", "n")]);
     assert!(code == Some(1) && shown.contains("+new ") && !shown.contains("\x1b[2J"), "{shown}");
     assert_eq!(server.revision("default"), 2);
 
@@ -64,7 +64,8 @@ fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     let name = &first[..7];
     for _ in 0..2 {
         assert!(
-            node.ok(&format!("{THIRD} approve {name}")).contains("1 of 2 (third.one). It waits")
+            node.ok(&format!("{THIRD} approve {name}"))
+                .contains("1 of 2 (third.one).\nTo deploy it")
         );
     }
     clone.write("a.txt", "two\n");
@@ -76,7 +77,9 @@ fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     let late = server.curl_anonymous(&format!("/subclusters/default/proposals/{name}"));
     let late = late.args(["--user", "second:secret"]).json("POST", json!({ "commit": first }));
     assert!(late.text().contains("has changed since you reviewed it"), "{late:?}");
-    assert!(node.ok(&format!("{SECOND} approve {name}")).contains("1 of 2 (second). It waits"));
+    assert!(
+        node.ok(&format!("{SECOND} approve {name}")).contains("1 of 2 (second).\nTo deploy it")
+    );
     assert!(node.ok(&format!("{THIRD} approve {name}")).contains("Committed revision 2 "));
     server.fsck("default");
 }

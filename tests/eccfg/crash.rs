@@ -183,7 +183,7 @@ fn killed_bootstrap_can_be_rerun() {
         }
         let printed = text(&output);
         let was_done =
-            printed.contains("there is a working copy") && machine.has("default/39.conf");
+            printed.contains("a working copy already exists") && machine.has("default/39.conf");
         assert!(output.status.success() || was_done, "round {round}: {printed}");
         machine.ok("pull");
         machine.assert_clean();

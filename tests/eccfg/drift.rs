@@ -155,7 +155,8 @@ fn a_node_keeps_the_last_valid_settings_and_commits_no_invalid_ones() {
     machine.write("global/ecconfigd.conf", "nodes { confrim = 1 }\n");
     let printed = text(&machine.run("commit --force-invalid urgent -m Both"));
     assert!(
-        printed.contains("did you mean confirm?") && printed.contains("does not override"),
+        printed.contains("did you mean confirm?")
+            && printed.contains("does not apply to this file"),
         "{printed}"
     );
     assert_eq!(server.revision("default"), revision);

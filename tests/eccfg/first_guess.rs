@@ -125,7 +125,7 @@ fn missing_revision_argument_explains_how_to_find_one() {
     let site = Site::new();
     for line in ["rollback", "revert-revision"] {
         let printed = site.one.fails(2, line);
-        assert!(printed.contains("eccfg log lists the revisions"), "{printed}");
+        assert!(printed.contains("to list the revisions, run `eccfg log`"), "{printed}");
     }
 }
 
@@ -171,7 +171,7 @@ fn commit_explains_how_the_change_takes_effect_on_this_node() {
     let site = Site::new();
     site.one.write("a.conf", "changed\n");
     let (_, screen) = site.one.answers("commit -m Why", &[]);
-    assert!(screen.contains("reads the change when it reloads: echo reload"), "{screen}");
+    assert!(screen.contains("To reload it, run `echo reload"), "{screen}");
 }
 
 #[test]
@@ -218,7 +218,10 @@ fn same_name_outside_the_working_copy_is_ambiguous() {
         assert_eq!(output.status.code(), Some(2));
         let printed = text(&output);
         assert!(
-            printed.contains(&format!("type {}", site.one.conf.join("a.conf").display())),
+            printed.contains(&format!(
+                "use its full path: {}",
+                site.one.conf.join("a.conf").display()
+            )),
             "{printed}"
         );
         assert_eq!(site.one.read("a.conf"), "changed\n");
@@ -239,5 +242,5 @@ fn move_and_restore_neither_add_nor_lose_uncommitted_files() {
     site.one.ok("restore default");
     assert_eq!(site.one.read("default/common.conf"), "# edited\n");
     assert!(site.one.has("default/eccluster.conf"));
-    assert!(site.one.fails(1, "mv global other").contains("repository of its own"));
+    assert!(site.one.fails(1, "mv global other").contains("is a separate repository"));
 }

@@ -204,7 +204,10 @@ fn clone_can_be_renamed_without_affecting_the_original() {
     one.password = machine(&server, "mta2").password;
     let of_first = fs::read(key(&one)).unwrap();
     let printed = one.ok("register --node-name mta2");
-    assert!(printed.contains("If no other machine is mta1: eccfg nodes forget mta1"), "{printed}");
+    assert!(
+        printed.contains("If no other machine uses it, run `eccfg nodes remove mta1`"),
+        "{printed}"
+    );
     let of_clone = fs::read(key(&one)).unwrap();
     for key_of in [&of_first, &of_clone] {
         fs::write(key(&one), key_of).unwrap();

@@ -95,5 +95,5 @@ fn server_with_an_unrelated_history_is_skipped() {
         assert_eq!(machine.read("a.conf"), "right\n");
     }
     set_servers(&machine, &[&other]);
-    assert!(machine.fails(1, "pull").contains("or another history"));
+    assert!(machine.fails(1, "pull").contains("or a different history"));
 }

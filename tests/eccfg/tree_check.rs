@@ -328,7 +328,7 @@ fn bootstrap_keeps_files_that_fail_the_check() {
     check_with(&machine, "", "");
     let arguments = format!("bootstrap --fingerprint {} {}", machine.fingerprint, machine.server);
     let warning = machine.warns(&arguments);
-    assert!(warning.contains("the check refuses") && warning.contains(":1:broken"), "{warning}");
+    assert!(warning.contains("failed validation") && warning.contains(":1:broken"), "{warning}");
     assert_eq!(machine.read("x.conf"), "broken\n");
     machine.ok("pull");
 }

@@ -167,7 +167,7 @@ fn only_one_of_two_concurrent_bootstraps_succeeds() {
     let done = outputs.iter().filter(|output| output.status.success()).count();
     let printed = outputs.each_ref().map(text).join("\n");
     assert_eq!(done, 1, "{printed}");
-    assert!(printed.contains("there is a working copy in"), "{printed}");
+    assert!(printed.contains("a working copy already exists in"), "{printed}");
     assert_eq!(machine.ok("status"), "");
 }
 

@@ -57,6 +57,6 @@ class _Node:
         try:
             return self.clients.run(*self.eccfg, "commit", "--add-all", "--message", "Change a file")
         except RuntimeError as error:
-            if "others committed" not in str(error):
+            if "concurrent commits" not in str(error):
                 raise
             return None

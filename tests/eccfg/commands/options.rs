@@ -84,7 +84,7 @@ fn svn_commands_work_as_silent_aliases() {
     }
     assert_eq!(machine.ok("up -q"), "");
     assert_eq!(machine.ok("status -s"), "");
-    assert!(machine.fails(2, "pull -r 1").contains("eccfg rollback 1 goes back"));
+    assert!(machine.fails(2, "pull -r 1").contains("run `eccfg rollback 1`"));
     assert!(machine.fails(2, "show 1:default/common.conf").contains("eccfg cat -r 1 default/com"));
     assert!(machine.fails(2, "status -u").contains("eccfg pull --dry-run"));
     let printed = machine.fails(2, "push");

@@ -192,7 +192,7 @@ fn it_waits_until_the_machine_is_bootstrapped() {
     let machine = Machine::new(&server);
     fs::create_dir_all(&machine.root).unwrap();
     let watch = Watch::start(&machine);
-    eventually("what is missing is told", || watch.errors().contains("there is no working copy"));
+    eventually("what is missing is told", || watch.errors().contains("no working copy found"));
     // Stored first, or watch might find a working copy but no password.
     machine.store_password(&server);
     machine.bootstrap("");

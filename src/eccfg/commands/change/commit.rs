@@ -293,7 +293,7 @@ fn apply_edits(
     if !overlapping.is_empty() {
         return Err(Error::refused(
             format!(
-                "commit aborted: the server has newer changes to the same files\n{}",
+                "commit aborted: the server has newer changes to the same files\n  {}",
                 printable_list(overlapping.iter().map(Vec::as_slice))
             ),
             [
