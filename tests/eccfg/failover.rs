@@ -55,7 +55,7 @@ fn watch_fails_over() {
     let unhealthy = FakeServer::responding_with(witness);
     let machine = machine(&server, &unhealthy);
     machine.while_watching(|| {
-        server.wait_for_log("waits for news");
+        server.wait_for_log("waiting for a change");
         server.git().clone_of("default").push_file("new.conf", "new\n");
         eventually("the change arrives", || machine.has("new.conf"));
     });

@@ -95,7 +95,7 @@ fn revoking_a_key_ends_its_long_poll() {
     let server = Server::start();
     let (one, admin) = (node(&server, "mta1"), Machine::of(&server));
     let watch = one.eccfg(&["watch"]).stderr(Stdio::piped()).spawn().unwrap();
-    eventually("it waits", || server.log().contains("a question waits for news"));
+    eventually("it waits", || server.log().contains("a question waiting for a change"));
     admin.ok("nodes remove mta1");
     let ended = watch.wait_with_output().unwrap();
     assert_eq!(ended.status.code(), Some(3));

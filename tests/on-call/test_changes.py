@@ -22,7 +22,7 @@ class Changes(TestCase):
         browser = self.browser.open(EDIT)
         self.assertIn("no changes to commit", browser.fill(message="Why").press("Commit").text)
         self.assertIn("is never closed", browser.fill(content="Domain x {\n").press("Check").text)
-        self.assertIn("not accepted: a.conf, line 1", browser.press("Commit").text)
+        self.assertIn("rejected: a.conf, line 1", browser.press("Commit").text)
         self.server.commit("default", {"b.conf": "# b\n"})
         self.assertIn("Revision 4 of default", browser.fill(content="# ä\n").press("Commit").text)
         self.assertEqual([self.file(), self.file("b.conf")], ["# ä\r\n", "# b\n"])
@@ -30,12 +30,12 @@ class Changes(TestCase):
         browser.open(EDIT).fill(content="# mine\n", message="Mine")
         self.server.commit("default", {"a.conf": "# theirs\n"})
         for _ in range(2):
-            self.assertRegex(browser.press("Commit").text, "(?s)changed this file meanwhile.*theirs.*mine")
+            self.assertRegex(browser.press("Commit").text, "(?s)has changed since you opened it.*theirs.*mine")
         self.assertEqual(self.file(), "# theirs\n")
 
     def test_what_was_typed_is_not_lost_with_the_session(self):
         form = {"content": "# an hour of work", "token": "old"}
-        self.assertIn("log in in another tab", self.server.ask("/console/edit", None, form, Accept="text/html").text)
+        self.assertIn("log in from another tab", self.server.ask("/console/edit", None, form, Accept="text/html").text)
         self.assertIn(form["content"], self.server.ask("/console/edit", form=form).text)
 
     def test_approval_and_signatures_hold_here_too(self):
@@ -48,13 +48,13 @@ class Changes(TestCase):
         self.server.commit("default", {"a.conf": "# a\n"})
         self.server.configure("approval { }")
         self.assertIn("eccfg approve", self.browser.open(EDIT).fill(content="# b", message="B").press("Commit").text)
-        self.assertIn("A change by admin waits for approval", self.browser.open("/").text)
+        self.assertIn("A proposal by admin is awaiting approval", self.browser.open("/").text)
         self.assertEqual(self.file(), "# a\n")
 
     def test_a_rollout_is_steered_and_only_what_was_shown_is_rolled_back(self):
         incident.happen(self.server)
         browser = self.browser.open("/console/revision?s=default")
-        for button, state in [("Begin again", "running"), ("Pause", "paused"), ("Go on", "running"), ("Stop", "stopped")]:
+        for button, state in [("Retry", "running"), ("Pause", "paused"), ("Resume", "running"), ("Abort", "stopped")]:
             self.assertIn(f"{state} in wave 1", browser.press(button).text)
         browser.press("Roll back to before")
         self.server.commit("default", {"unseen": "a"}, "Unseen")

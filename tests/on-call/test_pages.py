@@ -21,14 +21,14 @@ PAGES = {
     "nodes?state=failed": "unknown gateway",
     "node?name=mta1": "default r3 by hostmaster",
     "node?name=mta2": "+  Max_Outbound_Connections = 2\n",
-    "members": "stands alone",
+    "members": "standalone",
     "notifications": "None.",
     "help": "--fingerprint SHA256:",
     "revision?s=default&r=9": "has no revision 9",
 }
 OF_ADMINISTRATORS = {
     "accounts": "postmaster",
-    "audit": "registered the node mta1",
+    "audit": "registered node mta1",
     f"edit?{FILE}": "Content",
     "rollback?s=default&r=1": "This undoes 2 revisions",
 }
@@ -74,11 +74,11 @@ class Pages(TestCase):
     def test_the_first_screen_updates_itself_and_says_when_it_cannot(self):
         server = Server(self.addCleanup)
         browser = Browser(self.addCleanup, server).log_in("admin")
-        self.assertIn("Everything is as it should be", browser.text)
+        self.assertIn("No problems found", browser.text)
         server.report("mta7", server.commit("default", {"a": "a"}, "Just committed"), error="out of memory")
         until("it is shown", lambda: "Just committed" in browser.text and "out of memory" in browser.text)
         server.kill()
-        until("it says that it is old", lambda: "the server does not answer" in browser.text)
+        until("it says that it is old", lambda: "the server is not responding" in browser.text)
 
     def test_no_text_becomes_markup(self):
         server = Server(self.addCleanup)

@@ -51,9 +51,9 @@ class Sessions(TestCase):
             self.assertEqual(self.log_in("typed-password", password=guess).status, 403)
             self.server.passwords["reader"] = guess
             self.assertEqual(self.server.ask("/", "reader").status, 401)
-        self.assertIn("6 logins from 127.0.0.1 have been refused", (self.server.root / "log").read_text())
+        self.assertIn("throttling logins from 127.0.0.1 after 6 failed logins", (self.server.root / "log").read_text())
         page = self.server.ask("/console/audit", None, Cookie=cookie)
-        self.assertEqual([page.text.count("was refused"), page.text.count("typed-password")], [6, 0])
+        self.assertEqual([page.text.count("failed to log in"), page.text.count("typed-password")], [6, 0])
 
     def test_the_policy_is_strict_and_the_script_is_small(self):
         self.assertNotIn("unsafe", self.server.ask("/").getheader("content-security-policy"))

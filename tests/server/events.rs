@@ -33,7 +33,7 @@ fn event_id_is_the_etag_and_last_event_id_resumes_the_stream() {
         Events::of(listen(&server, "?name=default").header(&format!("Last-Event-ID: {id}")))
     };
     let mut known = again(&first.id);
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     clone.push_file("a.conf", "a\n");
     assert_eq!(known.next().revision(), 2, "the known event is not repeated");
     assert_eq!(again(&first.id).next().revision(), 2, "a missed event is sent immediately");
@@ -68,7 +68,7 @@ fn a_stream_ends_when_the_server_stops() {
     let mut server = Server::start();
     let mut events = Events::of(listen(&server, ""));
     events.next();
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     assert!(server.stop().success());
     assert!(!server.log().contains("were cut"), "{}", server.log());
     assert!(events.child.wait().unwrap().success(), "the stream was cut");
@@ -81,7 +81,7 @@ fn stream_ends_when_its_account_is_deleted() {
     let jane = server.curl_anonymous("/subclusters?name=default").header(ACCEPT);
     let mut events = Events::of(jane.args(["--user", "jane:secret"]));
     events.next();
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     let accounts = std::fs::read_to_string(server.state("accounts")).unwrap();
     let others: String = accounts
         .lines()

@@ -52,7 +52,7 @@ fn other_addresses_are_not_delayed() {
 fn parallel_guesses_do_not_delay_other_addresses() {
     let server = Server::start_with_real_accounts();
     let guesses: Vec<Child> = (0..100).map(|_| guess_in_background(&server)).collect();
-    server.wait_for_log("refused: unknown name or wrong password");
+    server.wait_for_log("unknown user or wrong password");
     let user = format!("admin:{}", server.password("admin"));
     let curl = server.curl_anonymous("/config/").args(["--user", &user]);
     let reply = curl.args(["--interface", "127.0.0.2", "--max-time", "10"]).send();
@@ -62,7 +62,7 @@ fn parallel_guesses_do_not_delay_other_addresses() {
         let _ = guess.kill();
         statuses.push(guess.wait().unwrap());
     }
-    let unslowed = server.log().matches("refused: unknown name or wrong password").count();
+    let unslowed = server.log().matches("unknown user or wrong password").count();
     assert!(unslowed <= 5, "{unslowed} of {} guesses were not throttled", statuses.len());
 }
 
@@ -114,7 +114,7 @@ fn guesses_on_reset_http2_streams_are_counted() {
     };
     raw.send([frame::preface(), streams.iter().flat_map(guess).collect()].concat());
     // By then, the other guesses are queued.
-    server.wait_for_log("refused: unknown name or wrong password");
+    server.wait_for_log("unknown user or wrong password");
     raw.send(streams.iter().flat_map(|stream| frame::reset(*stream)).collect::<Vec<u8>>());
     assert_all_count(&server);
 }
@@ -127,14 +127,14 @@ fn guesses_on_closed_connections_are_counted() {
         let password = authorization(&format!("cancelled{number}"));
         raw.send(format!("GET /config/ HTTP/1.1\r\nHost: x\r\nAuthorization: {password}\r\n\r\n"));
     }
-    server.wait_for_log("refused: unknown name or wrong password");
+    server.wait_for_log("unknown user or wrong password");
     drop(connections);
     assert_all_count(&server);
 }
 
 #[track_caller]
 fn assert_all_count(server: &Server) {
-    server.wait_for_log("13 logins from 127.0.0.1 have been refused");
+    server.wait_for_log("throttling logins from 127.0.0.1 after 13 failed logins");
     let begun = Instant::now();
     assert_eq!(server.curl("/config/").send().status, 200);
     assert!(begun.elapsed() >= MAX_DELAY, "{:?}", begun.elapsed());
@@ -163,7 +163,7 @@ fn nodes_with_an_outdated_password_do_not_lock_out_their_address() {
     }
     assert_eq!(server.curl_as("ecuser", "/config/").send().status, 200);
     // Throttling would have started after six counted failures.
-    assert_eq!(server.log().matches("refused: unknown name or wrong password").count(), 1);
+    assert_eq!(server.log().matches("unknown user or wrong password").count(), 1);
 }
 
 #[test]
@@ -202,5 +202,5 @@ fn provoke(server: &Server) {
     for mut client in clients {
         client.wait().unwrap();
     }
-    assert!(server.log().contains("13 logins from 127.0.0.1 have been refused"));
+    assert!(server.log().contains("throttling logins from 127.0.0.1 after 13 failed logins"));
 }

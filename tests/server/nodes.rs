@@ -96,7 +96,7 @@ fn long_poll_is_recorded_when_it_arrives() {
     let known = format!("If-None-Match: {}", known.header("etag").unwrap());
     let curl = server.curl_as("ecuser", "/subclusters?name=default&wait=300&node=mta1");
     let mut waiting = curl.header(&known).command().spawn().unwrap();
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     assert_eq!(nodes(&server, "")[0]["node"], "mta1");
     waiting.kill().unwrap();
     waiting.wait().unwrap();

@@ -19,7 +19,7 @@ fn large_file_is_not_buffered_per_client() {
         for _ in 0..3 {
             readers.push(ask(&server, PATH, 20));
         }
-        server.wait_for_log_times("GET /config/default/boot/large of 127.0.0.1: 200", 60);
+        server.wait_for_log_times("GET /config/default/boot/large from 127.0.0.1: 200", 60);
     });
     // Two copies are loaded concurrently, from a pack that stores the file undeltified.
     assert!(peak < 250_000, "{peak} kB");
@@ -32,7 +32,7 @@ fn two_hundred_nodes_at_one_address_get_large_responses_concurrently() {
     let mut readers = Vec::new();
     for connections in 1..=10 {
         readers.push(ask_as(&server, "ecuser", PATH, 20));
-        server.wait_for_log_times(&format!("GET {PATH} of 127.0.0.1: 200"), 20 * connections);
+        server.wait_for_log_times(&format!("GET {PATH} from 127.0.0.1: 200"), 20 * connections);
     }
 }
 
@@ -97,7 +97,7 @@ fn stalled_stream_is_reset_without_affecting_other_streams() {
     let question = frame::get("/subclusters?wait=300", &credentials(&server, "ecuser"));
     let question = frame::with_fields(question, &[("if-none-match", &known)]);
     raw.send([frame::headers(3, &question), frame::window(3, 1_000_000)].concat());
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     let reset = next_frame(&mut raw, |kind, stream| kind == RST_STREAM && stream == 1);
     assert!(reset.is_some(), "the connection was closed");
     clone.push_file("a.conf", "a\n");
@@ -111,7 +111,7 @@ fn unread_small_responses_are_limited_too() {
     let server = Server::start();
     let before = anonymous_memory(&server);
     let mut held = ask_often(&server, 8, STREAMS);
-    server.wait_for_log_times("GET /subclusters of 127.0.0.1: 200", 8 * STREAMS as usize);
+    server.wait_for_log_times("GET /subclusters from 127.0.0.1: 200", 8 * STREAMS as usize);
     let each = (anonymous_memory(&server) - before) * 1024 / u64::from(8 * STREAMS);
     println!("{each} bytes for each stream");
     assert!(each < STREAM_BYTES as u64 + 2048, "{each} bytes for each stream");

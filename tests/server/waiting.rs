@@ -29,8 +29,8 @@ fn long_poll_ignores_unrelated_changes() {
     global.push_file("a.conf", "a\n");
     succeeds(default.git(&["push", "--quiet", "origin", "boot:topic"]));
     // The poll wakes up for the other branch, but not for the other subcluster.
-    server.wait_for_log_times("waits for news", 2);
-    assert_eq!(server.log().matches("waits for news").count(), 2);
+    server.wait_for_log_times("waiting for a change", 2);
+    assert_eq!(server.log().matches("waiting for a change").count(), 2);
     assert!(!waiting.is_answered());
     default.push_file("a.conf", "a\n");
     assert_eq!(waiting.answer().json()[0]["revision"], 2);
@@ -136,7 +136,7 @@ fn long_polls_return_at_shutdown() {
         let mut curl = server.curl("/subclusters?wait=300").args([version]);
         curl = curl.header(&format!("If-None-Match: {known}"));
         let child = curl.command().stdout(Stdio::piped()).spawn().unwrap();
-        server.wait_for_log_times("waits for news", 1);
+        server.wait_for_log_times("waiting for a change", 1);
         let told = Instant::now();
         assert!(server.stop().success());
         assert!(told.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", told.elapsed());
@@ -263,7 +263,7 @@ impl<'a> Waiting<'a> {
     /// Sends a long poll, and returns once the server is waiting on it.
     #[track_caller]
     fn ask_again(&mut self, known: &str) {
-        let before = self.server.log().matches("waits for news").count();
+        let before = self.server.log().matches("waiting for a change").count();
         let sign = if self.query.is_empty() { "?" } else { "&" };
         self.client.send(format!(
             "GET /subclusters{}{sign}wait=300 HTTP/1.1\r\nhost: localhost\r\n{}\
@@ -271,7 +271,7 @@ impl<'a> Waiting<'a> {
             self.query,
             authorization(self.server, "ecuser"),
         ));
-        self.server.wait_for_log_times("waits for news", before + 1);
+        self.server.wait_for_log_times("waiting for a change", before + 1);
     }
 
     fn is_answered(&mut self) -> bool {

@@ -17,12 +17,12 @@ fn each_commit_is_pulled_and_reloaded_automatically() {
     let clone = server.git().clone_of("default");
     let watch = Watch::start(&machine);
     for number in 1..4 {
-        server.wait_for_log_times("waits for news", number);
+        server.wait_for_log_times("waiting for a change", number);
         clone.push_file("new.conf", format!("{number}\n"));
         eventually("the change is here", || machine.reloads() == number);
         assert_eq!(machine.read("new.conf"), format!("{number}\n"));
     }
-    server.wait_for_log_times("waits for news", 4);
+    server.wait_for_log_times("waiting for a change", 4);
     assert_eq!(
         watch.stdout(),
         "A    new.conf\nOK: default at revision 2, global at revision 1.\n\
@@ -38,7 +38,7 @@ fn catches_up_at_startup_and_follows_global() {
     let machine = machine(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
     let _watch = Watch::start(&machine);
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     assert_eq!(machine.read("new.conf"), "new\n");
     server.git().clone_of("global").push_file("all.conf", "all\n");
     eventually("the change is here", || machine.has("global/all.conf"));
@@ -51,10 +51,10 @@ fn uses_a_single_connection() {
     let clone = server.git().clone_of("default");
     let watch = Watch::start(&machine);
     for number in 1..4 {
-        server.wait_for_log_times("waits for news", number);
+        server.wait_for_log_times("waiting for a change", number);
         clone.push_file("new.conf", format!("{number}\n"));
     }
-    server.wait_for_log_times("waits for news", 4);
+    server.wait_for_log_times("waiting for a change", 4);
     let stdout = fs::read_to_string(machine.root.join("watch.err")).unwrap();
     assert_eq!(stdout.matches("TLS handshake complete").count(), 1, "{stdout}");
     drop(watch);
@@ -66,7 +66,7 @@ fn exits_with_status_0_on_sigterm_and_sigint() {
     let machine = machine(&server);
     for (times, signal) in [(1, Signal::SIGTERM), (2, Signal::SIGINT)] {
         let mut watch = Watch::start(&machine);
-        server.wait_for_log_times("waits for news", times);
+        server.wait_for_log_times("waiting for a change", times);
         let status = watch.stop(signal);
         assert_eq!((status.code(), status.signal()), (Some(0), None));
     }
@@ -77,7 +77,7 @@ fn it_exits_when_its_directory_is_replaced() {
     let server = Server::start();
     let machine = machine(&server);
     let mut watch = Watch::start(&machine);
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     let etc = machine.root.join("opt/msys/ecelerity/etc");
     fs::rename(&etc, etc.with_extension("old")).unwrap();
     fs::create_dir(&etc).unwrap();
@@ -102,7 +102,7 @@ fn finishes_a_running_update_before_exiting() {
         ended.display()
     );
     let mut watch = Watch::of(&machine, command.env("ECCFG_RELOAD", reload));
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     server.git().clone_of("default").push_file("new.conf", "new\n");
     eventually("the reload has begun", || began.exists());
     watch.signal(Signal::SIGTERM);
@@ -120,7 +120,7 @@ fn reconnects_and_reports_an_outage_once() {
     // The certificate is not for this address.
     let git = server.git().option("http.sslVerify=false");
     let watch = Watch::start(&machine);
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     assert!(server.stop().success());
     eventually("that it is away is told", || watch.errors().contains("connection refused"));
     let server = server.start_again(listening(&address));
@@ -139,7 +139,7 @@ fn fails_over_to_the_next_server() {
     let boot = format!("cluster_name=default\nrepo=127.0.0.1:1,{}\n", server.address);
     machine.write_etc("cluster.boot", &boot);
     let _watch = Watch::start(&machine);
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     server.git().clone_of("default").push_file("new.conf", "new\n");
     eventually("the change is here", || machine.has("new.conf"));
     assert!(server.stop().success());
@@ -153,12 +153,12 @@ fn reports_a_conflict_and_tries_the_next_revision() {
     clone.push_file("both.conf", "1\n");
     machine.ok("pull");
     let watch = Watch::start(&machine);
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     machine.write("both.conf", "mine\n");
     clone.push_file("both.conf", "theirs\n");
     eventually("the conflict is reported", || watch.errors().contains("pull aborted"));
     assert_eq!(machine.read("both.conf"), "mine\n");
-    server.wait_for_log_times("waits for news", 2);
+    server.wait_for_log_times("waiting for a change", 2);
     clone.push_file("both.conf", "mine\n");
     eventually("the revision without a conflict is pulled", || {
         watch.stdout().contains("at revision 4")
@@ -172,15 +172,15 @@ fn reports_a_failed_check_once_and_tries_the_next_revision() {
     machine.write_etc("environment", "ECCFG_CHECK='! grep -r broken \"$ECCFG_TREE\"'\n");
     let clone = server.git().clone_of("default");
     let watch = Watch::start(&machine);
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     clone.push_file("new.conf", "broken\n");
-    server.wait_for_log_times("waits for news", 2);
+    server.wait_for_log_times("waiting for a change", 2);
     let summary = "revision 2 failed its configuration check";
     assert_eq!(watch.errors().matches(summary).count(), 1, "{}", watch.errors());
     assert!(machine.fails(1, "nodes").contains(summary));
     drop(watch);
     let watch = Watch::start(&machine);
-    server.wait_for_log_times("waits for news", 3);
+    server.wait_for_log_times("waiting for a change", 3);
     assert_eq!(watch.errors(), "", "it was already reported");
     clone.push_file("new.conf", "new\n");
     eventually("the change is here", || machine.has("new.conf"));
@@ -196,7 +196,7 @@ fn it_waits_until_the_machine_is_bootstrapped() {
     // Stored first, or watch might find a working copy but no password.
     machine.store_password(&server);
     machine.bootstrap("");
-    server.wait_for_log("waits for news");
+    server.wait_for_log("waiting for a change");
     assert_eq!(watch.errors().lines().count(), 1, "{}", watch.errors());
 }
 
