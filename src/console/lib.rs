@@ -107,7 +107,7 @@ pub async fn handle(
     };
     admitted(&visitor.caller);
     match handle_visitor(console, &name, visitor.clone(), request).await {
-        Err(error) if !error.should_log() => Ok(Page::of_error(&error).respond(Some(&visitor))),
+        Err(error) if !error.is_unexpected() => Ok(Page::of_error(&error).respond(Some(&visitor))),
         result => result,
     }
 }
@@ -154,7 +154,7 @@ async fn change(
     let typed = form.get("content").to_owned();
     let visit = Visit { parameters: form, ..Visit::new(app, visitor.clone(), &request) };
     match act(console, name, visit).await {
-        Err(error) if !typed.is_empty() && !error.should_log() => {
+        Err(error) if !typed.is_empty() && !error.is_unexpected() => {
             let mut page = Page::of_error(&error);
             page.section("Your text", Preformatted { text: typed.into() });
             Ok(page.respond(Some(&visitor)))

@@ -172,7 +172,7 @@ impl Error {
 
     /// Whether this is a server error that has not been logged yet. An unreadable repository is logged when it is first
     /// detected.
-    pub fn should_log(&self) -> bool {
+    pub fn is_unexpected(&self) -> bool {
         let is_known = matches!(
             self,
             Self::UnknownMethod

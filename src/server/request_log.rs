@@ -84,7 +84,7 @@ impl RequestLog {
             Error::TooLarge(_) => METRICS.refusals.count("too_large"),
             _ => {}
         }
-        if error.should_log() {
+        if error.is_unexpected() {
             let message_id = error.event();
             tracing::error!(message_id, %request_id, %client, "{what} from {client} failed: {cause}");
         } else {

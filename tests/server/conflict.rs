@@ -12,7 +12,7 @@ use crate::fixture::pack::Pack;
 use crate::fixture::post::{fetch_v2, post, push_body, request_type};
 use crate::fixture::{Options, Random, Reply, Server, eventually, fails, rounds, succeeds};
 
-const SENTENCE: &str = "subcluster default is in CONFLICT and rejects pulls and commits";
+const MESSAGE: &str = "subcluster default is in CONFLICT and rejects pulls and commits";
 const HINT: &str =
     "hint: to resolve it, run `eccfg subcluster resolve default` as an administrator";
 
@@ -22,24 +22,27 @@ fn updates_and_commits_are_rejected_with_a_message_that_git_shows() {
     let clone = server.git().clone_of("default");
     clone.write("default/a.conf", "a\n");
     clone.commit("Refused");
-    let reply = begin(&server, "default");
+    let reply = enter_conflict(&server, "default");
     assert_eq!((reply.status, reply.json()["conflict"].clone()), (200, json!(true)));
     for git in server.gits(&["0", "1", "2"]) {
         let mut clone = clone.copy();
         clone.git = git.clone();
-        for said in [
+        for stderr in [
             fails(clone.git(&["fetch"])),
             fails(clone.git(&["push"])),
             fails(git.run(&["clone", &git.url("default"), "x"])),
             fails(git.run(&["ls-remote", &git.url("default")])),
         ] {
-            assert!(said.contains(&format!("remote: error: {SENTENCE}\nremote: {HINT}")), "{said}");
+            assert!(
+                stderr.contains(&format!("remote: error: {MESSAGE}\nremote: {HINT}")),
+                "{stderr}"
+            );
         }
     }
     assert_eq!(server.revision("default"), 1);
     // Other subclusters are unaffected.
     server.git().clone_of("global").push_file("a.conf", "a\n");
-    assert!(end(&server, "default").status == 200);
+    assert!(resolve(&server, "default").status == 200);
     succeeds(clone.git(&["push", "--quiet"]));
     assert_eq!(server.git().clone_of("default").read("default/a.conf"), "a\n");
 }
@@ -49,21 +52,21 @@ fn updates_and_commits_are_rejected_with_a_message_that_git_shows() {
 fn pushes_and_fetches_in_progress_are_rejected() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
-    begin(&server, "default");
+    enter_conflict(&server, "default");
     let service = |name: &str| server.curl(&format!("/config/default/git-{name}"));
     let push = push_body("0".repeat(40), &head, "refs/heads/topic", &Pack::new().bytes());
     let reply = post(service("receive-pack"), &request_type("receive-pack"), push);
     assert!(
-        reply.text().contains(&format!("ng refs/heads/topic subcluster-in-conflict: {SENTENCE}")),
+        reply.text().contains(&format!("ng refs/heads/topic subcluster-in-conflict: {MESSAGE}")),
         "{reply:?}"
     );
     let fetch = fetch_v2([format!("want {head}"), "done".into()]);
     let curl = service("upload-pack").header("Git-Protocol: version=2");
     let reply = post(curl, &request_type("upload-pack"), fetch);
-    assert!(reply.text().contains(&format!("ERR subcluster-in-conflict: {SENTENCE}")), "{reply:?}");
+    assert!(reply.text().contains(&format!("ERR subcluster-in-conflict: {MESSAGE}")), "{reply:?}");
     let log = server.log();
     assert!(log.contains(&format!(
-        "rejected push by admin from 127.0.0.1 to refs/heads/topic of default: {SENTENCE}"
+        "rejected push by admin from 127.0.0.1 to refs/heads/topic of default: {MESSAGE}"
     )));
     assert_eq!(
         server.bare("default", &["for-each-ref", "--format=%(refname)"]),
@@ -75,7 +78,7 @@ fn pushes_and_fetches_in_progress_are_rejected() {
 #[test]
 fn files_can_still_be_read() {
     let server = Server::start();
-    begin(&server, "default");
+    enter_conflict(&server, "default");
     for path in ["", "boot/", "boot/default/ecelerity.conf", "boot/default/ecelerity.conf?r=1"] {
         assert_eq!(server.curl(&format!("/config/default/{path}")).send().status, 200, "{path}");
     }
@@ -84,10 +87,10 @@ fn files_can_still_be_read() {
 #[test]
 fn conflict_is_reported_and_survives_restarts() {
     let server = Server::start();
-    let etag = ask(&server).header("etag").unwrap().to_owned();
-    begin(&server, "default");
+    let etag = status(&server).header("etag").unwrap().to_owned();
+    enter_conflict(&server, "default");
     let conflicts = |server: &Server| {
-        let all = ask(server).json();
+        let all = status(server).json();
         [0, 1].map(|index| all[index]["conflict"] == Value::Bool(true))
     };
     assert_eq!(conflicts(&server), [true, false]);
@@ -102,10 +105,10 @@ fn conflict_is_reported_and_survives_restarts() {
     fails(server.git().run(&["ls-remote", &server.git().url("default")]));
     // A reload does not log it a second time.
     server.signal(nix::sys::signal::Signal::SIGHUP);
-    let told = server.wait_for("READY=1");
-    assert!(told.contains("1 IN CONFLICT"), "{told}");
+    let message = server.wait_for("READY=1");
+    assert!(message.contains("1 IN CONFLICT"), "{message}");
     assert_eq!(server.log().matches(warning).count(), 1);
-    end(&server, "default");
+    resolve(&server, "default");
     assert_eq!(conflicts(&server), [false, false]);
     let server = server.restart();
     assert_eq!(conflicts(&server), [false, false]);
@@ -116,12 +119,12 @@ fn conflict_is_reported_and_survives_restarts() {
 #[test]
 fn entering_and_resolving_are_idempotent() {
     let server = Server::with(Options { level: Some(5), ..Options::default() });
-    assert_eq!(end(&server, "default").json()["conflict"], json!(false));
+    assert_eq!(resolve(&server, "default").json()["conflict"], json!(false));
     for _ in 0..2 {
-        assert_eq!(begin(&server, "default").json()["conflict"], json!(true));
+        assert_eq!(enter_conflict(&server, "default").json()["conflict"], json!(true));
     }
     for _ in 0..2 {
-        assert_eq!(end(&server, "default").json()["conflict"], json!(false));
+        assert_eq!(resolve(&server, "default").json()["conflict"], json!(false));
     }
     let log = server.log();
     for (level, line) in [
@@ -151,9 +154,9 @@ fn conflict_cannot_be_resolved_while_the_repository_is_damaged() {
     server.unpack("default");
     let object = |name: &str| server.object("default", &clone.rev(name));
     let reference = |name: &str| server.repository("default").join("refs/heads").join(name);
-    begin(&server, "default");
+    enter_conflict(&server, "default");
     let nowhere = format!("points to {}, which is missing or not a commit", "1".repeat(40));
-    for (damage, told) in [
+    for (damage, message) in [
         (
             Damage::Remove(object("HEAD:default/a.conf")),
             "\"default/a.conf\" is missing from refs/heads/boot",
@@ -170,19 +173,19 @@ fn conflict_cannot_be_resolved_while_the_repository_is_damaged() {
         (Damage::Remove(reference("boot")), "refs/heads/boot is missing"),
         (Damage::Remove(reference("running")), "refs/heads/running is missing"),
     ] {
-        let undo = damage.make();
-        let reply = end(&server, "default");
-        assert_eq!(reply.status, 409, "{told}: {reply:?}");
+        let undo = damage.apply();
+        let reply = resolve(&server, "default");
+        assert_eq!(reply.status, 409, "{message}: {reply:?}");
         let text = reply.text();
         assert!(text.starts_with("subcluster default is still in CONFLICT: "), "{text}");
-        assert!(text.contains(told), "{told}: {text}");
+        assert!(text.contains(message), "{message}: {text}");
         assert!(
             text.ends_with("on the server, then run `eccfg subcluster resolve default` again\n"),
             "{text}"
         );
         undo();
     }
-    assert_eq!(end(&server, "default").json()["conflict"], json!(false));
+    assert_eq!(resolve(&server, "default").json()["conflict"], json!(false));
     server.fsck("default");
     assert_eq!(server.git().clone_of("default").rev("HEAD"), commit);
 }
@@ -193,10 +196,10 @@ fn manual_branch_reset_is_visible_after_resolving() {
     let clone = server.git().clone_of("default");
     let first = clone.rev("HEAD");
     clone.push_file("default/a.conf", "a\n");
-    begin(&server, "default");
+    enter_conflict(&server, "default");
     server.bare("default", &["update-ref", "refs/heads/boot", &first]);
-    let told = end(&server, "default").json();
-    assert_eq!((&told["revision"], &told["commit"]), (&json!(1), &json!(first)));
+    let message = resolve(&server, "default").json();
+    assert_eq!((&message["revision"], &message["commit"]), (&json!(1), &json!(first)));
     assert_eq!(server.git().clone_of("default").rev("HEAD"), first);
 }
 
@@ -232,7 +235,7 @@ fn no_concurrent_push_is_applied_after_the_conflict_begins() {
             eventually("a push has arrived", || {
                 refs(&server).contains(&format!("refs/heads/r{round}"))
             });
-            assert_eq!(begin(&server, "default").status, 200);
+            assert_eq!(enter_conflict(&server, "default").status, 200);
             let refs = refs(&server);
             stop.store(true, Ordering::Relaxed);
             let last: Vec<_> = pushing.into_iter().filter_map(|it| it.join().unwrap()).collect();
@@ -242,7 +245,7 @@ fn no_concurrent_push_is_applied_after_the_conflict_begins() {
         for (branch, commit) in acknowledged {
             assert!(refs.contains(&commit), "{branch} was acknowledged but is missing: {refs}");
         }
-        assert_eq!(end(&server, "default").status, 200);
+        assert_eq!(resolve(&server, "default").status, 200);
     }
 }
 
@@ -251,7 +254,7 @@ fn subcluster_in_conflict_cannot_be_a_copy_source_or_destination() {
     let server = Server::start();
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
     server.git().clone_of("west").push_file("default/a.conf", "a\n");
-    begin(&server, "default");
+    enter_conflict(&server, "default");
     for (from, to, history) in
         [("default", "east", true), ("default", "west", false), ("west", "default", false)]
     {
@@ -259,7 +262,7 @@ fn subcluster_in_conflict_cannot_be_a_copy_source_or_destination() {
         let reply = server.curl(&format!("/subclusters/{from}/copy")).json("POST", body);
         assert_eq!(
             (reply.status, reply.text()),
-            (409, format!("{SENTENCE}\n{HINT}\n")),
+            (409, format!("{MESSAGE}\n{HINT}\n")),
             "{from} {to}"
         );
     }
@@ -285,13 +288,13 @@ fn only_administrators_may_enter_and_resolve_a_conflict() {
         let reply = server.curl(path).method(method);
         assert_eq!((reply.status, reply.header("allow")), (405, Some("PUT, DELETE")), "{method}");
     }
-    assert_eq!(ask(&server).json()[0]["conflict"], json!(false));
+    assert_eq!(status(&server).json()[0]["conflict"], json!(false));
 }
 
 #[test]
 fn subcluster_with_unreadable_overrides_is_not_served() {
     let mut server = Server::start();
-    begin(&server, "default");
+    enter_conflict(&server, "default");
     let file = server.repository("default").join("ecconfigd-orders.json");
     // Stop cleanly, or the server would recreate the file by replaying the log.
     server.stop();
@@ -319,12 +322,12 @@ fn acknowledged_change_survives_a_kill() {
         let last = thread::scope(|scope| {
             let changing = scope.spawn(move || {
                 let mut last = None;
-                for (request, is_begin) in
+                for (request, is_enter) in
                     requests.into_iter().zip([true, false].into_iter().cycle())
                 {
                     match request.send().status {
-                        200 => last = Some(is_begin),
-                        _ => return (last, is_begin),
+                        200 => last = Some(is_enter),
+                        _ => return (last, is_enter),
                     }
                     let _ = sent.send(());
                 }
@@ -337,11 +340,11 @@ fn acknowledged_change_survives_a_kill() {
             changing.join().unwrap()
         });
         server = server.start_again(Options::default());
-        let is_in_conflict = ask(&server).json()[0]["conflict"] == json!(true);
+        let is_in_conflict = status(&server).json()[0]["conflict"] == json!(true);
         // The last change may have been applied even though its response was lost.
         let (acknowledged, lost) = last;
         assert!(Some(is_in_conflict) == acknowledged || is_in_conflict == lost);
-        end(&server, "default");
+        resolve(&server, "default");
         server.assert_no_leftovers("default");
     }
 }
@@ -353,7 +356,7 @@ enum Damage {
 
 impl Damage {
     /// Damages the repository, and returns a function that repairs it.
-    fn make(self) -> impl FnOnce() {
+    fn apply(self) -> impl FnOnce() {
         let (Self::Remove(path) | Self::Write(path, _)) = &self;
         let (path, content) = (path.clone(), fs::read(path).unwrap());
         fs::remove_file(&path).unwrap();
@@ -371,14 +374,14 @@ fn refs(server: &Server) -> String {
     server.bare("default", &["for-each-ref"])
 }
 
-fn ask(server: &Server) -> Reply {
+fn status(server: &Server) -> Reply {
     server.curl("/subclusters").send()
 }
 
-fn begin(server: &Server, name: &str) -> Reply {
+fn enter_conflict(server: &Server, name: &str) -> Reply {
     server.curl(&format!("/subclusters/{name}/conflict")).method("PUT")
 }
 
-fn end(server: &Server, name: &str) -> Reply {
+fn resolve(server: &Server, name: &str) -> Reply {
     server.curl(&format!("/subclusters/{name}/conflict")).method("DELETE")
 }

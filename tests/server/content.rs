@@ -11,63 +11,63 @@ const DIRECTORY: &str = "40000";
 
 #[test]
 fn reserved_file_names_are_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     // Some file systems treat each of these names as `.git`, so git refuses to write them.
     let dot_gits = [".git", ".GIT", ".git. .", "GIT~1", ".g\u{200c}it", ".git:x", "x\\.git"];
     for name in dot_gits.iter().chain(&[".", ".."]) {
         for mode in [FILE, DIRECTORY] {
-            repository.refuses(&[(mode, name.as_bytes())], "has an empty or reserved name");
+            repository.rejects(&[(mode, name.as_bytes())], "has an empty or reserved name");
         }
     }
 }
 
 #[test]
 fn unprintable_and_overlong_names_are_rejected() {
-    let repository = Refusing::start();
-    repository.refuses(&[(FILE, b"caf\xe9.conf")], "is not valid UTF-8");
-    repository.refuses(&[(DIRECTORY, b"\xff")], "is not valid UTF-8");
+    let repository = PushFixture::start();
+    repository.rejects(&[(FILE, b"caf\xe9.conf")], "is not valid UTF-8");
+    repository.rejects(&[(DIRECTORY, b"\xff")], "is not valid UTF-8");
     for name in ["a\nb", "\u{1b}[31m", "a\u{7f}", "\u{85}", "a/b"] {
         let what = "has a slash or a control character in its name";
-        repository.refuses(&[(FILE, name.as_bytes())], what);
+        repository.rejects(&[(FILE, name.as_bytes())], what);
     }
-    repository.refuses(&[(FILE, "a".repeat(256).as_bytes())], "has a name that is too long");
+    repository.rejects(&[(FILE, "a".repeat(256).as_bytes())], "has a name that is too long");
 }
 
 #[test]
 fn unsorted_and_duplicate_tree_entries_are_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let what = "duplicate or unsorted";
-    repository.refuses(&[(FILE, b"b"), (FILE, b"a")], what);
-    repository.refuses(&[(DIRECTORY, b"a"), (FILE, b"a.conf")], what);
-    repository.refuses(&[(FILE, b"a"), (FILE, b"a")], what);
-    repository.refuses(&[(FILE, b"a"), (DIRECTORY, b"a")], what);
-    repository.refuses(&[(FILE, b"a"), (FILE, b"a.conf"), (DIRECTORY, b"a")], what);
+    repository.rejects(&[(FILE, b"b"), (FILE, b"a")], what);
+    repository.rejects(&[(DIRECTORY, b"a"), (FILE, b"a.conf")], what);
+    repository.rejects(&[(FILE, b"a"), (FILE, b"a")], what);
+    repository.rejects(&[(FILE, b"a"), (DIRECTORY, b"a")], what);
+    repository.rejects(&[(FILE, b"a"), (FILE, b"a.conf"), (DIRECTORY, b"a")], what);
 }
 
 #[test]
 fn unsupported_modes_are_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     for mode in ["100600", "100664", "100777", "40755", "140000", "20000", "0"] {
-        repository.refuses(&[(mode, b"a")], &format!("has invalid file mode {mode}"));
+        repository.rejects(&[(mode, b"a")], &format!("has invalid file mode {mode}"));
     }
-    repository.refuses(&[("040000", b"a")], "contains zero-padded file modes");
-    repository.refuses(&[("160000", b"a")], "is a submodule");
-    repository.refuses(&[(FILE, b".gitmodules")], "defines submodules");
+    repository.rejects(&[("040000", b"a")], "contains zero-padded file modes");
+    repository.rejects(&[("160000", b"a")], "is a submodule");
+    repository.rejects(&[(FILE, b".gitmodules")], "defines submodules");
 }
 
 #[test]
 fn paths_that_are_too_deep_or_too_long_are_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let (empty, long) = (repository.tree(&[(FILE, b"a")]), "a".repeat(200));
-    repository.refuses_tree(&repository.below(70, "a", &empty), "is nested too deeply");
-    repository.refuses_tree(&repository.below(6, &long, &empty), "has a name that is too long");
+    repository.rejects_tree(&repository.below(70, "a", &empty), "is nested too deeply");
+    repository.rejects_tree(&repository.below(6, &long, &empty), "has a name that is too long");
     repository.accepts_tree(&repository.below(60, "a", &empty));
     repository.accepts_tree(&repository.below(5, &long, &empty));
 }
 
 #[test]
 fn path_limits_apply_to_shared_subtrees() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let (empty, long) = (repository.tree(&[(FILE, b"a")]), "a".repeat(200));
     let cases =
         [(40, "a", "nested more than 64 levels"), (3, long.as_str(), "longer than 1024 bytes")];
@@ -75,13 +75,13 @@ fn path_limits_apply_to_shared_subtrees() {
         // If the inner tree is checked first, it is within the limits.
         let inner = repository.below(depth, name, &empty);
         let outer = repository.below(depth, name, &inner);
-        repository.refuses_tree(&repository.directories(&[("a", &inner), ("b", &outer)]), reason);
+        repository.rejects_tree(&repository.directories(&[("a", &inner), ("b", &outer)]), reason);
     }
 }
 
 #[test]
 fn a_few_trees_cannot_hold_billions_of_files() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let file = repository.tree(&[(FILE, b"a")]);
     let ten_to_the = |power: usize| {
         let names = ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9"];
@@ -89,13 +89,13 @@ fn a_few_trees_cannot_hold_billions_of_files() {
             repository.directories(&names.map(|name| (name, tree.as_str())))
         })
     };
-    repository.refuses_tree(&ten_to_the(9), "more than 500000 files");
+    repository.rejects_tree(&ten_to_the(9), "more than 500000 files");
     repository.accepts_tree(&ten_to_the(4));
 }
 
 #[test]
 fn everything_that_a_node_can_check_out_is_accepted() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let longest = "z".repeat(255);
     let tree = repository.tree(&[
         (FILE, b" a b "),
@@ -115,43 +115,43 @@ fn everything_that_a_node_can_check_out_is_accepted() {
 
 #[test]
 fn content_that_nodes_cannot_check_out_is_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let entry = [b"120000 link\0", &bytes(&repository.object("blob", b""))[..]].concat();
     repository
-        .refuses_tree(&repository.object("tree", &entry), "is a symbolic link without a target");
+        .rejects_tree(&repository.object("tree", &entry), "is a symbolic link without a target");
     let file = repository.tree(&[(FILE, b"a.conf")]);
     let global = repository.commit(&repository.directories(&[("global", &file)]), "HEAD");
     let clone = &repository.clone;
-    let said = fails(clone.git(&["push", "origin", &format!("{global}:boot")]));
-    assert!(said.contains("\"global\" stands where every node has the files of"), "{said}");
+    let stderr = fails(clone.git(&["push", "origin", &format!("{global}:boot")]));
+    assert!(stderr.contains("\"global\" stands where every node has the files of"), "{stderr}");
     repository.assert_unchanged();
     // It is harmless on another branch, but cannot reach `boot` from there either.
     succeeds(clone.git(&["push", "origin", &format!("{global}:refs/heads/topic")]));
-    let said = fails(clone.git(&["push", "origin", &format!("{global}:boot")]));
-    assert!(said.contains("commit it there"), "{said}");
+    let stderr = fails(clone.git(&["push", "origin", &format!("{global}:boot")]));
+    assert!(stderr.contains("commit it there"), "{stderr}");
     let global = repository.server.git().clone_of("global");
     global.push_file("global/a.conf", "a\n");
 }
 
 #[test]
 fn attributes_that_convert_files_are_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let clone = &repository.clone;
     clone.write("default/.gitattributes", "*.bat text eol=crlf\n");
-    repository.refuses_commit(
+    repository.rejects_commit(
         &clone.commit("Convert"),
         "\"default/.gitattributes\" enables content conversion, which nodes do not support; remove \"text\" from line 1",
     );
     succeeds(clone.git(&["reset", "--quiet", "--hard", "HEAD~1"]));
     clone.write("default/.gitattributes", "#".repeat((1 << 20) + 1));
-    repository.refuses_commit(&clone.commit("Large"), "is larger than 1 MiB");
+    repository.rejects_commit(&clone.commit("Large"), "is larger than 1 MiB");
     succeeds(clone.git(&["reset", "--quiet", "--hard", "HEAD~1"]));
     clone.push_file("default/.gitattributes", "*.bat -text\n");
 }
 
 #[test]
 fn malformed_commits_and_tags_are_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let head = format!(
         "tree {}\nparent {}\n",
         repository.clone.rev("HEAD:"),
@@ -164,7 +164,7 @@ fn malformed_commits_and_tags_are_rejected() {
     ] {
         let author = "author Jane <jane@example.com> 1700000000 +0000";
         let commit = format!("{head}{author}\ncommitter {person}\n\nMessage\n");
-        repository.refuses_commit(&repository.object("commit", commit.as_bytes()), reason);
+        repository.rejects_commit(&repository.object("commit", commit.as_bytes()), reason);
     }
     let commit = repository.clone.rev("HEAD");
     let tag = format!("object {commit}\ntype commit\ntag v1\ntagger Jane <j> 1\n\nMessage\n");
@@ -172,15 +172,16 @@ fn malformed_commits_and_tags_are_rejected() {
     let outer = format!("object {tag}\ntype tag\ntag v2\ntagger Jane <j> 1 +0000\n\nMessage\n");
     let outer = repository.object("tag", outer.as_bytes());
     for tag in [tag, outer] {
-        let said = fails(repository.clone.git(&["push", "origin", &format!("{tag}:refs/tags/v1")]));
-        assert!(said.contains("invalid tagger line"), "{said}");
+        let stderr =
+            fails(repository.clone.git(&["push", "origin", &format!("{tag}:refs/tags/v1")]));
+        assert!(stderr.contains("invalid tagger line"), "{stderr}");
         repository.assert_unchanged();
     }
 }
 
 #[test]
 fn invalid_commit_in_the_middle_of_a_history_is_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let clone = &repository.clone;
     let bad = repository.tree(&[(FILE, b".git")]);
     let bad = repository.commit(&bad, "HEAD");
@@ -196,13 +197,13 @@ fn invalid_commit_in_the_middle_of_a_history_is_rejected() {
         "Merge",
     ]));
     for commit in [&good, merge.trim()] {
-        repository.refuses_commit(commit, "has an empty or reserved name");
+        repository.rejects_commit(commit, "has an empty or reserved name");
     }
 }
 
 #[test]
 fn tree_with_a_file_mode_is_rejected() {
-    let pushed = Refusing::start();
+    let pushed = PushFixture::start();
     let directory = pushed.clone.rev("HEAD:default");
     let entry = [b"100644 default\0", &bytes(&directory)[..]].concat();
     let tree = pushed.object("tree", &entry);
@@ -214,14 +215,14 @@ fn tree_with_a_file_mode_is_rejected() {
 
 #[test]
 fn commit_with_missing_objects_is_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let clone = &repository.clone;
     clone.write("default/deep/new.conf", "new\n");
     let commit = clone.commit("Second");
     let all = ["HEAD", "HEAD:", "HEAD:default", "HEAD:default/deep", "HEAD:default/deep/new.conf"];
     let all = all.map(|name| clone.rev(name));
-    for left_out in 1..all.len() {
-        let sent = [&all[..left_out], &all[left_out + 1..]].concat();
+    for omitted in 1..all.len() {
+        let sent = [&all[..omitted], &all[omitted + 1..]].concat();
         let report = repository.push_objects(&sent, &commit);
         assert!(report.contains("ng refs/heads/boot"), "{report}");
         assert!(report.contains("missing"), "{report}");
@@ -233,7 +234,7 @@ fn commit_with_missing_objects_is_rejected() {
 
 #[test]
 fn missing_object_below_a_recurring_tree_is_detected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let clone = &repository.clone;
     for state in ["a", "b", "a"] {
         clone.write("stays/deep/file", "always\n");
@@ -254,7 +255,7 @@ fn missing_object_below_a_recurring_tree_is_detected() {
 
 #[test]
 fn corrupt_objects_are_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let blob = repository.object("blob", b"");
     let nameless = [b"100644 \0".as_slice(), &bytes(&blob)].concat();
     for content in [nameless, b"rubbish".to_vec(), b"100644 a\0".to_vec()] {
@@ -268,7 +269,7 @@ fn corrupt_objects_are_rejected() {
 
 #[test]
 fn commit_with_a_missing_parent_is_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let clone = &repository.clone;
     clone.write("default/new.conf", "new\n");
     clone.commit("Second");
@@ -283,51 +284,51 @@ fn commit_with_a_missing_parent_is_rejected() {
 
 #[test]
 fn unrelated_shallow_history_is_rejected() {
-    let repository = Refusing::start();
+    let repository = PushFixture::start();
     let server = &repository.server;
     let other = server.git().clone_of("global");
     other.push_file("a.conf", "a\n");
     let cut = server.git().clone_with("global", &["--depth=1"]);
     for target in ["boot", "refs/heads/topic"] {
         let url = server.git().url("default");
-        let said = fails(cut.git(&["push", "--force", &url, &format!("HEAD:{target}")]));
-        assert!(said.contains("[remote rejected]") || said.contains("[rejected]"), "{said}");
+        let stderr = fails(cut.git(&["push", "--force", &url, &format!("HEAD:{target}")]));
+        assert!(stderr.contains("[remote rejected]") || stderr.contains("[rejected]"), "{stderr}");
         repository.assert_unchanged();
     }
 }
 
 /// A server, and a clone from which to push invalid content.
-struct Refusing {
+struct PushFixture {
     server: Server,
     clone: Clone,
     before: BTreeMap<PathBuf, u64>,
 }
 
-impl Refusing {
+impl PushFixture {
     fn start() -> Self {
         let server = Server::start();
         let clone = server.git().clone_of("default");
-        let before = kept(&server);
+        let before = stored_files(&server);
         Self { server, clone, before }
     }
 
     #[track_caller]
-    fn refuses(&self, entries: &[(&str, &[u8])], reason: &str) {
-        self.refuses_tree(&self.tree(entries), reason);
+    fn rejects(&self, entries: &[(&str, &[u8])], reason: &str) {
+        self.rejects_tree(&self.tree(entries), reason);
     }
 
     #[track_caller]
-    fn refuses_tree(&self, tree: &str, reason: &str) {
-        self.refuses_commit(&self.commit(tree, "HEAD"), reason);
+    fn rejects_tree(&self, tree: &str, reason: &str) {
+        self.rejects_commit(&self.commit(tree, "HEAD"), reason);
     }
 
     #[track_caller]
-    fn refuses_commit(&self, commit: &str, reason: &str) {
+    fn rejects_commit(&self, commit: &str, reason: &str) {
         let refspecs =
             ["boot", "refs/heads/topic", "refs/tags/v1"].map(|to| format!("{commit}:{to}"));
         let [boot, topic, tag] = refspecs.each_ref().map(String::as_str);
-        let said = fails(self.clone.git(&["push", "origin", boot, topic, tag]));
-        assert_eq!(said.matches(reason).count(), 3, "{said}");
+        let stderr = fails(self.clone.git(&["push", "origin", boot, topic, tag]));
+        assert_eq!(stderr.matches(reason).count(), 3, "{stderr}");
         self.assert_unchanged();
     }
 
@@ -340,7 +341,7 @@ impl Refusing {
     /// Asserts that the rejected push left nothing behind.
     #[track_caller]
     fn assert_unchanged(&self) {
-        assert_eq!(kept(&self.server), self.before);
+        assert_eq!(stored_files(&self.server), self.before);
     }
 
     /// Writes a tree, bypassing git's checks. Its files are empty and its symbolic links dangle.
@@ -416,7 +417,7 @@ fn bytes(id: &str) -> Vec<u8> {
 }
 
 /// All files in the repository and the spool directory, with their sizes.
-fn kept(server: &Server) -> BTreeMap<PathBuf, u64> {
+fn stored_files(server: &Server) -> BTreeMap<PathBuf, u64> {
     let mut found = files(&server.repository("default"));
     found.extend(files(&server.state("tmp")));
     found

@@ -84,9 +84,9 @@ fn copy_without_history_overwrites_common_files_and_preserves_others() {
         assert_eq!(east.read(path), "of east\n", "{path}");
     }
     let log = succeeds(east.git(&["log", "-1", "--format=%an|%cn|%B"]));
-    let told =
+    let message =
         format!("admin|admin|Copy revision 2 of west over east\n\nFiles of west (commit {tip})");
-    assert!(log.starts_with(&told), "{log}");
+    assert!(log.starts_with(&message), "{log}");
     server.fsck("east");
     server.assert_no_leftovers("east");
     assert_eq!(server.revision("west"), 2);
@@ -114,8 +114,8 @@ fn empty_subcluster_can_be_a_destination_but_not_a_source() {
     server.wait_for("READY=1");
     for (to, history) in [("default", false), ("west", true)] {
         let reply = copy(&server, "empty", to, history);
-        let told = "subcluster empty has no revisions yet\n";
-        assert_eq!((reply.status, reply.text().as_str()), (409, told));
+        let message = "subcluster empty has no revisions yet\n";
+        assert_eq!((reply.status, reply.text().as_str()), (409, message));
     }
     let reply = copy(&server, "default", "empty", false);
     assert_eq!((reply.status, reply.json()["revision"].clone()), (200, json!(1)));
@@ -148,7 +148,7 @@ fn concurrent_copies_to_the_same_destination_all_succeed() {
 #[test]
 fn invalid_source_or_destination_is_rejected() {
     let server = Server::start();
-    for (from, to, history, status, told) in [
+    for (from, to, history, status, message) in [
         ("default", "global", true, 409, "subcluster \"global\" already exists"),
         ("default", "default", true, 409, "subcluster \"default\" already exists"),
         ("default", "West", true, 400, "invalid subcluster name \"West\""),
@@ -159,7 +159,7 @@ fn invalid_source_or_destination_is_rejected() {
         ("west", "east", true, 404, "subcluster \"west\" does not exist"),
     ] {
         let reply = copy(&server, from, to, history);
-        assert!(reply.text().starts_with(told), "{reply:?}");
+        assert!(reply.text().starts_with(message), "{reply:?}");
         assert_eq!((reply.status, reply.text().lines().count()), (status, 1), "{reply:?}");
     }
     assert_eq!(server.revision("default"), 1);

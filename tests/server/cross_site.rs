@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::fixture::post::{post, push_body, request_type};
 use crate::fixture::{Curl, Server};
 
-const WORD: &str = "/subclusters?name=default&node=mta1&reload=failed&error=forged";
+const REPORT: &str = "/subclusters?name=default&node=mta1&reload=failed&error=forged";
 const CROSS_SITE: &str = "Sec-Fetch-Site: cross-site";
 
 #[test]
@@ -21,31 +21,31 @@ fn browser_cannot_forge_a_node_report() {
         "Referer: https://evil.example/page",
     ] {
         for account in ["admin", "ecuser"] {
-            let reply = server.curl_as(account, WORD).header(header).send();
+            let reply = server.curl_as(account, REPORT).header(header).send();
             assert_eq!(reply.status, 403, "{header}: {reply:?}");
         }
     }
     for header in [CROSS_SITE, "Sec-Fetch-Site: same-site", "Origin: null", "Referer: https://x/"] {
-        let reply = server.curl(WORD).header(header).method("POST");
+        let reply = server.curl(REPORT).header(header).method("POST");
         assert_eq!(reply.status, 403, "{header}: {reply:?}");
     }
     // HEAD ignores the report, so the request is read-only.
-    assert_eq!(server.curl(WORD).args(["--head"]).send().status, 200);
-    assert_eq!(told(&server), json!([]));
+    assert_eq!(server.curl(REPORT).args(["--head"]).send().status, 200);
+    assert_eq!(nodes(&server), json!([]));
 }
 
 #[test]
 fn nodes_report_with_post_and_old_nodes_with_get() {
     let server = Server::start();
-    let asked = server.curl_as("ecuser", "/subclusters?name=default&node=mta1").method("POST");
-    assert_eq!(asked.json(), server.curl("/subclusters?name=default").send().json());
-    let known = format!("If-None-Match: {}", asked.header("etag").unwrap());
-    let question = "/subclusters?name=default&wait=1&node=mta2";
-    let again = server.curl_as("ecuser", question).header(&known).method("POST");
+    let request = server.curl_as("ecuser", "/subclusters?name=default&node=mta1").method("POST");
+    assert_eq!(request.json(), server.curl("/subclusters?name=default").send().json());
+    let known = format!("If-None-Match: {}", request.header("etag").unwrap());
+    let poll = "/subclusters?name=default&wait=1&node=mta2";
+    let again = server.curl_as("ecuser", poll).header(&known).method("POST");
     assert_eq!((again.status, again.text()), (304, String::new()));
     assert_eq!(server.curl_as("ecuser", "/subclusters?name=default&node=mta3").send().status, 200);
     let names: Vec<Value> =
-        told(&server).as_array().unwrap().iter().map(|line| line["node"].clone()).collect();
+        nodes(&server).as_array().unwrap().iter().map(|line| line["node"].clone()).collect();
     assert_eq!(names, ["mta1", "mta2", "mta3"]);
     assert_eq!(server.curl("/subclusters?name=default").method("PUT").status, 405);
 }
@@ -75,8 +75,8 @@ fn cross_site_changes_are_rejected() {
     }
     assert_eq!(server.curl("/subclusters/west").send().status, 404);
     assert_eq!(server.curl("/subclusters/east").send().status, 404);
-    let standing = server.curl("/subclusters/default").send().json();
-    assert_eq!(standing["conflict"], json!(false));
+    let status = server.curl("/subclusters/default").send().json();
+    assert_eq!(status["conflict"], json!(false));
     // A same-origin request succeeds.
     let own = format!("Origin: https://{}", server.address);
     let reply = server.curl("/subclusters/west").header(&own).method("PUT");
@@ -87,15 +87,15 @@ fn cross_site_changes_are_rejected() {
 fn other_sites_may_link_to_files_but_not_embed_them() {
     let server = Server::start();
     let path = "/config/default/boot/default/ecelerity.conf";
-    let asked = |mode: &str| {
+    let request = |mode: &str| {
         let mode = format!("Sec-Fetch-Mode: {mode}");
         server.curl(path).header(CROSS_SITE).header(&mode).send().status
     };
-    assert_eq!(asked("navigate"), 200);
-    assert_eq!(asked("no-cors"), 403);
-    assert_eq!(asked("cors"), 403);
+    assert_eq!(request("navigate"), 200);
+    assert_eq!(request("no-cors"), 403);
+    assert_eq!(request("cors"), 403);
 }
 
-fn told(server: &Server) -> Value {
+fn nodes(server: &Server) -> Value {
     server.curl("/nodes").send().json()
 }

@@ -40,7 +40,7 @@ fn push_to_a_full_disk_fails_with_a_message_and_succeeds_after_freeing_space() {
     on_a_small_disk(|server| {
         let server = &server;
         let clone = server.git().clone_of("default");
-        let mut refused = 0;
+        let mut rejected = 0;
         for (left, size) in PUSHES {
             let what = format!("{size} bytes when {left} are left");
             clone.write("noise", noise(size));
@@ -48,8 +48,8 @@ fn push_to_a_full_disk_fails_with_a_message_and_succeeds_after_freeing_space() {
             let (before, logged) = (head(server), server.log().len());
             fill(server, left);
             let output = clone.git(&["push"]);
-            let said = text(&output);
-            assert_no_server_path(&server.root, said.as_bytes());
+            let stderr = text(&output);
+            assert_no_server_path(&server.root, stderr.as_bytes());
             let is_readable =
                 server.curl("/config/default/boot/default/ecelerity.conf").send().status == 200;
             assert!(is_readable, "{what}");
@@ -57,22 +57,22 @@ fn push_to_a_full_disk_fails_with_a_message_and_succeeds_after_freeing_space() {
                 assert_eq!(head(server), commit, "{what}");
                 assert_eq!(errors(&server.log()[logged..]), "", "{what}");
             } else {
-                refused += 1;
+                rejected += 1;
                 assert!(
-                    said.contains("the server's disk is full (nothing was changed)"),
-                    "{what}: {said}"
+                    stderr.contains("the server's disk is full (nothing was changed)"),
+                    "{what}: {stderr}"
                 );
                 assert_eq!(head(server), before, "{what}");
                 let errors = errors(&server.log()[logged..]);
                 assert!(errors.contains("the disk is full"), "{what}: {errors}");
                 assert_eq!(errors.lines().count(), 1, "{what}: {errors}");
             }
-            make_room(server);
+            free_space(server);
             assert_no_leftovers(server, &what);
             succeeds(clone.git(&["push", "--quiet"]));
             assert_eq!(head(server), commit, "{what}");
         }
-        assert!((4..PUSHES.len()).contains(&refused), "{refused} pushes were rejected");
+        assert!((4..PUSHES.len()).contains(&rejected), "{rejected} pushes were rejected");
         succeeds(server.git().clone_of("default").git(&["fsck", "--full", "--strict"]));
     });
 }
@@ -102,7 +102,7 @@ fn client_without_report_status_gets_507_for_a_full_disk() {
 fn an_atomic_push_to_a_full_disk_changes_all_or_nothing() {
     on_a_small_disk(|server| {
         let clone = server.git().clone_of("default");
-        let mut refused = 0;
+        let mut rejected = 0;
         for pages in (0..30).step_by(6).chain(32..44) {
             clone.commit("Another");
             let before = refs(&server);
@@ -116,16 +116,16 @@ fn an_atomic_push_to_a_full_disk_changes_all_or_nothing() {
             match output.status.success() {
                 true => assert_eq!(after.lines().count(), before.lines().count() + 6),
                 false => {
-                    refused += 1;
+                    rejected += 1;
                     assert_eq!(after, before, "{pages}: {}", text(&output));
-                    let said = text(&output);
-                    assert!(said.contains("the server's disk is full"), "{pages}: {said}");
+                    let stderr = text(&output);
+                    assert!(stderr.contains("the server's disk is full"), "{pages}: {stderr}");
                 }
             }
-            make_room(&server);
+            free_space(&server);
             assert_no_leftovers(&server, &format!("{pages} pages"));
         }
-        assert!((1..17).contains(&refused), "{refused} pushes were rejected");
+        assert!((1..17).contains(&rejected), "{rejected} pushes were rejected");
         // What clients see matches what is on disk.
         let all = refs(&server);
         assert_eq!(refs(&server.restart()), all);
@@ -139,7 +139,7 @@ fn a_server_starts_on_a_full_disk_and_serves() {
         fill(&server, 0);
         let server = server.restart();
         assert_eq!(server.git().clone_of("default").rev("HEAD"), commit);
-        make_room(&server);
+        free_space(&server);
         server.git().clone_of("default").push_file("default/a.conf", "b\n");
     });
 }
@@ -170,15 +170,15 @@ fn start_on_a_full_or_read_only_disk_explains_the_fix() {
         };
         for left in [0, 16 * KB, 32 * KB, 64 * KB] {
             fill(&server, left);
-            let said = start(&server.root.join(left.to_string()));
-            assert!(said.contains("make room"), "{left}: {said}");
-            assert_eq!(said.lines().count(), 1, "{left}: {said}");
-            make_room(&server);
+            let stderr = start(&server.root.join(left.to_string()));
+            assert!(stderr.contains("make room"), "{left}: {stderr}");
+            assert_eq!(stderr.lines().count(), 1, "{left}: {stderr}");
+            free_space(&server);
         }
         server.stop();
         run("mount", &["-o", "remount,ro", path(&server.root)]);
-        let said = start(&server.root);
-        assert!(said.contains("mount it for writing") && said.lines().count() == 1, "{said}");
+        let stderr = start(&server.root);
+        assert!(stderr.contains("mount it for writing") && stderr.lines().count() == 1, "{stderr}");
     });
 }
 
@@ -197,15 +197,15 @@ fn read_only_disk_is_reported_and_reads_still_work() {
             clone.write("noise", noise(size));
             clone.commit("Noise");
             let logged = server.log().len();
-            let said = fails(clone.git(&["push"]));
-            assert!(said.contains("the server's disk is read-only"), "{size}: {said}");
-            assert_no_server_path(&server.root, said.as_bytes());
+            let stderr = fails(clone.git(&["push"]));
+            assert!(stderr.contains("the server's disk is read-only"), "{size}: {stderr}");
+            assert_no_server_path(&server.root, stderr.as_bytes());
             let errors = errors(&server.log()[logged..]);
             assert!(errors.contains("file system is mounted read-only"), "{size}: {errors}");
             assert_eq!(errors.lines().count(), 1, "{size}: {errors}");
         }
-        let said = fails(other.git(&["push", "origin", "boot:topic"]));
-        assert!(said.contains("the server's disk is read-only"), "{said}");
+        let stderr = fails(other.git(&["push", "origin", "boot:topic"]));
+        assert!(stderr.contains("the server's disk is read-only"), "{stderr}");
         assert_eq!(head(server), before);
         assert_eq!(server.git().clone_of("default").rev("HEAD"), before);
         for dir in &dirs {
@@ -229,14 +229,17 @@ fn failed_backup_preserves_the_previous_one_and_a_full_disk_can_be_backed_up() {
         for left in [0, 4 * KB, 100 * KB, 400 * KB] {
             fill(&server, left);
             let output = backup(&file);
-            let said = text(&output);
-            assert_eq!(output.status.code(), Some(EX_CANTCREAT), "{left}: {said}");
-            assert!(said.contains("make room") && said.lines().count() == 1, "{left}: {said}");
+            let stderr = text(&output);
+            assert_eq!(output.status.code(), Some(EX_CANTCREAT), "{left}: {stderr}");
+            assert!(
+                stderr.contains("make room") && stderr.lines().count() == 1,
+                "{left}: {stderr}"
+            );
             let elsewhere = tempfile::tempdir().unwrap();
-            let kept = elsewhere.path().join("backup.tar");
-            succeeds(backup(&kept));
-            succeeds(server.ecconfigd(&["verify", path(&kept)], ""));
-            make_room(&server);
+            let saved = elsewhere.path().join("backup.tar");
+            succeeds(backup(&saved));
+            succeeds(server.ecconfigd(&["verify", path(&saved)], ""));
+            free_space(&server);
             assert_eq!(fs::read(&file).unwrap(), before, "{left}");
             let names = fs::read_dir(&server.root).unwrap().map(|e| e.unwrap().file_name());
             assert!(names.into_iter().all(|name| !name.to_str().unwrap().contains(".new-")));
@@ -257,10 +260,13 @@ fn restore_to_a_full_disk_leaves_no_partial_state() {
         for left in [4 * KB, 16 * KB, 64 * KB, 200 * KB, 420 * KB] {
             fill(&server, left);
             let output = server.ecconfigd(&["restore", path(&file)], "");
-            let said = text(&output);
-            assert_eq!(output.status.code(), Some(EX_CANTCREAT), "{left}: {said}");
-            assert!(said.contains("make room") && said.lines().count() == 1, "{left}: {said}");
-            make_room(&server);
+            let stderr = text(&output);
+            assert_eq!(output.status.code(), Some(EX_CANTCREAT), "{left}: {stderr}");
+            assert!(
+                stderr.contains("make room") && stderr.lines().count() == 1,
+                "{left}: {stderr}"
+            );
+            free_space(&server);
             let left_over = fs::read_dir(server.state("")).unwrap();
             let left_over: Vec<_> = left_over.map(|entry| entry.unwrap().file_name()).collect();
             assert!(left_over.iter().all(|name| name == "lock"), "{left}: {left_over:?}");
@@ -277,7 +283,7 @@ fn on_a_small_disk(test: fn(Server)) {
         eprintln!("skipped: only root can mount a disk");
         return;
     }
-    let alone = thread::spawn(move || {
+    let isolated = thread::spawn(move || {
         if unshare(CloneFlags::CLONE_NEWNS).is_err() {
             eprintln!("skipped: private mount namespaces are not available");
             return;
@@ -290,7 +296,7 @@ fn on_a_small_disk(test: fn(Server)) {
         };
         test(Server::with(Options { prepare: Some(prepare), ..Options::default() }));
     });
-    if let Err(panic) = alone.join() {
+    if let Err(panic) = isolated.join() {
         std::panic::resume_unwind(panic);
     }
 }
@@ -312,7 +318,7 @@ fn fill(server: &Server, left: u64) {
 }
 
 /// Deletes the filler and waits for the space, because another test's forked child may briefly hold the file open.
-fn make_room(server: &Server) {
+fn free_space(server: &Server) {
     let filler = server.root.join("filler");
     let half = fs::metadata(&filler).unwrap().len() / 2;
     let before = free(server);

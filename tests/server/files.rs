@@ -111,7 +111,7 @@ fn matching_etag_returns_304() {
         ("\"other\"".into(), 200),
         ("nonsense".into(), 200),
     ] {
-        let reply = site.ask("a.conf", &[&format!("If-None-Match: {known}")]);
+        let reply = site.get_with("a.conf", &[&format!("If-None-Match: {known}")]);
         assert_eq!(reply.status, status, "{known}: {reply:?}");
         assert_eq!(reply.header("etag"), Some(etag));
         assert_eq!(reply.body.is_empty(), status == 304);
@@ -119,8 +119,8 @@ fn matching_etag_returns_304() {
         assert_eq!(reply.header("cache-control"), Some("no-store"));
     }
     site.publish("a.conf", "b\n");
-    assert_eq!(site.ask("a.conf", &[&format!("If-None-Match: {etag}")]).text(), "b\n");
-    let unchanged = site.ask("a.conf?r=2", &[&format!("If-None-Match: {etag}")]);
+    assert_eq!(site.get_with("a.conf", &[&format!("If-None-Match: {etag}")]).text(), "b\n");
+    let unchanged = site.get_with("a.conf?r=2", &[&format!("If-None-Match: {etag}")]);
     assert_eq!(unchanged.status, 304);
 }
 
@@ -144,7 +144,7 @@ fn if_modified_since_applies_only_without_an_etag() {
         (&["If-Modified-Since: yesterday"], 200),
         (&["If-Modified-Since: Fri, 01 Mar 2024 00:00:00 GMT", "If-None-Match: \"other\""], 200),
     ] {
-        assert_eq!(site.ask("a.conf", headers).status, status, "{headers:?}");
+        assert_eq!(site.get_with("a.conf", headers).status, status, "{headers:?}");
     }
 }
 
@@ -161,18 +161,18 @@ fn range_request_returns_part_of_a_file() {
         ("-30", 206, "0123456789", "bytes 0-9/10"),
         ("5-500", 206, "56789", "bytes 5-9/10"),
     ] {
-        let reply = site.ask("digits", &[&format!("Range: bytes={range}")]);
+        let reply = site.get_with("digits", &[&format!("Range: bytes={range}")]);
         assert_eq!((reply.status, &*reply.text()), (status, content), "{range}");
         assert_eq!(reply.header("content-range"), Some(content_range));
         assert_eq!(reply.header("content-length"), Some(&*content.len().to_string()));
         assert_eq!(reply.header("accept-ranges"), Some("bytes"));
     }
     for range in ["10-", "10-20", "-0"] {
-        let reply = site.ask("digits", &[&format!("Range: bytes={range}")]);
+        let reply = site.get_with("digits", &[&format!("Range: bytes={range}")]);
         assert_eq!(reply.status, 416, "{range}: {reply:?}");
         assert_eq!(reply.header("content-range"), Some("bytes */10"), "{range}");
     }
-    let several = site.ask("digits", &["Range: bytes=0-1,5-6"]);
+    let several = site.get_with("digits", &["Range: bytes=0-1,5-6"]);
     assert_eq!((several.status, &*several.text()), (200, "0123456789"));
 }
 
@@ -190,7 +190,7 @@ fn if_range_requires_a_matching_strong_etag() {
         (&format!("W/{etag}"), 200),
         ("Thu, 29 Feb 2024 12:00:00 GMT", 200),
     ] {
-        let reply = site.ask("digits", &["Range: bytes=0-4", &format!("If-Range: {known}")]);
+        let reply = site.get_with("digits", &["Range: bytes=0-4", &format!("If-Range: {known}")]);
         assert_eq!(reply.status, status, "{known}: {reply:?}");
         assert_eq!(reply.body.len(), if status == 206 { 5 } else { 10 }, "{known}");
     }
@@ -257,7 +257,7 @@ fn content_is_served_byte_for_byte() {
             assert_eq!(length, content.len().to_string());
         }
     }
-    let middle = site.ask("large", &["Range: bytes=10000000-10000009"]);
+    let middle = site.get_with("large", &["Range: bytes=10000000-10000009"]);
     assert_eq!(middle.body, contents[1].1[10_000_000..10_000_010]);
 }
 
@@ -348,13 +348,13 @@ fn head_returns_the_same_headers_as_get() {
         for (path, header) in
             [("a.conf", "X: y"), ("nothing", "X: y"), ("a.conf", "Range: bytes=0-0"), ("", "X: y")]
         {
-            let ask = || site.curl(path).header(header).args([version]);
-            let (get, head) = (ask().send(), ask().args(["--head"]).send());
-            let told = |reply: &Reply| {
+            let get_with = || site.curl(path).header(header).args([version]);
+            let (get, head) = (get_with().send(), get_with().args(["--head"]).send());
+            let summary = |reply: &Reply| {
                 let headers = reply.headers.iter().filter(|(name, _)| name != "date");
                 (reply.status, headers.cloned().collect::<Vec<_>>())
             };
-            assert_eq!(told(&head), told(&get), "{version} {path} {header}");
+            assert_eq!(summary(&head), summary(&get), "{version} {path} {header}");
             assert!(head.body.is_empty() && !get.body.is_empty(), "{version} {path}");
         }
     }
@@ -398,7 +398,7 @@ impl Site {
         self.curl(path).send()
     }
 
-    fn ask(&self, path: &str, headers: &[&str]) -> Reply {
+    fn get_with(&self, path: &str, headers: &[&str]) -> Reply {
         headers.iter().fold(self.curl(path), |curl, line| curl.header(line)).send()
     }
 }

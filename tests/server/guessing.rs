@@ -22,25 +22,25 @@ fn delay_doubles_after_the_first_few_failures() {
         assert_eq!(guess(&server).status, 401);
     }
     for least in [250, 500, 1000, 2000] {
-        let begun = Instant::now();
+        let started = Instant::now();
         assert_eq!(guess(&server).status, 401);
-        assert!(begun.elapsed() >= Duration::from_millis(least), "{:?}", begun.elapsed());
+        assert!(started.elapsed() >= Duration::from_millis(least), "{:?}", started.elapsed());
     }
 }
 
 #[test]
 fn correct_but_uncached_password_is_delayed_too() {
     let server = Server::start_with_real_accounts();
-    provoke(&server);
-    let begun = Instant::now();
+    trigger_throttling(&server);
+    let started = Instant::now();
     assert_eq!(server.curl("/config/").send().status, 200);
-    assert!(begun.elapsed() >= MAX_DELAY, "{:?}", begun.elapsed());
+    assert!(started.elapsed() >= MAX_DELAY, "{:?}", started.elapsed());
 }
 
 #[test]
 fn other_addresses_are_not_delayed() {
     let server = Server::start_with_real_accounts();
-    provoke(&server);
+    trigger_throttling(&server);
     for user in ["admin:wrong", &format!("admin:{}", server.password("admin"))] {
         let curl = server.curl_anonymous("/config/").args(["--user", user]);
         let reply = curl.args(["--interface", "127.0.0.2", "--max-time", "4"]).send();
@@ -62,15 +62,15 @@ fn parallel_guesses_do_not_delay_other_addresses() {
         let _ = guess.kill();
         statuses.push(guess.wait().unwrap());
     }
-    let unslowed = server.log().matches("unknown user or wrong password").count();
-    assert!(unslowed <= 5, "{unslowed} of {} guesses were not throttled", statuses.len());
+    let unthrottled = server.log().matches("unknown user or wrong password").count();
+    assert!(unthrottled <= 5, "{unthrottled} of {} guesses were not throttled", statuses.len());
 }
 
 #[test]
 fn account_that_logged_in_from_the_address_before_is_not_delayed() {
     let server = Server::start_with_real_accounts();
     assert_eq!(server.curl("/config/").send().status, 200);
-    provoke(&server);
+    trigger_throttling(&server);
     let reply = server.curl("/config/").args(["--max-time", "4"]).send();
     assert_eq!(reply.status, 200, "{reply:?}");
     // Other accounts at that address are still delayed, and the success did not reset the failure count.
@@ -81,7 +81,7 @@ fn account_that_logged_in_from_the_address_before_is_not_delayed() {
 #[test]
 fn excess_delayed_logins_get_429_with_retry_after() {
     let server = Server::start_with_real_accounts();
-    provoke(&server);
+    trigger_throttling(&server);
     let mut clients: Vec<Child> =
         (0..MAX_DELAYED + 8).map(|_| guess_in_background(&server)).collect();
     let mut first = None;
@@ -90,17 +90,17 @@ fn excess_delayed_logins_get_429_with_retry_after() {
         first.is_some()
     });
     let output = clients.remove(first.unwrap()).wait_with_output().unwrap();
-    let refused = Reply::parse(&output.stdout);
-    assert_eq!(refused.status, 429, "{refused:?}");
-    let seconds: u64 = refused.header("retry-after").unwrap().parse().unwrap();
-    assert!(seconds > 0 && refused.text().contains("try again later"), "{refused:?}");
+    let rejected = Reply::parse(&output.stdout);
+    assert_eq!(rejected.status, 429, "{rejected:?}");
+    let seconds: u64 = rejected.header("retry-after").unwrap().parse().unwrap();
+    assert!(seconds > 0 && rejected.text().contains("try again later"), "{rejected:?}");
     for mut client in clients {
         client.kill().unwrap();
         client.wait().unwrap();
     }
 }
 
-/// The number of guesses that [`provoke`] makes.
+/// The number of guesses that [`trigger_throttling`] makes.
 const GUESSES: u32 = 14;
 
 #[test]
@@ -135,15 +135,15 @@ fn guesses_on_closed_connections_are_counted() {
 #[track_caller]
 fn assert_all_count(server: &Server) {
     server.wait_for_log("throttling logins from 127.0.0.1 after 13 failed logins");
-    let begun = Instant::now();
+    let started = Instant::now();
     assert_eq!(server.curl("/config/").send().status, 200);
-    assert!(begun.elapsed() >= MAX_DELAY, "{:?}", begun.elapsed());
+    assert!(started.elapsed() >= MAX_DELAY, "{:?}", started.elapsed());
 }
 
 #[test]
 fn concurrent_logins_with_the_same_wrong_password_count_once() {
     let server = Server::start_with_real_accounts();
-    provoke(&server);
+    trigger_throttling(&server);
     let old: Vec<Child> = (0..MAX_DELAYED + 8).map(|_| in_background(&server, "old")).collect();
     // The right password is still accepted.
     let reply = server.curl("/config/").send();
@@ -169,7 +169,7 @@ fn nodes_with_an_outdated_password_do_not_lock_out_their_address() {
 #[test]
 fn health_checks_are_not_throttled() {
     let server = Server::start_with_real_accounts();
-    provoke(&server);
+    trigger_throttling(&server);
     let reply = server.curl_anonymous("/readyz").args(["--max-time", "4"]).send();
     assert_eq!(reply.status, 200, "{reply:?}");
 }
@@ -197,7 +197,7 @@ fn authorization(password: &str) -> String {
 }
 
 /// Makes enough parallel guesses to reach the maximum delay.
-fn provoke(server: &Server) {
+fn trigger_throttling(server: &Server) {
     let clients: Vec<Child> = (0..14).map(|_| guess_in_background(server)).collect();
     for mut client in clients {
         client.wait().unwrap();

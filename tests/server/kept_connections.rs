@@ -24,9 +24,9 @@ fn busy_client_gets_connection_close() {
         for _ in 0..8 {
             scope.spawn(|| {
                 let mut client = Raw::connect(&server);
-                assert_eq!(ask(&mut client).header("connection"), None);
+                assert_eq!(send_request(&mut client).header("connection"), None);
                 busy.wait();
-                while ask(&mut client).header("connection") != Some("close") {}
+                while send_request(&mut client).header("connection") != Some("close") {}
                 assert_eq!(client.rest(), b"");
             });
         }
@@ -50,7 +50,7 @@ fn client_may_send_one_more_request_after_a_long_response() {
     client.take_until(b"\r\n\r\n").unwrap();
     server.signal(Signal::SIGTERM);
     server.wait_for("STOPPING=1");
-    outlast_the_wait_for_a_last_request();
+    sleep_past_last_request_timeout();
     // Send before reading on, or the test would race against that timeout.
     client.send(GET_LIVEZ);
     client.take(LARGE).unwrap();
@@ -64,9 +64,9 @@ fn http2_client_that_ignores_goaway_does_not_delay_shutdown() {
     let mut client = Raw::connect_http2(&server);
     client.send([frame::preface(), get_livez()].concat());
     assert_eq!(Http2Response::of(&mut client).rest(), b"ok\n");
-    let told = Instant::now();
+    let stopping_at = Instant::now();
     assert!(server.stop().success());
-    assert!(told.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", told.elapsed());
+    assert!(stopping_at.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", stopping_at.elapsed());
 }
 
 #[test]
@@ -74,18 +74,18 @@ fn slow_http2_client_receives_the_complete_response() {
     let mut server = Server::start();
     let mut client = Raw::connect_http2(&server);
     client.send([frame::preface_with_narrow_window(), get_livez()].concat());
-    let mut answer = Http2Response::of(&mut client);
-    assert_eq!(answer.next_data(), b"o");
+    let mut response = Http2Response::of(&mut client);
+    assert_eq!(response.next_data(), b"o");
     server.signal(Signal::SIGTERM);
     server.wait_for("STOPPING=1");
-    outlast_the_wait_for_a_last_request();
-    answer.client.send(frame::window(1, 100));
-    assert_eq!(answer.rest(), b"k\n");
+    sleep_past_last_request_timeout();
+    response.client.send(frame::window(1, 100));
+    assert_eq!(response.rest(), b"k\n");
     assert!(server.wait().success());
 }
 
 #[track_caller]
-fn ask(client: &mut Raw) -> crate::fixture::Reply {
+fn send_request(client: &mut Raw) -> crate::fixture::Reply {
     client.send(GET_LIVEZ);
     client.reply().expect("connection closed during a request")
 }
@@ -95,6 +95,6 @@ fn get_livez() -> Vec<u8> {
 }
 
 /// Sleeps long enough that the server would have closed an idle connection.
-fn outlast_the_wait_for_a_last_request() {
+fn sleep_past_last_request_timeout() {
     thread::sleep(LAST_REQUEST_TIMEOUT + Duration::from_millis(500));
 }

@@ -7,9 +7,9 @@ use crate::fixture::{Options, Reply, Server, succeeds};
 #[test]
 fn standalone_server_is_the_leader_and_has_no_followers() {
     let server = Server::start();
-    assert_eq!(master(&server), json!({"leader": host(), "override": false}));
-    let slaves = server.curl("/subclusters/default/followers").send();
-    assert_eq!(slaves.json(), json!({"followers": []}));
+    assert_eq!(leader(&server), json!({"leader": host(), "override": false}));
+    let followers = server.curl("/subclusters/default/followers").send();
+    assert_eq!(followers.json(), json!({"followers": []}));
     assert_eq!(server.curl_as("ecuser", "/subclusters/default/leader").send().status, 200);
     for what in ["leader", "followers"] {
         let reply = server.curl(&format!("/subclusters/west/{what}")).send();
@@ -26,9 +26,9 @@ fn override_persists_until_resume() {
     for node in [host(), format!("{}.", host().to_uppercase())] {
         assert_eq!(change(&server, "PUT", &node).json(), pinned);
     }
-    assert_eq!(master(&server), pinned);
+    assert_eq!(leader(&server), pinned);
     let server = server.start_again(Options { level: Some(5), ..Options::default() });
-    assert_eq!(master(&server), pinned);
+    assert_eq!(leader(&server), pinned);
     let global = server.curl("/subclusters/global/leader").send().json();
     assert_eq!(global["override"], json!(false));
     for _ in 0..2 {
@@ -36,7 +36,7 @@ fn override_persists_until_resume() {
         assert_eq!(change(&server, "DELETE", &host()).json(), free);
     }
     let server = server.restart();
-    assert_eq!(master(&server)["override"], json!(false));
+    assert_eq!(leader(&server)["override"], json!(false));
     server.assert_no_leftovers("default");
     let log = server.log();
     for line in [
@@ -67,15 +67,15 @@ fn override_to_a_non_member_is_rejected() {
     for node in ["elsewhere", "", "elsewhere.example.com", "two\nlines", "<b>"] {
         for method in ["PUT", "DELETE"] {
             let reply = change(&server, method, node);
-            let told = format!(
+            let message = format!(
                 "{} is not a member of the cluster (members: {})\n",
                 node.escape_default(),
                 host()
             );
-            assert_eq!((reply.status, reply.text()), (409, told));
+            assert_eq!((reply.status, reply.text()), (409, message));
         }
     }
-    assert_eq!(master(&server)["override"], json!(false));
+    assert_eq!(leader(&server)["override"], json!(false));
 }
 
 #[test]
@@ -83,16 +83,16 @@ fn override_and_conflict_are_independent() {
     let server = Server::start();
     change(&server, "PUT", &host());
     assert_eq!(server.curl("/subclusters/default/conflict").method("PUT").status, 200);
-    assert_eq!(master(&server)["override"], json!(true));
+    assert_eq!(leader(&server)["override"], json!(true));
     change(&server, "DELETE", &host());
     let server = server.start_again(Options::default());
     assert_eq!(server.curl("/subclusters/default").send().json()["conflict"], json!(true));
     change(&server, "PUT", &host());
     assert_eq!(server.curl("/subclusters/default/conflict").method("DELETE").status, 200);
     let server = server.start_again(Options::default());
-    assert_eq!(master(&server)["override"], json!(true));
+    assert_eq!(leader(&server)["override"], json!(true));
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
-    assert_eq!(master(&server)["override"], json!(true));
+    assert_eq!(leader(&server)["override"], json!(true));
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn override_requires_an_administrator_and_a_node() {
     }
     let reply = server.curl(path).send();
     assert_eq!((reply.status, reply.header("allow")), (405, Some("PUT, DELETE")));
-    assert_eq!(master(&server)["override"], json!(false));
+    assert_eq!(leader(&server)["override"], json!(false));
 }
 
 fn host() -> String {
@@ -125,7 +125,7 @@ fn host() -> String {
     name.trim_end_matches('.').to_lowercase()
 }
 
-fn master(server: &Server) -> Value {
+fn leader(server: &Server) -> Value {
     server.curl("/subclusters/default/leader").send().json()
 }
 

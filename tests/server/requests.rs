@@ -174,8 +174,8 @@ fn unsupported_methods_have_no_effect() {
     let mut raw = Raw::connect(&server);
     raw.send(format!("CONNECT other.example:443 HTTP/1.1\r\nHost: x\r\n{auth}\r\n"));
     assert_eq!(raw.reply().unwrap().status, 404);
-    let kept = server.curl("/config/default/boot/default/ecelerity.conf").send();
-    assert_eq!((kept.status, kept.header("x-config-revision")), (200, Some("1")));
+    let file = server.curl("/config/default/boot/default/ecelerity.conf").send();
+    assert_eq!((file.status, file.header("x-config-revision")), (200, Some("1")));
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn request_must_have_exactly_one_host() {
     let server = Server::start();
     let auth = authorization(&server, "admin");
     for path in ["/livez", "/config/", "https://x/config/"] {
-        for (hosts, told) in [
+        for (hosts, message) in [
             ("", "no Host header"),
             ("Host: x\r\nHost: x\r\n", "more than one Host header"),
             ("Host: x\r\nhost: y\r\n", "more than one Host header"),
@@ -211,7 +211,7 @@ fn request_must_have_exactly_one_host() {
             raw.send(format!("GET {path} HTTP/1.1\r\n{hosts}{auth}\r\n"));
             let reply = raw.reply().unwrap();
             assert_eq!(reply.status, 400, "{path} {hosts}");
-            assert!(reply.text().contains(told), "{path} {hosts}: {reply:?}");
+            assert!(reply.text().contains(message), "{path} {hosts}: {reply:?}");
         }
     }
 }
@@ -275,9 +275,9 @@ fn non_tls_input_gets_no_http_response() {
         let mut socket = std::net::TcpStream::connect(server.address).unwrap();
         socket.set_read_timeout(Some(std::time::Duration::from_secs(60))).unwrap();
         let _ = socket.write_all(&bytes);
-        let mut answer = Vec::new();
-        let _ = socket.read_to_end(&mut answer);
-        assert!(!answer.starts_with(b"HTTP"), "{}", answer.escape_ascii());
+        let mut response = Vec::new();
+        let _ = socket.read_to_end(&mut response);
+        assert!(!response.starts_with(b"HTTP"), "{}", response.escape_ascii());
     }
     assert_alive(&server);
 }

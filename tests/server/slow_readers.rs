@@ -17,7 +17,7 @@ fn large_file_is_not_buffered_per_client() {
     let mut readers = Vec::new();
     let peak = peak_while(&server, || {
         for _ in 0..3 {
-            readers.push(ask(&server, PATH, 20));
+            readers.push(request(&server, PATH, 20));
         }
         server.wait_for_log_times("GET /config/default/boot/large from 127.0.0.1: 200", 60);
     });
@@ -31,7 +31,7 @@ fn two_hundred_nodes_at_one_address_get_large_responses_concurrently() {
     let (server, _) = server_with("large", vec![0; 2 * MEDIUM]);
     let mut readers = Vec::new();
     for connections in 1..=10 {
-        readers.push(ask_as(&server, "ecuser", PATH, 20));
+        readers.push(request_as(&server, "ecuser", PATH, 20));
         server.wait_for_log_times(&format!("GET {PATH} from 127.0.0.1: 200"), 20 * connections);
     }
 }
@@ -68,7 +68,7 @@ fn large_file_supports_range_and_conditional_requests() {
 fn response_memory_is_bounded_and_excess_requests_get_503() {
     let (server, _) = server_with("large", vec![b'#'; MEDIUM]);
     let peak = peak_while(&server, || {
-        let readers: Vec<Raw> = (0..4).map(|_| ask(&server, PATH, 60)).collect();
+        let readers: Vec<Raw> = (0..4).map(|_| request(&server, PATH, 60)).collect();
         eventually("the quota is exhausted", || server.curl(PATH).send().status == 503);
         let reply = server.curl(PATH).send();
         assert_eq!((reply.status, reply.header("retry-after")), (503, Some("5")));
@@ -83,7 +83,7 @@ fn response_memory_is_bounded_and_excess_requests_get_503() {
 #[test]
 fn client_that_reads_nothing_is_disconnected_even_if_it_acknowledges_pings() {
     let (server, _) = server_with_short_write_timeout();
-    let mut raw = ask(&server, PATH, 1);
+    let mut raw = request(&server, PATH, 1);
     assert_eq!(next_frame(&mut raw, |_, _| false), None);
     server.wait_for_log("is not reading its responses");
 }
@@ -92,17 +92,17 @@ fn client_that_reads_nothing_is_disconnected_even_if_it_acknowledges_pings() {
 fn stalled_stream_is_reset_without_affecting_other_streams() {
     let (server, clone) = server_with_short_write_timeout();
     let known = server.curl("/subclusters").send().header("etag").unwrap().to_owned();
-    let mut raw = ask(&server, PATH, 1);
+    let mut raw = request(&server, PATH, 1);
     // Another user's poll, as a reverse proxy would multiplex it.
-    let question = frame::get("/subclusters?wait=300", &credentials(&server, "ecuser"));
-    let question = frame::with_fields(question, &[("if-none-match", &known)]);
-    raw.send([frame::headers(3, &question), frame::window(3, 1_000_000)].concat());
+    let poll = frame::get("/subclusters?wait=300", &credentials(&server, "ecuser"));
+    let poll = frame::with_fields(poll, &[("if-none-match", &known)]);
+    raw.send([frame::headers(3, &poll), frame::window(3, 1_000_000)].concat());
     server.wait_for_log("waiting for a change");
     let reset = next_frame(&mut raw, |kind, stream| kind == RST_STREAM && stream == 1);
     assert!(reset.is_some(), "the connection was closed");
     clone.push_file("a.conf", "a\n");
-    let answer = next_frame(&mut raw, |kind, stream| kind == DATA && stream == 3);
-    assert!(answer.is_some(), "the other request got no response");
+    let response = next_frame(&mut raw, |kind, stream| kind == DATA && stream == 3);
+    assert!(response.is_some(), "the other request got no response");
 }
 
 #[test]
@@ -110,21 +110,21 @@ fn unread_small_responses_are_limited_too() {
     const STREAMS: u32 = 60;
     let server = Server::start();
     let before = anonymous_memory(&server);
-    let mut held = ask_often(&server, 8, STREAMS);
+    let mut held = request_many(&server, 8, STREAMS);
     server.wait_for_log_times("GET /subclusters from 127.0.0.1: 200", 8 * STREAMS as usize);
     let each = (anonymous_memory(&server) - before) * 1024 / u64::from(8 * STREAMS);
     println!("{each} bytes for each stream");
     assert!(each < STREAM_BYTES as u64 + 2048, "{each} bytes for each stream");
     // Together, these exceed the per-address quota.
-    held.extend(ask_often(&server, 14, STREAMS));
+    held.extend(request_many(&server, 14, STREAMS));
     server.wait_for_log("GET /subclusters from 127.0.0.1 was rejected: the server is busy");
     assert_eq!(server.curl("/subclusters").send().status, 200, "administrators have a reserve");
     drop(held);
 }
 
 /// Requests a small response `times` times on each of several connections.
-fn ask_often(server: &Server, connections: u32, times: u32) -> Vec<Raw> {
-    (0..connections).map(|_| ask_as(server, "ecuser", "/subclusters", times)).collect()
+fn request_many(server: &Server, connections: u32, times: u32) -> Vec<Raw> {
+    (0..connections).map(|_| request_as(server, "ecuser", "/subclusters", times)).collect()
 }
 
 const DATA: u8 = 0;
@@ -164,11 +164,11 @@ fn server_with(name: &str, content: Vec<u8>) -> (Server, Clone) {
 }
 
 /// Sends `times` requests on one connection, each with a flow-control window of one byte.
-fn ask(server: &Server, path: &str, times: u32) -> Raw {
-    ask_as(server, "admin", path, times)
+fn request(server: &Server, path: &str, times: u32) -> Raw {
+    request_as(server, "admin", path, times)
 }
 
-fn ask_as(server: &Server, account: &str, path: &str, times: u32) -> Raw {
+fn request_as(server: &Server, account: &str, path: &str, times: u32) -> Raw {
     let head = frame::get(path, &credentials(server, account));
     let mut raw = Raw::connect_http2(server);
     raw.send(frame::preface_with_narrow_window());

@@ -11,12 +11,12 @@ use crate::fixture::{Options, Raw, Server, authorization, connect_from, frame};
 
 /// The server's file descriptor limit, and the number of connection slots that it allows.
 const DESCRIPTORS: usize = 400;
-const PLACES: usize = DESCRIPTORS - 256;
+const SLOTS: usize = DESCRIPTORS - 256;
 /// The last octet of the attacker's address.
 const ATTACKER: u8 = 66;
 
 /// A server with few connection slots.
-fn narrow_server() -> Server {
+fn server_with_few_slots() -> Server {
     let script = format!("ulimit -n {DESCRIPTORS}; exec \"$@\"");
     let wrapper = ["sh", "-c", &script, "sh"].map(str::to_owned).to_vec();
     Server::with(Options { wrapper, ..Options::real_accounts() })
@@ -32,8 +32,8 @@ fn assert_others_are_served(server: &Server) {
 
 #[test]
 fn address_that_takes_all_connections_does_not_lock_out_others() {
-    let server = narrow_server();
-    let mut held: Vec<Raw> = (0..PLACES + 6)
+    let server = server_with_few_slots();
+    let mut held: Vec<Raw> = (0..SLOTS + 6)
         .map(|_| Raw::from(&server, ATTACKER).expect("a slot was available for this connection"))
         .collect();
     for raw in &mut held {
@@ -45,9 +45,9 @@ fn address_that_takes_all_connections_does_not_lock_out_others() {
 
 #[test]
 fn endless_heads_do_not_lock_out_others() {
-    let server = narrow_server();
+    let server = server_with_few_slots();
     let mut held = Vec::new();
-    for _ in 0..PLACES {
+    for _ in 0..SLOTS {
         let Ok(mut raw) = Raw::from(&server, ATTACKER) else { continue };
         let _ = raw.try_send(format!("GET /livez HTTP/1.1\r\nX: {}", "x".repeat(20_000)));
         held.push(raw);
@@ -57,41 +57,41 @@ fn endless_heads_do_not_lock_out_others() {
 
 #[test]
 fn connections_without_a_handshake_do_not_lock_out_others() {
-    let server = narrow_server();
+    let server = server_with_few_slots();
     let held: Vec<TcpStream> =
-        (0..2 * PLACES).map(|_| connect_from(&server, ATTACKER).unwrap()).collect();
+        (0..2 * SLOTS).map(|_| connect_from(&server, ATTACKER).unwrap()).collect();
     assert_others_are_served(&server);
     drop(held);
 }
 
 #[test]
 fn authenticated_connection_is_not_evicted_even_at_the_attackers_address() {
-    let server = narrow_server();
+    let server = server_with_few_slots();
     let mut node = Raw::from(&server, ATTACKER).unwrap();
     let authorization = authorization(&server, "ecuser");
-    let ask = format!("GET /config/ HTTP/1.1\r\nHost: x\r\n{authorization}\r\n");
-    node.send(&ask);
+    let request = format!("GET /config/ HTTP/1.1\r\nHost: x\r\n{authorization}\r\n");
+    node.send(&request);
     assert_eq!(node.reply().unwrap().status, 200);
-    let held: Vec<_> = (0..2 * PLACES).map(|_| connect_from(&server, ATTACKER)).collect();
+    let held: Vec<_> = (0..2 * SLOTS).map(|_| connect_from(&server, ATTACKER)).collect();
     assert_others_are_served(&server);
-    node.send(&ask);
+    node.send(&request);
     assert_eq!(node.reply().unwrap().status, 200);
     drop(held);
 }
 
 #[test]
 fn one_account_at_one_address_leaves_slots_for_others() {
-    let server = narrow_server();
-    let ask =
+    let server = server_with_few_slots();
+    let request =
         format!("GET /config/ HTTP/1.1\r\nHost: x\r\n{}\r\n", authorization(&server, "ecuser"));
     let mut held = Vec::new();
-    for _ in 0..PLACES {
+    for _ in 0..SLOTS {
         let Ok(mut raw) = Raw::from(&server, ATTACKER) else { continue };
-        if raw.try_send(&ask).is_ok() && raw.reply().is_some() {
+        if raw.try_send(&request).is_ok() && raw.reply().is_some() {
             held.push(raw);
         }
     }
-    assert!(held.len() >= PLACES / 2, "{}", held.len());
+    assert!(held.len() >= SLOTS / 2, "{}", held.len());
     assert_others_are_served(&server);
 }
 
@@ -135,12 +135,12 @@ fn unauthenticated_heads_use_little_memory() {
         };
         raw.send([frame::preface(), (0..60).flat_map(request).collect()].concat());
         // One head waits and the next is rejected. Most of the others are not read until a password is checked.
-        let mut is_refused = false;
-        while !is_refused {
+        let mut is_rejected = false;
+        while !is_rejected {
             let head = raw.take(9).expect("connection closed");
             let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
             raw.take(length).expect("connection closed");
-            is_refused = head[3] == 1;
+            is_rejected = head[3] == 1;
         }
         raw
     });
@@ -150,7 +150,7 @@ fn unauthenticated_heads_use_little_memory() {
 #[test]
 fn unauthenticated_bodies_use_little_memory() {
     let server = Server::with(Options { level: Some(4), ..Options::real_accounts() });
-    let piece = frame::data(1, &[0; 16 << 10]);
+    let chunk = frame::data(1, &[0; 16 << 10]);
     let each = memory_of_each(&server, |account| {
         let mut raw = Raw::connect_http2(&server);
         let head = frame::post("/config/default/git-receive-pack", &guess(account, 0), &[]);
@@ -158,7 +158,7 @@ fn unauthenticated_bodies_use_little_memory() {
         // The server's own SETTINGS frame precedes this acknowledgment.
         raw.take_until(&frame::settings_ack()).expect("connection closed");
         // As much as the flow-control window allows.
-        raw.send([frame::settings_ack(), frame::open(1, &head), piece.repeat(63)].concat());
+        raw.send([frame::settings_ack(), frame::open(1, &head), chunk.repeat(63)].concat());
         raw
     });
     assert!(each < UNAUTHENTICATED_LIMIT, "{each} kB for each connection");
@@ -175,7 +175,7 @@ fn endless_head_is_rejected_early() {
 
 #[test]
 fn burst_of_logins_from_one_address_succeeds() {
-    let server = narrow_server();
+    let server = server_with_few_slots();
     let user = format!("ecuser:{}", server.password("ecuser"));
     let clients: Vec<_> = (0..80)
         .map(|_| {

@@ -41,8 +41,8 @@ fn existing_subcluster_or_directory_is_not_overwritten() {
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
     for name in ["default", "global", "file", "directory", "broken", "later"] {
         let reply = create(&server, name);
-        let told = format!("subcluster \"{name}\" already exists\n");
-        assert_eq!((reply.status, reply.text()), (409, told), "{name}");
+        let message = format!("subcluster \"{name}\" already exists\n");
+        assert_eq!((reply.status, reply.text()), (409, message), "{name}");
     }
     assert_eq!(server.revision("default"), 2);
     assert_eq!(fs::read_dir(server.state("repo/later")).unwrap().count(), 0);
@@ -73,12 +73,12 @@ fn subcluster_created_during_a_reload_is_not_lost() {
     let urls: Vec<String> = (0..12).map(|number| format!("/subclusters/west{number}")).collect();
     let requests: Vec<_> = urls.iter().map(|url| [server.curl(url), server.curl(url)]).collect();
     thread::scope(|scope| {
-        let making = scope.spawn(move || {
+        let creating = scope.spawn(move || {
             for [put, get] in requests {
                 assert_eq!((put.method("PUT").status, get.send().status), (201, 200));
             }
         });
-        while !making.is_finished() {
+        while !creating.is_finished() {
             server.signal(Signal::SIGHUP);
             server.wait_for("READY=1");
         }
@@ -108,9 +108,9 @@ fn only_administrators_may_create_subclusters() {
     let server = Server::start();
     let jane = ["passwd", "--create", "--force", "--role", "reader", "jane"];
     succeeds(server.ecconfigd(&jane, "secret\n"));
-    let told = "only administrators may change subclusters (ecuser has the service role)\n";
+    let message = "only administrators may change subclusters (ecuser has the service role)\n";
     let reply = server.curl_as("ecuser", "/subclusters/west").method("PUT");
-    assert_eq!((reply.status, reply.text().as_str()), (403, told));
+    assert_eq!((reply.status, reply.text().as_str()), (403, message));
     let jane = server.curl_anonymous("/subclusters/west").args(["--user", "jane:secret"]);
     assert_eq!(jane.method("PUT").status, 403);
     assert_eq!(server.curl_anonymous("/subclusters/west").method("PUT").status, 401);
@@ -144,21 +144,21 @@ fn creation_is_atomic_if_the_server_is_killed() {
     let large = server.git().clone_of("default");
     (0..100).for_each(|n| large.write(&format!("default/{n}.conf"), format!("{n}\n").repeat(n)));
     large.push_file("default/last.conf", "last\n");
-    let (mut made, mut lost) = (Vec::new(), 0);
+    let (mut created, mut lost) = (Vec::new(), 0);
     for round in 0..rounds(8, 15) {
         let names: Vec<String> = (0..100).map(|number| format!("r{round}n{number}")).collect();
-        let acknowledged = make_until_it_fails(&mut server, &names, random.fraction());
+        let acknowledged = create_until_killed(&mut server, &names, random.fraction());
         lost += unfinished(&server).len();
         server = server.start_again(Options::default());
         assert_eq!(unfinished(&server), [""; 0]);
         check(&server, &names, &acknowledged);
-        made.extend(acknowledged);
+        created.extend(acknowledged);
     }
-    println!("{} were created, {lost} directories were left unfinished", made.len());
+    println!("{} were created, {lost} directories were left unfinished", created.len());
 }
 
 /// Creates subclusters, every other one as a copy, and kills the server midway. Returns the acknowledged names.
-fn make_until_it_fails(server: &mut Server, names: &[String], moment: f64) -> Vec<String> {
+fn create_until_killed(server: &mut Server, names: &[String], moment: f64) -> Vec<String> {
     let (sent, first) = std::sync::mpsc::channel();
     let url = |path: &str| server.curl(path);
     let requests: Vec<_> = names
@@ -173,7 +173,7 @@ fn make_until_it_fails(server: &mut Server, names: &[String], moment: f64) -> Ve
         })
         .collect();
     thread::scope(|scope| {
-        let making = scope.spawn(move || {
+        let creating = scope.spawn(move || {
             let mut acknowledged = Vec::new();
             for (request, name) in requests.into_iter().zip(names) {
                 match request.send().status {
@@ -188,7 +188,7 @@ fn make_until_it_fails(server: &mut Server, names: &[String], moment: f64) -> Ve
         // The kill must come at a random moment, so there is no event to wait for.
         thread::sleep(std::time::Duration::from_millis(300).mul_f64(moment));
         server.kill();
-        making.join().unwrap()
+        creating.join().unwrap()
     })
 }
 

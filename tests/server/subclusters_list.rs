@@ -18,7 +18,7 @@ fn all_subclusters_are_listed_with_their_status() {
         {"name": "default", "revision": 2, "commit": commit, "running": running, "conflict": false},
         {"name": "global", "revision": 1, "commit": global, "running": null, "conflict": false},
     ]);
-    let reply = ask(&server, "");
+    let reply = poll(&server, "");
     assert_eq!(reply.json(), expected);
     assert_eq!(reply.header("content-type"), Some("application/json"));
     // The exact text, for clients that read it without a JSON library.
@@ -29,9 +29,9 @@ fn all_subclusters_are_listed_with_their_status() {
 fn named_subclusters_are_sorted_and_deduplicated() {
     let server = Server::start();
     let names = |query: &str| {
-        let told = ask(&server, query).json();
-        let told = told.as_array().unwrap().iter().map(|one| one["name"].as_str().unwrap());
-        told.map(str::to_owned).collect::<Vec<_>>()
+        let expected = poll(&server, query).json();
+        let expected = expected.as_array().unwrap().iter().map(|one| one["name"].as_str().unwrap());
+        expected.map(str::to_owned).collect::<Vec<_>>()
     };
     assert_eq!(names("?name=global"), ["global"]);
     assert_eq!(names("?name=global&name=default&name=global"), ["default", "global"]);
@@ -48,19 +48,19 @@ fn error_names_the_missing_subcluster() {
         ("?name=%3Cb%3E", "<b>"),
         ("?name=svn-auth.htdigest", "svn-auth.htdigest"),
     ] {
-        let reply = ask(&server, query);
-        let told = format!("subcluster \"{name}\" does not exist\n");
-        assert_eq!((reply.status, reply.text()), (404, told), "{query}");
+        let reply = poll(&server, query);
+        let expected = format!("subcluster \"{name}\" does not exist\n");
+        assert_eq!((reply.status, reply.text()), (404, expected), "{query}");
         assert_eq!(reply.problem()["subcluster"], name);
     }
-    assert_eq!(ask(&server, "?name=%00").status, 400);
-    assert_eq!(ask(&server, "?name=%ff").status, 400);
+    assert_eq!(poll(&server, "?name=%00").status, 400);
+    assert_eq!(poll(&server, "?name=%ff").status, 400);
 }
 
 #[test]
 fn unchanged_status_returns_304() {
     let server = Server::start();
-    let etag = |query: &str| ask(&server, query).header("etag").unwrap().to_owned();
+    let etag = |query: &str| poll(&server, query).header("etag").unwrap().to_owned();
     let is_known = |query: &str, etag: &str| {
         let header = format!("If-None-Match: {etag}");
         let reply = server.curl(&format!("/subclusters{query}")).header(&header).send();
@@ -108,7 +108,7 @@ fn an_empty_repository_has_no_revision() {
     let west = json!([
         {"name": "west", "revision": null, "commit": null, "running": null, "conflict": false},
     ]);
-    assert_eq!(ask(&server, "?name=west").json(), west);
+    assert_eq!(poll(&server, "?name=west").json(), west);
 }
 
 #[test]
@@ -118,18 +118,18 @@ fn unreadable_subcluster_is_listed_with_an_error_until_it_is_repaired() {
     let content = fs::read(&head).unwrap();
     fs::remove_file(&head).unwrap();
     reload(&mut server);
-    let told = "the server cannot read the repository of subcluster default";
-    let all = ask(&server, "").json();
+    let expected = "the server cannot read the repository of subcluster default";
+    let all = poll(&server, "").json();
     assert_eq!(
         (&all[0]["name"], &all[0]["error"], &all[0]["revision"]),
-        (&json!("default"), &json!(told), &Value::Null)
+        (&json!("default"), &json!(expected), &Value::Null)
     );
     assert_eq!((&all[1]["revision"], &all[1]["error"]), (&json!(1), &Value::Null));
-    assert_eq!(ask(&server, "?name=default").json(), json!([all[0]]));
+    assert_eq!(poll(&server, "?name=default").json(), json!([all[0]]));
     fs::write(&head, content).unwrap();
     // One request triggers the reopening, and a later one sees the result.
     eventually("the repaired subcluster is listed", || {
-        ask(&server, "?name=default").json()[0]["revision"] == 1
+        poll(&server, "?name=default").json()[0]["revision"] == 1
     });
     assert_eq!(server.log().matches("is readable again").count(), 1);
 }
@@ -143,13 +143,13 @@ fn other_methods_and_urls_are_rejected() {
         assert_eq!((reply.status, reply.header("allow")), expected, "{method}");
     }
     let head = server.curl("/subclusters").args(["--head"]).send();
-    assert_eq!((head.status, head.header("etag")), (200, ask(&server, "").header("etag")));
+    assert_eq!((head.status, head.header("etag")), (200, poll(&server, "").header("etag")));
     for path in ["/subclusters/", "/subclustersx", "/subclusters//x", "/Subclusters"] {
         assert_eq!(server.curl(path).send().status, 404, "{path}");
     }
 }
 
-fn ask(server: &Server, query: &str) -> Reply {
+fn poll(server: &Server, query: &str) -> Reply {
     server.curl(&format!("/subclusters{query}")).send()
 }
 

@@ -14,10 +14,10 @@ const GET_LIVEZ: &str = "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
 fn long_poll_returns_when_a_commit_arrives() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    let mut waiting = Waiting::for_news_of(&server, "?name=default");
-    assert!(!waiting.is_answered(), "nothing has changed yet");
+    let mut waiting = LongPoll::start(&server, "?name=default");
+    assert!(!waiting.has_response(), "nothing has changed yet");
     let commit = clone.push_file("a.conf", "a\n");
-    let told = waiting.answer().json();
+    let told = waiting.response().json();
     assert_eq!((&told[0]["revision"], &told[0]["commit"]), (&2.into(), &commit.into()));
 }
 
@@ -25,15 +25,15 @@ fn long_poll_returns_when_a_commit_arrives() {
 fn long_poll_ignores_unrelated_changes() {
     let server = Server::start();
     let (global, default) = (server.git().clone_of("global"), server.git().clone_of("default"));
-    let mut waiting = Waiting::for_news_of(&server, "?name=default");
+    let mut waiting = LongPoll::start(&server, "?name=default");
     global.push_file("a.conf", "a\n");
     succeeds(default.git(&["push", "--quiet", "origin", "boot:topic"]));
     // The poll wakes up for the other branch, but not for the other subcluster.
     server.wait_for_log_times("waiting for a change", 2);
     assert_eq!(server.log().matches("waiting for a change").count(), 2);
-    assert!(!waiting.is_answered());
+    assert!(!waiting.has_response());
     default.push_file("a.conf", "a\n");
-    assert_eq!(waiting.answer().json()[0]["revision"], 2);
+    assert_eq!(waiting.response().json()[0]["revision"], 2);
 }
 
 #[test]
@@ -45,37 +45,37 @@ fn long_poll_watches_the_named_subclusters_or_all_by_default() {
         ("", "global"),
     ] {
         let clone = server.git().clone_of(subcluster);
-        let mut waiting = Waiting::for_news_of(&server, query);
+        let mut waiting = LongPoll::start(&server, query);
         clone.push_file("a.conf", format!("{query}{subcluster}\n"));
-        assert_eq!(waiting.answer().status, 200, "{query} {subcluster}");
+        assert_eq!(waiting.response().status, 200, "{query} {subcluster}");
     }
 }
 
 #[test]
 fn long_poll_for_all_subclusters_returns_when_one_is_created() {
     let server = Server::start();
-    let mut waiting = Waiting::for_news_of(&server, "");
+    let mut waiting = LongPoll::start(&server, "");
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
-    assert_eq!(waiting.answer().json()[2]["name"], "west");
+    assert_eq!(waiting.response().json()[2]["name"], "west");
 }
 
 #[test]
 fn long_poll_fails_when_its_subcluster_is_removed() {
     let server = Server::start();
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
-    let mut waiting = Waiting::for_news_of(&server, "?name=west");
+    let mut waiting = LongPoll::start(&server, "?name=west");
     std::fs::remove_dir_all(server.repository("west")).unwrap();
     server.signal(Signal::SIGHUP);
-    let reply = waiting.answer();
+    let reply = waiting.response();
     assert_eq!((reply.status, &*reply.text()), (404, "subcluster \"west\" does not exist\n"));
 }
 
 #[test]
 fn long_poll_returns_when_a_conflict_begins() {
     let server = Server::start();
-    let mut waiting = Waiting::for_news_of(&server, "?name=default");
+    let mut waiting = LongPoll::start(&server, "?name=default");
     assert_eq!(server.curl("/subclusters/default/conflict").method("PUT").status, 200);
-    assert_eq!(waiting.answer().json()[0]["conflict"], true);
+    assert_eq!(waiting.response().json()[0]["conflict"], true);
 }
 
 /// A poll may list several tags, but the server waits only on the one that matched.
@@ -86,43 +86,43 @@ fn long_poll_waits_only_on_the_matching_tag() {
         assert_eq!(server.curl("/subclusters/default/conflict").method(method).status, 200);
         etag(&server, "")
     };
-    let (other, present) = (conflict("PUT"), conflict("DELETE"));
+    let (other, current) = (conflict("PUT"), conflict("DELETE"));
     let (client, query) = (Raw::connect(&server), String::new());
-    let mut waiting = Waiting { server: &server, client, query };
-    waiting.ask_again(&format!("{other}, {present}"));
+    let mut waiting = LongPoll { server: &server, client, query };
+    waiting.poll_again(&format!("{other}, {current}"));
     assert_eq!(conflict("PUT"), other);
-    assert_eq!(waiting.answer().header("etag"), Some(&*other));
+    assert_eq!(waiting.response().header("etag"), Some(&*other));
 }
 
 #[test]
 fn long_poll_returns_304_on_timeout() {
     let server = Server::start();
     let known = etag(&server, "");
-    let asked = Instant::now();
-    let reply = ask(&server, "?wait=1", &known);
+    let started = Instant::now();
+    let reply = poll(&server, "?wait=1", &known);
     assert_eq!((reply.status, reply.header("etag")), (304, Some(&*known)));
-    assert!(asked.elapsed() >= Duration::from_secs(1), "{:?}", asked.elapsed());
+    assert!(started.elapsed() >= Duration::from_secs(1), "{:?}", started.elapsed());
 }
 
 #[test]
 fn poll_returns_immediately_without_wait_or_with_a_stale_tag() {
     let server = Server::start();
     let known = etag(&server, "");
-    let asked = Instant::now();
-    assert_eq!(ask(&server, "", &known).status, 304);
-    assert_eq!(ask(&server, "?wait=0", &known).status, 304);
-    assert_eq!(ask(&server, "?wait=300", "\"old\"").status, 200);
+    let started = Instant::now();
+    assert_eq!(poll(&server, "", &known).status, 304);
+    assert_eq!(poll(&server, "?wait=0", &known).status, 304);
+    assert_eq!(poll(&server, "?wait=300", "\"old\"").status, 200);
     assert_eq!(server.curl("/subclusters?wait=300").send().status, 200);
     let head = server.curl("/subclusters?wait=300").args(["--head"]);
     assert_eq!(head.header(&format!("If-None-Match: {known}")).send().status, 304);
-    assert!(asked.elapsed() < TIMEOUT);
+    assert!(started.elapsed() < TIMEOUT);
 }
 
 #[test]
 fn invalid_wait_is_rejected() {
     let server = Server::start();
     for wait in ["", "x", "-1", "1.5", "99999999999", "1s"] {
-        let reply = ask(&server, &format!("?wait={wait}"), "\"old\"");
+        let reply = poll(&server, &format!("?wait={wait}"), "\"old\"");
         assert_eq!(reply.status, 400, "{wait}");
         assert!(reply.text().contains("invalid wait= parameter"), "{}", reply.text());
     }
@@ -148,9 +148,9 @@ fn long_polls_return_at_shutdown() {
 #[test]
 fn response_at_shutdown_has_connection_close() {
     let server = Server::start();
-    let mut waiting = Waiting::for_news_of(&server, "");
+    let mut waiting = LongPoll::start(&server, "");
     server.signal(Signal::SIGTERM);
-    let reply = waiting.answer();
+    let reply = waiting.response();
     assert_eq!((reply.status, reply.header("connection")), (304, Some("close")));
 }
 
@@ -158,30 +158,30 @@ fn response_at_shutdown_has_connection_close() {
 fn connection_can_long_poll_repeatedly() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    let mut waiting = Waiting::for_news_of(&server, "?name=default");
+    let mut waiting = LongPoll::start(&server, "?name=default");
     for revision in 2..5 {
         clone.push_file("a.conf", format!("{revision}\n"));
-        let reply = waiting.answer();
+        let reply = waiting.response();
         assert_eq!(reply.json()[0]["revision"], revision);
-        waiting.ask_again(reply.header("etag").unwrap());
+        waiting.poll_again(reply.header("etag").unwrap());
     }
 }
 
 #[test]
 fn request_sent_during_a_long_poll_is_served_afterwards() {
     let server = Server::start();
-    let mut waiting = Waiting::for_news_of(&server, "?name=default");
+    let mut waiting = LongPoll::start(&server, "?name=default");
     waiting.client.send(GET_LIVEZ);
     server.git().clone_of("default").push_file("a.conf", "\n");
-    assert_eq!(waiting.answer().json()[0]["revision"], 2);
-    assert_eq!(waiting.answer().text(), "ok\n");
+    assert_eq!(waiting.response().json()[0]["revision"], 2);
+    assert_eq!(waiting.response().text(), "ok\n");
 }
 
 #[test]
 fn request_pipelined_with_a_long_poll_closes_the_connection() {
     let server = Server::start();
     let mut client = Raw::connect(&server);
-    client.send(short_question(&server, "HTTP/1.1", "") + GET_LIVEZ);
+    client.send(short_poll(&server, "HTTP/1.1", "") + GET_LIVEZ);
     let reply = client.reply().unwrap();
     assert_eq!((reply.status, reply.header("connection")), (304, Some("close")));
     assert_eq!(client.rest(), b"");
@@ -191,10 +191,10 @@ fn request_pipelined_with_a_long_poll_closes_the_connection() {
 fn single_request_connection_closes_after_the_long_poll() {
     let server = Server::start();
     for (version, header) in [("HTTP/1.0", ""), ("HTTP/1.1", "connection: te, close\r\n")] {
-        let (mut client, asked) = (Raw::connect(&server), Instant::now());
-        client.send(short_question(&server, version, header));
+        let (mut client, started) = (Raw::connect(&server), Instant::now());
+        client.send(short_poll(&server, version, header));
         assert!(client.rest().starts_with(format!("{version} 304").as_bytes()));
-        assert!(asked.elapsed() < HEAD_TIMEOUT / 2, "{version}");
+        assert!(started.elapsed() < HEAD_TIMEOUT / 2, "{version}");
     }
 }
 
@@ -203,7 +203,7 @@ fn long_poll_body_is_not_parsed_as_the_next_request() {
     let server = Server::start();
     let mut client = Raw::connect(&server);
     let length = format!("content-length: {}\r\n", GET_LIVEZ.len());
-    client.send(short_question(&server, "HTTP/1.1", &length));
+    client.send(short_poll(&server, "HTTP/1.1", &length));
     assert_eq!(client.reply().unwrap().status, 304);
     let _ = client.try_send(GET_LIVEZ);
     server.signal(Signal::SIGTERM);
@@ -214,7 +214,7 @@ fn long_poll_body_is_not_parsed_as_the_next_request() {
 fn idle_parked_connection_does_not_delay_shutdown() {
     let mut server = Server::start();
     let mut client = Raw::connect(&server);
-    client.send(short_question(&server, "HTTP/1.1", ""));
+    client.send(short_poll(&server, "HTTP/1.1", ""));
     assert_eq!(client.reply().unwrap().header("connection"), None);
     let told = Instant::now();
     assert!(server.stop().success());
@@ -224,7 +224,7 @@ fn idle_parked_connection_does_not_delay_shutdown() {
 #[test]
 fn long_poll_is_canceled_when_the_client_disconnects() {
     let server = Server::start();
-    let waiting = Waiting::for_news_of(&server, "");
+    let waiting = LongPoll::start(&server, "");
     let is_counted = |count: usize| {
         let line = format!("ecconfigd_waiting {count}");
         server.curl("/metrics").send().text().lines().any(|other| other == line)
@@ -235,7 +235,7 @@ fn long_poll_is_canceled_when_the_client_disconnects() {
 }
 
 /// A long poll with a timeout of one second.
-fn short_question(server: &Server, version: &str, headers: &str) -> String {
+fn short_poll(server: &Server, version: &str, headers: &str) -> String {
     format!(
         "GET /subclusters?wait=1 {version}\r\nhost: localhost\r\n{}{headers}if-none-match: {}\r\n\r\n",
         authorization(server, "ecuser"),
@@ -244,25 +244,25 @@ fn short_question(server: &Server, version: &str, headers: &str) -> String {
 }
 
 /// A long poll in progress.
-struct Waiting<'a> {
+struct LongPoll<'a> {
     server: &'a Server,
     client: Raw,
     query: String,
 }
 
-impl<'a> Waiting<'a> {
+impl<'a> LongPoll<'a> {
     #[track_caller]
-    fn for_news_of(server: &'a Server, query: &str) -> Self {
+    fn start(server: &'a Server, query: &str) -> Self {
         let known = etag(server, query);
         let client = Raw::connect(server);
         let mut waiting = Self { server, client, query: query.to_owned() };
-        waiting.ask_again(&known);
+        waiting.poll_again(&known);
         waiting
     }
 
     /// Sends a long poll, and returns once the server is waiting on it.
     #[track_caller]
-    fn ask_again(&mut self, known: &str) {
+    fn poll_again(&mut self, known: &str) {
         let before = self.server.log().matches("waiting for a change").count();
         let sign = if self.query.is_empty() { "?" } else { "&" };
         self.client.send(format!(
@@ -274,12 +274,12 @@ impl<'a> Waiting<'a> {
         self.server.wait_for_log_times("waiting for a change", before + 1);
     }
 
-    fn is_answered(&mut self) -> bool {
+    fn has_response(&mut self) -> bool {
         self.client.has_unread_data()
     }
 
     #[track_caller]
-    fn answer(&mut self) -> Reply {
+    fn response(&mut self) -> Reply {
         self.client.reply().expect("connection closed")
     }
 }
@@ -290,7 +290,7 @@ fn etag(server: &Server, query: &str) -> String {
     reply.header("etag").unwrap().to_owned()
 }
 
-fn ask(server: &Server, query: &str, known: &str) -> Reply {
+fn poll(server: &Server, query: &str, known: &str) -> Reply {
     let curl = server.curl(&format!("/subclusters{query}"));
     curl.header(&format!("If-None-Match: {known}")).send()
 }

@@ -10,7 +10,7 @@ use crate::fixture::{Herd, Options, Raw, Server, authorization, eventually, sett
 /// The default number of nodes.
 const NODES: u64 = 1000;
 /// Ten times the target latency.
-const TOLD_WITHIN: Duration = Duration::from_secs(1);
+const MAX_LATENCY: Duration = Duration::from_secs(1);
 
 #[test]
 fn thousand_long_polls_use_little_memory_and_return_promptly() {
@@ -22,7 +22,7 @@ fn thousand_long_polls_use_little_memory_and_return_promptly() {
     let limit = (5_000_000 + nodes * 20_000) / 1024;
     let server = Server::with(Options { level: Some(4), ..Options::default() });
     let mut herd = Herd::connect(&server, nodes as usize);
-    let mut orders = Orders::new(&server);
+    let mut toggle = ConflictToggle::new(&server);
     for round in 0..setting("ROUNDS").unwrap_or(2) {
         let known = etag(&server);
         herd.poll(&server, "?name=default&name=global&wait=300", &known);
@@ -33,36 +33,36 @@ fn thousand_long_polls_use_little_memory_and_return_promptly() {
         });
         let idle = memory(&server);
         let (mut sent, mut acknowledged) = (Instant::now(), Instant::now());
-        let told = herd.response_times("HTTP/1.1 200", || {
+        let notified = herd.response_times("HTTP/1.1 200", || {
             sent = Instant::now();
-            acknowledged = orders.change();
+            acknowledged = toggle.change();
         });
-        let most = late(&told, acknowledged);
+        let most = p99(&notified, acknowledged);
         println!(
             "round {round}: {nodes} nodes, {idle} kB while waiting, {} kB after; 99 % notified {:?} after \
              the change was sent, {most:?} after it was acknowledged",
             memory(&server),
-            late(&told, sent),
+            p99(&notified, sent),
         );
-        assert!(most < TOLD_WITHIN, "notified after {most:?}");
+        assert!(most < MAX_LATENCY, "notified after {most:?}");
     }
 }
 
 /// The 99th percentile of the latencies.
-fn late(told: &[Instant], since: Instant) -> Duration {
-    let mut times: Vec<_> = told.iter().map(|at| at.saturating_duration_since(since)).collect();
+fn p99(notified: &[Instant], since: Instant) -> Duration {
+    let mut times: Vec<_> = notified.iter().map(|at| at.saturating_duration_since(since)).collect();
     times.sort();
     times[times.len() * 99 / 100]
 }
 
 /// Toggles the CONFLICT state of subcluster `default`.
-struct Orders {
+struct ConflictToggle {
     client: Raw,
     authorization: String,
     is_conflict: bool,
 }
 
-impl Orders {
+impl ConflictToggle {
     fn new(server: &Server) -> Self {
         let (client, authorization) = (Raw::connect(server), authorization(server, "admin"));
         Self { client, authorization, is_conflict: false }
@@ -83,16 +83,16 @@ impl Orders {
 
 /// Waits until the server is idle.
 fn settle(server: &Server) {
-    let mut before = busy(server);
+    let mut before = cpu_time(server);
     eventually("the server is idle", || {
         std::thread::sleep(Duration::from_millis(100));
-        let now = busy(server);
+        let now = cpu_time(server);
         std::mem::replace(&mut before, now) == now
     });
 }
 
 /// The server's CPU time, in ticks.
-fn busy(server: &Server) -> u64 {
+fn cpu_time(server: &Server) -> u64 {
     let stat = fs::read_to_string(format!("/proc/{}/stat", server.pid())).unwrap();
     let fields: Vec<&str> = stat.rsplit_once(") ").unwrap().1.split(' ').collect();
     fields[11].parse::<u64>().unwrap() + fields[12].parse::<u64>().unwrap()

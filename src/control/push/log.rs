@@ -103,7 +103,7 @@ impl Push<'_> {
     pub(crate) fn log_failure(&self, error: &Error) {
         let Self { caller: Caller { account, client, .. }, subcluster, .. } = self;
         let (who, name, cause) = (&account.name, subcluster.name(), error.chain());
-        if error.should_log() {
+        if error.is_unexpected() {
             let message_id = error.event();
             tracing::error!(message_id, account = who, %client, subcluster = %name, "push by {who} to {name} failed: {cause}");
         } else {

@@ -10,16 +10,16 @@ fn pitfall_3_git_gzips_long_fetches() {
     let server = Server::start();
     for git in server.gits(&["0", "2"]) {
         let (one, other) = (git.clone_of("default"), git.clone_of("default"));
-        commit_often(&other);
+        create_commits(&other);
         let head = one.push_file("default/a.conf", one.rev("HEAD"));
-        let said = traced(&other, &["fetch"]).to_lowercase();
-        assert!(said.contains("content-encoding: gzip"), "git did not gzip");
+        let trace = traced(&other, &["fetch"]).to_lowercase();
+        assert!(trace.contains("content-encoding: gzip"), "git did not gzip");
         assert_eq!(other.rev("origin/boot"), head);
     }
 }
 
 /// Creates a hundred local commits with one process. They are newer than the shared ones, so git lists them first.
-fn commit_often(clone: &Clone) {
+fn create_commits(clone: &Clone) {
     let commit = |number: usize| {
         let from = if number == 0 { "from refs/heads/boot^0\n" } else { "" };
         let who = format!("Jane <jane@example.com> {} +0000", 4_000_000_000u64 + number as u64);
@@ -39,9 +39,9 @@ fn pitfall_3_git_sends_large_pushes_chunked_after_a_probe() {
         getrandom::fill(&mut noise).unwrap();
         clone.write("large", &noise);
         let commit = clone.commit("Large");
-        let said = traced(&clone, &["push"]).to_lowercase();
-        assert!(said.contains("transfer-encoding: chunked"), "git sent a length");
-        assert!(said.contains("content-length: 4\n"), "git did not probe");
+        let trace = traced(&clone, &["push"]).to_lowercase();
+        assert!(trace.contains("transfer-encoding: chunked"), "git sent a length");
+        assert!(trace.contains("content-length: 4\n"), "git did not probe");
         assert_eq!(server.git().clone_of("default").rev("HEAD"), commit);
     }
 }
@@ -128,7 +128,7 @@ fn chunked(body: &[u8]) -> Vec<u8> {
 fn traced(clone: &Clone, arguments: &[&str]) -> String {
     let mut command = clone.git.command(&clone.path);
     let output: Output = command.args(arguments).env("GIT_TRACE_CURL", "1").output().unwrap();
-    let said = text(&output);
+    let trace = text(&output);
     succeeds(output);
-    said
+    trace
 }

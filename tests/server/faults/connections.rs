@@ -14,11 +14,11 @@ fn pitfall_11_stalled_handshakes_time_out_and_block_nobody() {
     let environment = shortened("HANDSHAKE_TIMEOUT", std::time::Duration::from_secs(6));
     let server = Server::with(Options { environment, ..Options::default() });
     // No data, or an incomplete handshake.
-    let beginnings: [&[u8]; 4] = [b"", b"\x16", b"\x16\x03\x01\x02\x00\x01\x00", b"\x16\x03\x01"];
+    let prefixes: [&[u8]; 4] = [b"", b"\x16", b"\x16\x03\x01\x02\x00\x01\x00", b"\x16\x03\x01"];
     let silent: Vec<TcpStream> = (0..300)
         .map(|number| {
             let mut socket = TcpStream::connect(server.address).unwrap();
-            socket.write_all(beginnings[number % 4]).unwrap();
+            socket.write_all(prefixes[number % 4]).unwrap();
             socket.set_read_timeout(Some(TIMEOUT)).unwrap();
             socket
         })
@@ -53,7 +53,7 @@ fn pitfall_12_request_on_an_open_connection_is_served_during_shutdown() {
     let request = request(&server);
     for raw in &mut used {
         raw.send(&request);
-        assert_is_answered(raw);
+        assert_is_served(raw);
     }
     let authorization = authorization(&server, "admin");
     let (_, authorization) = authorization.trim_end().split_once(": ").unwrap();
@@ -62,7 +62,7 @@ fn pitfall_12_request_on_an_open_connection_is_served_during_shutdown() {
     server.wait_for("STOPPING=1");
     fresh.iter_mut().chain(&mut used).for_each(|raw| raw.send(&request));
     multiplexed.iter_mut().for_each(|raw| raw.send(&stream));
-    fresh.iter_mut().chain(&mut used).for_each(assert_is_answered);
+    fresh.iter_mut().chain(&mut used).for_each(assert_is_served);
     for raw in &mut multiplexed {
         assert!(raw.take_until(b"# ecelerity.conf").is_some(), "closed without a response");
     }
@@ -83,7 +83,7 @@ fn pitfall_12_backlog_is_served_during_shutdown() {
     for socket in waiting {
         let mut raw = Raw::over(&server, socket, b"http/1.1").unwrap();
         raw.send(&request);
-        assert_is_answered(&mut raw);
+        assert_is_served(&mut raw);
     }
     assert!(server.wait().success());
 }
@@ -92,15 +92,15 @@ fn pitfall_12_backlog_is_served_during_shutdown() {
 fn pitfall_12_no_accepted_connection_is_dropped_during_shutdown() {
     let mut server = Server::start();
     let request = request(&server);
-    let under_way = Barrier::new(9);
+    let started = Barrier::new(9);
     let dropped: usize = thread::scope(|scope| {
-        let ask = || {
-            ask_once(&server, &request);
-            under_way.wait();
-            ask_until_the_end(&server, &request)
+        let client = || {
+            request_once(&server, &request);
+            started.wait();
+            request_until_shutdown(&server, &request)
         };
-        let clients: Vec<_> = (0..8).map(|_| scope.spawn(ask)).collect();
-        under_way.wait();
+        let clients: Vec<_> = (0..8).map(|_| scope.spawn(client)).collect();
+        started.wait();
         server.signal(Signal::SIGTERM);
         clients.into_iter().map(|client| client.join().unwrap()).sum()
     });
@@ -108,14 +108,14 @@ fn pitfall_12_no_accepted_connection_is_dropped_during_shutdown() {
     assert!(server.wait().success());
 }
 
-fn ask_once(server: &Server, request: &str) {
+fn request_once(server: &Server, request: &str) {
     let mut raw = Raw::connect(server);
     raw.send(request);
-    assert_is_answered(&mut raw);
+    assert_is_served(&mut raw);
 }
 
 /// Sends requests on new connections until connecting fails. Returns how many were accepted but got no response.
-fn ask_until_the_end(server: &Server, request: &str) -> usize {
+fn request_until_shutdown(server: &Server, request: &str) -> usize {
     let mut dropped = 0;
     while let Ok(mut raw) = Raw::try_connect(server, b"http/1.1") {
         let sent = raw.try_send(request).is_ok();
@@ -133,7 +133,7 @@ fn request(server: &Server) -> String {
 }
 
 #[track_caller]
-fn assert_is_answered(raw: &mut Raw) {
+fn assert_is_served(raw: &mut Raw) {
     let reply = raw.reply().expect("the connection was closed without a response");
     assert!(reply.status == 200 && reply.text().starts_with("# ecelerity.conf"));
 }

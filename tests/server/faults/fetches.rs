@@ -21,8 +21,8 @@ fn pitfall_1_packets_are_large_and_never_gzipped() {
         let writes = chunks(&reply.body);
         assert!(writes.iter().map(|write| write.len()).sum::<usize>() > noise.len());
         assert!(writes.len() < 4 * (noise.len() >> 18), "{} writes", writes.len());
-        let answer = writes.concat();
-        let packets = packets(&answer);
+        let response = writes.concat();
+        let packets = packets(&response);
         assert!(packets.len() < 2 * noise.len() / 65_000, "{} packets", packets.len());
     }
 }
@@ -47,8 +47,8 @@ fn pitfall_2_missing_object_is_reported_within_the_protocol() {
     let unknown = "1".repeat(40);
     for git in server.gits(&["0", "1", "2"]) {
         let clone = git.clone_of("default");
-        let said = fails(clone.git(&["fetch", "origin", &unknown]));
-        assert!(said.contains(&format!("not our ref {unknown}")), "{said}");
+        let stderr = fails(clone.git(&["fetch", "origin", &unknown]));
+        assert!(stderr.contains(&format!("not our ref {unknown}")), "{stderr}");
     }
 }
 
@@ -71,17 +71,17 @@ fn pitfall_2_damaged_repository_returns_an_error_instead_of_a_partial_pack() {
     let [head, file] = ["boot", "boot:default/ecelerity.conf"]
         .map(|name| server.bare("default", &["rev-parse", name]).trim().to_owned());
     let object = server.object("default", &file);
-    let kept = server.root.join("kept");
-    fs::rename(&object, &kept).unwrap();
+    let saved = server.root.join("kept");
+    fs::rename(&object, &saved).unwrap();
     for git in server.gits(&["0", "1", "2"]) {
-        let said = fails(git.run(&["clone", &git.url("default"), "x"]));
-        assert!(said.contains("500"), "{said}");
+        let stderr = fails(git.run(&["clone", &git.url("default"), "x"]));
+        assert!(stderr.contains("500"), "{stderr}");
     }
     let reply = fetch(&server, &head);
     assert_eq!(reply.status, 500);
     assert!(reply.text().contains("journalctl -u ecconfigd"), "{}", reply.text());
     assert!(server.log().contains(&file), "the log does not name the missing object");
-    fs::rename(&kept, &object).unwrap();
+    fs::rename(&saved, &object).unwrap();
     assert_eq!(fetch(&server, &head).status, 200);
 }
 

@@ -10,9 +10,9 @@ use crate::fixture::{Clone, Curl, Raw, Reply, Server, authorization, frame, succ
 #[test]
 fn pitfall_9_building_packs_does_not_block_other_requests() {
     let server = Server::start();
-    let head = laborious(&server);
+    let head = push_large_history(&server);
     // A request that needed a pack worker would have to wait until most of these are done.
-    let mut waiting: Vec<Raw> = (0..40).map(|_| ask_for_pack(&server, &head)).collect();
+    let mut waiting: Vec<Raw> = (0..40).map(|_| request_pack(&server, &head)).collect();
     for path in [
         "/config/default/info/refs?service=git-upload-pack",
         "/config/default/info/refs?service=git-receive-pack",
@@ -33,13 +33,13 @@ fn pitfall_9_building_packs_does_not_block_other_requests() {
 #[ignore = "long: run by .ci/extended"]
 fn pitfall_10_full_queue_returns_503_with_retry_after() {
     let server = Server::start();
-    let head = laborious(&server);
+    let head = push_large_history(&server);
     let authorization = authorization(&server, "admin");
     let (_, authorization) = authorization.trim_end().split_once(": ").unwrap();
     let fields = [("content-type", TYPE), ("git-protocol", "version=2")];
     let post = frame::post("/config/default/git-upload-pack", authorization, &fields);
     let request = |n: u32| {
-        [frame::open(2 * n + 1, &post), frame::last_data(2 * n + 1, &unlike_others(&head))].concat()
+        [frame::open(2 * n + 1, &post), frame::last_data(2 * n + 1, &unique_fetch(&head))].concat()
     };
     // The queue holds 1024 requests. These fill it before the last of the following requests arrives.
     let _waiting: Vec<Raw> = (0..16)
@@ -50,7 +50,7 @@ fn pitfall_10_full_queue_returns_503_with_retry_after() {
             raw
         })
         .collect();
-    let mut more: Vec<Raw> = (0..100).map(|_| ask_for_pack(&server, &head)).collect();
+    let mut more: Vec<Raw> = (0..100).map(|_| request_pack(&server, &head)).collect();
     let reply = more.last_mut().unwrap().reply().unwrap();
     assert_eq!((reply.status, reply.header("retry-after")), (503, Some("5")));
     assert!(reply.text().contains("busy"), "{reply:?}");
@@ -82,8 +82,8 @@ fn pitfall_10_item_counts_in_a_fetch_are_limited() {
             let reply = post(curl.header(&format!("Git-Protocol: version={version}")), TYPE, body);
             // git displays an `ERR` line, but hides the body of an HTTP error.
             assert_eq!(reply.status, 200, "{what} {version}: {reply:?}");
-            let told = format!("ERR too-large: too many {what} in one request");
-            assert!(reply.text()[4..].starts_with(&told), "{reply:?}");
+            let message = format!("ERR too-large: too many {what} in one request");
+            assert!(reply.text()[4..].starts_with(&message), "{reply:?}");
         }
     }
 }
@@ -100,8 +100,8 @@ fn pitfall_10_item_counts_in_a_push_are_limited() {
     };
     let reply = receive_pack(&server, commands(16_385));
     assert_eq!(reply.status, 200);
-    let told = "unpack too many refs in one request (limit 16384)";
-    assert!(reply.text()[4..].starts_with(told), "{reply:?}");
+    let message = "unpack too many refs in one request (limit 16384)";
+    assert!(reply.text()[4..].starts_with(message), "{reply:?}");
     assert!(reply.text().contains("ng refs/heads/0 unpacker error"));
     assert!(!receive_pack(&server, commands(1_025)).text().contains("too many"));
     // git itself takes minutes to prepare this many.
@@ -121,8 +121,8 @@ fn pitfall_10_body_sizes_are_limited() {
             let curl = upload_pack(&server).args([http]).header(framing);
             let reply = post(curl, TYPE, &long);
             assert_eq!(reply.status, 200, "{framing} {http}: {reply:?}");
-            let told = "ERR too-large: request is too large (the limit is 8388608 bytes)\n";
-            assert_eq!(&reply.text()[4..], told);
+            let message = "ERR too-large: request is too large (the limit is 8388608 bytes)\n";
+            assert_eq!(&reply.text()[4..], message);
         }
     }
 }
@@ -141,8 +141,8 @@ fn pitfall_10_oversized_push_is_rejected_in_its_report() {
     let sent = curl.header(&content_type).args(["--max-time", "600", "--request", "POST"]);
     let reply = sent.args(["--upload-file".as_ref(), file.path()]).send();
     assert_eq!(reply.status, 200, "{reply:?}");
-    let told = "unpack request is too large (the limit is 2147483648 bytes)";
-    assert!(reply.text()[4..].starts_with(told), "{reply:?}");
+    let message = "unpack request is too large (the limit is 2147483648 bytes)";
+    assert!(reply.text()[4..].starts_with(message), "{reply:?}");
     assert!(reply.text().contains("ng refs/heads/large unpacker error"), "{reply:?}");
 }
 
@@ -157,7 +157,7 @@ fn receive_pack(server: &Server, body: Vec<u8>) -> Reply {
 }
 
 /// Pushes a history whose pack takes seconds to build. Returns the commit.
-fn laborious(server: &Server) -> String {
+fn push_large_history(server: &Server) -> String {
     let clone: Clone = server.git().clone_of("default");
     let mut noise = vec![0; 60 << 10];
     for number in 0..200 {
@@ -168,15 +168,15 @@ fn laborious(server: &Server) -> String {
 }
 
 /// A clone request with a unique filter that matches everything, because identical packs are only built once.
-fn unlike_others(head: &str) -> Vec<u8> {
+fn unique_fetch(head: &str) -> Vec<u8> {
     static NEXT: AtomicUsize = AtomicUsize::new(1 << 20);
     let limit = NEXT.fetch_add(1, Ordering::Relaxed);
     fetch_v2([format!("want {head}"), format!("filter blob:limit={limit}"), "done".into()])
 }
 
 /// Sends a unique clone request without waiting for the response.
-fn ask_for_pack(server: &Server, head: &str) -> Raw {
-    let body = unlike_others(head);
+fn request_pack(server: &Server, head: &str) -> Raw {
+    let body = unique_fetch(head);
     let mut raw = Raw::connect(server);
     raw.send(format!(
         "POST /config/default/git-upload-pack HTTP/1.1\r\nHost: x\r\n{}Content-Type: {TYPE}\r\n\

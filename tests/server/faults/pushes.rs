@@ -77,8 +77,8 @@ fn pitfall_6_thin_packs_are_accepted() {
     let empty = tempfile::tempdir().unwrap();
     succeeds(clone.git.run_in(empty.path(), &["init", "--quiet", "--bare"]));
     let mut command = clone.git.command(empty.path());
-    let said = fails(feed(command.args(["index-pack", "--stdin"]), &pack));
-    assert!(said.contains("unresolved delta"), "the pack is not thin: {said}");
+    let stderr = fails(feed(command.args(["index-pack", "--stdin"]), &pack));
+    assert!(stderr.contains("unresolved delta"), "the pack is not thin: {stderr}");
     let reply = receive_pack(&server, &push_body(&old, &new, "refs/heads/boot", &pack));
     assert!(reply.text().contains("ok refs/heads/boot"), "{reply:?}");
     server.fsck("default");
@@ -93,14 +93,14 @@ fn pitfall_7_nothing_is_stored_before_a_push_is_validated() {
     clone.push_file("default/a.conf", "a\n");
     // The segment is written shortly after the change.
     let is_segment = |path: &String| path.contains("ecconfigd-cache/update-");
-    eventually("the segment exists", || kept(&server).iter().any(is_segment));
-    let before = kept(&server);
+    eventually("the segment exists", || stored_files(&server).iter().any(is_segment));
+    let before = stored_files(&server);
     succeeds(clone.git(&["reset", "--quiet", "--hard", &old]));
     clone.write("default/secret.conf", "never to be kept\n");
-    let refused = clone.commit("Refused");
+    let rejected = clone.commit("Refused");
     // The server has received part of the push and is waiting for the rest.
-    let pack = pack_of(&clone, &refused, &old, &[]);
-    let body = push_body(&old, &refused, "refs/heads/boot", &pack);
+    let pack = pack_of(&clone, &rejected, &old, &[]);
+    let body = push_body(&old, &rejected, "refs/heads/boot", &pack);
     let mut raw = Raw::connect(&server);
     raw.send(format!(
         "POST /config/default/git-receive-pack HTTP/1.1\r\nHost: x\r\n{}\
@@ -109,17 +109,17 @@ fn pitfall_7_nothing_is_stored_before_a_push_is_validated() {
         body.len(),
     ));
     raw.send(&body[..body.len() - 1]);
-    assert_eq!(kept(&server), before);
+    assert_eq!(stored_files(&server), before);
     raw.send(&body[body.len() - 1..]);
     let reply = raw.reply().unwrap();
     assert!(reply.text().contains("ng refs/heads/boot fetch first"), "{reply:?}");
-    assert_eq!(kept(&server), before);
+    assert_eq!(stored_files(&server), before);
     // With the right old value, the push is rejected for its content.
-    let said = fails(clone.git(&["push", "--force"]));
-    assert!(said.contains("non-fast-forward"), "{said}");
-    assert_eq!(kept(&server), before);
-    let said = fails(server.git().clone_of("default").git(&["fetch", "origin", &refused]));
-    assert!(said.contains("not our ref"), "{said}");
+    let stderr = fails(clone.git(&["push", "--force"]));
+    assert!(stderr.contains("non-fast-forward"), "{stderr}");
+    assert_eq!(stored_files(&server), before);
+    let stderr = fails(server.git().clone_of("default").git(&["fetch", "origin", &rejected]));
+    assert!(stderr.contains("not our ref"), "{stderr}");
 }
 
 #[test]
@@ -187,8 +187,8 @@ fn pitfall_8_atomic_push_is_rolled_back_if_a_reference_cannot_be_written() {
     fs::write(&obstacle, "").unwrap();
     let before = succeeds(clone.git(&["ls-remote", "--quiet", "origin"]));
     let branches = ["boot", "boot:a", "boot:b", "boot:c", ":e", "boot:z"];
-    let said = fails(clone.git(&[&["push", "--atomic", "origin"][..], &branches].concat()));
-    assert!(said.contains("remote rejected"), "{said}");
+    let stderr = fails(clone.git(&[&["push", "--atomic", "origin"][..], &branches].concat()));
+    assert!(stderr.contains("remote rejected"), "{stderr}");
     assert_eq!(succeeds(clone.git(&["ls-remote", "--quiet", "origin"])), before);
     let server = server.restart();
     let git = server.git();
@@ -217,7 +217,7 @@ fn feed(command: &mut std::process::Command, input: &[u8]) -> Output {
 }
 
 /// All files in the repository and the spool directory.
-fn kept(server: &Server) -> Vec<String> {
+fn stored_files(server: &Server) -> Vec<String> {
     let mut found = Vec::new();
     let mut dirs = vec![server.repository("default"), server.state("tmp")];
     while let Some(dir) = dirs.pop() {
