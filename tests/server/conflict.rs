@@ -198,8 +198,8 @@ fn manual_branch_reset_is_visible_after_resolving() {
     clone.push_file("default/a.conf", "a\n");
     enter_conflict(&server, "default");
     server.bare("default", &["update-ref", "refs/heads/boot", &first]);
-    let message = resolve(&server, "default").json();
-    assert_eq!((&message["revision"], &message["commit"]), (&json!(1), &json!(first)));
+    let status = resolve(&server, "default").json();
+    assert_eq!((&status["revision"], &status["commit"]), (&json!(1), &json!(first)));
     assert_eq!(server.git().clone_of("default").rev("HEAD"), first);
 }
 

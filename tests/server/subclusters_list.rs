@@ -29,9 +29,9 @@ fn all_subclusters_are_listed_with_their_status() {
 fn named_subclusters_are_sorted_and_deduplicated() {
     let server = Server::start();
     let names = |query: &str| {
-        let expected = poll(&server, query).json();
-        let expected = expected.as_array().unwrap().iter().map(|one| one["name"].as_str().unwrap());
-        expected.map(str::to_owned).collect::<Vec<_>>()
+        let list = poll(&server, query).json();
+        let names = list.as_array().unwrap().iter().map(|one| one["name"].as_str().unwrap());
+        names.map(str::to_owned).collect::<Vec<_>>()
     };
     assert_eq!(names("?name=global"), ["global"]);
     assert_eq!(names("?name=global&name=default&name=global"), ["default", "global"]);

@@ -17,8 +17,8 @@ fn long_poll_returns_when_a_commit_arrives() {
     let mut waiting = LongPoll::start(&server, "?name=default");
     assert!(!waiting.has_response(), "nothing has changed yet");
     let commit = clone.push_file("a.conf", "a\n");
-    let told = waiting.response().json();
-    assert_eq!((&told[0]["revision"], &told[0]["commit"]), (&2.into(), &commit.into()));
+    let status = waiting.response().json();
+    assert_eq!((&status[0]["revision"], &status[0]["commit"]), (&2.into(), &commit.into()));
 }
 
 #[test]
@@ -137,9 +137,9 @@ fn long_polls_return_at_shutdown() {
         curl = curl.header(&format!("If-None-Match: {known}"));
         let child = curl.command().stdout(Stdio::piped()).spawn().unwrap();
         server.wait_for_log_times("waiting for a change", 1);
-        let told = Instant::now();
+        let stopping_at = Instant::now();
         assert!(server.stop().success());
-        assert!(told.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", told.elapsed());
+        assert!(stopping_at.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", stopping_at.elapsed());
         assert_eq!(reply_of(child).status, 304, "{version}");
         assert!(!server.log().contains("that were still open"), "{}", server.log());
     }
@@ -216,9 +216,9 @@ fn idle_parked_connection_does_not_delay_shutdown() {
     let mut client = Raw::connect(&server);
     client.send(short_poll(&server, "HTTP/1.1", ""));
     assert_eq!(client.reply().unwrap().header("connection"), None);
-    let told = Instant::now();
+    let stopping_at = Instant::now();
     assert!(server.stop().success());
-    assert!(told.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", told.elapsed());
+    assert!(stopping_at.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", stopping_at.elapsed());
 }
 
 #[test]
