@@ -200,7 +200,7 @@ fn deleted_file_is_found_relative_to_the_current_directory() {
     for line in ["revert common.conf", "restore common.conf", "revert default/common.conf"] {
         std::fs::remove_file(here.join("common.conf")).unwrap();
         let (_, screen) = site.one.answers("up", &[]);
-        assert!(screen.contains("missing here: default/common.conf"), "{screen}");
+        assert!(screen.contains("missing from the working copy: default/common.conf"), "{screen}");
         assert!(text(&typed("log common.conf")).contains("r1 "));
         let printed = text(&typed(line));
         assert!(here.join("common.conf").exists(), "{line}: {printed}");

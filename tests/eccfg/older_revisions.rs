@@ -40,7 +40,7 @@ fn manual_pull_needs_allow_older() {
     let (machine, server) = restored();
     let printed = machine.fails(1, "pull");
     assert!(printed.contains("has an older revision of default"), "{printed}");
-    assert!(printed.contains("eccfg pull --allow-older"), "{printed}");
+    assert!(printed.contains("`eccfg pull --allow-older`"), "{printed}");
     assert_eq!(machine.read("a.conf"), "new\n");
     machine.assert_clean();
     let printed = machine.warns("pull --allow-older");

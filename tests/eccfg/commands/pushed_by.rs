@@ -30,7 +30,7 @@ fn pushing_account_is_shown_wherever_the_author_is() {
     let revisions = checked_json("eccfg log", &machine.ok("log --format json"));
     let pushed_by = [0, 1, 2].map(|index| revisions[index]["pushed_by"].clone());
     assert_eq!(pushed_by, [json!("admin"), json!("admin"), json!(null)]);
-    assert!(machine.ok("nodes default").contains("  Joe (via admin)  "));
+    assert!(machine.ok("nodes mta1").contains(" 3 by Joe (via admin), "));
     let nodes = checked_json("eccfg nodes", &machine.ok("nodes default --format json"));
     assert_eq!([&nodes[0]["author"], &nodes[0]["pushed_by"]], ["Joe", "admin"]);
     assert!(page(&server, "default", "").contains("<p>Revision 3: Joe (via admin)</p>"));

@@ -81,7 +81,7 @@ fn two_nodes_share_a_configuration() {
     two.ok("clone boot two");
     let printed = two.warns("pull");
     assert!(
-        printed.contains("must be restarted: the directory two of this node is new"),
+        printed.contains("restart the mail server to apply the new node directory two"),
         "{printed}"
     );
     assert_eq!(two.read("two/ecelerity.conf"), "# Of the node boot.\n");

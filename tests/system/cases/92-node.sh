@@ -32,7 +32,7 @@ notes() { # UNIT: what its journal says since $since
     in_host journalctl --quiet --no-pager --output cat --since "$since" -u "$1"
 }
 has_said_so() { # that the node runs the newest revision, and that the reload was well
-    eccfg nodes default | grep -q '^manager  *default  *[0-9]*  *0  .* ok$'
+    eccfg nodes default | grep -q '^manager  *default  *[0-9][0-9]*   *[0-9].* ago  *ok$'
 }
 saved() { # what the server has as the running configuration
     git --git-dir "$(state_dir)/repo/default" -c safe.directory='*' "$@"
@@ -110,7 +110,8 @@ change default/timer.conf three
 in_host touch $mail_server/hangs
 check_code 1 "a mail server that does not answer" pull
 check "gets its files" has default/timer.conf three
-check_output 'was not told to reload.*the mail server does not answer' "systemctl status says what was not done" status eccfg-pull
+check_output 'the mail server failed to reload' "systemctl status shows the failed reload" status eccfg-pull
+check_output 'the mail server does not answer' "and the output of the command" status eccfg-pull
 check_code 1 "the next pull does not hide it" pull
 in_host rm $mail_server/hangs
 told >/dev/null

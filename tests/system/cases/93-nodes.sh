@@ -34,7 +34,8 @@ check_equal "ecuser: /tmp/2025 config reload" "$(told "$neighbour_root")" "and i
 sh_in_host "echo '# changed again' >$etc/conf/default/new.conf"
 check "the manager commits" eccfg commit --message 'For all again'
 touch "$neighbour_root$mail_server/hangs"
-check_output 'was not told to reload.*does not answer' "cron's mail tells of a mail server that hangs" at_neighbour job 1
+check_output 'the mail server failed to reload' "cron's mail reports a mail server that hangs" at_neighbour job 1
+check_output 'does not answer' "and the output of the command" at_neighbour job 1
 rm "$neighbour_root$mail_server/hangs"
 
 echo node_name=west2 >>"$neighbour_root$etc/cluster.boot"
