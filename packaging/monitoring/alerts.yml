@@ -1,4 +1,4 @@
-# Alert rules for Prometheus: name this file in rule_files. See /usr/share/doc/ecconfigd/monitoring.md.
+# Prometheus alerting rules. Add this file to rule_files. See /usr/share/doc/ecconfigd/monitoring.md.
 groups:
   - name: ecconfigd
     rules:
@@ -7,52 +7,52 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} knows no leader, so nothing can be changed there. Run ecconfigd members."
+          summary: "{{ $labels.instance }} has no leader and cannot accept changes. Run `ecconfigd members`."
       - alert: EcconfigdMemberDown
         expr: min by (job, member) (ecconfigd_member_up) == 0
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.member }} does not answer another member. Run systemctl status ecconfigd there."
+          summary: "{{ $labels.member }} is unreachable from another member. Run `systemctl status ecconfigd` on it."
       - alert: EcconfigdMemberBehind
         expr: max by (job, member) (ecconfigd_member_behind_entries) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.member }} lacks changes. Read its journal."
+          summary: "{{ $labels.member }} is lagging behind the leader. Run `journalctl -u ecconfigd` on it."
       - alert: EcconfigdNodesBehind
         expr: max by (job, subcluster) (ecconfigd_nodes{state=~"behind|offline|unconfirmed"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Nodes of {{ $labels.subcluster }} are behind, offline or unconfirmed. Run eccfg nodes."
+          summary: "Nodes in {{ $labels.subcluster }} are behind, offline or unconfirmed. Run `eccfg nodes`."
       - alert: EcconfigdReloadFailed
-        # A failed node also counts in global, which matters only for nodes that have nothing else.
+        # A failed node is also counted in global, which matters only if it belongs to no other subcluster.
         expr: >-
           max by (job, subcluster) (ecconfigd_nodes{state="failed",subcluster!="global"}) > 0
           or on (job) max by (job, subcluster) (ecconfigd_nodes{state="failed"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: "An update or a reload has failed on nodes of {{ $labels.subcluster }}. Run eccfg nodes --failed."
+          summary: "An update or reload failed on nodes in {{ $labels.subcluster }}. Run `eccfg nodes --failed`."
       - alert: EcconfigdRolloutStopped
         expr: max by (job, subcluster) (ecconfigd_rollouts{state="stopped"}) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The newest revision of {{ $labels.subcluster }} has stopped. Run eccfg rollout."
+          summary: "A rollout in {{ $labels.subcluster }} has stopped. Run `eccfg rollout`."
       - alert: EcconfigdCertificateEnds
         expr: ecconfigd_certificate_not_after_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends within 14 days. Put a new one into /var/ecconfigd/apache."
+          summary: "The certificate of {{ $labels.instance }} expires within 14 days. Install a new one in /var/ecconfigd/apache."
       - alert: EcconfigdDiskAlmostFull
         expr: ecconfigd_disk_free_bytes < 2 ^ 30
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has less than 1 GiB left below /var/ecconfigd."
+          summary: "{{ $labels.instance }} has less than 1 GiB free in /var/ecconfigd."
       - alert: EcconfigdLogStuck
         expr: ecconfigd_proposals_committed_total > ecconfigd_proposals_applied_total and changes(ecconfigd_proposals_applied_total[3m]) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot apply a committed change. Its journal says why."
+          summary: "{{ $labels.instance }} cannot apply a committed change. Run `journalctl -u ecconfigd` on it."

@@ -26,9 +26,9 @@ Requires: systemd
 Requires: util-linux
 
 %description
-ecconfigd keeps the configuration of each subcluster in a git repository and
+ecconfigd stores each subcluster's configuration in a git repository and
 serves it over TLS on port 2027. Every change has an author and a revision
-number. The package also contains eccfg, which keeps a node up to date.
+number. The package also includes eccfg, which keeps a node up to date.
 
 %pre -f %{scripts}/pre
 
