@@ -16,13 +16,13 @@ pub fn all() -> [(Command, &'static str); 4] {
     ]
 }
 
-/// compat/ecconfigd_ctl is a shell script: this is its command line told to clap.
+/// The command line of compat/ecconfigd_ctl, which is a shell script.
 fn ecconfigd_ctl() -> Command {
     let actions = [
-        ("start", "Start the server and wait until it answers"),
-        ("stop", "Stop it, after it has finished what is in flight"),
-        ("restart", "Stop it, start it again and wait until it answers"),
-        ("status", "Tell whether it runs"),
+        ("start", "Start the server and wait until it responds"),
+        ("stop", "Stop the server after active requests finish"),
+        ("restart", "Restart the server and wait until it responds"),
+        ("status", "Show whether the server is running"),
     ];
     Command::new("ecconfigd_ctl")
         .version(ecconfigd_base::version::full())

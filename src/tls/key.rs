@@ -23,7 +23,7 @@ impl PrivateKey {
     /// # Errors
     /// If no randomness is available.
     pub(super) fn generate() -> Result<PrivateKey, rcgen::Error> {
-        // Not rcgen's default, which changes between versions: packaging/lib/made recognizes our keys by their type.
+        // Not rcgen's default, which changes between versions: packaging/lib/purge recognizes our keys by their type.
         let generated = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         Ok(PrivateKey { pem: generated.serialize_pem(), der: generated.into() })
     }

@@ -10,7 +10,7 @@ tests:
         alertname: EcconfigdNoLeader
         exp_alerts:
           - exp_labels: {severity: critical, instance: m1}
-            exp_annotations: {summary: "m1 knows no leader, so nothing can be changed there. Run ecconfigd members."}
+            exp_annotations: {summary: "m1 has no leader and cannot accept changes. Run `ecconfigd members`."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_member_up{member="m1"}', values: 1x9 0x30}
@@ -20,7 +20,7 @@ tests:
         alertname: EcconfigdMemberDown
         exp_alerts:
           - exp_labels: {severity: warning, member: m1}
-            exp_annotations: {summary: "m1 does not answer another member. Run systemctl status ecconfigd there."}
+            exp_annotations: {summary: "m1 is unreachable from another member. Run `systemctl status ecconfigd` on it."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_member_behind_entries{member="m1"}', values: 0x9 3x30}
@@ -30,7 +30,7 @@ tests:
         alertname: EcconfigdMemberBehind
         exp_alerts:
           - exp_labels: {severity: warning, member: m1}
-            exp_annotations: {summary: "m1 lacks changes. Read its journal."}
+            exp_annotations: {summary: "m1 is lagging behind the leader. Run `journalctl -u ecconfigd` on it."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_nodes{subcluster="west",state="behind"}', values: 0x9 3x30}
@@ -41,7 +41,7 @@ tests:
         alertname: EcconfigdNodesBehind
         exp_alerts:
           - exp_labels: {severity: warning, subcluster: west}
-            exp_annotations: {summary: "Nodes of west are behind, offline or unconfirmed. Run eccfg nodes."}
+            exp_annotations: {summary: "Nodes in west are behind, offline or unconfirmed. Run `eccfg nodes`."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_nodes{subcluster="west",state="failed"}', values: 0x9 1x30}
@@ -51,7 +51,7 @@ tests:
         alertname: EcconfigdReloadFailed
         exp_alerts:
           - exp_labels: {severity: critical, subcluster: west}
-            exp_annotations: {summary: "An update or a reload has failed on nodes of west. Run eccfg nodes --failed."}
+            exp_annotations: {summary: "An update or reload failed on nodes in west. Run `eccfg nodes --failed`."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_rollouts{subcluster="west",state="stopped"}', values: 0x9 1x30}
@@ -61,7 +61,7 @@ tests:
         alertname: EcconfigdRolloutStopped
         exp_alerts:
           - exp_labels: {severity: warning, subcluster: west}
-            exp_annotations: {summary: "The newest revision of west has stopped. Run eccfg rollout."}
+            exp_annotations: {summary: "A rollout in west has stopped. Run `eccfg rollout`."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_certificate_not_after_seconds{instance="m1"}', values: 1210200x40}
@@ -71,7 +71,7 @@ tests:
         alertname: EcconfigdCertificateEnds
         exp_alerts:
           - exp_labels: {severity: warning, instance: m1}
-            exp_annotations: {summary: "The certificate of m1 ends within 14 days. Put a new one into /var/ecconfigd/apache."}
+            exp_annotations: {summary: "The certificate of m1 expires within 14 days. Install a new one in /var/ecconfigd/apache."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_disk_free_bytes{instance="m1"}', values: 2e9x9 1e9x30}
@@ -81,7 +81,7 @@ tests:
         alertname: EcconfigdDiskAlmostFull
         exp_alerts:
           - exp_labels: {severity: warning, instance: m1}
-            exp_annotations: {summary: "m1 has less than 1 GiB left below /var/ecconfigd."}
+            exp_annotations: {summary: "m1 has less than 1 GiB free in /var/ecconfigd."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_proposals_committed_total{instance="m1"}', values: 1+1x40}
@@ -92,4 +92,4 @@ tests:
         alertname: EcconfigdLogStuck
         exp_alerts:
           - exp_labels: {severity: critical, instance: m1}
-            exp_annotations: {summary: "m1 cannot apply a committed change. Its journal says why."}
+            exp_annotations: {summary: "m1 cannot apply a committed change. Run `journalctl -u ecconfigd` on it."}

@@ -8,7 +8,7 @@ use crate::fixture::{Server, succeeds};
 
 /// Runs the purge script, and returns its list of the files that it did not delete.
 fn purge(server: &Server) -> String {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/lib/made");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/lib/purge");
     let shell = "set -e; . \"$1\"; delete_state \"$2\"";
     let state = server.root.join("var/ecconfigd");
     succeeds(Command::new("sh").args(["-c", shell, "sh", script]).arg(state).output().unwrap())
@@ -62,7 +62,7 @@ fn purge_keeps_and_reports_other_files() {
     ];
     for path in expected {
         assert!(fs::symlink_metadata(state.join(path)).is_ok(), "{path}: {output}");
-        let line = format!("left: {}, since", state.join(path).display());
+        let line = format!("note: kept {} (not created", state.join(path).display());
         assert!(output.contains(&line), "{path}: {output}");
     }
     assert_eq!(output.lines().count(), expected.len(), "{output}");
