@@ -303,7 +303,7 @@ fn parse_template(
     template: &str,
     must_be_complete: bool,
 ) -> Result<(), clap::Error> {
-    const SAMPLES: [&str; 6] = ["1", "1h", "a=a", "administrator", "json", "127.0.0.1:1"];
+    const SAMPLES: [&str; 7] = ["1", "check", "1h", "a=a", "administrator", "json", "127.0.0.1:1"];
     if let Some(Range { start, end }) = first_placeholder(template) {
         let (before, after) = (&template[..start], &template[end..]);
         // A format argument may also be an optional part of the command.

@@ -12,7 +12,7 @@ use crate::login::password::PASSWORD_VARIABLE;
 use crate::output::Output;
 use crate::session::Session;
 
-/// Words that users type when they mistake the prompt for a shell, in addition to eccfg's own commands.
+/// Words that users type when they confuse the prompt with a shell, in addition to eccfg's own commands.
 const SHELL_COMMANDS: [&str; 22] = [
     "cat", "cd", "ci", "clear", "exit", "git", "help", "less", "ls", "man", "n", "no", "q", "quit",
     "st", "svn", "sudo", "up", "vi", "vim", "y", "yes",

@@ -33,7 +33,7 @@ impl Colors {
     }
 
     /// The color and width settings for diagnostics on this stream.
-    pub fn look(stream: &(impl IsTerminal + AsFd)) -> TextStyle {
+    pub fn text_style(stream: &(impl IsTerminal + AsFd)) -> TextStyle {
         let width = terminal_size_of(stream).map(|(width, _)| usize::from(width.0));
         let TextStyle { width: default, .. } = TextStyle::default();
         TextStyle { use_color: Self::on(stream).is_enabled, width: width.unwrap_or(default) }

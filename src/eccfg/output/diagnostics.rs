@@ -18,7 +18,7 @@ pub fn print_diagnostics(session: &Session, comparison: &Comparison<'_>, report:
     }
     let content = |path: &str| comparison.content(path);
     session.shown.borrow_mut().push_str(&human(&report, &content));
-    session.output.error_text(&human_styled(&report, &content, Colors::look(&stderr())));
+    session.output.error_text(&human_styled(&report, &content, Colors::text_style(&stderr())));
 }
 
 /// Prints the server's messages about a push, except those already shown. Prints nothing for a push that will be

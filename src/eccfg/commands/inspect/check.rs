@@ -117,7 +117,7 @@ fn check(
         Some(content) => Some(content.to_vec()),
         None => comparison?.content(file),
     };
-    let text = options.format.show(&report, &content, Colors::look(&stdout()));
+    let text = options.format.show(&report, &content, Colors::text_style(&stdout()));
     session.output.print_bytes(text.as_bytes())?;
     if report.diagnostics.is_empty() && options.format == ReportFormat::Human {
         let of_working_copy =
