@@ -34,7 +34,7 @@ fn unlisted_server_waits_and_serves_nothing() {
     machines.all[1].running().wait_for_log("waiting to join the cluster; check");
     let reply = machines.all[1].running().curl_anonymous("/config/").send();
     assert_eq!(reply.status, 503, "{reply:?}");
-    assert!(reply.text().contains("has been admitted to a cluster"), "{reply:?}");
+    assert!(reply.text().contains("is still joining the cluster"), "{reply:?}");
     machines.list(&[0, 1]);
     machines.wait_for_members([0, 1]);
 }

@@ -55,7 +55,10 @@ fn conflict_is_resolved_only_when_every_member_matches_the_log() {
     machines.kill(1);
     let reply = machines.curl(0, "/subclusters/default/conflict").method("DELETE");
     assert_eq!(reply.status, 409, "{reply:?}");
-    assert!(reply.text().contains("stays in CONFLICT") && reply.text().contains("m1"), "{reply:?}");
+    assert!(
+        reply.text().contains("is still in CONFLICT") && reply.text().contains("m1"),
+        "{reply:?}"
+    );
     machines.start(1);
     eventually("the conflict is resolved", || {
         machines.curl(0, "/subclusters/default/conflict").method("DELETE").status == 200

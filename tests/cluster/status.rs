@@ -45,7 +45,7 @@ fn removed_member_reports_it_and_serves_nothing_until_it_is_listed_again() {
     machines.all[2].server.as_mut().unwrap().wait_for("REMOVED from the cluster");
     let reply = machines.curl(2, "/config/default/boot/").send();
     assert_eq!(reply.status, 503, "{reply:?}");
-    assert!(reply.text().contains("is no member of the cluster any more"), "{reply:?}");
+    assert!(reply.text().contains("was removed from the cluster"), "{reply:?}");
     let listed = machines.ecconfigd(2, &["members"]);
     assert_eq!(listed.status.code(), Some(1), "{listed:?}");
     assert!(text(&listed).starts_with("removed: "), "{listed:?}");
@@ -183,7 +183,8 @@ fn account_and_membership_changes_are_audited_on_every_member() {
     for number in 0..2 {
         eventually("both changes are in the audit log", || {
             let output = text(&machines.ecconfigd(number, &["audit"]));
-            output.contains(what) && output.contains("admin let the server m1 with the key ")
+            output.contains(what)
+                && output.contains("admin admitted server m1 to the cluster with key ")
         });
     }
     let newest = text(&machines.ecconfigd(1, &["audit", "--count", "1"]));

@@ -45,7 +45,7 @@ fn witness_serves_no_clients_and_reports_its_role() {
     for path in ["/config/default/boot/cluster.conf", "/config/", "/subclusters"] {
         let reply = machines.curl(2, path).send();
         assert_eq!(reply.status, 503, "{path}");
-        assert!(reply.text().contains("serves nobody"), "{reply:?}");
+        assert!(reply.text().contains("does not serve clients"), "{reply:?}");
     }
     let git = machines.git(2);
     fails(git.run(&["ls-remote", &git.url("default")]));

@@ -73,9 +73,9 @@ fn revoked_key_is_rejected_and_a_new_one_works() {
     let (mut one, admin) = (node(&server, "mta1"), Machine::of(&server));
     one.ok("pull --auto");
     admin.ok("nodes revoke MTA1");
-    assert!(admin.fails(1, "nodes revoke mta1").contains("the node mta1 has no key"));
+    assert!(admin.fails(1, "nodes revoke mta1").contains("node mta1 has no key"));
     let denied = one.fails(3, "pull --auto");
-    assert!(denied.contains("the key of the node mta1 was revoked"), "{denied}");
+    assert!(denied.contains("the key of node mta1 was revoked"), "{denied}");
     one.password = server.password("admin");
     one.ok("register");
     one.password = String::new();
@@ -149,7 +149,10 @@ fn node_can_report_only_for_itself() {
     let stolen = fs::read_to_string(key(&one)).unwrap().replace("node mta1", "node mta2");
     fs::write(key(&one), stolen).unwrap();
     let denied = one.fails(3, "pull --auto");
-    assert!(denied.contains("this is the key of mta1, which cannot report for mta2"), "{denied}");
+    assert!(
+        denied.contains("the key of node mta1 cannot be used to report for node mta2"),
+        "{denied}"
+    );
     // The shared password cannot report for a node that has a key.
     let report = "/subclusters?name=default&node=mta2&reload=failed";
     assert_eq!(server.curl_as("ecuser", report).method("POST").status, 200);
@@ -236,9 +239,9 @@ fn two_machines_with_one_key_are_detected() {
     };
     one.ok("pull --auto");
     pull_as_clone();
-    assert!(!server.log().contains("two machines use the key"));
+    assert!(!server.log().contains("two machines are using the key"));
     one.ok("pull --auto");
-    assert!(server.log().contains("two machines use the key of the node mta1"));
+    assert!(server.log().contains("two machines are using the key of node mta1"));
 }
 
 #[test]

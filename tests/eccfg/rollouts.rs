@@ -301,7 +301,7 @@ fn commit_can_request_waves_when_the_settings_have_none() {
     let listed = site.nodes[0].fails(1, "nodes default");
     assert!(listed.contains("  ok\n") && listed.contains("  pending\n"), "{listed}");
     assert!(site.nodes[0].ok("nodes mta1").contains("\nGroups:       canary\n"));
-    site.server.wait_for_log("gave a revision of default waves of its own");
+    site.server.wait_for_log("set custom waves for a revision of default");
     site.nodes[2].commit_file("a.conf", "third\n");
     eventually("the next one has none", || site.status().contains("no waves are configured"));
     site.pull_all();

@@ -141,10 +141,10 @@ fn users_can_change_their_own_password_over_http() {
     assert_eq!(login(&server, "editor", "secret").status, 401);
     let nodes = put("ecuser", &server.password("ecuser"), new);
     assert_eq!(nodes.status, 403);
-    assert!(nodes.text().contains("all nodes use the password"), "{nodes:?}");
+    assert!(nodes.text().contains("because all nodes share it"), "{nodes:?}");
     eventually("it is in the record", || {
         let recorded = succeeds(server.ecconfigd(&["audit"], ""));
-        recorded.contains("editor changed the password of this account from 127.0.0.1")
+        recorded.contains("editor changed their own password from 127.0.0.1")
     });
 }
 
@@ -323,7 +323,7 @@ fn reader_can_read_everything_but_not_write() {
         .header("content-type: application/x-git-receive-pack-request")
         .send();
     assert_eq!(reply.status, 403, "{reply:?}");
-    assert!(reply.text().contains("may only read"), "{reply:?}");
+    assert!(reply.text().contains("is read-only"), "{reply:?}");
 }
 
 #[test]

@@ -45,7 +45,7 @@ fn all_other_paths_require_a_password() {
         let challenge = reply.header("www-authenticate").unwrap();
         assert_eq!(challenge, "Basic realm=\"ecconfigd repo\", charset=\"UTF-8\"");
         assert!(reply.header("x-config-revision").is_none(), "{path}: {reply:?}");
-        assert_eq!(reply.text(), "name and password of an account are needed\n", "{path}");
+        assert_eq!(reply.text(), "a valid username and password are required\n", "{path}");
     }
 }
 
@@ -97,10 +97,10 @@ fn readyz_reports_unreadable_repositories() {
     for name in ["global", "default"] {
         fs::remove_dir(server.state("repo").join(name)).unwrap();
     }
-    assert_eq!(reload(&mut server), (503, "there are no repositories\n".into()));
+    assert_eq!(reload(&mut server), (503, "this server has no repositories\n".into()));
     let pinged = succeeds(server.ecconfigd(&["ping"], ""));
     assert!(
-        pinged.ends_with(" is running, but not ready: there are no repositories\n"),
+        pinged.ends_with(" is running, but not ready: this server has no repositories\n"),
         "{pinged}"
     );
     for name in ["global", "default"] {

@@ -174,7 +174,7 @@ fn password_upgrade_does_not_log_the_password() {
     let server = migrated();
     assert_eq!(login(&server, "admin", "secret").status, 200);
     let log = server.log();
-    assert!(log.contains("the password of admin is now kept as an argon2id hash"), "{log}");
+    assert!(log.contains("migrated the password of account admin to argon2id"), "{log}");
     assert!(!log.contains("secret"), "{log}");
 }
 

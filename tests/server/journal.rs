@@ -39,7 +39,7 @@ fn journal_entries_have_searchable_fields() {
     assert_eq!(get(&entry, "SUBCLUSTER"), Some("broken"));
     let request = server.curl("/config/").send();
     assert_eq!(request.status, 200);
-    let entry = journal.wait_for("GET /config/ of 127.0.0.1: 200");
+    let entry = journal.wait_for("GET /config/ from 127.0.0.1: 200");
     assert_eq!(get(&entry, "PRIORITY"), Some("6"));
     assert_eq!(get(&entry, "STATUS"), Some("200"));
     assert_eq!(server.log(), "", "entries must not also go to stderr");
@@ -80,7 +80,7 @@ fn stderr_lines_end_with_a_request_id_that_is_unique_across_restarts() {
     let mut server = Server::with(Options { level: Some(5), ..Options::default() });
     let id = push_branch(&server, "one");
     let log = server.log();
-    let line = log.lines().find(|line| line.contains(" INFO admin changed refs/heads/one"));
+    let line = log.lines().find(|line| line.contains(" INFO admin updated refs/heads/one"));
     assert!(line.is_some_and(|line| line.ends_with(&format!(" request_id={id}"))), "{log}");
     assert_eq!(server.curl("/config/").send().header("x-request-id"), None);
     server = server.restart();

@@ -20,7 +20,7 @@ const NOTICES: [&str; 9] = [
     "created account ecuser",
     "ecconfigd ",
     "admin committed revision 2 of default from 127.0.0.1",
-    "login of admin from 127.0.0.1 refused",
+    "failed login for admin from 127.0.0.1",
     "received SIGHUP, reloading",
     "reloaded accounts, certificate and repositories",
     "received SIGTERM, stopping",
@@ -62,7 +62,7 @@ fn level_6_adds_requests() {
     let log = log_of_full_run(6);
     assert_messages(&log, "INFO", &NOTICES);
     assert_eq!(levels(&log), ["DEBUG", "ERROR", "INFO", "WARN"]);
-    let request = "GET /config/global/boot/msgc_server.conf of 127.0.0.1: 200 after";
+    let request = "GET /config/global/boot/msgc_server.conf from 127.0.0.1: 200 in";
     assert!(messages(&log, "DEBUG").iter().any(|line| line.starts_with(request)), "{log}");
 }
 
@@ -167,7 +167,7 @@ fn clients_cannot_inject_lines_or_escape_sequences() {
     clone.commit("Two\nlines");
     fails(clone.git(&["push", "--quiet"]));
     let log = server.log();
-    assert!(log.contains("login of two\\nlines from"), "{log}");
+    assert!(log.contains("failed login for two\\nlines from"), "{log}");
     assert!(log.lines().all(is_entry), "{log}");
     assert!(!log.contains(['\x1b', '\r', '\u{85}']), "{log:?}");
 }

@@ -156,7 +156,7 @@ fn reports_survive_a_restart_and_a_damaged_file_loses_only_them() {
     fs::write(server.state("nodes"), "[{").unwrap();
     let server = server.start_again(Options::default());
     assert_eq!(nodes(&server, ""), [] as [Value; 0]);
-    assert!(server.log().contains("what nodes have reported before is forgotten"));
+    assert!(server.log().contains("cannot read the saved node reports"));
 }
 
 #[test]

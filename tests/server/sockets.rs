@@ -128,7 +128,7 @@ fn all_sockets_share_the_connection_slots() {
     let addresses = sockets.map(|socket| socket.local_addr().unwrap());
     let connect = |_| addresses.map(|address| TcpStream::connect(address).unwrap());
     let connections: Vec<_> = (0..SLOTS * 3 / 4).map(connect).collect();
-    server.wait_for_log("no place is left for another connection");
+    server.wait_for_log("connection limit reached");
     drop(connections);
     for address in addresses {
         let reply = Curl::new(&server.certificate(), &format!("https://{address}/livez")).send();

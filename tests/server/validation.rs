@@ -87,11 +87,9 @@ fn what_may_be_a_mistake_is_told_and_goes_live() {
     let told = accepted(push(&clone, "default/notes.conf", "to do\n", &[]));
     assert!(told.contains("remote: warning["), "{told}");
     assert!(told.contains("Committed revision 2."), "{told}");
-    assert!(
-        server
-            .log()
-            .contains("revision 2 of default has what may be a mistake: default/notes.conf")
-    );
+    assert!(server.log().contains(
+        "revision 2 of default was committed with validation warnings: default/notes.conf"
+    ));
 }
 
 #[test]
@@ -118,7 +116,7 @@ fn what_was_live_before_may_be_live_again() {
     accepted(push(&clone, path, CLOSED, &[]));
     let told = accepted(push(&clone, path, UNCLOSED, &[]));
     assert!(told.contains("this change restores an earlier revision"), "{told}");
-    assert!(server.log().contains("revision 4 of default has what may be a mistake"));
+    assert!(server.log().contains("revision 4 of default was committed with validation warnings"));
     refused(push(&clone, path, &format!("{UNCLOSED}a : 1\n"), &[]));
 }
 
@@ -128,9 +126,9 @@ fn an_administrator_may_decide_otherwise_and_says_why() {
     let clone = server.git().clone_of("default");
     let path = "default/listener.conf";
     for (option, expected) in [
-        ("force-invalid", "say why: force-invalid=REASON"),
-        ("force-invalid= ", "say why: force-invalid=REASON"),
-        ("force_invalid=yes", "the push option \"force_invalid\" has no effect here"),
+        ("force-invalid", "requires a reason: force-invalid=REASON"),
+        ("force-invalid= ", "requires a reason: force-invalid=REASON"),
+        ("force_invalid=yes", "ignoring unknown push option \"force_invalid\""),
     ] {
         let told = refused(push(&clone, path, UNCLOSED, &["-o", option]));
         assert!(told.contains(expected), "{told}");
@@ -138,9 +136,12 @@ fn an_administrator_may_decide_otherwise_and_says_why() {
     let option = "force-invalid=the new module needs it";
     let told = accepted(push(&clone, path, UNCLOSED, &["-o", option]));
     assert!(told.contains("remote: error[unclosed-bracket]"), "{told}");
-    assert!(told.contains("This goes live all the same: the new module needs it"), "{told}");
+    assert!(
+        told.contains("validation errors are overridden by force-invalid: the new module needs it"),
+        "{told}"
+    );
     let commit = clone.rev("HEAD");
-    let sentence = "admin had revision 5 of default go live from 127.0.0.1 although it is invalid";
+    let sentence = "admin forced invalid revision 5 of default from 127.0.0.1";
     assert!(server.log().contains(sentence), "{}", server.log());
     eventually("the reason is recorded", || {
         let status = server.curl(&format!("/subclusters/default?commit={commit}")).send().json();
@@ -221,7 +222,7 @@ fn broken_rules_that_are_there_all_the_same_do_nothing() {
 fn a_copy_over_another_one_is_judged_and_a_copy_with_its_history_told() {
     let server = Server::start_with_checks();
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
-    assert!(!server.log().contains("may be a mistake"), "the templates are good");
+    assert!(!server.log().contains("has validation problems"), "the templates are good");
     let clone = server.git().clone_of("default");
     accepted(push(&clone, "default/listener.conf", UNCLOSED, &["-o", "force-invalid=test"]));
     let copy = |to: &str, history: bool| {
@@ -233,9 +234,7 @@ fn a_copy_over_another_one_is_judged_and_a_copy_with_its_history_told() {
     assert!(reply.text().starts_with(MISTAKE), "{reply:?}");
     assert_eq!(server.revision("west"), 1);
     assert_eq!(copy("east", true).status, 201);
-    assert!(
-        server.log().contains("the files of the new subcluster east have what may be a mistake")
-    );
+    assert!(server.log().contains("new subcluster east has validation problems"));
 }
 
 #[test]

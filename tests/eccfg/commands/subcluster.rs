@@ -97,7 +97,7 @@ fn deletion_needs_the_name_typed_and_can_be_undone() {
     machine.ok("subcluster delete --yes west");
     machine.ok("subcluster create west");
     assert_eq!(server.revision("west"), 1);
-    for (name, reason) in [("default", "every cluster needs it"), ("nowhere", "nowhere")] {
+    for (name, reason) in [("default", "every cluster requires it"), ("nowhere", "nowhere")] {
         let printed = machine.fails(1, &format!("subcluster delete --yes {name}"));
         assert!(printed.contains(reason), "{printed}");
     }

@@ -30,7 +30,7 @@ class Rollouts(threading.Thread):
         self.fleet.start()
         self.fleet.wait_for(self.fleet.commit("good"))
         logs = "".join(member.log.read_text(errors="replace") for member in self.fleet.cluster.members)
-        stopped = set(map(int, re.findall(rf"revision (\d+) of {SUBCLUSTER} goes no further", logs)))
+        stopped = set(map(int, re.findall(rf"revision (\d+) of {SUBCLUSTER} stopped", logs)))
         tell(f"{sum(len(node.told()) - 1 for node in self.fleet.nodes)} reloads, {len(stopped)} rollouts stopped")
         return [f"{node.name} {what}" for node in self.fleet.nodes for what in _wrong(node, stopped)]
 

@@ -74,7 +74,7 @@ def a_key_is_taken_to_another_machine_which_is_renamed_then(fleet):
     key = thief.etc / ".eccfg/key"
     key.write_text(key.read_text().replace(victim.name, "mta0", 1))
     assert "can only write to" in thief.eccfg("put", "running", "--running-command", "echo a = 1", code=3)
-    assert "cannot report for mta0" in thief.eccfg("pull", "--auto", code=3)
+    assert "cannot be used to report for node mta0" in thief.eccfg("pull", "--auto", code=3)
     victim.kill()
     for node in (victim, thief):
         node.administer("nodes", "remove", node.name)

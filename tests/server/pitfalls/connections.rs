@@ -94,12 +94,12 @@ fn pitfall_12_no_accepted_connection_is_dropped_during_shutdown() {
     let request = request(&server);
     let started = Barrier::new(9);
     let dropped: usize = thread::scope(|scope| {
-        let client = || {
+        let run_client = || {
             request_once(&server, &request);
             started.wait();
             request_until_shutdown(&server, &request)
         };
-        let clients: Vec<_> = (0..8).map(|_| scope.spawn(client)).collect();
+        let clients: Vec<_> = (0..8).map(|_| scope.spawn(run_client)).collect();
         started.wait();
         server.signal(Signal::SIGTERM);
         clients.into_iter().map(|client| client.join().unwrap()).sum()
