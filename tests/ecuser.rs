@@ -129,7 +129,7 @@ mod server {
             test "$(stat -c %U:%a /srv/accounts)" = root:600"#,
         );
         let Some(said) = said else { return };
-        assert_eq!(said.matches("ecconfigd: ").count(), 3, "{said}");
+        assert_eq!(said.matches("error: ").count(), 3, "{said}");
     }
 
     #[test]
@@ -153,7 +153,7 @@ mod server {
                 kill -0 $! && sleep 0.1 || { cat /srv/log; exit 1; }
             done 2>/dev/null
             test "$(stat -c %U /proc/$!/task)" != '' && grep -q '^Uid:.977.977.977.977$' /proc/$!/status
-            grep -q 'environment.*cannot be read.*let the user of this service read it' /srv/log
+            grep -q 'environment.*cannot be read.*make it readable for the service user' /srv/log
             cat /srv/log
             kill $!; wait $!"#,
         );

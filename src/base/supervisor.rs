@@ -1,5 +1,5 @@
-//! Notices background tasks that panic or end. Without one of them the server would look healthy and, for example, never
-//! advance a rollout, so it waits for [`failure`] and exits, and its service manager restarts it.
+//! Notices background tasks that panic or end. Without one of them the server would look healthy and, for example,
+//! never advance a rollout, so it waits for [`failure`] and exits, and its service manager restarts it.
 //!
 //! Wrap each future or closure that is spawned for the life of the process. Work for one request or connection is not
 //! wrapped: its panic ends only that request. Nothing here spawns or logs, so a program that does not wait for

@@ -40,6 +40,23 @@ fn password_set_on_a_stopped_member_is_replicated_when_it_starts() {
 }
 
 #[test]
+fn role_changed_on_one_member_applies_on_all() {
+    let machines = Machines::cluster(2);
+    let (first, second) = (machines.all[0].running(), machines.all[1].running());
+    let status = |number: usize| {
+        let path = "/config/default/info/refs?service=git-receive-pack";
+        let curl = machines.all[number].running().curl_anonymous(path);
+        curl.args(["--user", "auditor:secret"]).send().status
+    };
+    succeeds(first.ecconfigd(&["users", "add", "--force", "auditor"], "secret\n"));
+    (0..2).for_each(|number| eventually("the reader may not push", || status(number) == 403));
+    eventually("the role can be set on the other member", || {
+        second.ecconfigd(&["users", "set-role", "auditor", "administrator"], "").status.success()
+    });
+    (0..2).for_each(|number| eventually("the administrator may push", || status(number) == 200));
+}
+
+#[test]
 fn account_deleted_on_one_member_is_deleted_on_all() {
     let machines = Machines::cluster(3);
     let knows = |number: usize| {

@@ -143,7 +143,7 @@ fn moved_members_are_found_at_an_address_from_an_administrator() {
     assert!(output.contains("cannot reach m1 at"), "{output}");
     let at = format!("m1=127.0.0.1:{}", addresses[1].1);
     let output = succeeds(machines.ecconfigd(0, &["members", "--address", &at]));
-    assert!(output.contains("m1 answers at"), "{output}");
+    assert!(output.contains("Reached m1 at"), "{output}");
     eventually("the correct list is accepted", || {
         machines.try_list(0, &addresses).status.success()
     });

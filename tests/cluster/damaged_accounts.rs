@@ -108,7 +108,7 @@ fn member_does_not_create_initial_accounts() {
     machines.start(1);
     assert_all_accept_login(&machines, "right after startup");
     // The only match is from when it was standalone.
-    assert_eq!(machines.all[1].log().matches("the account admin has been made").count(), 1);
+    assert_eq!(machines.all[1].log().matches("created account admin").count(), 1);
     assert!(!file(&machines, 1).with_file_name("initial-passwords").exists());
 }
 
@@ -125,7 +125,7 @@ fn passwd_on_a_stopped_member_with_a_damaged_file_fails_with_advice() {
     let rejected = run_with_input(&mut command, "secret\n");
     assert_eq!(rejected.status.code(), Some(78), "{rejected:?}");
     let output = String::from_utf8_lossy(&rejected.stderr).into_owned();
-    assert!(output.contains("nothing was changed: start ecconfigd"), "{output}");
+    assert!(output.contains("is missing or empty"), "{output}");
     machines.start(1);
     assert_all_accept_login(&machines, "after the restart");
 }

@@ -166,7 +166,7 @@ fn only_copy_of_a_damaged_log_is_preserved_and_the_error_gives_advice() {
     assert!(output.contains("ecconfigd recover --force-new-cluster"), "{output}");
     assert_eq!(fs::read(&log).unwrap(), damaged);
     let output = succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
-    assert!(output.contains("the log is damaged"), "{output}");
+    assert!(output.contains("The log is corrupt"), "{output}");
     machines.start(0);
     assert_eq!(machines.read(0, "default/boot/some.conf"), "acknowledged\n");
     succeeds(machines.push(0, "default", "some.conf", "after\n"));
@@ -196,7 +196,9 @@ fn member_that_lost_its_cluster_directory_remains_a_member() {
     let state = machines.all[number].root().join("var/ecconfigd");
     fs::remove_dir_all(state.join("cluster")).unwrap();
     machines.start(number);
-    machines.all[number].running().wait_for_log("comes to the other members");
+    machines.all[number]
+        .running()
+        .wait_for_log("until it has resynchronized from the other members");
     eventually("the member serves requests", || {
         machines.curl(number, "/config/default/boot/").send().status == 200
     });

@@ -21,7 +21,7 @@ fn commit_through_a_member_with_a_locked_repository_is_acknowledged_and_visible(
     // The repository still has the old content when the reload compares it with the log.
     let member = machines.all[stuck].running();
     member.signal(Signal::SIGHUP);
-    member.wait_for_log("repositories have been read again");
+    member.wait_for_log("reloaded accounts, certificate and repositories");
     assert_eq!(shown().text(), "decided\n");
 
     fs::remove_file(lock).unwrap();

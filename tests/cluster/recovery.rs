@@ -25,11 +25,11 @@ fn survivor_becomes_standalone_with_force_new_cluster() {
     succeeds(machines.push(0, "default", "some.conf", "kept\n"));
     machines.read(0, "default/boot/some.conf");
     let output = fails(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
-    assert!(output.contains("Stop it first"), "{output}");
+    assert!(output.contains("stop it first"), "{output}");
     (0..3).for_each(|number| machines.kill(number));
     assert!(fails(machines.ecconfigd(0, &["recover"])).contains("--force-new-cluster"));
     let output = succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
-    assert!(output.contains("stands alone from now on"), "{output}");
+    assert!(output.contains("is now standalone"), "{output}");
     machines.start(0);
     assert_eq!(machines.read(0, "default/boot/some.conf"), "kept\n");
     succeeds(machines.push(0, "default", "some.conf", "alone\n"));

@@ -166,7 +166,7 @@ fn listed_member_can_be_removed_by_command() {
     let output = fails(machines.ecconfigd(0, &["members", "remove", "m7"]));
     assert!(output.contains("server m7 has not been admitted to this cluster"), "{output}");
     let output = succeeds(machines.ecconfigd(1, &["members", "remove", "m2"]));
-    assert!(output.contains("m2 is put out of the cluster"), "{output}");
+    assert!(output.contains("Removed m2 from the cluster"), "{output}");
     machines.wait_for_members([0, 1]);
     (0..2).for_each(|to| assert_is_rejected(&machines, 2, to));
     let rejected = connect(&machines, 2, 1).and_then(|mut it| it.request("/v2/announce", "7"));

@@ -33,7 +33,7 @@ fn restored_member_rejoins_and_catches_up() {
     succeeds(machines.push(other, "default", "some.conf", "after\n"));
     lose(&mut machines, lost);
     let output = fails(machines.ecconfigd(lost, &["restore", &file]));
-    assert!(output.contains("say --member if others of them live"), "{output}");
+    assert!(output.contains("if other members are still running, add `--member`"), "{output}");
     let output =
         fails(machines.ecconfigd(lost, &["restore", "--member", "--force-new-cluster", &file]));
     assert!(output.contains("cannot be used with"), "{output}");

@@ -178,7 +178,7 @@ fn account_and_membership_changes_are_audited_on_every_member() {
     passwd.arg("--root").arg(machines.all[0].root());
     passwd.args(["passwd", "--create", "--force", "--role", "administrator", "evil"]);
     succeeds(crate::fixture::run_with_input(&mut passwd, "secret\n"));
-    let what = "set the password of the account evil and made it administrator from ";
+    let what = "created account evil with the role administrator from ";
     machines.all[0].running().wait_for_log(what);
     for number in 0..2 {
         eventually("both changes are in the audit log", || {

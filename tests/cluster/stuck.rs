@@ -46,7 +46,7 @@ fn stuck_member_stops_promptly_during_a_reload() {
     let (stuck, lock) = stuck_follower(&machines);
     let server = machines.all[stuck].running();
     server.signal(Signal::SIGHUP);
-    server.wait_for_log("reloading because of SIGHUP");
+    server.wait_for_log("received SIGHUP, reloading");
     let started = Instant::now();
     machines.stop(stuck);
     assert!(started.elapsed() < Duration::from_secs(15), "{:?}", started.elapsed());
@@ -62,7 +62,7 @@ fn stuck_member_completes_a_reload() {
     let (stuck, lock) = stuck_follower(&machines);
     let server = machines.all[stuck].running();
     server.signal(Signal::SIGHUP);
-    server.wait_for_log("accounts, certificate and repositories have been read again");
+    server.wait_for_log("reloaded accounts, certificate and repositories");
     fs::remove_file(lock).unwrap();
     assert_eq!(machines.read(stuck, "default/boot/some.conf"), "decided\n");
     machines.assert_same("default");

@@ -10,7 +10,8 @@ fn import_on_one_member_reaches_all() {
     let svn = Svn::new("default", "head -c 100k /dev/urandom >boot/big; ci");
     machines.stop(2);
     assert!(
-        fails(machines.ecconfigd(2, &["import-svn", svn.path(), "west"])).contains("has to run")
+        fails(machines.ecconfigd(2, &["import-svn", svn.path(), "west"]))
+            .contains("must be running")
     );
     for member in [0, 1] {
         machines.catch_up(member);

@@ -29,7 +29,7 @@ fn key(machine: &Machine) -> std::path::PathBuf {
 fn token(server: &Server, node: &str, time: &str) -> String {
     let listen = server.address.to_string();
     let new_token =
-        server.ecconfigd(&["--listen", &listen, "token", "--node", node, "--for", time], "");
+        server.ecconfigd(&["--listen", &listen, "token", "--node", node, "--ttl", time], "");
     succeeds(new_token).trim().to_owned()
 }
 

@@ -61,13 +61,13 @@ class Metrics(TestCase):
 
         self.assertRegex(leader.ecconfigd("members", "--nagios"), r"^ECCONFIGD OK - 3 of 3 .* \| well=3;;;0;3 behind=")
         third.kill()
-        self.assertIn(f"WARNING - 2 of 3 members are well; {third.name}", leader.ecconfigd("members", "--nagios", code=1))
+        self.assertIn(f"WARNING - 2 of 3 members are healthy; {third.name}", leader.ecconfigd("members", "--nagios", code=1))
         until("it is missed", lambda: query(f'ecconfigd_member_up{{member="{third.name}"}}') == [0, 0])
         second.kill()
         until("there is no leader", lambda: query("ecconfigd_has_leader + ecconfigd_is_leader + ecconfigd_ready") == [0])
         for command in ("ping", "members"):
             self.assertIn("no-leader", leader.ecconfigd(command, "--nagios", code=2))
-            self.assertIn("CRITICAL - no answer", second.ecconfigd(command, "--nagios", code=2))
+            self.assertIn("CRITICAL - cannot reach", second.ecconfigd(command, "--nagios", code=2))
 
     def test_a_server_alone_tells_them_to_accounts_and_to_no_address_that_is_not_listed(self):
         server = Server(self.addCleanup)

@@ -333,14 +333,15 @@ fn serve(root: &Path, address: &str) -> Command {
     command
 }
 
-/// Returns standard error, which must be a single line apart from hints.
+/// Returns standard error, which must be a single line apart from notes and hints.
 #[track_caller]
 fn fails_with(code: i32, command: &mut Command) -> String {
     let output = command.output().unwrap();
     let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(code), "{printed}");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "");
-    let lines = printed.lines().filter(|line| !line.starts_with("hint: "));
+    let lines =
+        printed.lines().filter(|line| !line.starts_with("hint: ") && !line.starts_with("note: "));
     assert!(printed.ends_with('\n') && lines.count() == 1, "{printed}");
     printed
 }

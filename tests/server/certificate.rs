@@ -135,7 +135,7 @@ fn new_files_are_loaded_automatically_and_connections_survive() {
     eventually("the new certificate is served", || get().status == 200);
     connection.send("GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n");
     assert_eq!(connection.reply().unwrap().status, 200);
-    assert!(server.log().contains("a new certificate is served"));
+    assert!(server.log().contains("loaded a new certificate"));
 }
 
 #[test]
@@ -170,9 +170,9 @@ fn renamed_host_warns_that_the_certificate_lacks_its_name() {
     wrapper.extend(["--uts", "sh", "-c", renamed, "sh"].map(String::from));
     let mut server = Server::start();
     assert!(server.stop().success());
-    assert!(!server.log().contains("has not the name"), "{}", server.log());
+    assert!(!server.log().contains("lacks the new host name"), "{}", server.log());
     let server = server.start_again(Options { wrapper, ..Options::default() });
-    server.wait_for_log("has not the name mta-prod-7");
+    server.wait_for_log("lacks the new host name mta-prod-7");
     assert!(server.log().contains("create_ssl_cert ecconfigd mta-prod-7"), "{}", server.log());
 }
 
@@ -193,7 +193,8 @@ fn old_certificate_is_kept_if_the_new_one_is_invalid() {
         server.wait_for("READY=1");
         assert_eq!(served(&server), before, "{reason}");
         let log = server.log();
-        let mut lines = log.lines().filter(|line| line.contains("goes on being served"));
+        let mut lines =
+            log.lines().filter(|line| line.contains("still serving the previous certificate"));
         assert!(
             lines.any(|line| line.contains(" ERROR ") && line.contains(reason)),
             "{reason}: {log}"
@@ -215,7 +216,7 @@ fn our_certificate_is_renewed_with_the_same_key() {
         assert_ne!(read("apache/server.crt"), read("old/server.crt"));
         assert_eq!(served(&server), [read("apache/server.crt")]);
         assert!(is_valid_after(&server.certificate(), 364 * DAY));
-        server.wait_for_log("the certificate has been renewed with the same key");
+        server.wait_for_log("renewed the certificate with the same key");
         assert_eq!(server.curl("/livez").send().status, 200);
     }
 }
@@ -225,7 +226,7 @@ fn our_certificate_is_not_renewed_early() {
     let server = Server::with(Options { prepare: Some(aged::<330>), ..Options::default() });
     let read = |name: &str| fs::read_to_string(server.state(name)).unwrap();
     assert_eq!(read("apache/server.crt"), read("old/server.crt"));
-    assert!(!server.log().contains("has been renewed"));
+    assert!(!server.log().contains("renewed the certificate"));
 }
 
 #[test]
@@ -233,7 +234,7 @@ fn expiring_operator_certificate_is_reported_but_not_replaced() {
     let soon: fn(&Path) = |root| write_operator_pair(root, &PKCS_ECDSA_P384_SHA384, 20 * DAY);
     let server = Server::with(Options { prepare: Some(soon), ..Options::default() });
     let log = server.log();
-    let line = log.lines().find(|line| line.contains("put a new one there")).unwrap();
+    let line = log.lines().find(|line| line.contains("replace it, or pulls will fail")).unwrap();
     assert!(line.contains(" WARN ") && line.contains("days left"), "{line}");
     assert_eq!(served(&server).concat(), fs::read_to_string(server.certificate()).unwrap());
 }
@@ -281,7 +282,7 @@ fn reloaded_certificate_updates_the_status_and_expiry_warning() {
     let expiry_date = x509(&server.certificate(), &["-enddate", "-dateopt", "iso_8601"]);
     let expiry_date = expiry_date.trim().strip_prefix("notAfter=").unwrap()[..10].to_owned();
     server.wait_for(&format!("certificate valid until {expiry_date}"));
-    server.wait_for_log("days left): put a new one there");
+    server.wait_for_log("days left); replace it, or pulls will fail");
     assert_eq!(Curl::new(&authority, &server.url("/livez")).send().status, 200);
 }
 

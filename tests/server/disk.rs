@@ -178,7 +178,10 @@ fn start_on_a_full_or_read_only_disk_explains_the_fix() {
         server.stop();
         run("mount", &["-o", "remount,ro", path(&server.root)]);
         let stderr = start(&server.root);
-        assert!(stderr.contains("mount it for writing") && stderr.lines().count() == 1, "{stderr}");
+        assert!(
+            stderr.contains("remount the file system read-write") && stderr.lines().count() == 1,
+            "{stderr}"
+        );
     });
 }
 

@@ -89,7 +89,7 @@ fn stream_ends_when_its_account_is_deleted() {
         .map(|line| format!("{line}\n"))
         .collect();
     std::fs::write(server.state("accounts"), others).unwrap();
-    server.wait_for_log_times("the accounts have been read again", 2);
+    server.wait_for_log_times("reloaded the accounts", 2);
     server.git().clone_of("default").push_file("a.conf", "secret\n");
     assert!(events.try_next().is_none(), "a deleted account gets no events");
 }

@@ -62,6 +62,7 @@ mod segments;
 mod settings;
 mod shallow;
 mod slow_readers;
+mod snapshots;
 mod sockets;
 mod stopping;
 mod stored_deltas;

@@ -257,8 +257,8 @@ fn what_is_moved_by_hand_is_told_in_the_journal() {
 fn a_whole_subcluster_can_be_checked_beforehand() {
     let server = Server::start_with_checks();
     let check = |name: &str| server.ecconfigd(&["check", name], "");
-    assert!(succeeds(check("default")).contains("Nothing is wrong"));
-    assert!(succeeds(check("global")).contains("Nothing is wrong"));
+    assert!(succeeds(check("default")).contains("No problems found"));
+    assert!(succeeds(check("global")).contains("No problems found"));
     let clone = server.git().clone_of("default");
     accepted(push(&clone, "default/listener.conf", UNCLOSED, &["-o", "force-invalid=test"]));
     eventually("the repository has the change", || {

@@ -143,7 +143,8 @@ mod tests {
             ("-n service1 --log-level 5 -d", "--log-level 5", "-n service1 -d"),
             ("-c ping --log-level=5 --witness users", "--log-level=5 --witness", "-c ping users"),
             ("--debug", "--debug", ""),
-            ("--vote-only -d --follow-only", "--vote-only --follow-only", "-d"),
+            ("--vote-only", "--vote-only", ""),
+            ("-d --follow-only", "--follow-only", "-d"),
         ] {
             let mut extra = of(given);
             extra.drop_unknown_options(&Args::command());

@@ -227,7 +227,7 @@ mod tests {
         ] {
             assert_eq!(format!("{:?}", parse(old)), format!("{:?}", parse(new)));
         }
-        let command = parse("members --put-out cm3").command;
+        let command = Args::parse_from(["ecconfigd", "members", "--put-out", "cm3"]).command;
         assert!(
             matches!(command, Some(HostCommand::Members { remove: Some(name), .. }) if name == "cm3")
         );

@@ -57,8 +57,8 @@ impl Conversion {
     /// Converts an entire dump, calling `progress` with each revision number.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] with the revision and offset, or [`Error::Rejected`] if the subcluster has a different history
-    /// or cannot accept this one.
+    /// [`Error::Corrupt`] with the revision and offset, or [`Error::Rejected`] if the subcluster has a different
+    /// history or cannot accept this one.
     pub fn of(
         dump: impl BufRead,
         settings: &ImportSettings<'_>,

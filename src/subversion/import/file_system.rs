@@ -110,7 +110,7 @@ impl FileSystem {
                 parent.open.remove(name);
                 return Ok(());
             }
-            (Some("add"), _) => return Err(Error::corrupt("it is added, and is there already")),
+            (Some("add"), _) => return Err(Error::corrupt("the added path already exists")),
             (Some("change" | "replace" | "delete"), _) => return Err(Error::corrupt(MISSING)),
             _ => return Err(Error::corrupt("Node-action is missing or unknown")),
         };

@@ -143,17 +143,17 @@ impl Survey {
 
 fn describe_conversion(property: &str) -> &'static str {
     match property {
-        "svn:executable" => "is the mode of the file now",
-        "svn:special" => "is a symbolic link now",
+        "svn:executable" => "is now the file mode",
+        "svn:special" => "is now a symbolic link",
         "svn:eol-style" => "was applied as in a checkout on Linux; later commits are not converted",
-        "svn:keywords" => "is not kept; words such as $Id$ are no longer expanded",
+        "svn:keywords" => "is not kept; keywords such as $Id$ are no longer expanded",
         "svn:externals" => {
             "is not kept; nodes fetch global automatically, but other externals must be committed"
         }
         "svn:ignore" | "svn:global-ignores" => {
             "is not kept; commit these patterns to a .gitignore file instead"
         }
-        "svn:mime-type" => "is not kept; binary files are known by their content",
+        "svn:mime-type" => "is not kept; binary files are detected by their content",
         _ => "is not kept",
     }
 }

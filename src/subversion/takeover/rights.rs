@@ -219,8 +219,8 @@ fn role(
     Some(role)
 }
 
-/// The administrators who may change `access_path`. An administrator without any write access in svn-access was named on the
-/// command line, and may change everything.
+/// The administrators who may change `access_path`. An administrator without any write access in svn-access was
+/// named on the command line, and may change everything.
 fn allowed<'a>(
     administrators: &[&'a str],
     access: &SvnAccess,

@@ -50,8 +50,8 @@ check_equal "/etc/cron.d/msys-ecelerity
 /var/ecconfigd/repo/global
 /var/ecconfigd/repo/svn-auth.htdigest
 /var/ecconfigd/repo/x?\$(touch evil)" "$(block 1 | sed "s/^  //" | sort)" "each path that it found is told"
-check_output '^Nothing has been changed' "the next command that it names works" sh_in_host "$(block 2)"
-check_output 'install the package subversion.*has not been touched' "a takeover says what it lacks" \
+check_output '^Nothing was changed' "the next command that it names works" sh_in_host "$(block 2)"
+check_output 'install the subversion package' "a takeover says what it lacks" \
     in_host /usr/lib/ecconfigd/ecconfigd takeover
 host_reboot
 check "the port is not taken, after a boot either" not answers

@@ -14,7 +14,7 @@ refuses() {
     in_host journalctl --sync
     check_equal "$1" "$(unit ExecMainStatus)" "$3: exit code $1"
     # The server that was running says that it stops.
-    check_equal 1 "$(journal --output cat --since "$since" | grep -cvE '^(stopping because of SIGTERM|stopped)$')" \
+    check_equal 1 "$(journal --output cat --since "$since" | grep -cvE '^(received SIGTERM, stopping|stopped)$')" \
         "$3: one line in the journal"
     check_output "$2" "$3: it says what to fix" journal --output cat --since "$since"
     check_equal failed "$(unit ActiveState)" "$3: not tried again"
@@ -47,7 +47,7 @@ rm "$host_root/opt/msys/ecelerity/etc/environment"
 in_host chown root: /var/ecconfigd
 in_host mv /var/ecconfigd/apache /var/ecconfigd/apache.away
 check_code 1 "a directory that cannot be created: systemctl restart fails" in_host systemctl restart ecconfigd
-check_output 'cannot make the directory /var/ecconfigd/apache' "the journal says so" journal --output cat --lines 3
+check_output 'cannot create directory /var/ecconfigd/apache' "the journal says so" journal --output cat --lines 3
 check_equal activating "$(unit ActiveState)" "and systemd retries, because a full disk has the same exit code"
 in_host mv /var/ecconfigd/apache.away /var/ecconfigd/apache
 in_host chown ecuser: /var/ecconfigd
@@ -78,7 +78,7 @@ run_by_hand() {
     in_host runuser -u ecuser -- /opt/msys/ecelerity/sbin/ecconfigd
 }
 check_code 69 "port taken: exit code 69 without systemd's socket" run_by_hand
-check_output 'another program uses the port.*ss -ltnp' "port taken: it says what to fix" run_by_hand
+check_output 'which program is using the port.*ss -ltnp' "port taken: it says what to fix" run_by_hand
 check_equal 1 "$( (run_by_hand 2>&1 || true) | wc -l)" "port taken: one line"
 in_host systemctl stop taker
 check "fixed, it starts" in_host systemctl start ecconfigd

@@ -159,7 +159,7 @@ environment <<<'TMPDIR=/tmp'
 check_code 0 "restart with a file without EXTRA_ARGS" in_host $init restart
 environment <<<'EXTRA_ARGS="-n service1"'
 check_code 0 "restart with a file that has the mail server's arguments" in_host $init restart
-check_output '"-n service1" is taken for the mail server' "which are ignored with a warning" in_host cat $log
+check_output 'ignoring "-n service1", which is probably meant for the mail server' "which are ignored with a warning" in_host cat $log
 pid=$(main_pid)
 environment <<<'EXTRA_ARGS="--log-level 5'
 check_code 6 "6 for an environment file with a quote that does not end" in_host $init restart

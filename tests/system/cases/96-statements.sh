@@ -49,10 +49,10 @@ check_truth() { # WHEN HOSTS…
 
 three_members
 check_within 5 "the journal tells who set the password" at cm1 sh_in_host \
-    "journalctl -u ecconfigd | grep 'root set the password of the account admin from cm1'"
+    "journalctl -u ecconfigd | grep 'root set the password of account admin from cm1'"
 check "a commit" at cm1 change one
 check_truth "after joining" cm1 cm2 cm3
-check_output 'root set the password of the account admin from cm1' "who did so is known on another host" \
+check_output 'root set the password of account admin from cm1' "who did so is known on another host" \
     at cm3 in_host "$ecconfigd" audit
 
 # Who may not read the server's files is told so.
