@@ -64,7 +64,7 @@ pub struct ReportedSubcluster {
     /// When a report first showed this commit. The server sets it.
     pub since: Timestamp,
     /// The commit that the node last rejected or reverted, until it installs another one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "refused", default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<Id>,
     /// How often the rollout of that commit had been retried at the time.
     #[serde(default)]
