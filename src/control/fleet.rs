@@ -94,11 +94,11 @@ impl<'a> FleetRow<'a> {
     pub fn culprit(&self, app: &App) -> Option<(&'a str, RevisionInfo)> {
         let report = &self.received.report;
         let refused =
-            report.parts.iter().find(|it| it.refused.is_some() && it.refused != it.commit);
+            report.parts.iter().find(|it| it.rejected.is_some() && it.rejected != it.commit);
         let last = report.parts.iter().max_by_key(|it| (it.since, it.subcluster != GLOBAL));
         let part = refused.or(last.filter(|_| self.assessment.mail_server.has_failed()))?;
         let subcluster = app.store.get_if_open(&part.subcluster)?.ok()?;
-        let number = subcluster.revision_of(part.refused.or(part.commit)?)?;
+        let number = subcluster.revision_of(part.rejected.or(part.commit)?)?;
         Some((&part.subcluster, browse::facts(&subcluster, number).ok()?))
     }
 }

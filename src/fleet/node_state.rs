@@ -111,7 +111,7 @@ pub fn node_state<'a>(
     let is_rejected = |target: Target| {
         // `eccfg rollout retry` cancels the rejections of earlier attempts.
         let attempt = assignment.rollout_of(target).map_or(0, |rollout| rollout.attempt);
-        part.refused == Some(target.commit) && !has(Some(target)) && part.attempt >= attempt
+        part.rejected == Some(target.commit) && !has(Some(target)) && part.attempt >= attempt
     };
     let newest = assignment.newest.filter(|_| !assignment.is_held);
     let has_rejected = newest.into_iter().chain(assignment.target).any(is_rejected);

@@ -168,7 +168,7 @@ fn already_unhealthy_mail_server_keeps_the_new_files() {
 #[test]
 fn killed_pull_is_reverted_by_the_next_command_without_a_server() {
     let mut site = Site::new(60);
-    let marker = site.machine.root.join("asked");
+    let marker = site.machine.root.join("health-checked");
     site.healthy_if(&format!("! grep -q sick $runs || {{ touch '{}'; false; }}", marker.display()));
     site.clone.push_file("default/a.conf", "sick\n");
     let mut pull = without_timeout(&site.machine, &["pull"]);

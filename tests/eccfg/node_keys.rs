@@ -60,7 +60,7 @@ fn existing_node_gets_a_key_without_a_new_checkout() {
     assert!(denied.contains("only administrators"), "{denied}");
     // The key is still registered although its file is lost.
     let taken = machine.fails(1, "register");
-    assert!(taken.contains("there is a node mta7 already"), "{taken}");
+    assert!(taken.contains("node mta7 is already registered"), "{taken}");
     assert!(taken.contains("eccfg register --replace"), "{taken}");
     assert_eq!(machine.ok("register --replace"), "This node is registered as mta7.\n");
     machine.password = String::new();
@@ -95,7 +95,7 @@ fn revoking_a_key_ends_its_long_poll() {
     let server = Server::start();
     let (one, admin) = (node(&server, "mta1"), Machine::of(&server));
     let watch = one.eccfg(&["watch"]).stderr(Stdio::piped()).spawn().unwrap();
-    eventually("it waits", || server.log().contains("a question waiting for a change"));
+    eventually("it waits", || server.log().contains("waiting for a change"));
     admin.ok("nodes remove mta1");
     let ended = watch.wait_with_output().unwrap();
     assert_eq!(ended.status.code(), Some(3));

@@ -189,7 +189,7 @@ fn stopped_rollout_can_be_retried() {
         pull.env("ECCFG_RELOAD", "grep -q first \"$FILE\"").env("FILE", node.conf.join("a.conf"));
         pull.status().unwrap().code()
     };
-    eventually("the first node refuses it", || failing_pull(&site.nodes[0]) == Some(9));
+    eventually("the first node rejects it", || failing_pull(&site.nodes[0]) == Some(9));
     eventually("it stops", || site.status().contains("stopped in wave"));
     site.nodes[1].ok("rollout retry");
     eventually("it reaches all the second time", || {

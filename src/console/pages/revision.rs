@@ -63,7 +63,7 @@ fn spread(visit: &Visit, at: &Location<'_>, facts: &RevisionInfo) -> Vec<(&'stat
     let parts = || rows.iter().map(|row| row.part).filter(|part| part.subcluster == at.name);
     let running = parts().filter(|part| part.commit == Some(facts.commit)).count();
     let rejecting = parts()
-        .filter(|part| part.refused == Some(facts.commit) && part.refused != part.commit)
+        .filter(|part| part.rejected == Some(facts.commit) && part.rejected != part.commit)
         .count();
     let mut spread = vec![("Runs on", Phrase::link(counted(running, "node"), at.url("nodes", "")))];
     if rejecting > 0 {

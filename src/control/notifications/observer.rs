@@ -149,7 +149,7 @@ impl Observer {
         let kind = EventKind::NodeFailed;
         let new = failed.values().filter_map(|row| {
             let commits =
-                row.received.report.parts.iter().filter_map(|it| it.refused.or(it.commit));
+                row.received.report.parts.iter().filter_map(|it| it.rejected.or(it.commit));
             let commits = commits.map(|commit| format!("{commit:.7}")).collect();
             Some((row, self.observe(kind, row.node(), Some(commits))?))
         });

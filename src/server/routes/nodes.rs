@@ -107,7 +107,7 @@ fn write_list(app: &App, reports: &[ReceivedReport], subcluster: Option<&str>) -
             snapshots.get(name).map(|it| assignment(it, &report.node)).unwrap_or_default();
         let node = FleetRow::new(received, part, &assigned, now).assessment;
         let [(revision, author, pushed_by), (rejected, ..)] =
-            [part.commit, part.refused].map(|id| {
+            [part.commit, part.rejected].map(|id| {
                 let read = |id| {
                     revisions
                         .entry((name, id))
@@ -132,7 +132,7 @@ fn write_list(app: &App, reports: &[ReceivedReport], subcluster: Option<&str>) -
             author,
             pushed_by,
             since: part.since.is_known().then(|| part.since.seconds()),
-            rejected: rejected.filter(|_| part.refused != part.commit),
+            rejected: rejected.filter(|_| part.rejected != part.commit),
             held: assigned.is_held,
             groups: groups_of(&active.settings, &report.node),
             seen: received.seen.seconds(),

@@ -122,7 +122,7 @@ fn reconnects_and_reports_an_outage_once() {
     let watch = Watch::start(&machine);
     server.wait_for_log("waiting for a change");
     assert!(server.stop().success());
-    eventually("that it is away is told", || watch.errors().contains("connection refused"));
+    eventually("the outage is reported", || watch.errors().contains("connection refused"));
     let server = server.start_again(listening(&address));
     git.clone_of("default").push_file("new.conf", "new\n");
     eventually("the change is here", || machine.has("new.conf"));
@@ -192,7 +192,9 @@ fn it_waits_until_the_machine_is_bootstrapped() {
     let machine = Machine::new(&server);
     fs::create_dir_all(&machine.root).unwrap();
     let watch = Watch::start(&machine);
-    eventually("what is missing is told", || watch.errors().contains("no working copy found"));
+    eventually("the missing working copy is reported", || {
+        watch.errors().contains("no working copy found")
+    });
     // Stored first, or watch might find a working copy but no password.
     machine.store_password(&server);
     machine.bootstrap("");
