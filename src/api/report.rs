@@ -65,7 +65,7 @@ pub struct ReportedSubcluster {
     pub since: Timestamp,
     /// The commit that the node last rejected or reverted, until it installs another one.
     #[serde(rename = "refused", default, skip_serializing_if = "Option::is_none")]
-    pub refused: Option<Id>,
+    pub rejected: Option<Id>,
     /// How often the rollout of that commit had been retried at the time.
     #[serde(default)]
     pub attempt: u32,
@@ -90,15 +90,15 @@ impl NodeReport {
     pub fn parse(query: Option<&str>, names: &[String]) -> Result<Option<Self>, Problem> {
         let Some(node) = parameter(query, "node")? else { return Ok(None) };
         let present = commits(query, "commit", names)?;
-        let refused = commits(query, "refused", names)?;
+        let rejected = commits(query, "refused", names)?;
         let attempts = parameters(query, "attempt").map(|text| number("attempt", &text?));
         let attempts: Vec<u64> = attempts.collect::<Result<_, _>>()?;
         let attempts = attempts.into_iter().chain(std::iter::repeat(0));
-        let parts = names.iter().zip(present).zip(refused).zip(attempts);
-        let parts = parts.map(|(((name, commit), refused), attempt)| {
+        let parts = names.iter().zip(present).zip(rejected).zip(attempts);
+        let parts = parts.map(|(((name, commit), rejected), attempt)| {
             let (subcluster, since) = (name.clone(), Timestamp::default());
             let attempt = u32::try_from(attempt).unwrap_or(u32::MAX);
-            ReportedSubcluster { subcluster, commit, since, refused, attempt }
+            ReportedSubcluster { subcluster, commit, since, rejected, attempt }
         });
         let report = Self {
             node: node.to_ascii_lowercase(),
@@ -161,9 +161,9 @@ impl NodeReport {
         let text = |text: &Option<String>| Some(shorten(text.as_ref()?, MAX_TEXT));
         add("instance", self.instance.map(|number| number.to_string()));
         self.parts.iter().for_each(|part| add("commit", hex(part.commit)));
-        if self.parts.iter().any(|part| part.refused.is_some()) {
+        if self.parts.iter().any(|part| part.rejected.is_some()) {
             for part in &self.parts {
-                add("refused", hex(part.refused));
+                add("refused", hex(part.rejected));
                 add("attempt", Some(part.attempt.to_string()));
             }
         }
@@ -295,11 +295,11 @@ mod tests {
         let report = parse(&format!(
             "node=MTA1&instance=7&commit={ID}&commit=&reload=failed&error=no%20way&restart=SpoolBase%20(a:1)&refused=&refused={ID}&edited=a.conf&version=4.1.0&later=x"
         ));
-        let part = |subcluster: &str, commit, refused| ReportedSubcluster {
+        let part = |subcluster: &str, commit, rejected| ReportedSubcluster {
             subcluster: subcluster.into(),
             commit,
             since: Timestamp::default(),
-            refused,
+            rejected,
             attempt: 0,
         };
         let id = Id::from_hex(ID.as_bytes());

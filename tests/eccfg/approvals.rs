@@ -40,7 +40,7 @@ fn commit_becomes_a_proposal_that_only_another_administrator_can_approve() {
     let by_node = server.curl_as("ecuser", &format!("/subclusters/default/proposals/{name}"));
     assert_eq!(by_node.json("POST", json!({ "commit": listed[0]["commit"] })).status, 403);
     let approve = format!("{SECOND} approve {name}");
-    let (code, shown) = node.answers(&approve, &[("Approve this proposal? (y/n) ", "n")]);
+    let (code, shown) = node.interact(&approve, &[("Approve this proposal? (y/n) ", "n")]);
     assert!(code == Some(1) && shown.contains("+new ") && !shown.contains("\x1b[2J"), "{shown}");
     assert_eq!(server.revision("default"), 2);
 

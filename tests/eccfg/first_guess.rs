@@ -170,7 +170,7 @@ fn renamed_and_deleted_files_keep_their_history() {
 fn commit_explains_how_the_change_takes_effect_on_this_node() {
     let site = Site::new();
     site.one.write("a.conf", "changed\n");
-    let (_, screen) = site.one.answers("commit -m Why", &[]);
+    let (_, screen) = site.one.interact("commit -m Why", &[]);
     assert!(screen.contains("To reload it, run `echo reload"), "{screen}");
 }
 
@@ -199,7 +199,7 @@ fn deleted_file_is_found_relative_to_the_current_directory() {
     };
     for line in ["revert common.conf", "restore common.conf", "revert default/common.conf"] {
         std::fs::remove_file(here.join("common.conf")).unwrap();
-        let (_, screen) = site.one.answers("up", &[]);
+        let (_, screen) = site.one.interact("up", &[]);
         assert!(screen.contains("missing from the working copy: default/common.conf"), "{screen}");
         assert!(text(&typed("log common.conf")).contains("r1 "));
         let printed = text(&typed(line));

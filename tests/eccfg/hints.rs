@@ -22,7 +22,7 @@ fn hinted(output: &str, topic: &str) -> Vec<String> {
 /// Runs a command on a terminal and confirms its prompt.
 #[track_caller]
 fn run_and_confirm(machine: &Machine, command: &str) -> (Option<i32>, String) {
-    machine.answers(command, &[("(y/n) ", "y")])
+    machine.interact(command, &[("(y/n) ", "y")])
 }
 
 /// A node at revision 2 of `default` and of `global`.

@@ -59,9 +59,9 @@ fn existing_node_gets_a_key_without_a_new_checkout() {
     let denied = machine.fails(3, &format!("register -u ecuser -p {}", server.password("ecuser")));
     assert!(denied.contains("only administrators"), "{denied}");
     // The key is still registered although its file is lost.
-    let taken = machine.fails(1, "register");
-    assert!(taken.contains("node mta7 is already registered"), "{taken}");
-    assert!(taken.contains("eccfg register --replace"), "{taken}");
+    let printed = machine.fails(1, "register");
+    assert!(printed.contains("node mta7 is already registered"), "{printed}");
+    assert!(printed.contains("eccfg register --replace"), "{printed}");
     assert_eq!(machine.ok("register --replace"), "This node is registered as mta7.\n");
     machine.password = String::new();
     machine.ok("pull --auto");

@@ -325,7 +325,7 @@ fn wait_follows_the_named_revision_regardless_of_later_ones() {
     let site = Site::new("bake = 3600");
     site.clone.push_file("a.conf", "second\n");
     eventually("it starts", || site.status().contains("is in wave 1 of 2"));
-    let (code, shown) = site.nodes[0].answers("rollout wait 3 --timeout 1", &[]);
+    let (code, shown) = site.nodes[0].interact("rollout wait 3 --timeout 1", &[]);
     assert!(code == Some(1) && shown.contains("timed out"), "{shown}");
     site.nodes[0].ok("rollout abort");
     assert_eq!(site.nodes[0].ok("rollout wait r2"), "Rollout of revision 2 is complete.\n");

@@ -27,7 +27,7 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
     let rejected = record.rejected.as_ref();
     let part = |(index, head): (usize, Option<git2::Oid>)| ReportedSubcluster {
         commit: head.map(Into::into),
-        refused: rejected.and_then(|it| it.commits.get(index).copied()),
+        rejected: rejected.and_then(|it| it.commits.get(index).copied()),
         attempt: rejected.and_then(|it| it.attempts.get(index).copied()).unwrap_or(0),
         ..ReportedSubcluster::default()
     };

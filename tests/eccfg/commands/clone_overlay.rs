@@ -55,15 +55,15 @@ fn overwriting_a_directory_needs_confirmation_on_a_terminal() {
     let server = Server::start();
     let machine = machine_with_nodes(&server);
     let question = "n2 already exists. Copy n1 over it and delete its extra files? (y/n) ";
-    let (code, shown) = machine.answers("clone n1 n2", &[(question, "n")]);
+    let (code, shown) = machine.interact("clone n1 n2", &[(question, "n")]);
     assert_eq!((code, server.revision("default")), (Some(1), 2), "{shown}");
-    for (line, answers) in [
+    for (line, interact) in [
         ("clone n1 n3", &[][..]),
         ("overlay --yes n1 n2", &[]),
         ("clone n1 n2", &[(question, "y")]),
         ("clone n1 n2", &[]),
     ] {
-        let (code, shown) = machine.answers(line, answers);
+        let (code, shown) = machine.interact(line, interact);
         assert_eq!(code, Some(0), "{shown}");
     }
     assert_eq!(server.revision("default"), 5);

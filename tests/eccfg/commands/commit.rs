@@ -77,7 +77,7 @@ fn empty_message_aborts_the_commit() {
         assert!(printed.contains("provide one with --message TEXT"), "{printed}");
     }
     assert_eq!(server.revision("default"), 1);
-    let (code, shown) = machine.answers("commit", &[("Commit message: ", "")]);
+    let (code, shown) = machine.interact("commit", &[("Commit message: ", "")]);
     assert_eq!((code, server.revision("default")), (Some(2), 1), "{shown}");
 }
 
@@ -179,8 +179,8 @@ fn changes_are_listed_before_the_message_prompt() {
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
     machine.write("default/new.conf", "new\n");
-    let answers = ["status", "ls", "Listen elsewhere"].map(|input| ("Commit message: ", input));
-    let (code, shown) = machine.answers("commit --add-all", &answers);
+    let interact = ["status", "ls", "Listen elsewhere"].map(|input| ("Commit message: ", input));
+    let (code, shown) = machine.interact("commit --add-all", &interact);
     assert_eq!(code, Some(0), "{shown}");
     let list = "Changes to be committed:\n    M    default/ecelerity.conf\n    A    default/new.conf\nCommit message: ";
     assert!(shown.contains(list), "{shown}");
@@ -198,7 +198,7 @@ fn message_can_be_written_in_an_editor() {
     let commit = |script: &str| {
         fs::write(&editor, format!("#!/bin/sh\n{script}\n")).unwrap();
         fs::set_permissions(&editor, Permissions::from_mode(0o755)).unwrap();
-        machine.answers("commit", &[])
+        machine.interact("commit", &[])
     };
     for (script, code) in [("exit 3", 1), ("echo '# nothing' >>\"$1\"", 2)] {
         let (exit_code, shown) = commit(script);
@@ -218,13 +218,13 @@ fn commit_prompts_for_each_file_and_once_per_new_directory() {
     machine.write("n1/b/c.conf", "c\n");
     machine.write("other.conf", "no\n");
     machine.remove("default/common.conf");
-    let answers = [
+    let interact = [
         ("Delete default/common.conf? (y/n) ", "y"),
         ("Add n1? (y/n) ", "y"),
         ("Add other.conf? (y/n) ", "n"),
         ("Commit message: ", "A reason"),
     ];
-    let (code, shown) = machine.answers("commit", &answers);
+    let (code, shown) = machine.interact("commit", &interact);
     assert_eq!(code, Some(0), "{shown}");
     assert_eq!(shown.matches("(y/n)").count(), 3, "{shown}");
     assert_eq!(machine.ok("status"), "?    other.conf\n");

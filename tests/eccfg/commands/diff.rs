@@ -103,7 +103,7 @@ fn color_is_used_only_on_a_terminal() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "changed\n");
-    let (_, shown) = machine.answers("diff", &[]);
+    let (_, shown) = machine.interact("diff", &[]);
     assert!(shown.contains("\x1b[32m+changed\x1b[m\n"), "{shown:?}");
     assert!(!machine.ok("diff").contains('\x1b'));
 }

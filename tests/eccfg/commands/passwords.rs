@@ -14,14 +14,14 @@ fn password_is_prompted_for_once_and_not_echoed() {
     let password = std::mem::take(&mut machine.password);
     machine.write("default/common.conf", "changed\n");
     let asked = [("Password for admin: ", &*password)];
-    let (code, shown) = machine.answers("commit -m Why", &asked);
+    let (code, shown) = machine.interact("commit -m Why", &asked);
     assert_eq!(code, Some(0), "{shown}");
     assert!(shown.contains("Committed revision 2.\n") && !shown.contains(&password), "{shown}");
-    let (code, shown) = machine.answers("rollback 1", &[("Undo these changes? (y/n) ", "y")]);
+    let (code, shown) = machine.interact("rollback 1", &[("Undo these changes? (y/n) ", "y")]);
     assert_eq!(code, Some(0), "{shown}");
     assert!(!shown.contains("Password for"), "{shown}");
     let (code, shown) =
-        machine.answers("pull --no-auth-cache", &[("Password for admin: ", "wrong")]);
+        machine.interact("pull --no-auth-cache", &[("Password for admin: ", "wrong")]);
     assert_eq!(code, Some(3), "{shown}");
 }
 

@@ -149,7 +149,7 @@ fn running_command_has_no_controlling_terminal() {
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
     let command = "cut -d ' ' -f 7 /proc/self/stat";
     let line = format!("put running -u admin --running-command \"{command}\"");
-    let (code, shown) = machine.answers(&line, &[]);
+    let (code, shown) = machine.interact(&line, &[]);
     assert_eq!(code, Some(0), "{shown}");
     assert_eq!(server.bare("default", &["show", "running:mta1/running.conf"]), "0\n");
 }

@@ -51,14 +51,14 @@ fn reload_runs_in_the_root_directory() {
 fn rejection_is_detected_from_the_output_despite_exit_status_0() {
     let server = Server::start();
     let machine = Machine::of(&server);
-    let refusal = "echo 'Reconfigure failed: no such module'";
-    for reload in [refusal.to_owned(), format!("{refusal} >&2")] {
+    let rejection = "echo 'Reconfigure failed: no such module'";
+    for reload in [rejection.to_owned(), format!("{rejection} >&2")] {
         let output = pull(&server, &machine, Some(&reload));
         assert_eq!(output.status.code(), Some(9), "{}", text(&output));
         assert!(text(&output).contains("no such module"), "{}", text(&output));
         assert_eq!(pull_with_reload(&machine, "true").status.code(), Some(9), "it stays rejected");
     }
-    let line = format!("put running -u admin --running-command \"{refusal}\"");
+    let line = format!("put running -u admin --running-command \"{rejection}\"");
     assert!(machine.fails(1, &line).contains("no such module"));
 }
 

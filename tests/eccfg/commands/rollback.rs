@@ -52,10 +52,10 @@ fn rollback_shows_its_plan_and_needs_confirmation() {
     );
     assert_eq!(shown[4..6], ["    A    default/common.conf", "    D    default/new.conf"]);
     assert!(printed.contains("without a terminal\nnote: nothing was changed\nhint: to proceed without confirmation, add --yes"), "{printed}");
-    let (code, shown) = machine.answers("rollback 1", &[(QUESTION, "n")]);
+    let (code, shown) = machine.interact("rollback 1", &[(QUESTION, "n")]);
     assert!(code == Some(1) && shown.contains("nothing was changed"), "{shown}");
     assert_eq!(server.revision("default"), 3);
-    let (code, shown) = machine.answers("rollback 1", &[(QUESTION, "y")]);
+    let (code, shown) = machine.interact("rollback 1", &[(QUESTION, "y")]);
     assert_eq!((code, server.revision("default")), (Some(0), 4), "{shown}");
     machine.assert_clean();
 }
@@ -83,7 +83,7 @@ fn unpulled_revisions_are_undone_only_after_a_prompt() {
     let printed = machine.fails(1, "rollback --yes 2");
     assert!(printed.contains("| not pulled yet\n") && printed.contains("eccfg pull"), "{printed}");
     assert_eq!(server.revision("default"), 3);
-    let (code, shown) = machine.answers("rollback 2", &[(QUESTION, "y")]);
+    let (code, shown) = machine.interact("rollback 2", &[(QUESTION, "y")]);
     assert_eq!((code, machine.read("new.conf")), (Some(0), "1\n".into()), "{shown}");
     let printed = machine.fails(1, "rollback 99");
     assert!(

@@ -33,7 +33,7 @@ fn password_is_not_echoed_on_a_terminal() {
     let server = Server::start();
     let machine = Machine::of(&server).without_key();
     let password = server.password("ecuser");
-    let (code, shown) = machine.answers("store-password", &[("Password for ecuser: ", &password)]);
+    let (code, shown) = machine.interact("store-password", &[("Password for ecuser: ", &password)]);
     assert_eq!(code, Some(0), "{shown}");
     assert!(shown.contains("Password") && !shown.contains(&password), "{shown}");
     machine.ok("pull --auto");

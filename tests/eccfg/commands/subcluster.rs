@@ -41,12 +41,12 @@ fn copy_prompts_before_overwriting_a_subcluster() {
     machine.commit_file("default/new.conf", "1\n");
     let question = "west already exists, at revision 1. Copy the files of default over it? (y/n) ";
     let line = "subcluster copy default west";
-    let (code, shown) = machine.answers(line, &[(question, "no")]);
+    let (code, shown) = machine.interact(line, &[(question, "no")]);
     assert_eq!((code, server.revision("west")), (Some(1), 1), "{shown}");
-    let (code, shown) = machine.answers(line, &[(question, "yes")]);
+    let (code, shown) = machine.interact(line, &[(question, "yes")]);
     assert_eq!((code, server.revision("west")), (Some(0), 2), "{shown}");
     machine.commit_file("default/new.conf", "2\n");
-    let (code, shown) = machine.answers("subcluster copy --yes default west", &[]);
+    let (code, shown) = machine.interact("subcluster copy --yes default west", &[]);
     assert_eq!((code, server.revision("west")), (Some(0), 3), "{shown}");
 }
 
@@ -56,10 +56,10 @@ fn copy_prompts_before_creating_a_subcluster() {
     let machine = Machine::of(&server);
     let question = "east does not exist. Create it with the history of default? (y/n) ";
     let line = "subcluster copy default east";
-    let (code, shown) = machine.answers(line, &[(question, "no")]);
+    let (code, shown) = machine.interact(line, &[(question, "no")]);
     assert_eq!(code, Some(1), "{shown}");
     assert_eq!(machine.ok("subcluster clusters"), "default global\n");
-    let (code, shown) = machine.answers(line, &[(question, "yes")]);
+    let (code, shown) = machine.interact(line, &[(question, "yes")]);
     assert!(
         code == Some(0) && shown.contains("Created subcluster east with the history of default."),
         "{shown}"
@@ -78,10 +78,10 @@ fn deletion_needs_the_name_typed_and_can_be_undone() {
     let printed = machine.fails(1, "subcluster delete west");
     assert!(printed.contains("cannot ask for confirmation without a terminal"), "{printed}");
     let question = "Type the name of the subcluster to delete it: ";
-    let (code, shown) = machine.answers("subcluster delete west", &[(question, "default")]);
+    let (code, shown) = machine.interact("subcluster delete west", &[(question, "default")]);
     assert!(code == Some(1) && shown.contains("No nodes use this subcluster."), "{shown}");
     assert_eq!(machine.ok("subcluster clusters"), "default global west\n");
-    let (code, shown) = machine.answers("subcluster delete west", &[(question, "west")]);
+    let (code, shown) = machine.interact("subcluster delete west", &[(question, "west")]);
     assert!(code == Some(0) && shown.contains("eccfg subcluster undelete west"), "{shown}");
     let server = server.restart();
     let machine = Machine::of(&server);

@@ -55,11 +55,11 @@ fn fingerprint_is_confirmed_on_a_terminal() {
     let server = Server::start();
     let machine = Machine::new(&server);
     let line = format!("bootstrap {}", machine.server);
-    let (code, shown) = machine.answers(&line, &[("(y/n) ", "n")]);
+    let (code, shown) = machine.interact(&line, &[("(y/n) ", "n")]);
     assert_eq!(code, Some(5), "{shown}");
     assert!(shown.contains(&machine.fingerprint) && shown.contains("(y/n)"), "{shown}");
     assert!(!machine.conf.exists());
-    let (code, shown) = machine.answers(&line, &[("(y/n) ", "y")]);
+    let (code, shown) = machine.interact(&line, &[("(y/n) ", "y")]);
     assert_eq!(code, Some(0), "{shown}");
     machine.assert_clean();
     let etc = fs::read_dir(machine.etc(".eccfg")).unwrap().count();
