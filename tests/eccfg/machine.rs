@@ -153,8 +153,8 @@ impl Machine {
 
     /// Runs eccfg on a terminal and responds to each prompt; returns the exit code and the text on the terminal.
     #[track_caller]
-    pub fn interact(&self, line: &str, interact: &[(&str, &str)]) -> (Option<i32>, String) {
-        self.interact_while(line, interact, |_| {})
+    pub fn interact(&self, line: &str, replies: &[(&str, &str)]) -> (Option<i32>, String) {
+        self.interact_while(line, replies, |_| {})
     }
 
     /// The same, but calls `meanwhile` while each prompt is waiting.
@@ -162,7 +162,7 @@ impl Machine {
     pub fn interact_while(
         &self,
         line: &str,
-        interact: &[(&str, &str)],
+        replies: &[(&str, &str)],
         meanwhile: impl Fn(&str),
     ) -> (Option<i32>, String) {
         let script = format!("tty; exec {ECCFG} --root '{}' {line}", self.root.display());
@@ -172,7 +172,7 @@ impl Machine {
         let (mut keyboard, mut screen) =
             (child.stdin.take().unwrap(), child.stdout.take().unwrap());
         let (mut shown, mut buffer) = (String::new(), [0; 1 << 10]);
-        for (prompt, input) in interact {
+        for (prompt, input) in replies {
             while !shown.ends_with(prompt) {
                 let length = screen.read(&mut buffer).unwrap();
                 assert_ne!(length, 0, "no prompt {prompt:?}: {shown}");

@@ -362,10 +362,10 @@ fn a_server_that_has_lost_all_reports_does_not_skip_the_waves() {
     let _ = std::fs::remove_file(server.state("nodes"));
     let server = server.start_again(crate::fixture::Options::default());
     server.git().clone_of("default").push_file("a.conf", "bad\n");
-    server.wait_for_log("revision 3 of default goes out");
+    server.wait_for_log("started rollout of revision 3 of default");
     // The leader handles the subclusters in sequence, so it has decided on this one by then.
     server.git().clone_of("global").push_file("b.conf", "b\n");
-    server.wait_for_log("revision 3 of global goes out");
+    server.wait_for_log("started rollout of revision 3 of global");
     assert_eq!(server.curl("/subclusters/default/rollout").send().json()["state"], "running");
 }
 

@@ -57,13 +57,13 @@ fn overwriting_a_directory_needs_confirmation_on_a_terminal() {
     let question = "n2 already exists. Copy n1 over it and delete its extra files? (y/n) ";
     let (code, shown) = machine.interact("clone n1 n2", &[(question, "n")]);
     assert_eq!((code, server.revision("default")), (Some(1), 2), "{shown}");
-    for (line, interact) in [
+    for (line, replies) in [
         ("clone n1 n3", &[][..]),
         ("overlay --yes n1 n2", &[]),
         ("clone n1 n2", &[(question, "y")]),
         ("clone n1 n2", &[]),
     ] {
-        let (code, shown) = machine.interact(line, interact);
+        let (code, shown) = machine.interact(line, replies);
         assert_eq!(code, Some(0), "{shown}");
     }
     assert_eq!(server.revision("default"), 5);

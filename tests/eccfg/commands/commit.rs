@@ -179,8 +179,8 @@ fn changes_are_listed_before_the_message_prompt() {
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
     machine.write("default/new.conf", "new\n");
-    let interact = ["status", "ls", "Listen elsewhere"].map(|input| ("Commit message: ", input));
-    let (code, shown) = machine.interact("commit --add-all", &interact);
+    let replies = ["status", "ls", "Listen elsewhere"].map(|input| ("Commit message: ", input));
+    let (code, shown) = machine.interact("commit --add-all", &replies);
     assert_eq!(code, Some(0), "{shown}");
     let list = "Changes to be committed:\n    M    default/ecelerity.conf\n    A    default/new.conf\nCommit message: ";
     assert!(shown.contains(list), "{shown}");
@@ -218,13 +218,13 @@ fn commit_prompts_for_each_file_and_once_per_new_directory() {
     machine.write("n1/b/c.conf", "c\n");
     machine.write("other.conf", "no\n");
     machine.remove("default/common.conf");
-    let interact = [
+    let replies = [
         ("Delete default/common.conf? (y/n) ", "y"),
         ("Add n1? (y/n) ", "y"),
         ("Add other.conf? (y/n) ", "n"),
         ("Commit message: ", "A reason"),
     ];
-    let (code, shown) = machine.interact("commit", &interact);
+    let (code, shown) = machine.interact("commit", &replies);
     assert_eq!(code, Some(0), "{shown}");
     assert_eq!(shown.matches("(y/n)").count(), 3, "{shown}");
     assert_eq!(machine.ok("status"), "?    other.conf\n");
