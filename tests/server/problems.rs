@@ -96,6 +96,8 @@ fn names_in_a_request_cannot_forge_hints() {
         ("PUT", "/subclusters/default/override", json!({"node": name})),
         ("POST", "/subclusters/default/rollout", json!({"command": "hold", "node": name})),
         ("POST", "/members", json!({"name": name, "key": name})),
+        ("GET", "/console/files?s=default&path=x%0Ahint:%20forged", json!({})),
+        ("GET", "/console/node?name=x%0Ahint:%20forged", json!({})),
         ("PUT", "/subclusters/x%0Ahint:%20forged", json!({})),
     ] {
         for accept in ["Accept: application/json", "Accept: text/plain"] {

@@ -55,7 +55,8 @@ fn reason(text: &str) -> Result<String, String> {
 }
 
 fn waves(text: &str) -> Result<Vec<String>, String> {
-    let words = text.split([',', ' ']).filter(|word| !word.is_empty());
+    // Errors quote these names, so they must not contain line breaks.
+    let words = text.split([',', ' ', '\n']).filter(|word| !word.is_empty());
     let waves: Vec<String> = words.map(str::to_owned).collect();
     match waves.len() {
         1..=MAX_WAVES => Ok(waves),
