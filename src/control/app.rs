@@ -183,7 +183,8 @@ impl App {
         self.logins.save(&self.accounts);
     }
 
-    /// Looks up a subcluster. This is a map lookup, unless an unreadable repository has to be reopened on the read pool.
+    /// Looks up a subcluster. This is a map lookup, unless an unreadable repository has to be reopened on the read
+    /// pool.
     ///
     /// # Errors
     /// If the subcluster does not exist or is still unreadable, or [`Error::Busy`].
@@ -200,8 +201,8 @@ impl App {
         Ok(Box::pin(self.pools.reads.run_for(caller, move || app.store.get(&name))).await??)
     }
 
-    /// Reopens repositories that may have been repaired. This runs in the background, so that a hung disk does not delay
-    /// responses about other repositories.
+    /// Reopens repositories that may have been repaired. This runs in the background, so that a hung disk does not
+    /// delay responses about other repositories.
     pub fn reopen(self: &Arc<Self>, names: Vec<String>) {
         let Ok(guard) = self.reopening.clone().try_lock_owned() else { return };
         let store = self.store.clone();

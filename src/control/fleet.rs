@@ -89,8 +89,8 @@ impl<'a> FleetRow<'a> {
         }
     }
 
-    /// The subcluster and revision that caused the failure: the revision that the node rejected, or else the last one it
-    /// received before its reload failed. `None` for failures that no revision caused. Blocks.
+    /// The subcluster and revision that caused the failure: the revision that the node rejected, or else the last one
+    /// it received before its reload failed. `None` for failures that no revision caused. Blocks.
     pub fn culprit(&self, app: &App) -> Option<(&'a str, RevisionInfo)> {
         let report = &self.received.report;
         let refused =

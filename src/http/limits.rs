@@ -34,8 +34,8 @@ pub const LAST_REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 pub const MAX_HEAD: usize = 32 << 10;
 /// Maximum number of concurrent requests on one HTTP/2 connection.
 pub const MAX_STREAMS: u32 = 64;
-/// The HTTP/2 flow-control window. With a small window, one in 25 pushes of 4 MB hung forever: libcurl 7.84 to 8.1, which
-/// git uses on many hosts, tries to read past the end of the body if the window closed just before it
+/// The HTTP/2 flow-control window. With a small window, one in 25 pushes of 4 MB hung forever: libcurl 7.84 to 8.1,
+/// which git uses on many hosts, tries to read past the end of the body if the window closed just before it
 /// (<https://github.com/curl/curl/pull/12363>).
 pub const HTTP2_WINDOW: u32 = 1_048_576;
 
@@ -95,8 +95,8 @@ pub const MAX_SMALL_RESPONSE_BYTES: usize = 12 << 20;
 pub const MAX_SMALL_RESPONSE_BYTES_PER_ADDRESS: usize = 9 << 20;
 /// The part of [`MAX_SMALL_RESPONSE_BYTES`] that is reserved for administrators.
 pub const RESERVED_SMALL_RESPONSE_BYTES: usize = 2 << 20;
-/// The memory overhead of an HTTP/2 stream while its response is being sent. [`CONNECTION_BYTES`] covers the first stream
-/// of a connection.
+/// The memory overhead of an HTTP/2 stream while its response is being sent. [`CONNECTION_BYTES`] covers the first
+/// stream of a connection.
 pub const STREAM_BYTES: usize = 16 << 10;
 /// The size of hyper's HTTP/1 write buffer. It is never in use at the same time as a maximum-size head, so
 /// [`CONNECTION_BYTES`] covers it.

@@ -36,8 +36,8 @@ pub fn empty() -> Body {
     Empty::new().map_err(|never| match never {}).boxed_unsync()
 }
 
-/// Converts a GET response to a HEAD response. hyper omits the body itself for HTTP/1, but not for HTTP/2, where clients
-/// treat a body as a protocol error.
+/// Converts a GET response to a HEAD response. hyper omits the body itself for HTTP/1, but not for HTTP/2, where
+/// clients treat a body as a protocol error.
 pub fn without_body(response: Response<Body>) -> Response<Body> {
     let length = response.body().size_hint().exact().filter(|&length| length > 0);
     let (mut head, _) = response.into_parts();

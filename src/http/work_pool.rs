@@ -1,5 +1,5 @@
-//! Bounded blocking work. Each pool has a fixed number of permits, a bounded queue and a queue timeout. Some permits are
-//! reserved for administrators, whose changes must get through regardless of the load from nodes and readers.
+//! Bounded blocking work. Each pool has a fixed number of permits, a bounded queue and a queue timeout. Some permits
+//! are reserved for administrators, whose changes must get through regardless of the load from nodes and readers.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -135,8 +135,8 @@ impl WorkPermit {
 
 /// A semaphore that is fair between addresses.
 ///
-/// Only one request per address waits on the semaphore, and the address's other requests wait behind that one. Addresses
-/// are therefore served round-robin, however many requests each has.
+/// Only one request per address waits on the semaphore, and the address's other requests wait behind that one.
+/// Addresses are therefore served round-robin, however many requests each has.
 struct FairSemaphore {
     free: Arc<Semaphore>,
     waiting: Arc<Quota>,

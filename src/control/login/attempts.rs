@@ -55,8 +55,8 @@ pub(crate) struct LoginAttempt {
 pub(crate) struct PendingLogin(watch::Receiver<LoginResult>);
 
 impl LoginAttempts {
-    /// Joins the check for `tag`, which identifies a name and password. If none is running, this also returns an attempt
-    /// that the caller must run.
+    /// Joins the check for `tag`, which identifies a name and password. If none is running, this also returns an
+    /// attempt that the caller must run.
     ///
     /// # Errors
     /// [`Error::Busy`] or [`Error::TooManyLogins`] if too many checks are running in total or for this address.

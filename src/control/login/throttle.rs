@@ -92,8 +92,8 @@ impl LoginThrottle {
         exempt
     }
 
-    /// Decides how to handle a login. A cached password (`is_recalled`) is never delayed if `account` has logged in from
-    /// this address before.
+    /// Decides how to handle a login. A cached password (`is_recalled`) is never delayed if `account` has logged in
+    /// from this address before.
     pub(crate) fn decide(&self, client: IpAddr, account: &str, is_recalled: bool) -> Decision {
         let mut addresses = self.addresses.lock();
         let Some(record) = addresses.get_mut(&network(client)) else { return Decision::Check };

@@ -30,8 +30,8 @@ pub struct RevisionDelivery {
 pub(super) struct Deliveries(VecDeque<RevisionDelivery>);
 
 impl Deliveries {
-    /// Starts tracking a revision that has just been published. `reports` are the latest reports of all nodes, because a
-    /// fast node may already be running it.
+    /// Starts tracking a revision that has just been published. `reports` are the latest reports of all nodes, because
+    /// a fast node may already be running it.
     pub(super) fn begin<'a>(
         &mut self,
         subcluster: &str,
@@ -54,8 +54,8 @@ impl Deliveries {
         self.0.push_back(RevisionDelivery { subcluster, commit, known, arrivals });
     }
 
-    /// Records the revisions that a node has started running. A node that has not polled this server recently is skipped,
-    /// because it may have had them for a long time.
+    /// Records the revisions that a node has started running. A node that has not polled this server recently is
+    /// skipped, because it may have had them for a long time.
     pub(super) fn note(&mut self, before: &ReceivedReport, now: &ReceivedReport) {
         if now.seen.after(before.seen) > OFFLINE_AFTER {
             return;

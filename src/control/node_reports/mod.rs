@@ -1,6 +1,6 @@
 //! The reports that nodes send with their polls: which commits they have, and whether the mail server accepted the
-//! latest one. Each member stores the latest report it received from each node, in memory and in a file, and `collector`
-//! merges the reports of all members.
+//! latest one. Each member stores the latest report it received from each node, in memory and in a file, and
+//! `collector` merges the reports of all members.
 
 mod clock;
 mod collector;

@@ -3,8 +3,8 @@
 //!
 //! Nodes may share one account, so only the address distinguishes a node from an attacker with its password. Each
 //! address may therefore report for a limited number of nodes. When the registry is full, nodes of the address with the
-//! most nodes are evicted: offline nodes first, then the most recently added. A flood of forged names thus evicts itself
-//! instead of real nodes.
+//! most nodes are evicted: offline nodes first, then the most recently added. A flood of forged names thus evicts
+//! itself instead of real nodes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -158,8 +158,8 @@ impl Reports {
         self.by_sender.insert(sender, received);
     }
 
-    /// Removes offline entries with the same name. They are usually the same node, before its address changed or before it
-    /// was reinstalled.
+    /// Removes offline entries with the same name. They are usually the same node, before its address changed or before
+    /// it was reinstalled.
     fn remove_predecessors(&mut self, sender: &Sender) {
         let offline = clock::now().minus(OFFLINE_AFTER);
         let same_name = self.by_sender.range(Sender::first_of(&sender.node)..);

@@ -69,8 +69,8 @@ impl Push<'_> {
     /// Processes the push and returns the report for the client. Blocks.
     ///
     /// If the pack is accepted, `used_quarantine` is set to the emptied quarantine for the caller to remove. A rejected
-    /// push's quarantine is removed here. The push is canceled when `is_wanted` returns false, unless it has already been
-    /// proposed. `on_waiting` is called when a small push has nothing left to do but wait for the log.
+    /// push's quarantine is removed here. The push is canceled when `is_wanted` returns false, unless it has already
+    /// been proposed. `on_waiting` is called when a small push has nothing left to do but wait for the log.
     ///
     /// # Errors
     /// If the request is malformed or the client has disconnected. Problems with the push itself are in the report.

@@ -105,8 +105,8 @@ impl ConnectedClient {
         self.evicted.notified().await;
     }
 
-    /// Counts a request head until the client is authenticated, because HTTP/2 can deliver many at a time. A request over
-    /// the limit is dropped immediately, so that it holds no memory while its rejection is pending.
+    /// Counts a request head until the client is authenticated, because HTTP/2 can deliver many at a time. A request
+    /// over the limit is dropped immediately, so that it holds no memory while its rejection is pending.
     ///
     /// # Errors
     /// [`Error::TooManyLogins`] if too many bytes are already waiting.

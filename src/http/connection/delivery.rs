@@ -1,5 +1,5 @@
-//! Detects clients that stop reading their responses. A write timeout catches an unread socket, but an HTTP/2 client can
-//! keep reading and acknowledging pings while it never opens its flow-control window.
+//! Detects clients that stop reading their responses. A write timeout catches an unread socket, but an HTTP/2 client
+//! can keep reading and acknowledging pings while it never opens its flow-control window.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -116,8 +116,8 @@ impl<H: Handler> Connection<H> {
         tokio::spawn(async move { self.handler.serve_member(stream, key, self.client).await });
     }
 
-    /// At shutdown, a GOAWAY frame tells the client which requests will still be served. If the client does not close the
-    /// connection, it is closed once those responses have been sent.
+    /// At shutdown, a GOAWAY frame tells the client which requests will still be served. If the client does not close
+    /// the connection, it is closed once those responses have been sent.
     async fn http2(mut self, stream: Stream, has_unsent: &AtomicBool) -> hyper::Result<()> {
         let read_ahead = &self.slot.client().read_ahead;
         read_ahead.limit();

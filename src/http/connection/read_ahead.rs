@@ -15,8 +15,8 @@ use crate::limits::MAX_UNAUTHENTICATED_READ_AHEAD;
 #[derive(Default)]
 pub(crate) struct ReadAhead {
     is_limited: AtomicBool,
-    /// Bytes read from the socket, minus the body bytes consumed since. Heads and TLS and HTTP/2 overhead count until no
-    /// request is in flight.
+    /// Bytes read from the socket, minus the body bytes consumed since. Heads and TLS and HTTP/2 overhead count until
+    /// no request is in flight.
     waiting: AtomicUsize,
     reader: Mutex<Option<Waker>>,
 }

@@ -15,9 +15,9 @@ use hyper::{HeaderMap, Request};
 /// Authenticates a request by its name and password or, if it has none, by the connection's node key.
 ///
 /// # Errors
-/// [`Error::Unauthorized`] or [`Error::UnknownKey`] if the credentials are missing or wrong; [`Error::Forbidden`] if the
-/// key was revoked or the shared node password is disabled; [`Error::TooManyLogins`] or [`Error::Busy`] if the password
-/// cannot be checked now.
+/// [`Error::Unauthorized`] or [`Error::UnknownKey`] if the credentials are missing or wrong; [`Error::Forbidden`] if
+/// the key was revoked or the shared node password is disabled; [`Error::TooManyLogins`] or [`Error::Busy`] if the
+/// password cannot be checked now.
 pub(crate) async fn authenticate(
     app: &Arc<App>,
     request: &Request<RequestBody>,

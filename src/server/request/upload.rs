@@ -36,7 +36,8 @@ impl Upload {
     ///
     /// # Errors
     /// [`Error::TooLarge`] if it exceeds `limit`. It is still read to the end, because git ignores an earlier response.
-    /// Also [`Error::TooSlow`], [`Error::ClientDisconnected`], [`Error::Busy`] if the quota is exhausted, and disk errors.
+    /// Also [`Error::TooSlow`], [`Error::ClientDisconnected`], [`Error::Busy`] if the quota is exhausted, and disk
+    /// errors.
     pub(crate) async fn receive(
         headers: &HeaderMap,
         body: RequestBody,

@@ -47,8 +47,8 @@ impl StatusQuery {
         Ok(Self { names: distinct(names)?, wait, report, node })
     }
 
-    /// Rejects unsupported methods, and node reports that a web page could have forged. Old versions of eccfg send their
-    /// reports with GET.
+    /// Rejects unsupported methods, and node reports that a web page could have forged. Old versions of eccfg send
+    /// their reports with GET.
     ///
     /// # Errors
     /// [`Error::BadMethod`] and [`Error::Forbidden`].
