@@ -1,5 +1,5 @@
-//! `docs/diagnostics.md` has a chapter for each code, and shows what is really said of its examples. After
-//! a change, `UPDATE=1 cargo test --test diagnostics` writes the new texts into the page.
+//! Checks that `docs/diagnostics.md` has a section for each code and shows the real output for its examples. To
+//! regenerate that output, run `UPDATE=1 cargo test --test diagnostics`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,7 +11,7 @@ use ecconfigd_validation::{FileAnalysis, Files, Format, Site, analyze, human, va
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/diagnostics.md");
 
-/// The files of an example by their paths.
+/// The files of an example, by path.
 #[derive(Default)]
 struct Example(BTreeMap<String, String>);
 
@@ -33,7 +33,7 @@ impl Example {
     }
 }
 
-/// The page with the texts that belong to its examples.
+/// The page with the current output for each example.
 fn page_with_reports(page: &str) -> String {
     let (mut written, mut example) = (String::new(), Example::default());
     let mut lines = page.lines();
@@ -57,7 +57,7 @@ fn page_with_reports(page: &str) -> String {
 }
 
 #[test]
-fn the_page_shows_what_is_said_of_its_examples() {
+fn example_output_is_up_to_date() {
     let page = std::fs::read_to_string(PAGE).unwrap();
     let expected = page_with_reports(&page);
     if std::env::var_os("UPDATE").is_some() {
@@ -65,20 +65,20 @@ fn the_page_shows_what_is_said_of_its_examples() {
     } else {
         assert!(
             page == expected,
-            "docs/diagnostics.md is old: UPDATE=1 cargo test --test diagnostics"
+            "docs/diagnostics.md is out of date; run `UPDATE=1 cargo test --test diagnostics`"
         );
     }
 }
 
 #[test]
-fn every_code_has_a_chapter_whose_example_shows_it() {
+fn every_code_has_a_section_with_an_example() {
     let page = std::fs::read_to_string(PAGE).unwrap();
     let chapters = page.split("\n### ").skip(1);
     let chapters: BTreeMap<&str, &str> =
         chapters.filter_map(|text| text.split_once('\n')).collect();
     let codes: BTreeSet<&str> = Code::ALL.iter().map(|code| code.name()).collect();
     assert_eq!(chapters.keys().copied().collect::<BTreeSet<_>>(), codes);
-    // What cannot stand in a page of Markdown, needs a key, or depends on what was there before.
+    // These cannot be written in Markdown, need a private key, or depend on an earlier revision.
     let without =
         ["not-utf8", "too-deep", "too-large", "needs-restart", "expired-certificate", "wrong-key"];
     for (code, text) in chapters.iter().filter(|(code, _)| !without.contains(code)) {

@@ -1,16 +1,16 @@
-//! No process that may more than ecuser gets its environment, its files or its directory from ecuser,
-//! who may write most of what lies in `/var/ecconfigd`, `/var/log/ecelerity` and
-//! `/opt/msys/ecelerity/etc`. Only root can try this; for others these tests are skipped.
+//! Checks that no process with more privileges than ecuser takes its environment, files or working directory from
+//! ecuser, who can write most of `/var/ecconfigd`, `/var/log/ecelerity` and `/opt/msys/ecelerity/etc`. These tests
+//! are skipped unless they run as root.
 
 use std::path::Path;
 use std::process::{Command, Output};
 
 const INSTALLED: &str = include_str!("ecuser/installed.sh");
 
-/// What root's secret files hold.
+/// The content of root's secret files.
 const SECRET: &str = "S3CRET";
 
-/// What a script says, in namespaces of its own.
+/// Runs a script in its own namespaces and returns its output, or `None` if not running as root.
 fn on_a_machine(script: &str) -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
         eprintln!("skipped: this needs root");
@@ -36,7 +36,7 @@ fn said(output: &Output) -> String {
     text
 }
 
-/// Runs a script that ends with 0 if nothing was given away, and must not show root's secret.
+/// Runs a script that must exit with 0 and must not print root's secret.
 #[track_caller]
 fn nothing_is_given_away(script: &str) -> Option<String> {
     let said = on_a_machine(script)?;
@@ -48,7 +48,7 @@ mod certificates {
     use super::*;
 
     #[test]
-    fn a_directory_that_is_a_link_leads_root_to_no_key_of_others() {
+    fn symlinked_directory_does_not_expose_another_users_key() {
         nothing_is_given_away(
             r#"
             "$bin/create_ssl_cert" msyspg db.example /srv/pg other
@@ -60,7 +60,7 @@ mod certificates {
     }
 
     #[test]
-    fn nor_to_one_of_roots_own() {
+    fn symlinked_directory_does_not_expose_roots_key() {
         nothing_is_given_away(
             r#"
             "$bin/create_ssl_cert" ecwebui web.example /srv/web root
@@ -70,7 +70,7 @@ mod certificates {
             fails "$bin/create_ssl_cert" ecconfigd mgr.example /var/ecconfigd/apache root
             diff -r /srv/before /srv/web
             test "$(stat -c %U:%a /srv/web/server.key)" = root:600
-            # Nor by a link above it, with something that is still to be made below.
+            # The same applies to a link in a parent of a directory that does not exist yet.
             as_ecuser rm /var/ecconfigd/apache
             as_ecuser ln -s /srv /var/ecconfigd/above
             fails "$bin/create_ssl_cert" ecconfigd mgr.example /var/ecconfigd/above/new
@@ -79,7 +79,7 @@ mod certificates {
     }
 
     #[test]
-    fn a_second_name_of_a_key_is_no_way_to_read_it() {
+    fn hard_link_does_not_expose_a_key() {
         nothing_is_given_away(
             r#"
             mount -t tmpfs none /var/ecconfigd
@@ -87,7 +87,7 @@ mod certificates {
             "$bin/create_ssl_cert" ecwebui web.example /var/ecconfigd/roots root
             mv /var/ecconfigd/roots/server.key /var/ecconfigd/theirs/
             cp -p /var/ecconfigd/theirs/server.key /srv/before
-            # What protected_hardlinks keeps ecuser from.
+            # ecuser could do this itself without protected_hardlinks.
             ln /var/ecconfigd/theirs/server.key /var/ecconfigd/roots/server.key
             chown ecuser /var/ecconfigd/theirs
             fails "$bin/create_ssl_cert" ecconfigd mgr.example /var/ecconfigd/theirs
@@ -97,7 +97,7 @@ mod certificates {
     }
 
     #[test]
-    fn what_is_ecusers_is_still_written_for_ecuser_by_root() {
+    fn root_creates_the_certificate_owned_by_ecuser() {
         nothing_is_given_away(
             r#"
             for umask in 0 077; do
@@ -113,7 +113,7 @@ mod server {
     use super::*;
 
     #[test]
-    fn commands_of_root_go_by_no_link_of_ecuser() {
+    fn root_commands_do_not_follow_ecusers_links() {
         let said = nothing_is_given_away(
             r#"
             secret /srv/accounts 'S3CRET:administrator:x'
@@ -133,7 +133,7 @@ mod server {
     }
 
     #[test]
-    fn what_root_makes_is_ecusers() {
+    fn files_created_by_root_belong_to_ecuser() {
         nothing_is_given_away(
             r#"
             "$sbin/ecconfigd" passwd jane <<<'a word that nobody knows'
@@ -143,7 +143,7 @@ mod server {
     }
 
     #[test]
-    fn root_reads_no_environment_for_it() {
+    fn environment_file_is_not_read_as_root() {
         nothing_is_given_away(
             r#"
             secret /srv/secret "EXTRA_ARGS='--listen 127.0.0.1:2999 --S3CRET'"
@@ -164,14 +164,14 @@ mod node {
     use super::*;
 
     #[test]
-    fn what_root_keeps_goes_by_no_link_of_ecuser() {
+    fn state_is_not_accessed_through_ecusers_links() {
         nothing_is_given_away(
             r#"
             mkdir /srv/etc
             as_ecuser ln -s /srv/etc "$etc/.eccfg"
             fails "$bin/eccfg" store-password <<<'a word that nobody knows'
             test -z "$(ls -A /srv/etc)"
-            # A trust file that is a link is not read as root, and its content not told.
+            # A symlinked trust file is not read as root, and its content is not printed.
             rm "$etc/.eccfg"
             as_ecuser mkdir "$etc/.eccfg"
             secret /srv/secret S3CRET
@@ -187,7 +187,7 @@ mod node {
     }
 
     #[test]
-    fn what_root_keeps_is_ecusers() {
+    fn state_saved_by_root_belongs_to_ecuser() {
         nothing_is_given_away(
             r#"
             umask 077
@@ -197,7 +197,7 @@ mod node {
     }
 
     #[test]
-    fn files_of_others_and_those_with_a_second_name_are_not_given() {
+    fn foreign_and_hard_linked_files_are_not_chowned() {
         nothing_is_given_away(
             r#"
             mkdir "$etc/conf" /srv/shared
@@ -215,7 +215,7 @@ mod node {
     }
 
     #[test]
-    fn what_is_mounted_in_the_working_copy_is_not_given() {
+    fn mounts_in_the_working_copy_are_not_chowned() {
         nothing_is_given_away(
             r#"
             mkdir -p "$etc/conf/volume" /srv/volume/directory
@@ -232,7 +232,7 @@ mod node {
     }
 
     #[test]
-    fn root_is_asked_for_files_that_only_root_may_read() {
+    fn files_named_on_the_command_line_are_read_as_root() {
         let said = nothing_is_given_away(
             r#"
             secret /srv/password 'a word'
@@ -256,7 +256,7 @@ mod init_script {
     "#;
 
     #[test]
-    fn it_serves_as_ecuser_without_a_terminal_and_without_dumps() {
+    fn runs_as_ecuser_without_a_terminal_or_core_dumps() {
         nothing_is_given_away(&format!(
             r#"{PREPARED}
             echo "EXTRA_ARGS='--log-level 5'
@@ -276,7 +276,7 @@ mod init_script {
     }
 
     #[test]
-    fn it_reads_neither_environment_nor_log_for_ecuser() {
+    fn does_not_read_the_environment_or_log_as_root() {
         let said = nothing_is_given_away(&format!(
             r#"{PREPARED}
             secret /srv/secret "TRY='S3CRET'; EXTRA_ARGS='--S3CRET'"
@@ -291,12 +291,15 @@ mod init_script {
             fails init wait"#
         ));
         let Some(said) = said else { return };
-        assert!(said.contains("ecuser cannot read it: chmod a+r"), "{said}");
+        assert!(
+            said.contains("ecuser cannot read it\nhint: to fix this, run `chmod a+r"),
+            "{said}"
+        );
         assert!(!said.contains('\u{1b}'), "{said:?}");
     }
 
     #[test]
-    fn it_ends_no_process_but_those_of_ecuser() {
+    fn signals_only_ecusers_processes() {
         nothing_is_given_away(&format!(
             r#"{PREPARED}
             "$sbin/ecconfigd" --root /srv/root --listen 127.0.0.1:2999 2>/dev/null & roots=$!
@@ -314,7 +317,7 @@ mod init_script {
 mod any_umask {
     use super::*;
 
-    /// The server and a node on one machine; what lies there afterwards is printed.
+    /// Runs a server and a node on one host, so that the modes of their files can be checked.
     const MADE: &str = r#"
         find_written() {
             find /var/ecconfigd "$etc" ! -type l -perm "$1" ! -path "$etc"
@@ -336,7 +339,7 @@ mod any_umask {
     "#;
 
     #[test]
-    fn none_of_our_programs_makes_what_others_can_write() {
+    fn no_program_creates_world_writable_files() {
         nothing_is_given_away(&format!(
             r#"umask 0
             {MADE}
@@ -347,7 +350,7 @@ mod any_umask {
     }
 
     #[test]
-    fn what_a_careful_umask_takes_away_stays_taken_away() {
+    fn restrictive_umask_is_respected() {
         nothing_is_given_away(&format!(
             r#"umask 077
             {MADE}

@@ -1,5 +1,5 @@
-# What every script of these tests begins with: root, in namespaces of its own, on a machine where the
-# package is installed, with the accounts ecuser and other. $PROGRAMS and $SOURCES say where from.
+# The preamble of every script in these tests. It runs as root in its own namespaces, and sets up a host
+# with the package (from $PROGRAMS and $SOURCES) and the accounts ecuser and other.
 set -eu
 mount -t tmpfs -o mode=0755 none /srv
 for file in passwd group; do
@@ -17,7 +17,7 @@ etc=/opt/msys/ecelerity/etc
 sbin=/opt/msys/ecelerity/sbin
 bin=/opt/msys/ecelerity/bin
 mkdir -p "$sbin" "$bin" /var/log
-# Made by the files for systemd-tmpfiles.
+# Normally created by systemd-tmpfiles.
 install -d -m 1775 -o root -g ecuser "$etc"
 install -d -m 0755 -o ecuser -g ecuser /var/ecconfigd
 cp "$PROGRAMS/ecconfigd" "$sbin"
@@ -32,13 +32,13 @@ as() { # ACCOUNT COMMAND…
 as_ecuser() {
     as ecuser "$@"
 }
-# What only root may read.
+# Creates a file that only root can read.
 secret() { # PATH CONTENT
     (umask 077 && echo "$2" >"$1")
 }
 fails() { # COMMAND…
     if "$@"; then
-        echo "this has not failed: $*"
+        echo "expected this command to fail: $*"
         exit 1
     fi
 }

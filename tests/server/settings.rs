@@ -1,4 +1,4 @@
-//! An error in `global/ecconfigd.conf` never ends a rule in it.
+//! An error in `global/ecconfigd.conf` never disables one of its rules.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -52,7 +52,7 @@ fn no_push_makes_the_settings_invalid() {
 }
 
 #[test]
-fn the_last_valid_version_applies_and_that_is_reported_until_the_file_is_fixed() {
+fn last_valid_version_applies_with_a_warning_until_the_file_is_fixed() {
     let mut server = Server::start();
     let global = server.git().clone_of("global");
     let rules = "approval \"default\" { paths = ( \"relay.conf\" ) }\n\
@@ -101,7 +101,7 @@ fn the_last_valid_version_applies_and_that_is_reported_until_the_file_is_fixed()
 }
 
 #[test]
-fn an_invalid_version_can_be_neither_extended_nor_restored_nor_given_another_fallback() {
+fn invalid_version_cannot_be_extended_restored_or_given_a_new_fallback() {
     let server = Server::start();
     let global = server.git().clone_of("global");
     global.write(FILE, TYPO);
@@ -142,7 +142,7 @@ fn removing_the_file_is_reported() {
     succeeds(global.git(&["mv", FILE, "ecconfigd.conf.old"]));
     global.commit("Rename");
     let (pushed, warning) =
-        (global.git(&["push"]), "removing global/ecconfigd.conf ends all rules");
+        (global.git(&["push"]), "removing global/ecconfigd.conf disables all of its rules");
     assert!(pushed.status.success() && text(&pushed).contains(warning), "{}", text(&pushed));
     server.wait_for_log(warning);
 }

@@ -1,4 +1,4 @@
-//! Nothing broken goes live: what a person sees whose push has a mistake, and who may decide otherwise.
+//! Validation of pushes: how errors are reported, and how they can be overridden.
 
 use std::fs;
 use std::process::Command;
@@ -9,13 +9,13 @@ use serde_json::json;
 use crate::fixture::post::{packets, post, push_body, request_type};
 use crate::fixture::{Clone, Server, eventually, fails, run_with_input, succeeds, text};
 
-/// Its first brace is never closed.
+/// The first brace is not closed.
 const UNCLOSED: &str = "Domain a.org {\n  Max_Retries = 5\nRelay_Hosts = ( 10.0.0.0/8 )\n";
 const CLOSED: &str = "Domain a.org {\n  Max_Retries = 5\n}\nRelay_Hosts = ( 10.0.0.0/8 )\n";
-/// What a refusal begins with.
+/// The start of the rejection reason.
 const MISTAKE: &str = "default/listener.conf, line 1: ";
 
-/// Commits the file and pushes it with these options. Returns what git prints.
+/// Commits the file and pushes it with these options. Returns whether that succeeded, and git's output.
 fn push(clone: &Clone, path: &str, content: &str, options: &[&str]) -> (bool, String) {
     clone.write(path, content);
     clone.commit(&format!("Change {path}"));
@@ -36,7 +36,7 @@ fn refused((is_accepted, told): (bool, String)) -> String {
 }
 
 #[test]
-fn a_missing_brace_is_refused_with_file_line_and_caret() {
+fn missing_brace_is_rejected_with_file_line_and_caret() {
     let server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
     let told = refused(push(&clone, "default/listener.conf", UNCLOSED, &[]));
@@ -59,7 +59,7 @@ fn a_missing_brace_is_refused_with_file_line_and_caret() {
 }
 
 #[test]
-fn a_client_without_side_band_gets_the_sentence() {
+fn client_without_side_band_gets_a_one_line_reason() {
     let server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
     let old = clone.rev("HEAD");
@@ -81,7 +81,7 @@ fn a_client_without_side_band_gets_the_sentence() {
 }
 
 #[test]
-fn what_may_be_a_mistake_is_told_and_goes_live() {
+fn warnings_are_reported_and_accepted() {
     let server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
     let told = accepted(push(&clone, "default/notes.conf", "to do\n", &[]));
@@ -93,7 +93,7 @@ fn what_may_be_a_mistake_is_told_and_goes_live() {
 }
 
 #[test]
-fn errors_that_were_there_keep_nobody_from_working() {
+fn existing_errors_do_not_block_other_changes() {
     let server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
     let path = "default/listener.conf";
@@ -108,7 +108,7 @@ fn errors_that_were_there_keep_nobody_from_working() {
 }
 
 #[test]
-fn what_was_live_before_may_be_live_again() {
+fn previously_live_files_can_be_restored() {
     let server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
     let path = "default/listener.conf";
@@ -121,7 +121,7 @@ fn what_was_live_before_may_be_live_again() {
 }
 
 #[test]
-fn an_administrator_may_decide_otherwise_and_says_why() {
+fn force_invalid_requires_and_records_a_reason() {
     let server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
     let path = "default/listener.conf";
@@ -153,7 +153,7 @@ fn an_administrator_may_decide_otherwise_and_says_why() {
     );
     assert!(audit.contains(&expected), "{audit}");
 
-    // What is valid needs no reason, and none is recorded.
+    // No reason is recorded for a valid commit.
     accepted(push(&clone, path, CLOSED, &["-o", option]));
     let commit = clone.rev("HEAD");
     let status = server.curl(&format!("/subclusters/default?commit={commit}")).send().json();
@@ -161,14 +161,14 @@ fn an_administrator_may_decide_otherwise_and_says_why() {
 }
 
 #[test]
-fn the_rules_of_global_decide_and_those_before_a_change_judge_it() {
+fn change_is_validated_with_the_previous_settings() {
     let server = Server::start_with_checks();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     let told = refused(push(&global, "ecconfigd.conf", "validation { error = off }\n", &[]));
     for line in ["global/ecconfigd.conf:1:14", "did you mean errors?"] {
         assert!(told.contains(line), "{line}: {told}");
     }
-    // Whoever breaks a file cannot switch its check off with the same push.
+    // A push cannot both break a file and disable its validation.
     global.write("broken.conf", UNCLOSED);
     let off = "validation \"global\" { errors = off }\nvalidation \"default\" { errors = warn }\n";
     let told = refused(push(&global, "ecconfigd.conf", off, &[]));
@@ -178,34 +178,34 @@ fn the_rules_of_global_decide_and_those_before_a_change_judge_it() {
     accepted(push(&global, "broken.conf", UNCLOSED, &[]));
     let told = accepted(push(&clone, "default/listener.conf", UNCLOSED, &[]));
     assert!(told.contains("warning[unclosed-bracket]"), "{told}");
-    // Rules that cannot be read must not become live, whatever the rules say.
+    // Invalid settings are always rejected, even with validation turned off.
     refused(push(&global, "ecconfigd.conf", "validation {\n", &[]));
 }
 
 #[test]
-fn whoever_takes_away_what_others_include_is_told() {
+fn removing_an_included_file_warns() {
     let server = Server::start_with_checks();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     accepted(push(&global, "shared.conf", "# For all\n", &[]));
     let include = "include \"shared.conf\"\ninclude \"own.conf\"\n";
-    clone.write("default/own.conf", "# Of this one\n");
+    clone.write("default/own.conf", "# For this subcluster\n");
     let told = accepted(push(&clone, "default/uses.conf", include, &[]));
     assert!(!told.contains("warning"), "{told}");
     fs::remove_file(global.path.join("shared.conf")).unwrap();
-    global.commit("Nobody needs it");
+    global.commit("Remove the shared file");
     let told = text(&global.git(&["push"]));
     for line in ["In subcluster default:", "warning[missing-include]", "default/uses.conf:1:9"] {
         assert!(told.contains(line), "{line}: {told}");
     }
     assert!(told.contains("Committed revision 3."), "{told}");
     fs::remove_file(clone.path.join("default/own.conf")).unwrap();
-    clone.commit("Nor that");
+    clone.commit("Remove the local file");
     let told = text(&clone.git(&["push"]));
     assert!(told.contains("default/uses.conf:2:9") && !told.contains("shared.conf"), "{told}");
 }
 
 #[test]
-fn broken_rules_that_are_there_all_the_same_do_nothing() {
+fn invalid_settings_committed_by_hand_have_no_effect() {
     let server = Server::start_with_checks();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     let broken = "validation { errors = off warnings = of }\n";
@@ -219,7 +219,7 @@ fn broken_rules_that_are_there_all_the_same_do_nothing() {
 }
 
 #[test]
-fn a_copy_over_another_one_is_judged_and_a_copy_with_its_history_told() {
+fn copy_is_rejected_over_a_subcluster_and_only_logged_with_history() {
     let server = Server::start_with_checks();
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
     assert!(!server.log().contains("has validation problems"), "the templates are good");
@@ -238,7 +238,7 @@ fn a_copy_over_another_one_is_judged_and_a_copy_with_its_history_told() {
 }
 
 #[test]
-fn what_is_moved_by_hand_is_told_in_the_journal() {
+fn errors_in_a_manual_ref_update_are_logged() {
     let mut server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
     clone.write("default/listener.conf", UNCLOSED);
@@ -254,7 +254,7 @@ fn what_is_moved_by_hand_is_told_in_the_journal() {
 }
 
 #[test]
-fn a_whole_subcluster_can_be_checked_beforehand() {
+fn check_command_validates_an_entire_subcluster() {
     let server = Server::start_with_checks();
     let check = |name: &str| server.ecconfigd(&["check", name], "");
     assert!(succeeds(check("default")).contains("No problems found"));
@@ -269,17 +269,20 @@ fn a_whole_subcluster_can_be_checked_beforehand() {
 }
 
 #[test]
-fn a_restart_is_told_also_for_an_option_in_an_included_file() {
+fn restart_note_covers_included_files() {
     let server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
     let root = fs::read_to_string(clone.path.join("default/ecelerity.conf")).unwrap();
     clone.write("default/ecelerity.conf", format!("{root}\ninclude \"spool.conf\"\n"));
     accepted(push(&clone, "default/spool.conf", "SpoolBase = \"/a\"\n", &[]));
     let told = accepted(push(&clone, "default/spool.conf", "SpoolBase = \"/b\"\n", &[]));
-    assert!(told.contains("needs a restart of the mail server: SpoolBase"), "{told}");
+    assert!(
+        told.contains("SpoolBase (default/spool.conf:1) requires a mail server restart"),
+        "{told}"
+    );
 }
 
-/// The page on diagnostics has an example of each kind of mistake.
+/// Uses the examples in docs/diagnostics.md.
 #[test]
 fn git_shows_each_kind_of_error_with_a_caret() {
     let page = include_str!("../../docs/diagnostics.md");

@@ -1,4 +1,4 @@
-//! Sites for the tests of this folder.
+//! Fixtures for this crate's tests.
 
 mod patterns;
 
@@ -10,7 +10,7 @@ use ecconfigd_settings::ValidationSettings;
 
 use super::{FileAnalysis, Files, Format, Report, Site, analyze, validate_all, validate_change};
 
-/// Files that stand in the test, by their paths. The same content is examined once.
+/// In-memory files by path. Each version is analyzed once, so unchanged files share their analysis.
 #[derive(Clone, Default)]
 pub struct TestFiles(BTreeMap<String, (String, Option<Arc<FileAnalysis>>)>);
 
@@ -19,7 +19,7 @@ impl TestFiles {
         Self::default().with(files)
     }
 
-    /// The same files with some others, or with other contents. A file without content is removed.
+    /// Adds or replaces files. Empty content removes a file.
     pub fn with(mut self, files: &[(&str, &str)]) -> Self {
         for &(path, text) in files {
             let analysis =
@@ -33,15 +33,15 @@ impl TestFiles {
     }
 
     pub fn site(&self) -> Site {
-        Site::read(self).expect("nothing is read from a disk")
+        Site::read(self).expect("the files are in memory")
     }
 
-    /// What is said of all files, one line for each diagnostic.
+    /// The diagnostics for all files, one per line.
     pub fn diagnostics(&self) -> Vec<String> {
         self.lines(validate_all(&self.site(), &ValidationSettings::default()))
     }
 
-    /// What is said of the change to these files.
+    /// The diagnostics for the change from `before` to these files.
     pub fn diagnostics_since(&self, before: &Self) -> Vec<String> {
         self.lines(validate_change(&before.site(), &self.site(), &ValidationSettings::default()))
     }

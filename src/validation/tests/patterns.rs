@@ -1,4 +1,4 @@
-//! Compares the patterns of the settings with libgit2's pathspecs, whose syntax they accept.
+//! Compares the patterns in the settings with libgit2's pathspecs, whose syntax they accept.
 
 use ecconfigd_base::glob;
 use ecconfigd_settings::ValidationSettings;
@@ -25,7 +25,7 @@ fn with_directories(path: &str) -> impl Iterator<Item = &str> {
     path.match_indices('/').map(|(end, _)| &path[..end]).chain([path])
 }
 
-/// The definition of a pattern in which only `*` is special.
+/// A reference implementation of patterns in which only `*` is special.
 fn stars(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
     text.strip_prefix(start).is_some_and(|text| (0..=text.len()).any(|at| stars(rest, &text[at..])))
@@ -35,7 +35,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
-    fn a_pattern_covers_what_a_pathspec_or_its_stars_match_and_nothing_else(pattern in pattern(), paths in vec(PATH, 20)) {
+    fn pattern_covers_exactly_the_pathspec_and_star_matches(pattern in pattern(), paths in vec(PATH, 20)) {
         for path in &paths {
             let matches = |path| pathspec(std::slice::from_ref(&pattern), path) || stars(pattern.trim_matches('/'), path);
             prop_assert_eq!(glob::covers(&pattern, path), with_directories(path).any(matches), "{}", path);
@@ -53,9 +53,9 @@ proptest! {
     }
 }
 
-/// With backtracking over all stars, this would not end.
+/// A matcher that backtracks over every star would never finish this test.
 #[test]
-fn many_stars_take_no_exponential_time() {
+fn many_stars_do_not_take_exponential_time() {
     let (pattern, path) = ("*a?".repeat(100), "a".repeat(2000));
     assert!(glob::covers(&pattern, &path) && !glob::covers(&format!("{pattern}b"), &path));
 }
