@@ -73,15 +73,15 @@ fn example_output_is_up_to_date() {
 #[test]
 fn every_code_has_a_section_with_an_example() {
     let page = std::fs::read_to_string(PAGE).unwrap();
-    let chapters = page.split("\n### ").skip(1);
-    let chapters: BTreeMap<&str, &str> =
-        chapters.filter_map(|text| text.split_once('\n')).collect();
+    let sections = page.split("\n### ").skip(1);
+    let sections: BTreeMap<&str, &str> =
+        sections.filter_map(|text| text.split_once('\n')).collect();
     let codes: BTreeSet<&str> = Code::ALL.iter().map(|code| code.name()).collect();
-    assert_eq!(chapters.keys().copied().collect::<BTreeSet<_>>(), codes);
+    assert_eq!(sections.keys().copied().collect::<BTreeSet<_>>(), codes);
     // These cannot be written in Markdown, need a private key, or depend on an earlier revision.
     let without =
         ["not-utf8", "too-deep", "too-large", "needs-restart", "expired-certificate", "wrong-key"];
-    for (code, text) in chapters.iter().filter(|(code, _)| !without.contains(code)) {
+    for (code, text) in sections.iter().filter(|(code, _)| !without.contains(code)) {
         assert!(text.contains(&format!("[{code}]")), "the example of {code} does not show it");
     }
 }

@@ -11,7 +11,7 @@ const INSTALLED: &str = include_str!("ecuser/installed.sh");
 const SECRET: &str = "S3CRET";
 
 /// Runs a script in its own namespaces and returns its output, or `None` if not running as root.
-fn on_a_machine(script: &str) -> Option<String> {
+fn run_on_host(script: &str) -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
         eprintln!("skipped: this needs root");
         return None;
@@ -25,11 +25,11 @@ fn on_a_machine(script: &str) -> Option<String> {
         .env("PROGRAMS", programs)
         .env("SOURCES", env!("CARGO_MANIFEST_DIR"))
         .output();
-    Some(said(&output.unwrap()))
+    Some(printed(&output.unwrap()))
 }
 
 #[track_caller]
-fn said(output: &Output) -> String {
+fn printed(output: &Output) -> String {
     let text = [&output.stdout[..], &output.stderr[..]].concat();
     let text = String::from_utf8_lossy(&text).into_owned();
     assert!(output.status.success(), "{text}");
@@ -38,10 +38,10 @@ fn said(output: &Output) -> String {
 
 /// Runs a script that must exit with 0 and must not print root's secret.
 #[track_caller]
-fn nothing_is_given_away(script: &str) -> Option<String> {
-    let said = on_a_machine(script)?;
-    assert!(!said.contains(SECRET), "{said}");
-    Some(said)
+fn assert_no_escalation(script: &str) -> Option<String> {
+    let printed = run_on_host(script)?;
+    assert!(!printed.contains(SECRET), "{printed}");
+    Some(printed)
 }
 
 mod certificates {
@@ -49,7 +49,7 @@ mod certificates {
 
     #[test]
     fn symlinked_directory_does_not_expose_another_users_key() {
-        nothing_is_given_away(
+        assert_no_escalation(
             r#"
             "$bin/create_ssl_cert" msyspg db.example /srv/pg other
             chmod 700 /srv/pg
@@ -61,7 +61,7 @@ mod certificates {
 
     #[test]
     fn symlinked_directory_does_not_expose_roots_key() {
-        nothing_is_given_away(
+        assert_no_escalation(
             r#"
             "$bin/create_ssl_cert" ecwebui web.example /srv/web root
             cp -a /srv/web /srv/before
@@ -80,7 +80,7 @@ mod certificates {
 
     #[test]
     fn hard_link_does_not_expose_a_key() {
-        nothing_is_given_away(
+        assert_no_escalation(
             r#"
             mount -t tmpfs none /var/ecconfigd
             mkdir /var/ecconfigd/{roots,theirs}
@@ -98,7 +98,7 @@ mod certificates {
 
     #[test]
     fn root_creates_the_certificate_owned_by_ecuser() {
-        nothing_is_given_away(
+        assert_no_escalation(
             r#"
             for umask in 0 077; do
                 (umask $umask; "$bin/create_ssl_cert" ecconfigd mgr.example /var/ecconfigd/apache)
@@ -114,7 +114,7 @@ mod server {
 
     #[test]
     fn root_commands_do_not_follow_ecusers_links() {
-        let said = nothing_is_given_away(
+        let printed = assert_no_escalation(
             r#"
             secret /srv/accounts 'S3CRET:administrator:x'
             cp -p /srv/accounts /srv/before
@@ -128,13 +128,13 @@ mod server {
             cmp /srv/before /srv/accounts
             test "$(stat -c %U:%a /srv/accounts)" = root:600"#,
         );
-        let Some(said) = said else { return };
-        assert_eq!(said.matches("error: ").count(), 3, "{said}");
+        let Some(printed) = printed else { return };
+        assert_eq!(printed.matches("error: ").count(), 3, "{printed}");
     }
 
     #[test]
     fn files_created_by_root_belong_to_ecuser() {
-        nothing_is_given_away(
+        assert_no_escalation(
             r#"
             "$sbin/ecconfigd" passwd jane <<<'a word that nobody knows'
             test "$(cd /var/ecconfigd && stat -c %U:%a accounts accounts.lock | xargs)" = 'ecuser:600 ecuser:640'
@@ -144,7 +144,7 @@ mod server {
 
     #[test]
     fn environment_file_is_not_read_as_root() {
-        nothing_is_given_away(
+        assert_no_escalation(
             r#"
             secret /srv/secret "EXTRA_ARGS='--listen 127.0.0.1:2999 --S3CRET'"
             as_ecuser ln -s /srv/secret "$etc/environment"
@@ -165,7 +165,7 @@ mod node {
 
     #[test]
     fn state_is_not_accessed_through_ecusers_links() {
-        nothing_is_given_away(
+        assert_no_escalation(
             r#"
             mkdir /srv/etc
             as_ecuser ln -s /srv/etc "$etc/.eccfg"
@@ -188,7 +188,7 @@ mod node {
 
     #[test]
     fn state_saved_by_root_belongs_to_ecuser() {
-        nothing_is_given_away(
+        assert_no_escalation(
             r#"
             umask 077
             "$bin/eccfg" store-password <<<'a word that nobody knows'
@@ -198,7 +198,7 @@ mod node {
 
     #[test]
     fn foreign_and_hard_linked_files_are_not_chowned() {
-        nothing_is_given_away(
+        assert_no_escalation(
             r#"
             mkdir "$etc/conf" /srv/shared
             chown ecuser "$etc/conf"
@@ -216,7 +216,7 @@ mod node {
 
     #[test]
     fn mounts_in_the_working_copy_are_not_chowned() {
-        nothing_is_given_away(
+        assert_no_escalation(
             r#"
             mkdir -p "$etc/conf/volume" /srv/volume/directory
             secret /srv/volume/directory/key S3CRET
@@ -233,21 +233,21 @@ mod node {
 
     #[test]
     fn files_named_on_the_command_line_are_read_as_root() {
-        let said = nothing_is_given_away(
+        let printed = assert_no_escalation(
             r#"
             secret /srv/password 'a word'
             secret /srv/ca 'no certificate'
             fails "$bin/eccfg" --password-file /srv/password trust --ca-file /srv/ca mgr"#,
         );
-        let Some(said) = said else { return };
-        assert!(said.contains("/srv/ca: no authority"), "{said}");
+        let Some(printed) = printed else { return };
+        assert!(printed.contains("/srv/ca: no authority"), "{printed}");
     }
 }
 
 mod init_script {
     use super::*;
 
-    const PREPARED: &str = r#"
+    const SETUP: &str = r#"
         install -d -o ecuser -g ecuser /var/log/ecelerity
         log=/var/log/ecelerity/ecconfigd.log
         init() {
@@ -257,8 +257,8 @@ mod init_script {
 
     #[test]
     fn runs_as_ecuser_without_a_terminal_or_core_dumps() {
-        nothing_is_given_away(&format!(
-            r#"{PREPARED}
+        assert_no_escalation(&format!(
+            r#"{SETUP}
             echo "EXTRA_ARGS='--log-level 5'
                 cut -d ' ' -f 7 /proc/self/stat >>/var/log/ecelerity/terminals" >"$etc/environment"
             script --quiet --return --command "sh '$SOURCES/compat/init.d/ecconfigd' start" /dev/null
@@ -277,8 +277,8 @@ mod init_script {
 
     #[test]
     fn does_not_read_the_environment_or_log_as_root() {
-        let said = nothing_is_given_away(&format!(
-            r#"{PREPARED}
+        let printed = assert_no_escalation(&format!(
+            r#"{SETUP}
             secret /srv/secret "TRY='S3CRET'; EXTRA_ARGS='--S3CRET'"
             as_ecuser ln -s /srv/secret "$etc/environment"
             as_ecuser ln -s /srv/secret "$log"
@@ -290,18 +290,18 @@ mod init_script {
             echo "TRY='$(printf '\033[2J')'" >"$etc/environment"
             fails init wait"#
         ));
-        let Some(said) = said else { return };
+        let Some(printed) = printed else { return };
         assert!(
-            said.contains("ecuser cannot read it\nhint: to fix this, run `chmod a+r"),
-            "{said}"
+            printed.contains("ecuser cannot read it\nhint: to fix this, run `chmod a+r"),
+            "{printed}"
         );
-        assert!(!said.contains('\u{1b}'), "{said:?}");
+        assert!(!printed.contains('\u{1b}'), "{printed:?}");
     }
 
     #[test]
     fn signals_only_ecusers_processes() {
-        nothing_is_given_away(&format!(
-            r#"{PREPARED}
+        assert_no_escalation(&format!(
+            r#"{SETUP}
             "$sbin/ecconfigd" --root /srv/root --listen 127.0.0.1:2999 2>/dev/null & roots=$!
             until [ "$(readlink "/proc/$roots/exe")" = "$sbin/ecconfigd" ]; do sleep 0.1; done
             for text in "$roots" "$roots 1" ../proc/$roots -1; do
@@ -318,7 +318,7 @@ mod any_umask {
     use super::*;
 
     /// Runs a server and a node on one host, so that the modes of their files can be checked.
-    const MADE: &str = r#"
+    const SERVER_AND_NODE: &str = r#"
         find_written() {
             find /var/ecconfigd "$etc" ! -type l -perm "$1" ! -path "$etc"
         }
@@ -340,9 +340,9 @@ mod any_umask {
 
     #[test]
     fn no_program_creates_world_writable_files() {
-        nothing_is_given_away(&format!(
+        assert_no_escalation(&format!(
             r#"umask 0
-            {MADE}
+            {SERVER_AND_NODE}
             test -z "$(find_written /002)"
             test -z "$(find "$etc/.eccfg/password" /var/ecconfigd/{{accounts,initial-passwords}} -perm /077)"
             grep -q '^Max core file size *0 *0 ' "/proc/$server/limits""#
@@ -351,9 +351,9 @@ mod any_umask {
 
     #[test]
     fn restrictive_umask_is_respected() {
-        nothing_is_given_away(&format!(
+        assert_no_escalation(&format!(
             r#"umask 077
-            {MADE}
+            {SERVER_AND_NODE}
             test -z "$(find "$etc/conf" -perm /077)""#
         ));
     }

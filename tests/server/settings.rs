@@ -16,9 +16,9 @@ const FORCE: [&str; 3] = ["push", "-o", "force-invalid=urgent"];
 fn rejected(clone: &Clone, path: &str, content: &str) -> String {
     clone.write(path, content);
     clone.commit("A change");
-    let told = fails(clone.git(&FORCE));
+    let stderr = fails(clone.git(&FORCE));
     succeeds(clone.git(&["reset", "--hard", "HEAD~"]));
-    told
+    stderr
 }
 
 #[test]
@@ -31,8 +31,8 @@ fn no_push_makes_the_settings_invalid() {
         replace();
         global.commit("Break the settings");
         for target in ["HEAD:boot", "HEAD:refs/heads/proposals/a"] {
-            let told = fails(global.git(&[&FORCE[..], &["origin", target]].concat()));
-            assert!(told.contains(expected) && told.contains("does not override"), "{told}");
+            let stderr = fails(global.git(&[&FORCE[..], &["origin", target]].concat()));
+            assert!(stderr.contains(expected) && stderr.contains("does not override"), "{stderr}");
         }
         succeeds(global.git(&["reset", "--hard", "HEAD~"]));
     };
@@ -125,8 +125,8 @@ fn without_a_valid_version_only_a_repair_is_accepted() {
     global.write(FILE, format!("rollout {{ freeze = yes }}\n{TYPO}"));
     server.commit_by_hand("global", &global);
     for clone in [&global, &clone] {
-        let told = rejected(clone, "a.conf", "\n");
-        assert!(told.contains("has no earlier valid version"), "{told}");
+        let stderr = rejected(clone, "a.conf", "\n");
+        assert!(stderr.contains("has no earlier valid version"), "{stderr}");
     }
     let shared = || server.curl_as("ecuser", "/subclusters?name=default").send().status;
     eventually("the shared password is rejected", || shared() == 403);

@@ -13,7 +13,7 @@ use crate::fixture::{Clone, Server, eventually, fails, run_with_input, succeeds,
 const UNCLOSED: &str = "Domain a.org {\n  Max_Retries = 5\nRelay_Hosts = ( 10.0.0.0/8 )\n";
 const CLOSED: &str = "Domain a.org {\n  Max_Retries = 5\n}\nRelay_Hosts = ( 10.0.0.0/8 )\n";
 /// The start of the rejection reason.
-const MISTAKE: &str = "default/listener.conf, line 1: ";
+const FIRST_ERROR: &str = "default/listener.conf, line 1: ";
 
 /// Commits the file and pushes it with these options. Returns whether that succeeded, and git's output.
 fn push(clone: &Clone, path: &str, content: &str, options: &[&str]) -> (bool, String) {
@@ -24,38 +24,38 @@ fn push(clone: &Clone, path: &str, content: &str, options: &[&str]) -> (bool, St
 }
 
 #[track_caller]
-fn accepted((is_accepted, told): (bool, String)) -> String {
-    assert!(is_accepted, "{told}");
-    told
+fn accepted((is_accepted, stderr): (bool, String)) -> String {
+    assert!(is_accepted, "{stderr}");
+    stderr
 }
 
 #[track_caller]
-fn refused((is_accepted, told): (bool, String)) -> String {
-    assert!(!is_accepted, "{told}");
-    told
+fn rejected((is_accepted, stderr): (bool, String)) -> String {
+    assert!(!is_accepted, "{stderr}");
+    stderr
 }
 
 #[test]
 fn missing_brace_is_rejected_with_file_line_and_caret() {
     let server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
-    let told = refused(push(&clone, "default/listener.conf", UNCLOSED, &[]));
+    let stderr = rejected(push(&clone, "default/listener.conf", UNCLOSED, &[]));
     for line in [
         "remote: error[unclosed-bracket]: ",
         "default/listener.conf:1:14",
         "remote: 1 | Domain a.org {",
         "remote:   |              ^",
         "git push -o force-invalid=REASON",
-        &format!("[remote rejected] boot -> boot (invalid-configuration: {MISTAKE}"),
+        &format!("[remote rejected] boot -> boot (invalid-configuration: {FIRST_ERROR}"),
     ] {
-        assert!(told.contains(line), "{line}: {told}");
+        assert!(stderr.contains(line), "{line}: {stderr}");
     }
     assert_eq!(server.revision("default"), 1);
     succeeds(clone.git(&["push", "origin", "boot:topic"]));
 
-    let told = accepted(push(&clone, "default/listener.conf", CLOSED, &[]));
-    assert!(told.contains("Committed revision 3."), "{told}");
-    assert!(!told.contains("error") && !told.contains("warning"), "{told}");
+    let stderr = accepted(push(&clone, "default/listener.conf", CLOSED, &[]));
+    assert!(stderr.contains("Committed revision 3."), "{stderr}");
+    assert!(!stderr.contains("error") && !stderr.contains("warning"), "{stderr}");
 }
 
 #[test]
@@ -72,21 +72,21 @@ fn client_without_side_band_gets_a_one_line_reason() {
     let curl = server.curl("/config/default/git-receive-pack");
     let reply = post(curl, &request_type("receive-pack"), request);
     let lines = packets(&reply.body);
-    let refusal = String::from_utf8_lossy(lines[1]).into_owned();
+    let rejection = String::from_utf8_lossy(lines[1]).into_owned();
     assert!(
-        refusal.starts_with(&format!("ng refs/heads/boot invalid-configuration: {MISTAKE}")),
-        "{refusal}"
+        rejection.starts_with(&format!("ng refs/heads/boot invalid-configuration: {FIRST_ERROR}")),
+        "{rejection}"
     );
-    assert!(refusal.len() < 300 && refusal.ends_with('\n'), "{refusal}");
+    assert!(rejection.len() < 300 && rejection.ends_with('\n'), "{rejection}");
 }
 
 #[test]
 fn warnings_are_reported_and_accepted() {
     let server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
-    let told = accepted(push(&clone, "default/notes.conf", "to do\n", &[]));
-    assert!(told.contains("remote: warning["), "{told}");
-    assert!(told.contains("Committed revision 2."), "{told}");
+    let stderr = accepted(push(&clone, "default/notes.conf", "to do\n", &[]));
+    assert!(stderr.contains("remote: warning["), "{stderr}");
+    assert!(stderr.contains("Committed revision 2."), "{stderr}");
     assert!(server.log().contains(
         "revision 2 of default was committed with validation warnings: default/notes.conf"
     ));
@@ -98,13 +98,13 @@ fn existing_errors_do_not_block_other_changes() {
     let clone = server.git().clone_of("default");
     let path = "default/listener.conf";
     accepted(push(&clone, path, UNCLOSED, &["-o", "force-invalid=the site begins"]));
-    let told = accepted(push(&clone, path, &format!("# Mail\n{UNCLOSED}"), &[]));
-    assert!(told.contains("remote: warning[unclosed-bracket]"), "{told}");
-    let told = accepted(push(&clone, "default/other.conf", "a = 1\n", &[]));
-    assert!(!told.contains("listener.conf"), "{told}");
-    let told = refused(push(&clone, path, &format!("a : 1\n{UNCLOSED}"), &[]));
-    assert!(told.contains("error[colon-for-equals]"), "{told}");
-    assert!(told.contains("warning[unclosed-bracket]"), "{told}");
+    let stderr = accepted(push(&clone, path, &format!("# Mail\n{UNCLOSED}"), &[]));
+    assert!(stderr.contains("remote: warning[unclosed-bracket]"), "{stderr}");
+    let stderr = accepted(push(&clone, "default/other.conf", "a = 1\n", &[]));
+    assert!(!stderr.contains("listener.conf"), "{stderr}");
+    let stderr = rejected(push(&clone, path, &format!("a : 1\n{UNCLOSED}"), &[]));
+    assert!(stderr.contains("error[colon-for-equals]"), "{stderr}");
+    assert!(stderr.contains("warning[unclosed-bracket]"), "{stderr}");
 }
 
 #[test]
@@ -114,10 +114,10 @@ fn previously_live_files_can_be_restored() {
     let path = "default/listener.conf";
     accepted(push(&clone, path, UNCLOSED, &["-o", "force-invalid=first"]));
     accepted(push(&clone, path, CLOSED, &[]));
-    let told = accepted(push(&clone, path, UNCLOSED, &[]));
-    assert!(told.contains("this change restores an earlier revision"), "{told}");
+    let stderr = accepted(push(&clone, path, UNCLOSED, &[]));
+    assert!(stderr.contains("this change restores an earlier revision"), "{stderr}");
     assert!(server.log().contains("revision 4 of default was committed with validation warnings"));
-    refused(push(&clone, path, &format!("{UNCLOSED}a : 1\n"), &[]));
+    rejected(push(&clone, path, &format!("{UNCLOSED}a : 1\n"), &[]));
 }
 
 #[test]
@@ -130,19 +130,20 @@ fn force_invalid_requires_and_records_a_reason() {
         ("force-invalid= ", "requires a reason: force-invalid=REASON"),
         ("force_invalid=yes", "ignoring unknown push option \"force_invalid\""),
     ] {
-        let told = refused(push(&clone, path, UNCLOSED, &["-o", option]));
-        assert!(told.contains(expected), "{told}");
+        let stderr = rejected(push(&clone, path, UNCLOSED, &["-o", option]));
+        assert!(stderr.contains(expected), "{stderr}");
     }
     let option = "force-invalid=the new module needs it";
-    let told = accepted(push(&clone, path, UNCLOSED, &["-o", option]));
-    assert!(told.contains("remote: error[unclosed-bracket]"), "{told}");
+    let stderr = accepted(push(&clone, path, UNCLOSED, &["-o", option]));
+    assert!(stderr.contains("remote: error[unclosed-bracket]"), "{stderr}");
     assert!(
-        told.contains("validation errors are overridden by force-invalid: the new module needs it"),
-        "{told}"
+        stderr
+            .contains("validation errors are overridden by force-invalid: the new module needs it"),
+        "{stderr}"
     );
     let commit = clone.rev("HEAD");
-    let sentence = "admin forced invalid revision 5 of default from 127.0.0.1";
-    assert!(server.log().contains(sentence), "{}", server.log());
+    let entry = "admin forced invalid revision 5 of default from 127.0.0.1";
+    assert!(server.log().contains(entry), "{}", server.log());
     eventually("the reason is recorded", || {
         let status = server.curl(&format!("/subclusters/default?commit={commit}")).send().json();
         status["forced"] == json!({ &commit: "the new module needs it" })
@@ -164,22 +165,22 @@ fn force_invalid_requires_and_records_a_reason() {
 fn change_is_validated_with_the_previous_settings() {
     let server = Server::start_with_checks();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
-    let told = refused(push(&global, "ecconfigd.conf", "validation { error = off }\n", &[]));
+    let stderr = rejected(push(&global, "ecconfigd.conf", "validation { error = off }\n", &[]));
     for line in ["global/ecconfigd.conf:1:14", "did you mean errors?"] {
-        assert!(told.contains(line), "{line}: {told}");
+        assert!(stderr.contains(line), "{line}: {stderr}");
     }
     // A push cannot both break a file and disable its validation.
     global.write("broken.conf", UNCLOSED);
     let off = "validation \"global\" { errors = off }\nvalidation \"default\" { errors = warn }\n";
-    let told = refused(push(&global, "ecconfigd.conf", off, &[]));
-    assert!(told.contains("global/broken.conf, line 1"), "{told}");
+    let stderr = rejected(push(&global, "ecconfigd.conf", off, &[]));
+    assert!(stderr.contains("global/broken.conf, line 1"), "{stderr}");
     global.write("broken.conf", CLOSED);
     accepted(push(&global, "ecconfigd.conf", off, &[]));
     accepted(push(&global, "broken.conf", UNCLOSED, &[]));
-    let told = accepted(push(&clone, "default/listener.conf", UNCLOSED, &[]));
-    assert!(told.contains("warning[unclosed-bracket]"), "{told}");
+    let stderr = accepted(push(&clone, "default/listener.conf", UNCLOSED, &[]));
+    assert!(stderr.contains("warning[unclosed-bracket]"), "{stderr}");
     // Invalid settings are always rejected, even with validation turned off.
-    refused(push(&global, "ecconfigd.conf", "validation {\n", &[]));
+    rejected(push(&global, "ecconfigd.conf", "validation {\n", &[]));
 }
 
 #[test]
@@ -189,19 +190,22 @@ fn removing_an_included_file_warns() {
     accepted(push(&global, "shared.conf", "# For all\n", &[]));
     let include = "include \"shared.conf\"\ninclude \"own.conf\"\n";
     clone.write("default/own.conf", "# For this subcluster\n");
-    let told = accepted(push(&clone, "default/uses.conf", include, &[]));
-    assert!(!told.contains("warning"), "{told}");
+    let stderr = accepted(push(&clone, "default/uses.conf", include, &[]));
+    assert!(!stderr.contains("warning"), "{stderr}");
     fs::remove_file(global.path.join("shared.conf")).unwrap();
     global.commit("Remove the shared file");
-    let told = text(&global.git(&["push"]));
+    let stderr = text(&global.git(&["push"]));
     for line in ["In subcluster default:", "warning[missing-include]", "default/uses.conf:1:9"] {
-        assert!(told.contains(line), "{line}: {told}");
+        assert!(stderr.contains(line), "{line}: {stderr}");
     }
-    assert!(told.contains("Committed revision 3."), "{told}");
+    assert!(stderr.contains("Committed revision 3."), "{stderr}");
     fs::remove_file(clone.path.join("default/own.conf")).unwrap();
     clone.commit("Remove the local file");
-    let told = text(&clone.git(&["push"]));
-    assert!(told.contains("default/uses.conf:2:9") && !told.contains("shared.conf"), "{told}");
+    let stderr = text(&clone.git(&["push"]));
+    assert!(
+        stderr.contains("default/uses.conf:2:9") && !stderr.contains("shared.conf"),
+        "{stderr}"
+    );
 }
 
 #[test]
@@ -212,8 +216,8 @@ fn invalid_settings_committed_by_hand_have_no_effect() {
     global.push_file("ecconfigd.conf", "validation { }\n");
     global.write("ecconfigd.conf", broken);
     server.commit_by_hand("global", &global);
-    refused(push(&clone, "default/listener.conf", UNCLOSED, &[]));
-    refused(push(&clone, "default/listener.conf", UNCLOSED, &[]));
+    rejected(push(&clone, "default/listener.conf", UNCLOSED, &[]));
+    rejected(push(&clone, "default/listener.conf", UNCLOSED, &[]));
     let warning = "global/ecconfigd.conf is invalid, so its last valid version";
     assert_eq!(server.log().matches(warning).count(), 1);
 }
@@ -231,7 +235,7 @@ fn copy_is_rejected_over_a_subcluster_and_only_logged_with_history() {
     };
     let reply = copy("west", false);
     assert_eq!(reply.status, 409);
-    assert!(reply.text().starts_with(MISTAKE), "{reply:?}");
+    assert!(reply.text().starts_with(FIRST_ERROR), "{reply:?}");
     assert_eq!(server.revision("west"), 1);
     assert_eq!(copy("east", true).status, 201);
     assert!(server.log().contains("new subcluster east has validation problems"));
@@ -250,7 +254,7 @@ fn errors_in_a_manual_ref_update_are_logged() {
     server.signal(Signal::SIGHUP);
     server.wait_for("READY=1");
     assert_eq!(server.revision("default"), 2);
-    server.wait_for_log(&format!("files added manually to subcluster default: {MISTAKE}"));
+    server.wait_for_log(&format!("files added manually to subcluster default: {FIRST_ERROR}"));
 }
 
 #[test]
@@ -275,10 +279,10 @@ fn restart_note_covers_included_files() {
     let root = fs::read_to_string(clone.path.join("default/ecelerity.conf")).unwrap();
     clone.write("default/ecelerity.conf", format!("{root}\ninclude \"spool.conf\"\n"));
     accepted(push(&clone, "default/spool.conf", "SpoolBase = \"/a\"\n", &[]));
-    let told = accepted(push(&clone, "default/spool.conf", "SpoolBase = \"/b\"\n", &[]));
+    let stderr = accepted(push(&clone, "default/spool.conf", "SpoolBase = \"/b\"\n", &[]));
     assert!(
-        told.contains("SpoolBase (default/spool.conf:1) requires a mail server restart"),
-        "{told}"
+        stderr.contains("SpoolBase (default/spool.conf:1) requires a mail server restart"),
+        "{stderr}"
     );
 }
 
@@ -289,8 +293,8 @@ fn git_shows_each_kind_of_error_with_a_caret() {
     let server = Server::start_with_checks();
     let clone = server.git().clone_of("default");
     let mut shown = 0;
-    for chapter in page.split("\n### ").skip(1) {
-        let (code, text) = chapter.split_once('\n').unwrap();
+    for section in page.split("\n### ").skip(1) {
+        let (code, text) = section.split_once('\n').unwrap();
         let error = format!("error[{code}]: ");
         let Some((_, example)) = text.split_once("\n```conf").filter(|_| text.contains(&error))
         else {
@@ -302,10 +306,10 @@ fn git_shows_each_kind_of_error_with_a_caret() {
         if file.starts_with("global/") {
             continue;
         }
-        let told = refused(push(&clone, &format!("{code}/{file}"), content, &[]));
-        assert!(told.contains(&format!("remote: {error}")), "{code}: {told}");
+        let stderr = rejected(push(&clone, &format!("{code}/{file}"), content, &[]));
+        assert!(stderr.contains(&format!("remote: {error}")), "{code}: {stderr}");
         let is_caret = |line: &str| line.starts_with("remote: ") && line.contains('^');
-        assert!(told.lines().any(is_caret), "{code}: {told}");
+        assert!(stderr.lines().any(is_caret), "{code}: {stderr}");
         succeeds(clone.git(&["reset", "--quiet", "--hard", "origin/boot"]));
         shown += 1;
     }
