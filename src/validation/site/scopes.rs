@@ -9,8 +9,8 @@ use crate::options::OptionScope;
 /// The files that the mail server and the cluster manager read first.
 const ROOTS: [&str; 3] = ["ecelerity.conf", "eccluster.conf", "ecelerity-cluster.conf"];
 
-/// The scopes in which each file of the tree is included. [`StatementScope::TopLevel`] marks a file that nothing includes, which
-/// could be meant for any scope.
+/// The scopes in which each file of the tree is included. [`StatementScope::TopLevel`] marks a file that nothing
+/// includes, which could be meant for any scope.
 pub(super) fn file_scopes(site: &Site) -> Vec<BTreeSet<StatementScope>> {
     let paths = site.tree.paths();
     let mut scopes = vec![BTreeSet::new(); paths.len()];
