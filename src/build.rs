@@ -24,7 +24,7 @@ fn commit() -> Option<String> {
 
 fn git(arguments: &[&str]) -> Option<String> {
     // With an explicit directory, git neither finds a repository in which a source archive was unpacked nor
-    // refuses a checkout that another user owns.
+    // rejects a checkout that another user owns.
     let output = Command::new("git").arg("--git-dir=.git").args(arguments).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

@@ -171,7 +171,7 @@ fn start_on_a_full_or_read_only_disk_explains_the_fix() {
         for left in [0, 16 * KB, 32 * KB, 64 * KB] {
             fill(&server, left);
             let stderr = start(&server.root.join(left.to_string()));
-            assert!(stderr.contains("make room"), "{left}: {stderr}");
+            assert!(stderr.contains("free some disk space"), "{left}: {stderr}");
             assert_eq!(stderr.lines().count(), 1, "{left}: {stderr}");
             free_space(&server);
         }
@@ -235,7 +235,7 @@ fn failed_backup_preserves_the_previous_one_and_a_full_disk_can_be_backed_up() {
             let stderr = text(&output);
             assert_eq!(output.status.code(), Some(EX_CANTCREAT), "{left}: {stderr}");
             assert!(
-                stderr.contains("make room") && stderr.lines().count() == 1,
+                stderr.contains("\nhint: free some disk space") && stderr.lines().count() == 2,
                 "{left}: {stderr}"
             );
             let elsewhere = tempfile::tempdir().unwrap();
@@ -266,7 +266,7 @@ fn restore_to_a_full_disk_leaves_no_partial_state() {
             let stderr = text(&output);
             assert_eq!(output.status.code(), Some(EX_CANTCREAT), "{left}: {stderr}");
             assert!(
-                stderr.contains("make room") && stderr.lines().count() == 1,
+                stderr.contains("\nhint: free some disk space") && stderr.lines().count() == 2,
                 "{left}: {stderr}"
             );
             free_space(&server);

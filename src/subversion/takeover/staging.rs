@@ -74,8 +74,8 @@ impl Staging {
             files::replace_private(&key, key_text).map_err(Error::file(&key))?;
             files::replace(&certificate, certificate_text, 0o644, None)
                 .map_err(Error::file(&certificate))?;
-            // rustls rejects the X.509 version 1 certificates that old scripts create. The file is world-readable, so it
-            // must not contain the key.
+            // rustls rejects the X.509 version 1 certificates that old scripts create. The file is world-readable, so
+            // it must not contain the key.
             let is_usable = |pair: Pair| {
                 !tls::is_due(&pair, now) && ParsedCertificate::try_from(&pair.chain()[0]).is_ok()
             };

@@ -53,6 +53,7 @@ check_equal "/etc/cron.d/msys-ecelerity
 check_output '^Nothing was changed' "the next command that it names works" sh_in_host "$(block 2)"
 check_output 'install the subversion package' "a takeover says what it lacks" \
     in_host /usr/lib/ecconfigd/ecconfigd takeover
+check_output 'the original was not modified' "and that it changed nothing" in_host /usr/lib/ecconfigd/ecconfigd takeover
 host_reboot
 check "the port is not taken, after a boot either" not answers
 check_same "$WORK/before" "nothing has changed" original_files
