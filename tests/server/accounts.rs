@@ -33,7 +33,7 @@ fn new_password_replaces_the_old_one_immediately() {
         assert_eq!(login(&server, "admin", &old).status, 200);
         succeeds(passwd(&server, &["admin"], new));
         assert_eq!(login(&server, "admin", new).status, 200);
-        eventually("the old password is refused", || login(&server, "admin", &old).status == 401);
+        eventually("the old password is rejected", || login(&server, "admin", &old).status == 401);
         old = new.into();
     }
 }

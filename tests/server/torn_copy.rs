@@ -117,5 +117,5 @@ fn warning(server: &Server, reference: &str) -> String {
     let log = server.log();
     let expected = format!("reset {reference} to ");
     let line = log.lines().find(|line| line.contains(&expected) && line.contains("WARN"));
-    line.unwrap_or_else(|| panic!("nothing is told of {reference}: {log}")).to_owned()
+    line.unwrap_or_else(|| panic!("no warning about {reference}: {log}")).to_owned()
 }
