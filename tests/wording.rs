@@ -28,7 +28,7 @@ const RETIRED: [(&str, &str); 24] = [
     ("tell errors", "print errors"),
     ("vote only", "witness"),
     ("wait for news", "long poll"),
-    ("waiting for a change", "long poll"),
+    ("waits for news", "long poll"),
 ];
 
 /// Old spellings that must keep working: hidden options, a URL between members, and fields in stored formats.

@@ -21,7 +21,7 @@ fn updates_and_commits_are_rejected_with_a_message_that_git_shows() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.write("default/a.conf", "a\n");
-    clone.commit("Refused");
+    clone.commit("Rejected");
     let reply = enter_conflict(&server, "default");
     assert_eq!((reply.status, reply.json()["conflict"].clone()), (200, json!(true)));
     for git in server.gits(&["0", "1", "2"]) {

@@ -27,10 +27,10 @@ async function refresh() {
   let reason = "the server is not responding";
   try {
     const headers = { Accept: "text/html", "Ecconfigd-Refresh": "1" };
-    const answer = await fetch(location.href, { headers, signal: AbortSignal.timeout(10000) });
-    reason = answer.redirected ? "your session has expired; reload the page" : `the server returned ${answer.status}`;
-    if (!answer.ok || answer.redirected) throw new Error(reason);
-    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    const response = await fetch(location.href, { headers, signal: AbortSignal.timeout(10000) });
+    reason = response.redirected ? "your session has expired; reload the page" : `the server returned ${response.status}`;
+    if (!response.ok || response.redirected) throw new Error(reason);
+    const page = new DOMParser().parseFromString(await response.text(), "text/html");
     const fresh = page.getElementById("main");
     reason = "updates are paused while text is selected or a form is in use";
     if (fresh.innerHTML !== shown && isInUse()) throw new Error(reason);
@@ -38,8 +38,8 @@ async function refresh() {
     since = new Date();
     stale.textContent = "";
   } catch {
-    const sentence = `Last updated at ${since.toLocaleTimeString()}: ${reason}.`;
-    if (stale.textContent !== sentence) stale.textContent = sentence;
+    const message = `Last updated at ${since.toLocaleTimeString()}: ${reason}.`;
+    if (stale.textContent !== message) stale.textContent = message;
   }
   setTimeout(() => (isBusy = false), 500);
 }

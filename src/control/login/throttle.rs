@@ -76,7 +76,7 @@ impl LoginThrottle {
             record(&mut addresses, client).semaphore.clone()
         };
         match timeout(QUEUE_TIMEOUT, semaphore.acquire_owned()).await {
-            Ok(semaphore) => Ok(semaphore.expect("the semaphore is never closed")),
+            Ok(permit) => Ok(permit.expect("the semaphore is never closed")),
             Err(_) => Err(LoginError::Busy),
         }
     }

@@ -312,10 +312,10 @@ mod tests {
     fn offline_nodes_are_evicted_first() {
         let nodes = registry();
         let offline = ago(OFFLINE_AFTER.as_secs() + 10);
-        (0..8).for_each(|number| insert(&nodes, received(&format!("gone{number}"), offline, 1)));
+        (0..8).for_each(|number| insert(&nodes, received(&format!("offline{number}"), offline, 1)));
         (0..40).for_each(|number| insert(&nodes, received(&format!("mta{number}"), ago(0), 1)));
         insert(&nodes, received("new", ago(0), 1));
-        assert_eq!((count(&nodes, "gone"), count(&nodes, "mta")), (4, 40));
+        assert_eq!((count(&nodes, "offline"), count(&nodes, "mta")), (4, 40));
     }
 
     #[test]

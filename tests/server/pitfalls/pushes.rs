@@ -97,7 +97,7 @@ fn pitfall_7_nothing_is_stored_before_a_push_is_validated() {
     let before = stored_files(&server);
     succeeds(clone.git(&["reset", "--quiet", "--hard", &old]));
     clone.write("default/secret.conf", "never to be kept\n");
-    let rejected = clone.commit("Refused");
+    let rejected = clone.commit("Rejected");
     // The server has received part of the push and is waiting for the rest.
     let pack = pack_of(&clone, &rejected, &old, &[]);
     let body = push_body(&old, &rejected, "refs/heads/boot", &pack);
