@@ -245,7 +245,7 @@ fn malformed_credentials_are_rejected() {
 fn invalid_ranges_get_the_right_status() {
     let server = Server::start();
     let path = "/config/default/boot/default/ecelerity.conf";
-    let whole = server.curl(path).send().body;
+    let full = server.curl(path).send().body;
     for (range, status) in [
         ("bytes=0-18446744073709551615", 206),
         ("bytes=18446744073709551615-", 416),
@@ -259,12 +259,12 @@ fn invalid_ranges_get_the_right_status() {
     ] {
         let reply = server.curl(path).header(&format!("Range: {range}")).send();
         assert_eq!(reply.status, status, "{range}");
-        assert!(status == 416 || reply.body == whole, "{range}");
+        assert!(status == 416 || reply.body == full, "{range}");
     }
     // A request for many ranges, or for one range many times, gets the entire content once.
     let many = format!("Range: bytes={}", "0-,".repeat(2000));
     let reply = server.curl(path).header(&many).send();
-    assert_eq!((reply.status, reply.body.len()), (200, whole.len()));
+    assert_eq!((reply.status, reply.body.len()), (200, full.len()));
 }
 
 #[test]

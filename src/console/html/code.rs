@@ -35,7 +35,7 @@ pub(crate) struct SourceFile<'a> {
 )]
 pub(crate) struct SourceLine {
     number: usize,
-    pieces: Vec<(bool, Phrase)>,
+    spans: Vec<(bool, Phrase)>,
     notes: Vec<String>,
 }
 
@@ -90,9 +90,9 @@ impl<'a> SourceFile<'a> {
 
     /// Renders a line, highlighting the bytes in `marked`.
     pub(crate) fn line(&self, index: usize, marked: Range<usize>) -> SourceLine {
-        let (start, whole) = (self.starts[index], self.text_of(index));
-        let text = &whole[..whole.floor_char_boundary(MAX_LINE)];
-        let (mut pieces, mut at) = (Vec::new(), 0);
+        let (start, full_line) = (self.starts[index], self.text_of(index));
+        let text = &full_line[..full_line.floor_char_boundary(MAX_LINE)];
+        let (mut spans, mut at) = (Vec::new(), 0);
         while at < text.len() {
             let token = self.tokens.get(self.tokens.partition_point(|(end, _)| *end <= start + at));
             let (end, class) = token.map_or((text.len(), ""), |(end, class)| (end - start, class));
@@ -100,15 +100,15 @@ impl<'a> SourceFile<'a> {
                 .into_iter()
                 .filter(|end| *end > at)
                 .fold(text.len(), usize::min);
-            pieces.push((marked.contains(&at), Phrase::marked(class, &text[at..end])));
+            spans.push((marked.contains(&at), Phrase::marked(class, &text[at..end])));
             at = end;
         }
         let own = self.diagnostics.iter().filter(|it| self.index_of(it) == Some(index));
-        let rest = (text.len() < whole.len())
-            .then(|| format!("{} more bytes omitted", whole.len() - text.len()));
+        let rest = (text.len() < full_line.len())
+            .then(|| format!("{} more bytes omitted", full_line.len() - text.len()));
         SourceLine {
             number: index + 1,
-            pieces,
+            spans,
             notes: own.take(MAX_NOTES).map(note).chain(rest).collect(),
         }
     }

@@ -147,8 +147,8 @@ impl Push<'_> {
 
     /// Rejects all commands without reading the pack.
     fn reject(&self, request: &PushRequest, error: Error) -> Vec<u8> {
-        let refused = |_: &RefCommand| Verdict::Rejected(error.problem());
-        let verdicts = request.commands.iter().map(refused).collect();
+        let reject = |_: &RefCommand| Verdict::Rejected(error.problem());
+        let verdicts = request.commands.iter().map(reject).collect();
         let validation = PushValidation { verdicts, ..PushValidation::default() };
         self.report_of(
             request,
@@ -248,8 +248,8 @@ impl Push<'_> {
         options: &PushOptions,
     ) -> Vec<CommandOutcome> {
         let verdicts = &validation.verdicts;
-        let judged = request.commands.iter().zip(verdicts);
-        let allowed = judged.filter(|(_, verdict)| matches!(verdict, Verdict::Allowed { .. }));
+        let validated = request.commands.iter().zip(verdicts);
+        let allowed = validated.filter(|(_, verdict)| matches!(verdict, Verdict::Allowed { .. }));
         let allowed: Vec<RefCommand> = allowed.map(|(command, _)| command.clone()).collect();
         let pushed = Pushed::new(quarantine, validation, options);
         let changed = match request.atomic {
@@ -289,8 +289,8 @@ impl Push<'_> {
         verdicts: &[Verdict],
         changed: Vec<CommandOutcome>,
     ) -> Vec<CommandOutcome> {
-        let (judged, mut changed) = (request.commands.iter().zip(verdicts), changed.into_iter());
-        judged
+        let (validated, mut changed) = (request.commands.iter().zip(verdicts), changed.into_iter());
+        validated
             .map(|(command, verdict)| {
                 let outcome = match verdict {
                     Verdict::Allowed { .. } => {

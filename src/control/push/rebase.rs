@@ -51,8 +51,9 @@ impl Push<'_> {
                 prepared.map_err(|error| self.log_failure(&error.into())).ok()??;
             let (commit, mut rebased) = (command.new, request.clone());
             rebased.commands = vec![command];
-            let judged = self.validate_push(Some(&quarantine), &rebased.commands, pusher, &|| true);
-            let mut validation = judged.map_err(|error| self.log_failure(&error.into())).ok()?;
+            let validated =
+                self.validate_push(Some(&quarantine), &rebased.commands, pusher, &|| true);
+            let mut validation = validated.map_err(|error| self.log_failure(&error.into())).ok()?;
             let outcomes = self.decide(&rebased, &validation, Some(&quarantine), options);
             let mut report = Vec::new();
             match &outcomes[0] {

@@ -147,8 +147,8 @@ fn pitfall_5_annotated_tags_can_be_wanted() {
         assert_eq!(fetched.rev("two"), clone.rev("two"));
         assert_eq!(fetched.rev("two^{commit}"), clone.rev("HEAD"));
         succeeds(fetched.git(&["fsck", "--full", "--strict"]));
-        let whole = git.clone_with("default", &["--branch", "two"]);
-        assert_eq!(whole.rev("HEAD"), clone.rev("HEAD"));
+        let full = git.clone_with("default", &["--branch", "two"]);
+        assert_eq!(full.rev("HEAD"), clone.rev("HEAD"));
     }
 }
 

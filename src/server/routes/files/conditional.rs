@@ -65,8 +65,8 @@ impl Representation {
         headers.typed_insert(etag.clone());
         headers.typed_insert(LastModified::from(modified));
         headers.typed_insert(AcceptRanges::bytes());
-        let kept = [CACHE_CONTROL, ETAG].map(|name| (name.clone(), headers[name].clone()));
-        Self { content, etag, modified, headers, unchanged_headers: kept.into_iter().collect() }
+        let retained = [CACHE_CONTROL, ETAG].map(|name| (name.clone(), headers[name].clone()));
+        Self { content, etag, modified, headers, unchanged_headers: retained.into_iter().collect() }
     }
 
     /// Adds the commit and revision headers to all responses.
