@@ -30,7 +30,7 @@ pub(crate) struct SourceFile<'a> {
 #[template(
     ext = "html",
     source = r#"<span class="number">{{ number }}</span><code>
-{%- for (is_marked, piece) in pieces %}{% if *is_marked %}<mark>{{ piece|safe }}</mark>{% else %}{{ piece|safe }}{% endif %}{% endfor -%}
+{%- for (is_marked, span) in spans %}{% if *is_marked %}<mark>{{ span|safe }}</mark>{% else %}{{ span|safe }}{% endif %}{% endfor -%}
 {%- for note in notes %}<em>{{ note }}</em>{% endfor %}</code>"#
 )]
 pub(crate) struct SourceLine {
