@@ -25,7 +25,7 @@ fn the_tutorial_works_as_printed() {
     let screen = follow(TUTORIAL);
     assert!(screen.contains(r#""name":"ecelerity.conf","kind":"file""#), "{screen}");
     // The first wave starts shortly after the commit, and `rollout` may run before or after that.
-    let states = ["Revision 7 is about to go out.", "Revision 7 is in wave "];
+    let states = ["revision 7 is pending", "revision 7 is in wave "];
     assert!(states.iter().any(|state| screen.contains(state)), "{screen}");
 }
 
