@@ -16,7 +16,9 @@ pub fn checkout_obstacle(
 ) -> Option<&'static str> {
     let is_in_global = path.split(|&byte| byte == b'/').next() == Some(GLOBAL.as_bytes());
     if is_in_global && subcluster != GLOBAL {
-        return Some("uses a path that is reserved for subcluster \"global\"");
+        return Some(
+            "uses a path that is reserved for subcluster \"global\" (commit it there instead)",
+        );
     }
     match link? {
         [] => Some("is a symbolic link with an empty target"),

@@ -21,7 +21,7 @@ class Changes(TestCase):
         self.server.commit("default", {"a.conf": "\r\n# a\r\n"})
         browser = self.browser.open(EDIT)
         self.assertIn("no changes to commit", browser.fill(message="Why").press("Commit").text)
-        self.assertIn("is never closed", browser.fill(content="Domain x {\n").press("Check").text)
+        self.assertIn("unclosed `{` in stanza Domain x", browser.fill(content="Domain x {\n").press("Check").text)
         self.assertIn("rejected: a.conf, line 1", browser.press("Commit").text)
         self.server.commit("default", {"b.conf": "# b\n"})
         self.assertIn("Revision 4 of default", browser.fill(content="# ä\n").press("Commit").text)

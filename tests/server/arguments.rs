@@ -180,9 +180,10 @@ fn closed_output_pipe_is_not_an_error() {
 fn unusable_environment_file_causes_a_warning() {
     let unexpanded: fn(&Path) = |root| write_environment(root, "export EXTRA_ARGS=\"$LEVEL\"\n");
     let unreadable: fn(&Path) = |root| fs::create_dir_all(environment(root)).unwrap();
-    for (prepare, culprit) in
-        [(unexpanded, "line 1: only a shell expands"), (unreadable, "Is a directory")]
-    {
+    for (prepare, culprit) in [
+        (unexpanded, "line 1: variables and commands in the value of"),
+        (unreadable, "Is a directory"),
+    ] {
         let server =
             Server::with(Options { prepare: Some(prepare), level: Some(4), ..Options::default() });
         let (log, file) = (server.log(), environment(&server.root));

@@ -117,13 +117,15 @@ fn everything_that_a_node_can_check_out_is_accepted() {
 fn content_that_nodes_cannot_check_out_is_rejected() {
     let repository = PushFixture::start();
     let entry = [b"120000 link\0", &bytes(&repository.object("blob", b""))[..]].concat();
-    repository
-        .rejects_tree(&repository.object("tree", &entry), "is a symbolic link without a target");
+    repository.rejects_tree(
+        &repository.object("tree", &entry),
+        "is a symbolic link with an empty target",
+    );
     let file = repository.tree(&[(FILE, b"a.conf")]);
     let global = repository.commit(&repository.directories(&[("global", &file)]), "HEAD");
     let clone = &repository.clone;
     let stderr = fails(clone.git(&["push", "origin", &format!("{global}:boot")]));
-    assert!(stderr.contains("\"global\" stands where every node has the files of"), "{stderr}");
+    assert!(stderr.contains("\"global\" uses a path that is reserved for subcluster"), "{stderr}");
     repository.assert_unchanged();
     // It is harmless on another branch, but cannot reach `boot` from there either.
     succeeds(clone.git(&["push", "origin", &format!("{global}:refs/heads/topic")]));
