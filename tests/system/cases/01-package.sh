@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What the packages hold, before they are installed.
+# The contents of the packages, before installation.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 
@@ -93,7 +93,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/zsh/vendor-completions/_ecconfigd_ctl
 END_OF_LIST
 )
-check_equal "$documented" "$(listing_of_deb)" "the .deb holds every file at its documented place"
+check_equal "$documented" "$(listing_of_deb)" "the .deb has every file at its documented path"
 
 looked_at() {
     sh -c '. ../../packaging/lib/original; printf "%s\n" $changeable $fixed' | sort
@@ -101,52 +101,52 @@ looked_at() {
 in_places_of_others() {
     listing_of_deb | awk '$3 !~ "^/usr/" || $3 ~ "^/usr/lib/systemd/system/" { print $3 }'
 }
-check_equal "$(in_places_of_others)" "$(looked_at)" "an installation looks for files of others in their places"
+check_equal "$(in_places_of_others)" "$(looked_at)" "the installation checks every shared path for conflicts"
 
-# What each distribution has at a place of its own.
+# Paths that differ between the distributions.
 there=$(sed -e 's#/zsh/vendor-completions/#/zsh/site-functions/#' \
     -e 's#doc/ecconfigd/copyright#licenses/ecconfigd/LICENSE#' \
     -e 's#lintian/overrides/ecconfigd#../lib/systemd/system-preset/50-ecconfigd.preset#' \
     -e 's#share/\.\./##' -e '\#/usr/share/ecconfigd/etc/#d' <<<"$documented" | sort -k 3)
-check_equal "$there" "$(listing_of_rpm)" "so does the .rpm"
+check_equal "$there" "$(listing_of_rpm)" "the .rpm has every file at its documented path"
 check_equal 5 "$(query_rpm --scripts | grep -c ' scriptlet (using /bin/sh):$')" "the .rpm has its scripts"
 check_equal "CompressedFileNames FileDigests PayloadFilesHavePrefix" \
     "$(query_rpm --requires | sed -n 's/^rpmlib(\(.*\)).*/\1/p' | sort | xargs)" \
     "the .rpm needs only features that rpm 4.11 has"
 check_equal "gzip 8" "$(query_rpm --queryformat '%{PAYLOADCOMPRESSOR} %{FILEDIGESTALGO}')" \
-    "its payload is gzip, and its file digests are SHA-256"
+    "the .rpm uses a gzip payload and SHA-256 file digests"
 digests() {
     rpmkeys --dbpath "$WORK/rpm" --checksig --verbose "$PACKAGES"/*.rpm | sed -n 's/^ *\(.*\) digest: OK$/\1/p' | sort | paste -sd ,
 }
 check_equal "Header SHA1,Header SHA256,MD5,Payload SHA256" "$(digests)" \
-    "it has package digests for rpm 4.11 and for FIPS mode"
+    "the .rpm has package digests for rpm 4.11 and for FIPS mode"
 check "the checksums match" env --chdir "$PACKAGES" sha256sum --check --strict SHA256SUMS
-check_equal 3 "$(wc -l <"$PACKAGES/SHA256SUMS")" "and cover all three files"
+check_equal 3 "$(wc -l <"$PACKAGES/SHA256SUMS")" "the checksums cover all three files"
 check_code 1 "a program that needs a newer glibc fails the build" ../../packaging/check-portable 2.17 /bin/true
-check_code 1 "so does one that needs another library" ../../packaging/check-portable 9.99 /usr/bin/git
-check "but not one that needs neither" ../../packaging/check-portable 9.99 /bin/true
+check_code 1 "a program that needs another library fails the build" ../../packaging/check-portable 9.99 /usr/bin/git
+check "a portable program passes" ../../packaging/check-portable 9.99 /bin/true
 
 unpacked=$WORK/unpacked
 dpkg-deb --extract "$(package)" "$unpacked"
 for page in "$unpacked"/usr/share/man/man8/*.gz; do
     name=$(basename "$page" .8.gz)
-    check_output "^\.SH NAME|^\.TH $name 8 " "the manual page $name is one" zcat "$page"
-    check "bash takes the completions of $name" bash -n "$unpacked/usr/share/bash-completion/completions/$name"
+    check_output "^\.SH NAME|^\.TH $name 8 " "the manual page for $name is valid" zcat "$page"
+    check "bash can parse the completions for $name" bash -n "$unpacked/usr/share/bash-completion/completions/$name"
 done
 completions() {
     bash -c '. "$1"/usr/share/bash-completion/completions/ecconfigd
         COMP_WORDS=(ecconfigd --log) COMP_CWORD=1 && _ecconfigd ecconfigd --log ecconfigd
         echo "${COMPREPLY[@]}"' bash "$unpacked"
 }
-check_output '^--log-level$' "they complete an option" completions
+check_output '^--log-level$' "the completions complete an option" completions
 conffiles() {
     dpkg-deb --info "$(package)" conffiles | sort
 }
 check_equal $'/etc/cron.d/msys-ecelerity\n/etc/init.d/ecconfigd' "$(conffiles)" \
-    "what an administrator changes in /etc is kept"
+    "the files in /etc are conffiles"
 
 if command -v lintian >/dev/null; then
     check "lintian finds no errors" lintian --allow-root --fail-on error "$(package)"
 else
-    echo "       not checked: there is no lintian"
+    echo "       skipped: lintian is not installed"
 fi

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installing the package on a machine that runs.
+# Installs the package on a running host.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 
@@ -13,35 +13,35 @@ enabled() { # UNIT
 host_make "$(bare_layer)"
 host_boot
 check_output 'systemctl enable --now ecconfigd' "dpkg installs it, and prints the next step" dpkg_install "$(package)"
-check_equal "" "$(in_host dpkg --audit)" "dpkg finds nothing half done"
-check_equal "" "$(in_host dpkg --verify ecconfigd)" "every file is as it was packed"
+check_equal "" "$(in_host dpkg --audit)" "dpkg --audit finds no problems"
+check_equal "" "$(in_host dpkg --verify ecconfigd)" "every file matches the package"
 check_equal "disabled disabled disabled disabled disabled" \
     "$(for unit in ecconfigd.socket ecconfigd.service eccfg-pull.timer eccfg-watch.service \
         eccfg-put-running.timer; do
         enabled "$unit"
     done | paste -sd ' ')" "nothing is enabled"
 check_code 7 "the port is closed" answers
-check "the vendor's installation can write its password file" in_host runuser -u ecuser -- test -w /var/ecconfigd/repo
-check "an upgrade" dpkg_install "$(package_of_version 50.0)"
+check "the vendor's installer can write its password file" in_host runuser -u ecuser -- test -w /var/ecconfigd/repo
+check "an upgrade succeeds" dpkg_install "$(package_of_version 50.0)"
 host_reboot
-check_code 7 "the port is still closed after that and a boot" answers
-check_equal repo "$(in_host ls /var/ecconfigd)" "and no server has run"
+check_code 7 "the port is still closed after an upgrade and a reboot" answers
+check_equal repo "$(in_host ls /var/ecconfigd)" "no server has run"
 check "the administrator enables the server" in_host systemctl enable --now ecconfigd
-check "it answers" answers
-check_equal "ecuser:ecuser 755" "$(owner_and_mode /var/ecconfigd)" "/var/ecconfigd is ecuser's"
+check "the server responds" answers
+check_equal "ecuser:ecuser 755" "$(owner_and_mode /var/ecconfigd)" "ecuser owns /var/ecconfigd"
 check_equal "ecuser:ecuser 600" "$(owner_and_mode /var/ecconfigd/initial-passwords)" \
-    "the first passwords are for ecuser and root to read"
-check_output ':/opt/msys/ecelerity:/usr/sbin/nologin$' "nobody can log in as ecuser" in_host getent passwd ecuser
-check "sysvinit would start it, too" sh_in_host 'test -e /etc/rc2.d/S??ecconfigd && test -e /etc/rc0.d/K??ecconfigd'
-check_output 'The configuration server serves' "the journal knows the explanations" \
+    "only ecuser and root can read the initial passwords"
+check_output ':/opt/msys/ecelerity:/usr/sbin/nologin$' "ecuser has no login shell" in_host getent passwd ecuser
+check "the init script is enabled for sysvinit" sh_in_host 'test -e /etc/rc2.d/S??ecconfigd && test -e /etc/rc0.d/K??ecconfigd'
+check_output 'The configuration server has started' "the journal catalog is installed" \
     in_host journalctl --catalog --list-catalog f7895f90cd654b6588f8924ede435f04
 check_equal "" "$(journal -p warning)" "nothing was worth a warning"
 host_reboot
-check "it listens after the next boot" is_active ecconfigd.socket
-check "and answers" live
+check "the socket listens after the next boot" is_active ecconfigd.socket
+check "the server responds after the next boot" live
 host_remove
 
-# sysvinit tells its runlevel, and then packages start things.
+# Package scripts only start services if sysvinit reports a runlevel.
 host_make "$(bare_layer)"
 rm "$host_root/sbin/runlevel"
 printf '#!/bin/sh\necho N 2\n' >"$host_root/sbin/runlevel"
@@ -50,11 +50,11 @@ host_start_plain
 check "without systemd: dpkg installs it" dpkg_install "$(package)"
 check_code 3 "without systemd: it was not started" in_host /etc/init.d/ecconfigd status
 check "without systemd: the administrator enables it" sh_in_host 'update-rc.d ecconfigd enable && /etc/init.d/ecconfigd start'
-check "without systemd: it answers" live
+check "without systemd: the server responds" live
 pid=$(in_host cat /run/ecconfigd.pid)
 check "without systemd: dpkg installs another version" dpkg_install "$(package_of_version 99.0)"
-check_code 1 "without systemd: the old server has ended" in_host test -e "/proc/$pid/exe"
-check "without systemd: a new one answers" live
+check_code 1 "without systemd: the old server has exited" in_host test -e "/proc/$pid/exe"
+check "without systemd: the new server responds" live
 check "without systemd: purge" in_host dpkg --purge ecconfigd
-check_code 1 "without systemd: the server has ended" in_host pgrep -x ecconfigd
-check_code 1 "without systemd: the data are gone" in_host test -e /var/ecconfigd
+check_code 1 "without systemd: the server has exited" in_host pgrep -x ecconfigd
+check_code 1 "without systemd: the data is deleted" in_host test -e /var/ecconfigd

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# An upgrade restarts the service while clients are at it, and changes nothing else.
+# An upgrade restarts the service under load, and changes nothing else.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/load.sh
@@ -29,8 +29,8 @@ load_start
 for deb in "$old" "$(package)"; do
     pid=$(unit MainPID)
     check "upgrade to $(dpkg-deb --field "$deb" Version)" dpkg_install "$deb"
-    check "another process serves" serves_anew "$pid"
-    check_equal /opt/msys/ecelerity/sbin/ecconfigd "$(program)" "it is the new program"
+    check "a new process is serving" serves_anew "$pid"
+    check_equal /opt/msys/ecelerity/sbin/ecconfigd "$(program)" "it runs the new executable"
 done
 load_stop
 load_check "2 upgrades"
@@ -40,11 +40,11 @@ check_equal "$identity" "$(in_host sha256sum /var/ecconfigd/apache/server.key)" 
 
 in_host systemctl stop ecconfigd.service 2>/dev/null
 check "the same version once more" dpkg_install "$(package)"
-check_code 3 "a service that did not run is not started" is_active ecconfigd.service
-check "but its socket listens" is_active ecconfigd.socket
+check_code 3 "a stopped service is not started" is_active ecconfigd.service
+check "its socket still listens" is_active ecconfigd.socket
 
 in_host systemctl --quiet disable --now ecconfigd.socket ecconfigd.service
 check "the same version once more" dpkg_install "$(package)"
 check_equal disabled "$(in_host systemctl is-enabled ecconfigd.socket || true)" \
-    "a socket that the administrator has disabled stays so"
-check_code 3 "and is not started" is_active ecconfigd.socket
+    "a disabled socket stays disabled"
+check_code 3 "a disabled socket is not started" is_active ecconfigd.socket

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Removing keeps the data, installing again finds them, purging takes them.
+# Removal keeps the data, reinstallation reuses it, and a purge deletes it.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 
 revision() {
     curl_as admin "$server/config/default/boot/default/kept.conf"
 }
-# What there is of the package, but dpkg's own notes and the user.
+# The package's files on the host, except for dpkg's own records.
 remains() {
     in_host find / -xdev \( -path /proc -o -path /root -o -path /var/log/journal \) -prune -o \
         \( -name '*ecconfigd*' -o -name '*eccfg*' -o -name '*msys*' -o -name '*create_ssl_cert*' \) -print
@@ -14,7 +14,7 @@ remains() {
 
 host_make "$(bare_layer)"
 host_boot
-check_equal "" "$(remains)" "there is nothing before"
+check_equal "" "$(remains)" "the host starts without any of the package's files"
 check "install" dpkg_install "$(package)"
 enable_socket
 check_within 10 "the server answers" live
@@ -25,24 +25,24 @@ password=$(password admin)
 check "remove" in_host dpkg --remove ecconfigd
 check_code 3 "the service is stopped" is_active ecconfigd.service
 check_code 7 "the port is closed" live
-check "the data are there" git --git-dir "$(state_dir)/repo/default" -c safe.directory='*' \
+check "the data is kept" git --git-dir "$(state_dir)/repo/default" -c safe.directory='*' \
     cat-file -e boot:default/kept.conf
-check_code 1 "the programs are not" in_host test -e /opt/msys/ecelerity/sbin/ecconfigd
+check_code 1 "the programs are removed" in_host test -e /opt/msys/ecelerity/sbin/ecconfigd
 check_code 5 "/etc/init.d/ecconfigd start: 5" in_host /etc/init.d/ecconfigd start
 host_reboot
-check_equal "" "$(in_host systemctl list-units --no-legend --plain --failed)" "a boot after it has no failures"
+check_equal "" "$(in_host systemctl list-units --no-legend --plain --failed)" "no unit fails at the next boot"
 
 check "install again" dpkg_install "$(package)"
 check "the socket listens" is_active ecconfigd.socket
-check_output '^this is kept$' "what was committed is there" revision
+check_output '^this is kept$' "the commit is still there" revision
 check_equal "$password" "$(password admin)" "the password is the same"
 
 check "purge" in_host dpkg --purge ecconfigd
 check_code 7 "the port is closed" live
-check_equal "" "$(remains)" "nothing remains, the data neither"
+check_equal "" "$(remains)" "no files or data remain"
 check_equal "" "$(in_host systemctl list-units --all --no-legend --plain 'ecc*')" "systemd has forgotten the units"
 
 check "install after the purge" dpkg_install "$(package)"
 enable_socket
 check_within 10 "the server answers" live
-check "with new passwords" [ "$(password admin)" != "$password" ]
+check "the passwords are new" [ "$(password admin)" != "$password" ]

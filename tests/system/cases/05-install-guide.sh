@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# docs/install.md, word for word: each block is typed on a terminal of a
-# machine that has just been booted.
+# Runs every command block in docs/install.md verbatim, in a terminal on a freshly booted host.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/documentation.sh
@@ -9,7 +8,7 @@ read_blocks install.md
 tarball=$WORK/tarball-block
 mv "$(grep -l 'tar --extract' "$blocks"/*)" "$tarball"
 secret='correct horse battery staple'
-# What a block asks for.
+# The responses to a block's prompts.
 answers_of() { # BLOCK
     ! grep -qE ' (passwd|bootstrap) ' "$1" || printf '%s\n' "$secret" "$secret"
 }
@@ -17,7 +16,7 @@ version() {
     # shellcheck disable=SC2016 # dpkg-query expands it
     in_host dpkg-query --show --showformat '${Version}' ecconfigd
 }
-reads() { # what the administrator may, with the password that was typed
+reads() { # as admin, with the password that was entered
     PASSWORD=$secret curl_as admin "$server/config/default/boot/default/ecelerity.conf" --output /dev/null
 }
 levels() {
@@ -31,26 +30,26 @@ mkdir -m 0700 "$(state_dir)/lost+found"
 host_boot
 hand_over "$(package)"
 for block in "$blocks"/*; do
-    # The package's next version has come.
+    # Simulate the release of the next version.
     ! grep -q 'apt install' "$block" || [ ! -e "$host_root/var/ecconfigd/accounts" ] ||
         hand_over "$(package_of_version 99.0)"
     mapfile -t answers < <(answers_of "$block")
     check "install.md: $(head -n 1 "$block")" typed "$block" "${answers[@]}"
 done
-check "the page has not lost its blocks" [ "$(find "$blocks" -type f | wc -l)" -ge 9 ]
-check_equal 99.0 "$(version)" "after all of them the next version is installed"
+check "the page still has its command blocks" [ "$(find "$blocks" -type f | wc -l)" -ge 9 ]
+check_equal 99.0 "$(version)" "the next version is installed at the end"
 check "it serves" live
-check "the password that was typed is the administrator's" reads
-check "the node's files are there" in_host test -e /opt/msys/ecelerity/etc/conf/default/ecelerity.conf
-check_within 60 "and the service looks after them" \
+check "admin can log in with the password that was entered" reads
+check "the node has a working copy" in_host test -e /opt/msys/ecelerity/etc/conf/default/ecelerity.conf
+check_within 60 "eccfg-watch is running and has reported" \
     sh_in_host 'systemctl --quiet is-active eccfg-watch && grep -q "\"node\"" /var/ecconfigd/nodes'
-check_equal "ECCONFIGD_ARGS='--log-level 6'" "$(levels)" "the log level is set for good"
-check_output 'started' "and the start is told at it" journal --priority notice --lines 20
+check_equal "ECCONFIGD_ARGS='--log-level 6'" "$(levels)" "the log level is set permanently"
+check_output 'started' "the start is logged at that level" journal --priority notice --lines 20
 host_remove
 
 host_make "$(bare_layer)"
 host_boot
 cp "$PACKAGES"/{*.tar.gz,SHA256SUMS} "$host_root/root/"
 check "install.md: the tarball" typed "$tarball"
-check "its server starts" in_host systemctl enable --now ecconfigd
-check "and answers" live
+check "the tarball's server starts" in_host systemctl enable --now ecconfigd
+check "the tarball's server responds" live

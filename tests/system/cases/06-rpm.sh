@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The .rpm, installed on a disk with the tool of its distributions, and booted.
+# Installs the .rpm with rpm, and boots the host.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/original.sh
@@ -13,8 +13,8 @@ host_make "$(bare_layer)"
 mv "$host_root/usr/bin/systemd-sysusers" "$host_root/root/"
 rm -r "$host_root/etc/init.d"
 check "rpm installs it" rpm_in_host --install
-check_equal rc.d/init.d "$(readlink "$host_root/etc/init.d")" "/etc/init.d is the link that chkconfig has"
-check "the init script is behind it" test -x "$host_root/etc/rc.d/init.d/ecconfigd"
+check_equal rc.d/init.d "$(readlink "$host_root/etc/init.d")" "/etc/init.d is the link that chkconfig expects"
+check "the init script is in the link's target" test -x "$host_root/etc/rc.d/init.d/ecconfigd"
 check_output '^ecuser:.*:/opt/msys/ecelerity:/usr/sbin/nologin$' "ecuser is created without sysusers" cat "$host_root/etc/passwd"
 host_boot
 enabled() {
@@ -24,39 +24,39 @@ enabled() {
 check_equal "disabled disabled disabled disabled disabled" "$(enabled)" "nothing is enabled"
 check_code 7 "the port is closed" answers
 enable_socket
-check "the first connection is answered" answers
+check "the first connection gets a response" answers
 check_within 10 "it runs as ecuser" in_host pgrep -x -u ecuser ecconfigd
 
 echo "# a job of this host" >>"$host_root/etc/cron.d/msys-ecelerity"
 in_host rm /opt/msys/ecelerity/bin/eccfg
 check "rpm upgrades it" rpm_in_host --upgrade --replacepkgs
-check "a changed file of /etc stays" grep -x "# a job of this host" "$host_root/etc/cron.d/msys-ecelerity"
-check "the programs are in their places" in_host /opt/msys/ecelerity/bin/eccfg --version
+check "a modified file in /etc is kept" grep -x "# a job of this host" "$host_root/etc/cron.d/msys-ecelerity"
+check "the programs are restored" in_host /opt/msys/ecelerity/bin/eccfg --version
 
-# Files of others are beside.
+# Add files that are not ours.
 others=/var/ecconfigd/repo/svn
 in_host systemctl stop ecconfigd.socket ecconfigd.service
 svnadmin create "$host_root$others"
 echo "# changed here" >>"$host_root/etc/init.d/ecconfigd"
 listing /var/ecconfigd >"$WORK/before"
 check "rpm erases it" rpm --root "$host_root" --erase ecconfigd
-check_same "$WORK/before" "all that is in /var/ecconfigd is as it was" listing /var/ecconfigd
-check "so is a changed file of /etc" grep -x "# changed here" "$host_root/etc/init.d/ecconfigd.rpmsave"
-check "it is installed again where its own files are" rpm_in_host --install
+check_same "$WORK/before" "/var/ecconfigd is unchanged" listing /var/ecconfigd
+check "a modified file in /etc is saved" grep -x "# changed here" "$host_root/etc/init.d/ecconfigd.rpmsave"
+check "it can be reinstalled over its own data" rpm_in_host --install
 host_remove
 
 host_make "$(bare_layer)"
 host_boot
 original_make
 original_files >"$WORK/before"
-check_output '^  /var/ecconfigd/repo/default$' "beside the original it names what it found" rpm_in_host --install
-check "it is upgraded there" rpm_in_host --upgrade --replacepkgs
-check_same "$WORK/before" "nothing of the original has changed" original_files
+check_output '^  /var/ecconfigd/repo/default$' "an installation alongside the original lists its files" rpm_in_host --install
+check "it can be upgraded alongside the original" rpm_in_host --upgrade --replacepkgs
+check_same "$WORK/before" "the original is unchanged" original_files
 # This host has no Subversion to read them.
 in_host mv /var/ecconfigd/repo /var/ecconfigd/apache /srv/
-check "a takeover puts its files in place" in_host /usr/lib/ecconfigd/ecconfigd takeover
-check "and it answers" answers
-check "that is undone" in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
+check "a takeover installs the package's files" in_host /usr/lib/ecconfigd/ecconfigd takeover
+check "the server responds" answers
+check "the takeover can be undone" in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
 check "rpm erases it" rpm --root "$host_root" --erase ecconfigd
 check_equal "$(grep -v /var/ecconfigd "$WORK/before")" "$(original_files | grep -v /var/ecconfigd)" \
-    "the original's files are as they were"
+    "the original's files are restored"

@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# Files of others beside ours: they stay through upgrades, removal, purge and installation again, and
-# the purge tells of them.
+# Foreign files in our directories survive upgrades, removal, reinstallation and a purge, which lists them.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/client.sh
 . lib/original.sh
 
 state=/var/ecconfigd
-# Whatever an administrator may have put there.
+# Files that an administrator might have added.
 others="$state/README $state/lost+found $state/mnt $state/apache/chain.pem $state/cluster/notes
     $state/repo/svn $state/repo/default/hooks/post-update $state/repo/default/notes
     $state/repo/backup $state/repo/default.old $state/repo/own $state/repo/link $state/repo/todo"
@@ -48,9 +47,9 @@ check "the same version once more" dpkg_install "$(package)"
 check "remove" in_host dpkg --remove ecconfigd
 check "install again" dpkg_install "$(package)"
 check_within 10 "the server answers" answers
-check_same "$WORK/before" "all that others have there is as it was" listing_of_others
+check_same "$WORK/before" "the foreign files are unchanged" listing_of_others
 
-# ecuser would lead root elsewhere with links.
+# ecuser could try to redirect root with links.
 links="$state/tmp $state/nodes $state/repo.before-joining-1 $state/cluster.before-joining-1"
 sh_in_host "mkdir /srv/precious && cp -a $state/repo/default /srv/precious/ && echo kept >/srv/precious/log
     cp /srv/precious/log /srv/precious/.new-1 && chown -R ecuser /srv/precious
@@ -60,24 +59,24 @@ in_host systemctl stop ecconfigd.socket ecconfigd.service
 listing /srv >"$WORK/elsewhere"
 check "purge" in_host dpkg --purge ecconfigd
 cp "$WORK/output" "$WORK/told"
-check_same "$WORK/before" "after the purge all that others have there is as it was" listing_of_others
-check_same "$WORK/elsewhere" "nor is anything deleted behind a link" listing /srv
+check_same "$WORK/before" "the foreign files are unchanged after the purge" listing_of_others
+check_same "$WORK/elsewhere" "nothing behind a link is deleted" listing /srv
 told() {
-    sed -n 's/^left: \(.*\), since this package did not make it$/\1/p' "$WORK/told" | sort
+    sed -n 's/^note: kept \(.*\) (not created by this package)$/\1/p' "$WORK/told" | sort
 }
 # shellcheck disable=SC2086 # these are words
-check_equal "$(printf '%s\n' $others $links | sort)" "$(told)" "each of it is told of"
+check_equal "$(printf '%s\n' $others $links | sort)" "$(told)" "the purge lists every file that it kept"
 remains() {
     in_host find "$state" /opt/msys /etc/init.d/ecconfigd /etc/cron.d/msys-ecelerity /var/log/ecelerity \
         \( -name accounts -o -name initial-passwords -o -name server.key -o -path "$state/repo/global" \
         -o -path '/opt/*' -o -path '/etc/*' \) ! -name etc 2>/dev/null || true
 }
-check_equal "" "$(remains)" "and nothing of the package is there"
+check_equal "" "$(remains)" "none of the package's files remain"
 
-# What remains looks like a part of the original now.
-check "it waits beside the repository of Subversion alone" dpkg_install "$(package)"
+# The remaining files now look like part of the original.
+check "a Subversion repository is enough to cause staging" dpkg_install "$(package)"
 cp "$WORK/output" "$WORK/refusal"
-check "which it names" grep -x "  $state/repo/svn" "$WORK/refusal"
+check "the installation lists that repository" grep -x "  $state/repo/svn" "$WORK/refusal"
 sh_in_host "mv $state/repo/svn $state/repo/default /srv/ && rm $links"
-check "without that it takes over" in_host /usr/lib/ecconfigd/ecconfigd takeover
-check_within 10 "and answers" answers
+check "the takeover succeeds without it" in_host /usr/lib/ecconfigd/ecconfigd takeover
+check_within 10 "the server responds" answers

@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
-# Files of /etc that an administrator has changed, in upgrades that nobody watches: they stay, and dpkg
-# asks nothing in the middle.
+# Unattended upgrades keep modified files in /etc, and dpkg does not prompt.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 
 files=(/etc/init.d/ecconfigd /etc/cron.d/msys-ecelerity)
-# A version whose files are other ones.
+# Builds a version with different conffiles.
 next_version() { # VERSION
     local dir=$WORK/changed-$1 deb=$WORK/ecconfigd_$1.deb file
     dpkg-deb --raw-extract "$(package)" "$dir"
@@ -20,7 +19,7 @@ upgrade() { # PACKAGE
     hand_over "$1"
     sh_in_host 'exec apt-get install --yes /root/*.deb </dev/null'
 }
-last_lines() { # [ENDING]
+last_lines() { # [SUFFIX]
     for file in "${files[@]}"; do tail -n 1 "$host_root$file${1-}"; done
 }
 diverted() {
@@ -35,28 +34,28 @@ for file in "${files[@]}"; do
     chmod g+w "$host_root$file"
 done
 check "an upgrade that changes nothing in /etc" upgrade "$(package_of_version 50.0)"
-check_code 1 "leaves no second file" test -e "$host_root${files[0]}.dpkg-dist"
-check "an upgrade that does" upgrade "$(next_version 60.0)"
-check_equal $'# changed here\n# changed here' "$(last_lines)" "what was changed stays"
-check_equal $'# brought by 60.0\n# brought by 60.0' "$(last_lines .dpkg-dist)" "beside it is what is new"
-check_equal "775 664" "$(in_host stat --format %a "${files[@]}" | paste -sd ' ')" "its mode stays, too"
-check_equal "" "$(diverted)" "nothing is diverted any more"
-check_equal "" "$(in_host dpkg --audit)" "dpkg finds nothing half done"
+check_code 1 "it creates no .dpkg-dist file" test -e "$host_root${files[0]}.dpkg-dist"
+check "an upgrade that changes the files in /etc" upgrade "$(next_version 60.0)"
+check_equal $'# changed here\n# changed here' "$(last_lines)" "the modified files are kept"
+check_equal $'# brought by 60.0\n# brought by 60.0' "$(last_lines .dpkg-dist)" "the new versions are installed as .dpkg-dist"
+check_equal "775 664" "$(in_host stat --format %a "${files[@]}" | paste -sd ' ')" "the file modes are kept"
+check_equal "" "$(diverted)" "no diversion is left"
+check_equal "" "$(in_host dpkg --audit)" "dpkg --audit finds no problems"
 check "the next upgrade" upgrade "$(next_version 70.0)"
-check_equal $'# brought by 70.0\n# brought by 70.0' "$(last_lines .dpkg-dist)" "it is the same again"
+check_equal $'# brought by 70.0\n# brought by 70.0' "$(last_lines .dpkg-dist)" "the .dpkg-dist files are updated"
 check "remove" in_host dpkg --remove ecconfigd
-check "install the version after that" upgrade "$(next_version 75.0)"
-check_equal $'# changed here\n# changed here' "$(last_lines)" "what was changed has stayed"
+check "a later version is installed" upgrade "$(next_version 75.0)"
+check_equal $'# changed here\n# changed here' "$(last_lines)" "the modified files are still kept"
 
-# With an answer given beforehand dpkg does what it says.
+# dpkg's --force-conf options are respected.
 check "an upgrade with --force-confnew" sh_in_host "rm /root/*.deb && cat >/root/ecconfigd.deb &&
     exec dpkg --force-confnew --install /root/ecconfigd.deb </dev/null" <"$(next_version 80.0)"
-check_equal $'# brought by 80.0\n# brought by 80.0' "$(last_lines)" "replaces them"
+check_equal $'# brought by 80.0\n# brought by 80.0' "$(last_lines)" "the modified files are replaced"
 
-# One that fails on its way changes nothing.
+# A failed upgrade changes nothing.
 echo "# changed here" | tee -a "$host_root${files[0]}" >>"$host_root${files[1]}"
 truncated=$WORK/truncated.deb
 head -c -100000 "$(next_version 90.0)" >"$truncated"
 check_code 100 "an upgrade with a damaged package fails" upgrade "$truncated"
-check_equal $'# changed here\n# changed here' "$(last_lines)" "what was changed is there"
-check_equal "" "$(diverted)" "and nothing is diverted"
+check_equal $'# changed here\n# changed here' "$(last_lines)" "the modified files are kept"
+check_equal "" "$(diverted)" "no diversion is left"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The units: systemd understands all of them, the sandbox is tight, and the service works in it.
+# systemd accepts all units, the sandbox is strict, and the service works inside it.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 host_make
 host_boot
@@ -18,21 +18,21 @@ figure "systemd-analyze security ecconfigd.service: $score (1.4 or lower)"
 check "the security score is 1.4 or lower" in_host awk "BEGIN { exit !($score <= 1.4) }"
 
 for address in localhost '[::1]' 127.0.0.1; do
-    check "it answers on $address" live "https://$address:2027"
+    check "it responds on $address" live "https://$address:2027"
 done
 check_output '^listening on .*:2027; standalone; 2 subclusters \(default at 1, global at [01]\); certificate valid until 20[0-9-]{8}$' \
-    "systemctl status tells where, its role, what and until when" unit StatusText
+    "systemctl status shows the address, role, revisions and certificate expiry" unit StatusText
 check_equal '' "$(in_host journalctl --quiet --no-pager -u ecconfigd | grep -i 'ignoring\|unknown\|failed' || true)" \
-    "systemd has taken every directive of the unit"
+    "systemd accepts every directive in the unit"
 
 pid=$(unit MainPID)
 status_of() {
     in_host sed -n "s/^$1:[[:space:]]*//p" "/proc/$pid/status"
 }
-check_equal 0000000000000000 "$(status_of CapBnd)" "it has no capability, nor can it get one"
-check_equal "1 2" "$(status_of NoNewPrivs) $(status_of Seccomp)" "it has no new privileges, and a filter of system calls"
+check_equal 0000000000000000 "$(status_of CapBnd)" "its capability bounding set is empty"
+check_equal "1 2" "$(status_of NoNewPrivs) $(status_of Seccomp)" "it has NoNewPrivileges and a system call filter"
 check_equal ecuser "$(in_host ps -o user= -p "$pid")" "it runs as ecuser"
-# 0 if the machine does not allow that many to any container.
+# Prints 0 if the test machine's own hard limit is lower.
 files_allowed() {
     local hard
     hard=$(in_host prlimit --pid 1 --nofile --noheadings --output HARD)
@@ -42,15 +42,15 @@ files_allowed() {
 in_its_files() {
     in_host nsenter --target "$pid" --mount "$@"
 }
-check_output 'Read-only' "what it sees of the file system cannot be written" \
+check_output 'Read-only' "its view of the file system is read-only" \
     in_its_files touch /opt/msys/ecelerity/x
-check "but /var/ecconfigd can" in_its_files touch /var/ecconfigd/tmp/x
-check_output '^(0|65536)$' "it may open as many files as its unit says" files_allowed
+check "/var/ecconfigd is writable" in_its_files touch /var/ecconfigd/tmp/x
+check_output '^(0|65536)$' "LimitNOFILE applies" files_allowed
 
 clone=$WORK/clone
 check "git clones" git_admin clone --quiet "$(repository)" "$clone"
 check_output 'Committed revision 2' "git commits" commit "$clone" default/units.conf "# checked"
-check "a file of the new revision is there" \
+check "a file from the new revision is served" \
     curl_as admin "$server/config/default/boot/default/units.conf" --output /dev/null
 check "git fsck finds nothing" git --git-dir "$(state_dir)/repo/default" \
     -c safe.directory='*' fsck --full --strict --no-dangling
@@ -59,9 +59,9 @@ set_password() {
     sh_in_host "echo '$2' | /opt/msys/ecelerity/sbin/ecconfigd passwd --create --role reader $1"
 }
 check "root sets a password" set_password jane 'a word that nobody knows'
-PASSWORD='a word that nobody knows' check "the account works at once" \
+PASSWORD='a word that nobody knows' check "the account works immediately" \
     curl_as jane "$server/config/default/boot/default/units.conf" --output /dev/null
-check "the service can read the accounts again" in_host systemctl reload ecconfigd
+check "the service reloads the accounts" in_host systemctl reload ecconfigd
 PASSWORD='a word that nobody knows' check "the account works after a reload" \
     curl_as jane "$server/config/default/boot/default/units.conf" --output /dev/null
 
@@ -70,11 +70,11 @@ fingerprint() {
         openssl x509 -noout -fingerprint -sha256
 }
 before=$(fingerprint)
-check "create_ssl_cert makes a certificate" in_host /opt/msys/ecelerity/bin/create_ssl_cert ecconfigd localhost /var/ecconfigd/apache
+check "create_ssl_cert creates a certificate" in_host /opt/msys/ecelerity/bin/create_ssl_cert ecconfigd localhost /var/ecconfigd/apache
 changed() {
     [ -n "$(fingerprint)" ] && [ "$(fingerprint)" != "$before" ]
 }
 check_within 10 "the new certificate is served without a restart" changed
 check "clients that trust it are served" live
-check "the service never ended meanwhile" in_host test -d "/proc/$pid"
+check "the service never exited" in_host test -d "/proc/$pid"
 check_equal '' "$(journal -p warning)" "nothing was worth a warning"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What each directive of the service's sandbox denies: tried by the same user outside it and inside.
+# Checks what each sandbox directive denies, by running the same probe as ecuser outside and inside it.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 unit_file=../../systemd/ecconfigd.service
 
@@ -24,18 +24,18 @@ check "the service starts" in_host systemctl start ecconfigd
 in_host journalctl --sync
 inside=$(in_host journalctl --quiet --no-pager --output cat -u ecconfigd SYSLOG_IDENTIFIER=probe)
 
-# These are root's alone: the directives deny them twice.
+# These operations require root, so they are denied even without the sandbox.
 check_equal "ProtectClock ProtectControlGroups ProtectHostname ProtectKernelLogs ProtectKernelTunables RestrictRealtime" \
-    "$(denied "$outside")" "outside nearly everything is allowed"
+    "$(denied "$outside")" "almost everything is allowed outside the sandbox"
 check_equal "PrivateTmp=own ReadWritePaths RestrictAddressFamilies=inet" "$(allowed "$inside")" \
-    "inside only what the server needs is"
+    "only what the server needs is allowed inside"
 check_equal "" "$(comm -3 <(tr ' ' '\n' <<<"$(allowed "$outside") $(denied "$outside")" | sort) \
-    <(tr ' ' '\n' <<<"$(allowed "$inside") $(denied "$inside")" | sort))" "and the same was tried"
+    <(tr ' ' '\n' <<<"$(allowed "$inside") $(denied "$inside")" | sort))" "both runs tried the same operations"
 
-# Of these nothing shows in what the server may do.
+# The probe cannot observe these directives.
 unseen="AmbientCapabilities KeyringMode RemoveIPC SystemCallArchitectures SystemCallErrorNumber"
 check_equal "$( (sed -n 's/^try \([A-Za-z]*\).*/\1/p' lib/probe.sh | grep -v UMask && tr ' ' '\n' <<<"$unseen") | words)" \
-    "$(sed -n '/^# Only/,/^$/s/^\([A-Za-z]*\)=.*/\1/p' "$unit_file" | words)" "no directive of the unit was forgotten"
+    "$(sed -n '/^# Only/,/^$/s/^\([A-Za-z]*\)=.*/\1/p' "$unit_file" | words)" "every directive in the unit is covered"
 for setting in KeyringMode=private RemoveIPC=yes SystemCallArchitectures=native SystemCallErrorNumber=1 \
     AmbientCapabilities= LimitNOFILE=65536 TasksMax=1024 MemoryHigh=1073741824 MemoryMax=2684354560; do
     check_equal "${setting#*=}" "$(unit "${setting%%=*}")" "systemd has $setting"

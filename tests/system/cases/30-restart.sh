@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Restarts and reloads under load: nobody is refused, nothing fails, no answer is cut short.
+# Restarts and reloads under load cause no refused connections, failures or truncated responses.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/load.sh
 restarts=50
@@ -15,7 +15,7 @@ restart_often() {
     local number
     for ((number = 1; number <= restarts; number++)); do
         in_host systemctl restart ecconfigd || return
-        # Reloads fall between, at different moments of the new process's life.
+        # Interleave the reloads, so that they hit the new process at different times.
         ((number * reloads % restarts >= reloads)) || in_host systemctl reload ecconfigd || return
     done
 }
@@ -29,8 +29,8 @@ load_check "$restarts restarts ($each ms each) and $reloads reloads in $((SECOND
 enough() {
     [ "$(load_count request)" -gt 200 ] && [ "$(load_count clone)" -gt 10 ] && [ "$(load_count commit)" -gt 10 ]
 }
-check "the clients were very busy" enough
+check "the clients generated enough load" enough
 reloaded=$(in_host journalctl --quiet --no-pager --output cat --since "$since" -u ecconfigd _PID=1 |
     grep -c '^Reloaded ' || true)
-check_equal "$reloads" "$reloaded" "each reload was one for systemd"
+check_equal "$reloads" "$reloaded" "systemd completed every reload"
 check_equal "" "$(journal -p warning)" "nothing was worth a warning"

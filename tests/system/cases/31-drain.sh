@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What a restart does to connections that are kept open.
+# How a restart handles keep-alive connections.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 host_make
 host_boot
@@ -17,12 +17,11 @@ kept=$!
 within 20 grep -q busy "$WORK/kept"
 restart_ms >/dev/null
 wait "$kept"
-# A client that is not told sends its next request into a connection that is being closed.
-check_equal "20 told" "$(tail -n +2 "$WORK/kept")" "busy HTTP/1.1 connections are told that they end"
+# Without "Connection: close", a client would send its next request on a closing connection.
+check_equal "20 notified" "$(tail -n +2 "$WORK/kept")" "busy HTTP/1.1 connections receive Connection: close"
 
-# A client that is busy elsewhere and looks at its connection again when it needs it next, as git and
-# curl do.
-# The other place says nothing for as long as the file is there.
+# Simulates a client that ignores its idle connection until it needs it again, like git and curl. It is
+# blocked on this second server, which does not respond while the file exists.
 elsewhere() {
     beside_host python3 -c '
 import os, socket, sys, time
@@ -35,7 +34,7 @@ while os.path.exists(sys.argv[1]):
 elsewhere_listens() {
     beside_host ss --no-header --listening --tcp --numeric '( sport = :2028 )' | grep -q .
 }
-restart_beside_idle() { # VERSION OF HTTP
+restart_beside_idle() { # HTTP-VERSION
     elsewhere &
     within 10 elsewhere_listens
     curl_as admin "$1" --noproxy '*' --output /dev/null "$server/livez" \
@@ -47,8 +46,8 @@ restart_beside_idle() { # VERSION OF HTTP
 }
 for version in --http1.1 --http2; do
     restart_beside_idle "$version"
-    figure "restart beside an idle client with $version: $took ms"
-    check "an idle client with $version does not hold up the others" [ "$took" -lt 5000 ]
+    figure "restart with an idle client using $version: $took ms"
+    check "an idle client with $version does not delay the restart" [ "$took" -lt 5000 ]
 done
 
 beside_host python3 -c '
@@ -61,6 +60,6 @@ handshake.recv(1)' >"$WORK/half" 2>&1 &
 within 10 grep -q sent "$WORK/half"
 took=$(restart_ms)
 alone=$(restart_ms)
-figure "restart beside half a request: $took ms, without it: $alone ms"
-check "half a request delays a restart by 2 s at most" [ "$((took - alone))" -le 2000 ]
+figure "restart with an incomplete request: $took ms, without it: $alone ms"
+check "an incomplete request delays a restart by at most 2 s" [ "$((took - alone))" -le 2000 ]
 check "the server answers" live

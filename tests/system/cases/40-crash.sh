@@ -30,26 +30,26 @@ remember
 still_same() {
     [ "$(unit MainPID)" = "$pid" ]
 }
-check_code 1 "a server that is well feeds the watchdog" within 5 not still_same
+check_code 1 "a healthy server feeds the watchdog" within 5 not still_same
 
 remember
 in_host kill -STOP "$pid"
-check_within 15 "a server that hangs is started again" another_serves
+check_within 15 "a hung server is restarted" another_serves
 figure "hung server replaced after $(took), with WatchdogSec=2"
-check_output 'Watchdog timeout' "the journal says that it hung" log_of_systemd
+check_output 'Watchdog timeout' "the journal reports the watchdog timeout" log_of_systemd
 
 remember
 in_host kill -KILL "$pid"
-check_within 10 "a server that was killed is started again" another_serves
+check_within 10 "a killed server is restarted" another_serves
 figure "killed server replaced after $(took)"
 
 remember
 in_host kill -ABRT "$pid"
-check_within 10 "a server that crashed is started again" another_serves
+check_within 10 "a crashed server is restarted" another_serves
 
 check_output 'waiting 2 s before starting' "after the third failure it backed off" journal --since "$since"
 
-# For longer than any start limit, while clients keep connecting.
+# Counts starts for longer than any start limit, while clients keep connecting.
 starts_during() { # SECONDS
     local since end=$((SECONDS + $1))
     since=$(now)
@@ -63,10 +63,10 @@ in_host chown root: /var/ecconfigd/lock
 in_host systemctl --no-block start ecconfigd.service
 starts=$(starts_during 16)
 figure "starts in 16 s of a failure that systemd retries: $starts"
-check "a failure that lasts is retried with backoff" [ "$starts" -ge 3 -a "$starts" -le 7 ]
+check "a persistent failure is retried with backoff" [ "$starts" -ge 3 -a "$starts" -le 7 ]
 check "the port stays open" is_active ecconfigd.socket
 in_host chown ecuser: /var/ecconfigd/lock
-check_within 25 "when its cause is gone, the server recovers by itself" live
+check_within 25 "the server recovers automatically once the cause is fixed" live
 
 echo ECCONFIGD_ARGS=--no-such-option >"$host_root/opt/msys/ecelerity/etc/environment"
 check_code 1 "a configuration error fails the restart" in_host systemctl restart ecconfigd
@@ -91,5 +91,5 @@ restarts() { # UNIT
 }
 since=$(now)
 check "twelve restarts of the service succeed" restarts ecconfigd.service
-check "it serves after them" live
-check_equal "" "$(journal --since "$since" | grep 'before starting' || true)" "and none was delayed"
+check "it serves after the restarts" live
+check_equal "" "$(journal --since "$since" | grep 'before starting' || true)" "no restart was delayed"

@@ -10,21 +10,21 @@ echo '/srv/state /var/ecconfigd none bind,noauto 0 0' >"$host_root/etc/fstab"
 rmdir "$(state_dir)/repo"
 host_boot
 check_code 1 "without its file system the server does not start" in_host systemctl start ecconfigd
-check_output '/var/ecconfigd is not mounted' "and says why" journal
-check_code 3 "it leaves the mounting to others" is_active var-ecconfigd.mount
+check_output '/var/ecconfigd is not mounted' "it logs the reason" journal
+check_code 3 "it does not mount the file system itself" is_active var-ecconfigd.mount
 in_host mount /var/ecconfigd
 check_within 40 "it starts by itself after the mount" is_active ecconfigd.service
-check "the site is on that file system" test -e "$host_root/srv/state/accounts"
-check_equal "" "$(ls "$(state_dir)")" "and nothing was created underneath"
+check "the data is on that file system" test -e "$host_root/srv/state/accounts"
+check_equal "" "$(ls "$(state_dir)")" "nothing was created under the mount point"
 
 pid=$(unit MainPID)
 in_host mount --bind /srv/empty /var/ecconfigd
-check_within 5 "a mount over the state directory ends the server" not in_host test -d "/proc/$pid"
-check_output 'covered by a mount' "which says why" journal
+check_within 5 "a mount over the state directory stops the server" not in_host test -d "/proc/$pid"
+check_output 'covered by a mount' "it logs the reason" journal
 check_within 10 "it does not start on the empty directory" sh_in_host 'journalctl -u ecconfigd | grep -q "now contains no data"'
-check_equal "" "$(ls "$host_root/srv/empty")" "and has written nothing there"
+check_equal "" "$(ls "$host_root/srv/empty")" "it has written nothing there"
 in_host umount /var/ecconfigd
-check_within 40 "it recovers when that mount is gone" answers
+check_within 40 "it recovers after the unmount" answers
 host_remove
 
 host_make
@@ -33,14 +33,14 @@ check_within 10 "the server answers" live
 check "a node is bootstrapped" eccfg bootstrap
 in_host cp -a "$etc" /srv/etc
 in_host systemctl start eccfg-watch
-check_within 10 "it watches" sh_in_host 'ss --no-header -tn state established "( dport = :2027 )" | grep -q .'
+check_within 10 "eccfg watch is connected" sh_in_host 'ss --no-header -tn state established "( dport = :2027 )" | grep -q .'
 in_host mount --bind /srv/etc "$etc"
-check_within 5 "a mount over the working copy ends eccfg watch" sh_in_host 'journalctl -u eccfg-watch | grep -q "covered by a mount"'
-check_equal auto-restart "$(unit SubState eccfg-watch.service)" "and systemd will restart it"
+check_within 5 "a mount over the working copy stops eccfg watch" sh_in_host 'journalctl -u eccfg-watch | grep -q "covered by a mount"'
+check_equal auto-restart "$(unit SubState eccfg-watch.service)" "systemd will restart it"
 
 install -D -m 0755 /bin/true "$host_root/home/postmaster/reload"
 echo ECCFG_RELOAD=/home/postmaster/reload >"$host_root/srv/etc/environment"
 git_admin clone --quiet "$(repository)" "$WORK/clone-mounts"
 commit "$WORK/clone-mounts" default/a.conf '# new' 2>/dev/null
 in_host systemctl restart eccfg-watch
-check_within 20 "a command below /home fails with a hint" sh_in_host 'journalctl -u eccfg-watch | grep -q ProtectHome'
+check_within 20 "a command under /home fails with a hint" sh_in_host 'journalctl -u eccfg-watch | grep -q ProtectHome'

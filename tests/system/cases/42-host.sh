@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Unusual settings of the host, and a stalled journal.
+# Unusual host settings, and a stalled journal.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 
 host_make
@@ -17,8 +17,8 @@ served() {
 }
 check_equal 5000 "$(served)" "it serves while the journal is stalled"
 in_host kill -CONT "$journald"
-check_output '^ecconfigd_log_messages_dropped_total [1-9]' "it counts what it drops" curl_as admin "$server/metrics"
-check_within 20 "and reports it" sh_in_host 'journalctl -u ecconfigd -p warning | grep -q "dropped [0-9]* log messages"'
+check_output '^ecconfigd_log_messages_dropped_total [1-9]' "it counts dropped log messages" curl_as admin "$server/metrics"
+check_within 20 "it logs how many were dropped" sh_in_host 'journalctl -u ecconfigd -p warning | grep -q "dropped [0-9]* log messages"'
 host_halt
 
 host_start_plain
