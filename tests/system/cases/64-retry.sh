@@ -4,7 +4,7 @@
 init=/etc/init.d/ecconfigd
 etc=/opt/msys/ecelerity/etc
 
-# Both return once they have it.
+# Both return once the resource is held.
 hold_port() { # SECONDS
     hold "$1" 's = socket.create_server(("::", 2027), family=socket.AF_INET6, dualstack_ipv6=True)'
 }
@@ -27,47 +27,47 @@ stop() {
 }
 
 retries() { # MANAGER
-    check "$1: a first start" in_host $init start
+    check "$1: the first start succeeds" in_host $init start
     within 20 live
     stop
     hold_port 30
     check_code 1 "$1: without cluster.boot, a port in use fails the start" in_host timeout 20 $init start
     echo cluster_name=default >"$host_root$etc/cluster.boot"
     echo TRY=1 >"$host_root$etc/environment"
-    check_code 1 "$1: with it, when the time is over" in_host timeout 20 $init start
+    check_code 1 "$1: with cluster.boot, it fails after the timeout" in_host timeout 20 $init start
     cp "$WORK/output" "$WORK/words"
-    check_output 'Address already in use' "$1: with the reason" cat "$WORK/words"
+    check_output 'Address already in use' "$1: the reason is printed" cat "$WORK/words"
     release
     hold_lock 30
-    check_code 1 "$1: a held lock, when the time is over" in_host timeout 20 $init start
+    check_code 1 "$1: a held lock fails the start after the timeout" in_host timeout 20 $init start
     release
     check_code 1 "$1: no server starts after that failure" within 6 in_host pgrep -x ecconfigd
     rm "$host_root$etc/environment"
 
     hold_lock 30
     in_host $init start >"$WORK/start" 2>&1 || true &
-    within 20 grep -q retrying "$WORK/start"
+    within 20 grep -q Retrying "$WORK/start"
     stop
-    check_within 10 "$1: stop ends the retries" grep -q 'stopped meanwhile' "$WORK/start"
+    check_within 10 "$1: stop cancels the retries" grep -q 'canceled by a stop request' "$WORK/start"
     release
 
     hold_port 3
     check "$1: start waits for the port" in_host $init start
-    check "$1: and the server answers" live
+    check "$1: the server responds" live
     stop
     hold_lock 3
     check "$1: restart waits for the lock" in_host $init restart
     cp "$WORK/output" "$WORK/words"
-    check_output 'retrying the start, 55 s at most .*another ecconfigd' "$1: and says so" cat "$WORK/words"
-    check "$1: and the server answers" live
+    check_output 'Retrying the start, up to 55 s left .*another ecconfigd' "$1: it reports the retries" cat "$WORK/words"
+    check "$1: the server responds" live
 
     check_code 6 "$1: a usage error is not retried" in_host env EXTRA_ARGS=--no-such-option timeout 15 $init restart
-    check_code 1 "$1: and no server runs" in_host pgrep -x ecconfigd
+    check_code 1 "$1: no server is running" in_host pgrep -x ecconfigd
     in_host chmod 0 /var/ecconfigd/apache/server.key
-    check_code 6 "$1: nor is a configuration error" in_host timeout 15 $init start
+    check_code 6 "$1: a configuration error is not retried" in_host timeout 15 $init start
     in_host chmod 0600 /var/ecconfigd/apache/server.key
     check "$1: it starts when that is fixed" in_host $init start
-    check_output 'is running: ' "$1: status" in_host $init status
+    check_output 'ecconfigd is running[: ]' "$1: status" in_host $init status
 }
 
 host_make

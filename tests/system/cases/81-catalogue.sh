@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# journalctl -x explains each event that an operator acts on, with what it is about.
+# journalctl -x explains every event that an operator acts on, with its fields filled in.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/node.sh
 catalogue=../../systemd/ecconfigd.catalog
@@ -12,11 +12,11 @@ is_explained() { # TEXT
 }
 
 host_make
-# A disk that becomes full soon.
+# A small disk that is easy to fill.
 mount -t tmpfs -o size=48m,mode=0755 tmpfs "$(state_dir)"
 chown --reference="$host_root/var/ecconfigd" "$(state_dir)"
 echo "EXTRA_ARGS='--log-level 5'" >"$host_root/opt/msys/ecelerity/etc/environment"
-# Few connections take all places.
+# A low connection limit.
 mkdir -p "$host_root/etc/systemd/system/ecconfigd.service.d"
 printf '[Service]\nLimitNOFILE=300\n' >"$host_root/etc/systemd/system/ecconfigd.service.d/few.conf"
 host_boot
@@ -28,40 +28,40 @@ git_admin clone --quiet "$(repository)" "$clone-2"
 check "a commit" commit "$clone" default/a.conf "a"
 printf 'Domain example.com {\n' >"$clone/default/broken.conf"
 git_admin -C "$clone" add default/broken.conf
-git_admin -C "$clone" commit --quiet --message 'Not whole'
-check "one that is invalid, and has a reason" git_admin -C "$clone" push --quiet --push-option force-invalid=Test
+git_admin -C "$clone" commit --quiet --message 'Unclosed brace'
+check "a forced invalid commit" git_admin -C "$clone" push --quiet --push-option force-invalid=Test
 commit "$clone-2" default/b.conf "b" 2>/dev/null || true
-check_code 1 "one that is refused" git_admin -C "$clone-2" push --force
+check_code 1 "a rejected push" git_admin -C "$clone-2" push --force
 for guess in 1 2 3 4 5 6; do
     PASSWORD=wrong$guess curl_as admin "$server/config/default/boot/" --output /dev/null 2>/dev/null || true
 done
 
 git_admin clone --quiet "$(repository global)" "$clone-3"
-check "a policy for changes in waves" commit "$clone-3" ecconfigd.conf 'rollout { waves = ( "100%" ) }'
+check "a rollout policy" commit "$clone-3" ecconfigd.conf 'rollout { waves = ( "100%" ) }'
 report() { # PARAMETERS
     curl_as admin --request POST --output /dev/null \
         "$server/subclusters?name=default&node=mta1&reload=ok&confirmed=yes&$1"
 }
 present=$(git -C "$clone" rev-parse HEAD)
-check "a node that runs the newest revision" report "commit=$present"
+check "a node reports the latest revision" report "commit=$present"
 check "another revision" commit "$clone" default/d.conf "d"
 refused=$(git -C "$clone" rev-parse HEAD)
 goes_no_further() {
-    report "commit=$present&refused=$refused" && is_explained "Revision .* of default goes no further"
+    report "commit=$present&refused=$refused" && is_explained "Rollout of revision .* of default has stopped"
 }
-check_within 20 "it stops when the node refuses it" goes_no_further
+check_within 20 "the rollout stops when the node rejects the revision" goes_no_further
 
 check "a node with a key" eccfg bootstrap
 pull_as() { # HOST NAME
     in_host unshare --uts sh -c "hostname $1 && exec /opt/msys/ecelerity/bin/eccfg pull --auto"
 }
 two_machines_pull() {
-    pull_as first && pull_as clone && is_explained "Two machines use the key"
+    pull_as first && pull_as clone && is_explained "Two machines are using the same node key"
 }
-check_within 20 "two machines use it" two_machines_pull
+check_within 20 "two machines use the same key" two_machines_pull
 
 check "a CONFLICT" curl_as admin --request PUT "$server/subclusters/default/conflict"
-check "its end" curl_as admin --request DELETE "$server/subclusters/default/conflict"
+check "the CONFLICT is resolved" curl_as admin --request DELETE "$server/subclusters/default/conflict"
 
 in_host mv /var/ecconfigd/repo/global/HEAD /var/ecconfigd/repo/global/HEAD.away
 check "a repository that cannot be read" in_host systemctl restart ecconfigd
@@ -70,7 +70,7 @@ in_host mv /var/ecconfigd/repo/global/HEAD.away /var/ecconfigd/repo/global/HEAD
 in_host fallocate --length 1G /var/ecconfigd/filler 2>/dev/null || true
 in_host sh -c 'cat /dev/zero >>/var/ecconfigd/filler' 2>/dev/null || true
 head -c 100000 /dev/urandom | base64 >"$clone/default/large.conf"
-check_output '507|full|room' "a disk that is full" commit "$clone" default/c.conf "c"
+check_output '507|full|space' "a full disk" commit "$clone" default/c.conf "c"
 in_host rm /var/ecconfigd/filler
 
 in_host openssl req -x509 -newkey rsa:2048 -nodes -days 5 -subj /CN=localhost \
@@ -80,27 +80,27 @@ served() {
     beside_host openssl s_client -connect localhost:2027 </dev/null 2>/dev/null |
         openssl x509 -noout -subject | grep -qx 'subject=CN = localhost'
 }
-check_within 20 "a certificate of the operator's is taken up" served
+check_within 20 "an externally issued certificate is loaded" served
 last_day_is_told() {
     unit StatusText | grep -q "valid until $(date --utc --date '5 days' +%F)"
 }
-check_within 10 "its last day stands in the status" last_day_is_told
+check_within 10 "the status shows its expiry date" last_day_is_told
 
 beside_host python3 -c 'if True:
     import socket, sys
     all = [socket.create_connection(("localhost", 2027)) for _ in range(100)]
     sys.stdin.read()' < <(sleep 10) 2>/dev/null &
-check_within 10 "more connections than there are places" is_explained "There is no place"
+check_within 10 "the connection limit is reached" is_explained "The connection limit"
 kill "$!" 2>/dev/null || true
 
 check "the service is stopped" in_host systemctl stop ecconfigd.socket ecconfigd.service
 in_host runuser -u ecuser -- sh -c \
     'echo 0123456789012345678901234567890123456789 >/var/ecconfigd/repo/default/refs/heads/boot'
-check "a copy that lacks what its references name" in_host systemctl start ecconfigd
-check_within 10 "its newest revisions are missed" is_explained "Subcluster default lacks"
+check "a repository whose ref points to a missing commit" in_host systemctl start ecconfigd
+check_within 10 "the missing revisions are reported" is_explained "Subcluster default is missing"
 check "the service is stopped again" in_host systemctl stop ecconfigd.socket ecconfigd.service
 
-# systemd never passes a time of zero. The timer of the watchdog panics with it.
+# systemd never passes a zero interval, and the watchdog timer panics on one.
 drop_in=/run/systemd/system/ecconfigd.service.d
 in_host sh -c "mkdir -p $drop_in && printf '[Service]\\nEnvironment=WATCHDOG_USEC=0\\n' >$drop_in/panic.conf"
 in_host systemctl daemon-reload
@@ -108,12 +108,12 @@ in_host systemctl start --no-block ecconfigd
 check_within 20 "a background task panics" is_explained "A background task has failed"
 in_host rm "$drop_in/panic.conf"
 in_host systemctl daemon-reload
-check "the service is stopped at last" in_host systemctl stop ecconfigd.socket ecconfigd.service
+check "the service is stopped for the last time" in_host systemctl stop ecconfigd.socket ecconfigd.service
 
 for id in $(sed -n 's/^-- //p' "$catalogue"); do
     subject=$(sed -n "/^-- $id/,/^$/s/^Subject: //p" "$catalogue")
-    # What the event is about stands where the catalogue has a field of it.
+    # The journal substitutes values for the catalog's fields.
     pattern=$(sed 's/@[A-Z_]*@/.*/g' <<<"$subject")
     check_output "Subject: $pattern" "explained: $subject" explained "$id"
-    check_equal "" "$(explained "$id" | grep -E '@[A-Z_]+@' || true)" "with what it is about"
+    check_equal "" "$(explained "$id" | grep -E '@[A-Z_]+@' || true)" "all of its fields are filled in"
 done

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The cron file: for machines where systemd's timers do not do it.
+# The cron file, for hosts that do not use the systemd timers.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/cron.sh
 host_make
@@ -12,11 +12,11 @@ schedule() {
     awk '/^[*]/ { print $1, $2, $3, $4, $5, $6 }' "$host_root/etc/cron.d/msys-ecelerity"
 }
 check_equal "$(printf '%s\n' '* * * * * root' '*/5 * * * * root')" "$(schedule)" \
-    "pull runs each minute, put running every five minutes"
+    "pull runs every minute, put running every five minutes"
 check_equal "0 644" "$(stat --format '%u %a' "$host_root/etc/cron.d/msys-ecelerity")" "cron accepts its mode"
 
 host_start_plain
-check_equal "" "$(job 1)" "without a working copy nothing is done"
+check_equal "" "$(job 1)" "the job does nothing without a working copy"
 mkdir "$host_root/opt/msys/ecelerity/etc/conf" && touch "$host_root/opt/msys/ecelerity/etc/conf/.git"
 check_equal "eccfg pull --auto --quiet" "$(job 1)" "without systemd: pull"
 check_equal "eccfg put running --quiet" "$(job 2)" "without systemd: put running"
@@ -38,4 +38,4 @@ in_host systemctl start eccfg-watch.service
 check_equal "" "$(job 1)" "with eccfg-watch.service: no pull"
 in_host systemctl stop eccfg-watch.service
 rm "$host_root/opt/msys/ecelerity/bin/eccfg"
-check_equal "" "$(job 1)" "nor is anything done or said after the package was removed"
+check_equal "" "$(job 1)" "the job is silent after the package is removed"

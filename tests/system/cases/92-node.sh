@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# A node on the server's own machine: eccfg as root and as ecuser, and systemd's timers.
+# A node on the server's own host: eccfg as root, as ecuser, and from the systemd units.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/node.sh
 
 clone=$WORK/clone-node
-# A revision that comes from elsewhere.
+# Commits a revision from another clone.
 change() { # FILE TEXT
     git_admin -C "$clone" pull --quiet
     commit "$clone" "$1" "$2" 2>/dev/null
 }
-strangers() { # what of the node does not belong to ecuser
+strangers() { # lists the node's files that ecuser does not own
     sh_in_host "cd $etc && find conf .eccfg cluster.boot ! -user ecuser"
 }
 who() { # PATH
@@ -27,43 +27,43 @@ put_running() {
 status() { # UNIT
     in_host systemctl status --no-pager --full "$1"
 }
-notes() { # UNIT: what its journal says since $since
+notes() { # UNIT: its journal since $since
     in_host journalctl --sync
     in_host journalctl --quiet --no-pager --output cat --since "$since" -u "$1"
 }
-has_said_so() { # that the node runs the newest revision, and that the reload was well
+has_said_so() { # the node runs the latest revision, and its reload succeeded
     eccfg nodes default | grep -q '^manager  *default  *[0-9][0-9]*   *[0-9].* ago  *ok$'
 }
-saved() { # what the server has as the running configuration
+saved() { # GIT-ARGUMENTS…: inspects the saved running configuration
     git --git-dir "$(state_dir)/repo/default" -c safe.directory='*' "$@"
 }
 
 host_make
-# As an installer leaves it.
+# Created the way the vendor's installer does.
 (umask 0077 && printf 'autoupdate=true\n' >"$host_root$etc/cluster.boot" &&
     echo cluster_name=default >>"$host_root$etc/cluster.boot")
 host_boot
 mail_server_make
 check_within 10 "the server answers" live
 git_admin clone --quiet "$(repository)" "$clone"
-check_equal "root:ecuser 1775" "$(who $etc)" "ecuser may exchange what is its own in etc"
+check_equal "root:ecuser 1775" "$(who $etc)" "ecuser can swap its own files in etc"
 
-check_output '^A    /opt/msys/ecelerity/etc/conf/default/ecelerity.conf$' "root bootstraps from the server on this machine, without a question" \
+check_output '^A    /opt/msys/ecelerity/etc/conf/default/ecelerity.conf$' "root bootstraps from the local server without a prompt" \
     eccfg bootstrap
-check_equal "" "$(strangers)" "all of the working copy is ecuser's"
+check_equal "" "$(strangers)" "ecuser owns the entire working copy"
 check_output '^autoupdate=true$' "cluster.boot keeps its lines" in_host cat $etc/cluster.boot
-check_equal "root:root 755" "$(who $etc/sample-configs)" "the package's files are not"
-check_equal "" "$(told)" "the mail server is not told to reload"
-check_output '^URL: https://localhost:2027/config/default' "info tells from where" eccfg info
+check_equal "root:root 755" "$(who $etc/sample-configs)" "root still owns the package's files"
+check_equal "" "$(told)" "the mail server is not reloaded"
+check_output '^URL: https://localhost:2027/config/default' "info shows the server's URL" eccfg info
 
 sh_in_host "umask 0077 && cd $etc/conf && mkdir manager && echo '# own' >manager/own.conf &&
     cp default/common.conf x && echo '# root' >>x && mv x default/common.conf"
-check_output '^Committed revision 2\.$' "root commits what nobody else can read" \
+check_output '^Committed revision 2\.$' "root commits files that only root can read" \
     eccfg commit --add-all --message 'Of root'
-check_equal "" "$(strangers)" "it is ecuser's afterwards"
+check_equal "" "$(strangers)" "ecuser owns them afterward"
 (umask 0077 && password admin >"$host_root/root/password")
 sh_in_host "echo '# again' >>$etc/conf/default/common.conf"
-check_output '^Committed revision 3\.$' "with a password that only root can read" in_host \
+check_output '^Committed revision 3\.$' "the password file may be readable only by root" in_host \
     /opt/msys/ecelerity/bin/eccfg --username admin --password-file /root/password commit --message Again
 check_equal "" "$(told)" "a commit reloads nothing"
 
@@ -72,100 +72,100 @@ check_output '^A    default/ecuser.conf$' "ecuser pulls" as ecuser pull
 check_equal "ecuser: /tmp/2025 config reload" "$(told)" "the mail server is told to reload, once"
 change default/root.conf one
 check_output '^A    default/root.conf$' "root pulls" eccfg pull
-check_equal "ecuser: /tmp/2025 config reload" "$(told)" "the mail server is told as ecuser by root, too"
-check_equal "" "$(strangers)" "all is ecuser's"
+check_equal "ecuser: /tmp/2025 config reload" "$(told)" "a pull by root also reloads as ecuser"
+check_equal "" "$(strangers)" "ecuser owns all files"
 in_host mkdir /srv/others
 in_host chmod 0755 /srv/others
-check_code 6 "root can have no working copy where ecuser may not write" \
+check_code 6 "root cannot create a working copy where ecuser cannot write" \
     eccfg --wc /srv/others/conf bootstrap
-check_equal "root:root 755" "$(who /srv/others)" "and gives no directory away for one"
+check_equal "root:root 755" "$(who /srv/others)" "that directory's owner is unchanged"
 
-# The timers' services, one after the other.
+# Run the timers' services directly.
 change default/timer.conf one
-check_equal "ecuser:ecuser 600" "$(who $etc/.eccfg/key)" "the node's key is for ecuser and root to read"
+check_equal "ecuser:ecuser 600" "$(who $etc/.eccfg/key)" "only ecuser and root can read the node's key"
 in_host mv $etc/.eccfg/key $etc/.eccfg/key.aside
 check_code 1 "without a key and a password the timer's pull fails" pull
-check_output 'run .eccfg store-password' "its status says what to do" status eccfg-pull
+check_output 'run .eccfg store-password' "its status explains the fix" status eccfg-pull
 in_host mv $etc/.eccfg/key.aside $etc/.eccfg/key
 since=$(now)
 check "eccfg-pull.service" pull
-check "brings what is new" has default/timer.conf one
-check_output '^A    default/timer.conf$' "the journal tells the files" notes eccfg-pull
-check_output '^OK: default at revision 6' "and the revision" notes eccfg-pull
+check "the service pulls the new revision" has default/timer.conf one
+check_output '^A    default/timer.conf$' "the journal lists the files" notes eccfg-pull
+check_output '^OK: default at revision 6' "the journal shows the revision" notes eccfg-pull
 check_equal "ecuser: /tmp/2025 config reload" "$(told)" "the mail server is told to reload, once"
 since=$(now)
-check "nothing is new" pull
-check_equal "" "$(notes eccfg-pull)$(told)" "nothing is told to anybody"
+check "a pull without changes succeeds" pull
+check_equal "" "$(notes eccfg-pull)$(told)" "it logs nothing and does not reload"
 
 change default/timer.conf two
 sh_in_host "umask 0077 && mkdir -p $etc/conf/prepared/by && echo '# root' >$etc/conf/prepared/by/root"
 since=$(now)
-check "what root has prepared is no obstacle" pull
+check "files created by root do not block the pull" pull
 check "the new revision is there" has default/timer.conf two
-check "with what was prepared" in_host test -e $etc/conf/prepared/by/root
-check_equal "" "$(strangers)" "which is ecuser's now"
+check "root's files are kept" in_host test -e $etc/conf/prepared/by/root
+check_equal "" "$(strangers)" "ecuser now owns them"
 told >/dev/null
 
 change default/timer.conf three
 in_host touch $mail_server/hangs
-check_code 1 "a mail server that does not answer" pull
-check "gets its files" has default/timer.conf three
+check_code 1 "the pull fails if the mail server hangs" pull
+check "the files are still updated" has default/timer.conf three
 check_output 'the mail server failed to reload' "systemctl status shows the failed reload" status eccfg-pull
 check_output 'the mail server does not answer' "and the output of the command" status eccfg-pull
-check_code 1 "the next pull does not hide it" pull
+check_code 1 "the next pull also fails" pull
 in_host rm $mail_server/hangs
 told >/dev/null
-check "once it answers" pull
-check_equal "ecuser: /tmp/2025 config reload" "$(told)" "it is told"
-check "and no more" pull
-check_equal "" "$(told)" "once"
+check "the pull succeeds once the mail server responds" pull
+check_equal "ecuser: /tmp/2025 config reload" "$(told)" "the pending reload runs"
+check "another pull succeeds" pull
+check_equal "" "$(told)" "the reload is not repeated"
 
 check "eccfg-put-running.service" put_running
-check_equal "ecuser: /tmp/2025 config showrecurse" "$(told)" "asks the mail server, as ecuser"
-check_equal "Threads = 4" "$(saved show running:manager/running.conf)" "saves what runs, under the node's name"
-check_output '^ecuser ' "as the service's account" saved log --format='%an ' running
-check "the same again" put_running
-check_equal 1 "$(saved rev-list --count running)" "is not saved again"
+check_equal "ecuser: /tmp/2025 config showrecurse" "$(told)" "it queries the mail server as ecuser"
+check_equal "Threads = 4" "$(saved show running:manager/running.conf)" "it saves the running configuration under the node's name"
+check_output '^ecuser ' "it commits as ecuser" saved log --format='%an ' running
+check "a second run succeeds" put_running
+check_equal 1 "$(saved rev-list --count running)" "an unchanged configuration is not saved again"
 in_host touch $mail_server/hangs
 since=$(now)
-check_code 1 "a mail server that does not answer" put_running
-check_output 'config showrecurse: the mail server does not answer' "is told in the status" status eccfg-put-running
-check_output 'config showrecurse: the mail server does not answer' "and in the journal" notes eccfg-put-running
+check_code 1 "it fails if the mail server hangs" put_running
+check_output 'config showrecurse: the mail server does not answer' "the status shows the error" status eccfg-put-running
+check_output 'config showrecurse: the mail server does not answer' "the journal shows the error" notes eccfg-put-running
 in_host rm $mail_server/hangs
 
 for service in eccfg-pull eccfg-put-running; do
     check_equal "cap_chown cap_dac_read_search cap_setgid cap_setuid" "$(unit CapabilityBoundingSet $service)" \
-        "$service has of root's powers what it needs"
+        "$service has only the capabilities that it needs"
     figure "systemd-analyze security $service: $(in_host systemd-analyze security --no-pager "$service" |
         sed -n 's/.*exposure level.*: \([0-9.]*\) .*/\1/p')"
 done
 change default/timer.conf four
 sh_in_host "echo Threads = 8 >$mail_server/running"
-check "the timers" in_host systemctl --quiet enable --now eccfg-pull.timer eccfg-put-running.timer
-check_within 60 "pull by themselves" has default/timer.conf four
-check_output 'eccfg-put-running.timer.*eccfg-put-running.service' "and are planned to save" in_host systemctl list-timers --no-pager
+check "the timers are enabled" in_host systemctl --quiet enable --now eccfg-pull.timer eccfg-put-running.timer
+check_within 60 "the timer pulls automatically" has default/timer.conf four
+check_output 'eccfg-put-running.timer.*eccfg-put-running.service' "the save timer is scheduled" in_host systemctl list-timers --no-pager
 in_host systemctl --quiet disable --now eccfg-pull.timer eccfg-put-running.timer
 
-# The service in place of the timer.
+# Use the watch service instead of the timer.
 since=$(now)
 told >/dev/null
 check "eccfg-watch.service" in_host systemctl --quiet enable --now eccfg-watch.service
 change default/timer.conf five
-check_within 10 "brings a change as it is made" has default/timer.conf five
-# Which it says with the next question, when the reload and all else is done.
+check_within 10 "it applies a change immediately" has default/timer.conf five
+# The node reports with its next poll, after the reload has finished.
 check_within 10 "the server knows which revision the node has" has_said_so
 check_equal "ecuser: /tmp/2025 config reload" "$(told)" "the mail server is told to reload, once"
-check_output '^U    default/timer.conf$' "the journal tells the files" notes eccfg-watch
+check_output '^U    default/timer.conf$' "the journal lists the files" notes eccfg-watch
 in_host systemctl restart ecconfigd
 change default/timer.conf six
-check_within 20 "also after the server was restarted" has default/timer.conf six
+check_within 20 "it still applies changes after a server restart" has default/timer.conf six
 check_equal "cap_chown cap_dac_read_search cap_setgid cap_setuid" "$(unit CapabilityBoundingSet eccfg-watch)" \
-    "it has of root's powers what it needs"
-check_equal "ecuser" "$(in_host ps -o user= -p "$(unit MainPID eccfg-watch)" | tr -d ' ')" "and is ecuser"
+    "it has only the capabilities that it needs"
+check_equal "ecuser" "$(in_host ps -o user= -p "$(unit MainPID eccfg-watch)" | tr -d ' ')" "it runs as ecuser"
 in_host systemctl --quiet disable --now eccfg-watch.service
-check_equal "success" "$(unit Result eccfg-watch)" "it stops with success"
+check_equal "success" "$(unit Result eccfg-watch)" "it stops cleanly"
 
-# What ecuser writes where root reads.
+# ecuser writes variables to a file that root's scripts might read.
 in_host rm -f $etc/environment
 in_host runuser -u ecuser -- sh -c "printf '%s\n' LD_PRELOAD=/nowhere.so PATH=/nowhere ECCFG_RELOAD=id >$etc/environment"
 since=$(now)
@@ -174,10 +174,10 @@ restart_often() {
         in_host systemctl restart ecconfigd || return
     done
 }
-check "a search path of ecuser's is not root's: no restart counts as a crash" restart_often
-check_equal "" "$(notes ecconfigd | grep nowhere || true)" "nor does root load what ecuser names"
+check "ecuser's PATH does not affect restarts" restart_often
+check_equal "" "$(notes ecconfigd | grep nowhere || true)" "root does not load ecuser's LD_PRELOAD"
 in_host rm $etc/environment
 
 check "purge" in_host dpkg --purge ecconfigd
-check "the working copy stays, for the mail server has it" has default/timer.conf six
-check_equal $'cluster.boot\nconf' "$(in_host ls -A $etc)" "and nothing of eccfg's own, such as the password"
+check "the working copy is kept for the mail server" has default/timer.conf six
+check_equal $'cluster.boot\nconf' "$(in_host ls -A $etc)" "eccfg's own state, including the password, is deleted"

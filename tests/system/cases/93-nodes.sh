@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A node on a machine of its own, without systemd: it pulls over the network, and cron looks after it.
+# A node on a separate host without systemd, which pulls over the network from cron.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/cron.sh
 . lib/node.sh
@@ -7,7 +7,7 @@
 has() { # FILE TEXT
     [ "$(in_host cat "$etc/conf/$1")" = "$2" ]
 }
-careful_bootstrap() { # as a root whose umask is 0077
+careful_bootstrap() { # as root with umask 0077
     sh_in_host "umask 0077 && ECCFG_PASSWORD='$(password admin)' /opt/msys/ecelerity/bin/eccfg \
         --username admin bootstrap --fingerprint '$fingerprint' manager"
 }
@@ -20,17 +20,17 @@ fingerprint=SHA256:$(openssl x509 -noout -fingerprint -sha256 -in "$(state_dir)/
 
 neighbour_make mta2
 at_neighbour mail_server_make "$neighbour_root"
-check_code 5 "no server is trusted unseen" at_neighbour eccfg bootstrap manager
+check_code 5 "an unverified server is not trusted" at_neighbour eccfg bootstrap manager
 check_equal "" "$(at_neighbour job 1)" "cron does nothing before the bootstrap"
 check_output '^A    /opt/msys/ecelerity/etc/conf/default/ecelerity.conf$' "a node bootstraps from another machine" at_neighbour careful_bootstrap
-check_code 0 "ecuser can go on, though root's umask is 0077" at_neighbour as ecuser pull
-check_equal "" "$(at_neighbour job 1)" "nothing new: cron's job says nothing"
+check_code 0 "ecuser can pull although root's umask is 0077" at_neighbour as ecuser pull
+check_equal "" "$(at_neighbour job 1)" "the cron job is silent without changes"
 
 sh_in_host "echo '# changed' >$etc/conf/default/new.conf"
 check_output '^Committed revision 2' "the manager commits" eccfg commit --add-all --message 'For all'
-check_equal "" "$(at_neighbour job 1)" "cron's job pulls without a word"
-check "the other node has it" at_neighbour has default/new.conf '# changed'
-check_equal "ecuser: /tmp/2025 config reload" "$(told "$neighbour_root")" "and its mail server is told"
+check_equal "" "$(at_neighbour job 1)" "the cron job pulls silently"
+check "the other node has the change" at_neighbour has default/new.conf '# changed'
+check_equal "ecuser: /tmp/2025 config reload" "$(told "$neighbour_root")" "its mail server is reloaded"
 sh_in_host "echo '# changed again' >$etc/conf/default/new.conf"
 check "the manager commits" eccfg commit --message 'For all again'
 touch "$neighbour_root$mail_server/hangs"
@@ -39,7 +39,7 @@ check_output 'does not answer' "and the output of the command" at_neighbour job 
 rm "$neighbour_root$mail_server/hangs"
 
 echo node_name=west2 >>"$neighbour_root$etc/cluster.boot"
-check_output 'registered as west2' "the servers are told its new name" at_neighbour eccfg register
-check_equal "" "$(at_neighbour job 2)" "cron's job saves what runs, without a word"
+check_output 'registered as west2' "the node registers its new name" at_neighbour eccfg register
+check_equal "" "$(at_neighbour job 2)" "the cron job saves the running configuration silently"
 check_equal "Threads = 4" "$(git --git-dir "$(state_dir)/repo/default" -c safe.directory='*' \
-    show running:west2/running.conf)" "under the name of cluster.boot"
+    show running:west2/running.conf)" "it uses the node name from cluster.boot"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Three hosts become a cluster by docs/cluster.md, block by block; then one is lost, and another.
+# Builds a three-member cluster by following docs/cluster.md, then tests failures of its members.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/members.sh
@@ -19,7 +19,7 @@ leads_not() { # NAME
     local now
     now=$(leader) && [ "$now" != "$1" ]
 }
-took() { # WHAT since $began
+took() { # DESCRIPTION: records the time since $began
     figure "cluster: $1: $((($(date +%s%N) - began) / 1000000)) ms"
 }
 begin() {
@@ -27,7 +27,7 @@ begin() {
 }
 
 read_blocks cluster.md
-check_equal 5 "$(find "$blocks" -type f | wc -l)" "docs/cluster.md has the blocks that are typed here"
+check_equal 5 "$(find "$blocks" -type f | wc -l)" "docs/cluster.md has the expected command blocks"
 begin
 hosts_boot "$(bare_layer)" cm1 cm2 cm3
 took "three hosts boot"
@@ -35,7 +35,7 @@ for host in cm1 cm2 cm3; do
     at "$host" hand_over "$(package)"
     check "$host: install" at "$host" block 1
     check_within 10 "$host: it answers" at "$host" live
-    check_output 'standalone' "$host: it stands alone" at "$host" status
+    check_output 'standalone' "$host: it is standalone" at "$host" status
 done
 check "cm1: the administrator's password" at cm1 set_password admin "$secret"
 check "cm1: list the members" at cm1 block 2 "$secret" "$secret"
@@ -47,30 +47,30 @@ for host in cm2 cm3; do
     check "$host: join, with umask $in_umask" at "$host" block 3 "$secret"
     check_equal "ecuser:ecuser 700 ecuser:ecuser 600" "$(for path in '' /introduction; do
         at "$host" who "/var/ecconfigd/cluster$path"
-    done | paste -sd ' ')" "$host: what it was told is for ecuser to read"
+    done | paste -sd ' ')" "$host: only ecuser can read its cluster state"
     check_within 60 "$host: it is a member" at "$host" sh_in_host "$ecconfigd members | grep -q '^$host '"
     took "$host joins"
     sed -i 1d "$blocks/03"
     in_umask=0022
 done
-check_within 60 "all of them vote" at cm1 members_are 3 3
+check_within 60 "all members are voters" at cm1 members_are 3 3
 PASSWORD=$secret
-check_output 'leader of 3 members' "the status of the first tells how it stands" at cm1 status
-check_output 'follower of cm1, 3 members' "so does that of another" at cm3 status
-check "cm2: look at it" at cm2 block 4 "$secret" "$secret"
+check_output 'leader of 3 members' "the first member's status shows it as leader" at cm1 status
+check_output 'follower of cm1, 3 members' "another member's status shows it as follower" at cm3 status
+check "cm2: check the cluster" at cm2 block 4 "$secret" "$secret"
 check_equal "cm1 cm2 cm3" "$(tr -d '\r' <"$WORK/output" | grep -E '^cm[123]( cm[123])*$' | paste -sd ' ')" \
-    "eccfg tells who is MASTER and who are SLAVES"
-check_output 'kept in /var/ecconfigd/repo.before-joining-1' "the journal of one that joined tells where its repositories are" \
+    "eccfg lists the master and the slaves"
+check_output 'kept in /var/ecconfigd/repo.before-joining-1' "a joined member logs where its old repositories are" \
     at cm2 journal -p warning
-check "they are there" at cm2 in_host test -d /var/ecconfigd/repo.before-joining-1/default
+check "the old repositories are kept" at cm2 in_host test -d /var/ecconfigd/repo.before-joining-1/default
 
 begin
-check "a commit through the second" at cm2 change one
+check "a commit through cm2" at cm2 change one
 took "a commit"
 check_all_have one
-check "a password that is set on the second" at cm2 set_password ecuser 'of all of them'
+check "a password is set on cm2" at cm2 set_password ecuser 'of all of them'
 for host in cm1 cm2 cm3; do
-    check_within 10 "$host knows it" at "$host" logs_in ecuser 'of all of them'
+    check_within 10 "$host accepts the password" at "$host" logs_in ecuser 'of all of them'
 done
 
 # Nobody has run eccfg on cm1 since the others joined.
@@ -84,31 +84,31 @@ check_within 60 "all of them answer again" at cm1 members_are 3 3
 # The first host's power fails.
 begin
 at cm1 host_halt
-check_within 30 "without the first: a commit through the second" at cm2 change two
+check_within 30 "without cm1: a commit through cm2" at cm2 change two
 took "from the loss of the leader to a commit"
-check_within 10 "another one leads" at cm2 leads_not cm1
-check_output ' unreachable ' "ecconfigd members tells that one is away" at cm3 in_host "$ecconfigd" members
-check_code 1 "and so does its exit code" at cm3 in_host "$ecconfigd" members
+check_within 10 "another member is leader" at cm2 leads_not cm1
+check_output ' unreachable ' "ecconfigd members shows the unreachable member" at cm3 in_host "$ecconfigd" members
+check_code 1 "ecconfigd members exits with 1" at cm3 in_host "$ecconfigd" members
 begin
 at cm1 host_boot
-took "the first boots"
-check_within 30 "the first has what it missed" at cm1 has two
+took "cm1 boots"
+check_within 30 "cm1 catches up" at cm1 has two
 took "it has booted and caught up"
 check_all_have two
 
-# A network cable of the leader is pulled: it hears nothing, and nothing refuses.
+# Disconnect the leader's network, so that packets are dropped instead of refused.
 lost=$(at cm1 leader)
 other=cm2
 [ "$lost" != cm2 ] || other=cm3
 begin
 ip -n "$lost" link set eth0 down
-check_within 30 "the leader's network is lost: a commit through another" at "$other" change three
+check_within 30 "with the leader disconnected: a commit through another member" at "$other" change three
 took "from the loss of the leader's network to a commit"
-check_code 22 "the one that is cut off says nothing that may be old as the newest" at "$lost" \
+check_code 22 "the isolated member rejects consistent reads" at "$lost" \
     curl_as admin "$server/config/default/boot/default/cluster.conf?consistent"
-check_output '^two$' "but reads what it has" at "$lost" \
+check_output '^two$' "the isolated member still serves stale reads" at "$lost" \
     curl_as admin "$server/config/default/boot/default/cluster.conf"
-check_within 20 "systemctl status says that nothing can be changed there" at "$lost" says_no_leader
+check_within 20 "systemctl status shows that it has no leader" at "$lost" says_no_leader
 ip -n "$lost" link set eth0 up
 check_within 60 "all of them answer again" at "$other" members_are 3 3
 check_all_have three
@@ -121,25 +121,25 @@ begin
 check "the leader is stopped" at "$leader" in_host systemctl stop ecconfigd.socket ecconfigd.service
 took "stopping the leader"
 begin
-check "a commit at once" at "$other" change four
-took "a commit at once after the leader was stopped"
-check "it is started" at "$leader" in_host systemctl start ecconfigd.socket ecconfigd.service
-check "another one leads" at "$other" leads_not "$leader"
+check "an immediate commit succeeds" at "$other" change four
+took "a commit immediately after the leader was stopped"
+check "the former leader is started" at "$leader" in_host systemctl start ecconfigd.socket ecconfigd.service
+check "another member is leader" at "$other" leads_not "$leader"
 check_all_have four
 
-# An address may be a name.
+# A peer's address may be a host name.
 in_clone=$WORK/clone-global
 at cm2 git_admin clone --quiet "$(at cm2 repository global)" "$in_clone"
 sed -i 's/"192.0.2.3"/"cm3"/' "$in_clone/msgc_server.conf"
-check "a name in the place of an address" at cm2 commit "$in_clone" note.conf "cm3 has a name"
-check_within 30 "is how the member is reached" at cm1 sh_in_host "$ecconfigd members | grep -q 'cm3:2027 .* ok '"
+check "an IP address is replaced with a host name" at cm2 commit "$in_clone" note.conf "cm3 has a name"
+check_within 30 "the member is reached by that name" at cm1 sh_in_host "$ecconfigd members | grep -q 'cm3:2027 .* ok '"
 
-# The next version.
+# A rolling upgrade.
 for host in cm1 cm2 cm3; do
     begin
     check "$host: upgrade" at "$host" dpkg_install "$(package_of_version 99.0)"
     took "upgrade of $host"
-    check_within 30 "$host: all of them answer" at "$host" members_are 3 3
+    check_within 30 "$host: all members are healthy" at "$host" members_are 3 3
 done
 check "a commit after the upgrades" at cm1 change five
 check_all_have five
@@ -148,7 +148,7 @@ for host in cm1 cm2 cm3; do
         sed -n 's/.*exposure level.*: \([0-9.]*\) .*/\1/p')"
 done
 
-# Another key.
+# Key rotation.
 new_key() {
     in_host /opt/msys/ecelerity/bin/create_ssl_cert --new-key ecconfigd cm3 /var/ecconfigd/apache
 }
@@ -161,18 +161,18 @@ check "cm3: join again" at cm3 join_again
 check_within 30 "all of them answer, and vote" at cm1 members_are 3 3
 check_all_have five
 
-# One is taken out, and what it had goes with the purge.
+# Remove a member, and purge its data.
 sed -i '/cm3/d' "$in_clone/msgc_server.conf"
-check "cm3 is taken out of the list" at cm2 commit "$in_clone" note.conf "cm3 leaves"
+check "cm3 is removed from the peers" at cm2 commit "$in_clone" note.conf "cm3 leaves"
 check_within 30 "two are left" at cm1 members_are 2 2
 check "cm3: purge" at cm3 in_host dpkg --purge ecconfigd
 check_code 1 "cm3: nothing is left" at cm3 in_host test -e /var/ecconfigd
-check "the two go on" at cm1 change six
+check "the remaining two accept commits" at cm1 change six
 
-# Of two, one is lost for good.
+# One of the two is lost permanently.
 at cm1 host_halt
-check_output '^six$' "one of two: files are read" at cm2 curl_as admin "$server/config/default/boot/default/cluster.conf"
-check_output 'no quorum' "one of two: a commit is refused" at cm2 change seven
-check "cm2: go on alone" at cm2 block 5
-check "cm2: commits are taken" at cm2 change seven
-check_output 'standalone' "cm2: it stands alone" at cm2 status
+check_output '^six$' "one of two: files are still served" at cm2 curl_as admin "$server/config/default/boot/default/cluster.conf"
+check_output 'no quorum' "one of two: a commit is rejected" at cm2 change seven
+check "cm2: recover as a standalone server" at cm2 block 5
+check "cm2: commits are accepted" at cm2 change seven
+check_output 'standalone' "cm2: it is standalone" at cm2 status

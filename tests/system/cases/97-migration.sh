@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# docs/migration.md, each block typed: a site of the original is rehearsed, taken over, given back and
-# taken over again, and its server moves to another host.
+# Runs every command block in docs/migration.md: a dry run, a takeover, an undo, a second takeover, and a
+# move to another host.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/hosts.sh
 . lib/old_site.sh
@@ -11,8 +11,8 @@ page=../../docs/migration.md
 conf=/opt/msys/ecelerity/etc/conf
 typed_blocks=()
 
-# Types the blocks of a section, each on the host that its first line names.
-section() { # TITLE [PATTERN OF THE BLOCKS]
+# Runs a section's blocks, each on the host that its first line names.
+section() { # TITLE [BLOCK-GLOB]
     local block host
     rm -rf "$blocks"
     read_blocks migration.md "$1"
@@ -52,9 +52,9 @@ check_within 20 "the original serves" at manager old_svn checkout "$url/default/
 at manager old_svn --quiet mkdir "$conf/default"
 at manager old_svn --quiet propset svn:externals "global $url/global/boot" "$conf"
 at manager old_svn --quiet commit --message Global "$conf"
-check "and takes commits" old_commit first
+check "the original accepts commits" old_commit first
 for host in manager mta1 mta2; do
-    check "$host is a node of it" at "$host" old_svn checkout "$url/default/boot" "$conf"
+    check "$host is a node of the original" at "$host" old_svn checkout "$url/default/boot" "$conf"
 done
 write mta1 default/mine.txt unversioned
 for host in manager config2; do at "$host" hand_over "$(package)"; done
@@ -62,54 +62,54 @@ programs >"$WORK/programs"
 
 section "Install the package"
 section "Do a dry run"
-check "the original still takes commits" old_commit second
+check "the original still accepts commits" old_commit second
 began=$SECONDS
 section "Switch over"
 figure "a manager and its three working copies are taken over in $((SECONDS - began)) s"
-check_within 30 "nodes get what Subversion took last" has mta2 second
-check_output '^r4 \| admin ' "with its number and author" eccfg_at mta2 log
-check_equal "?    default/mine.txt" "$(eccfg_at mta1 status)" "an unversioned file has stayed"
-check "the other cron job goes on" at mta1 in_host grep ec_rotate /etc/cron.d/msys-ecelerity-others
+check_within 30 "nodes receive the last Subversion commit" has mta2 second
+check_output '^r4 \| admin ' "its revision number and author are preserved" eccfg_at mta2 log
+check_equal "?    default/mine.txt" "$(eccfg_at mta1 status)" "an unversioned file is kept"
+check "the unrelated cron job is kept" at mta1 in_host grep ec_rotate /etc/cron.d/msys-ecelerity-others
 check_equal "0 1 * * * root /opt/msys/ecelerity/bin/ec_rotate" \
-    "$(at manager sh_in_host 'cat /etc/cron.d/msys-ecelerity-cluster-mgr*')" "of the manager's cron jobs, only the other one is left"
+    "$(at manager sh_in_host 'cat /etc/cron.d/msys-ecelerity-cluster-mgr*')" "only the manager's unrelated cron job is left"
 check_equal stop "$(at mta1 in_host cat /run/eccfg-action)" "the original's eccfg service was stopped"
-check_code 1 "and is retired" at mta1 sh_in_host 'test -e /etc/init.d/eccfg || test -L /etc/rc3.d/S86eccfg'
+check_code 1 "the original's eccfg service was removed" at mta1 sh_in_host 'test -e /etc/init.d/eccfg || test -L /etc/rc3.d/S86eccfg'
 at mta1 host_reboot
-check_code 7 "a node opens no port, after a boot either" at mta1 answers
+check_code 7 "a node opens no port, even after a reboot" at mta1 answers
 check_output 'Committed revision 5' "the old password commits the next revision" new_commit manager third
-check_within 30 "which comes to the nodes" has mta1 third
-check_code 64 "that is not given up unasked" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
+check_within 30 "the nodes receive that revision" has mta1 third
+check_code 64 "an undo that would lose a revision is rejected" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
 section "Undo the migration"
-check_same "$WORK/programs" "the original's programs are back" programs
-check_output 'revision 5' "it has that revision" at mta1 old_svn update "$conf"
-check "and so has the node" has mta1 third
-check_equal "" "$(at mta1 old_svn status --quiet --ignore-externals "$conf")" "and the node has no local change"
+check_same "$WORK/programs" "the original's programs are restored" programs
+check_output 'revision 5' "the original has the new revision" at mta1 old_svn update "$conf"
+check "the node has the new revision" has mta1 third
+check_equal "" "$(at mta1 old_svn status --quiet --ignore-externals "$conf")" "the node has no local changes"
 at manager host_reboot
 check_within 20 "a boot starts the original" at manager old_svn update "$conf"
 
 section "Migrate nodes gradually" '0[12]'
 check "the new host is a node of its own server" at config2 sh_in_host \
     "echo '$old_secret' | /usr/lib/ecconfigd/ecconfigd passwd --force admin"
-check "with a working copy" eccfg_at config2 bootstrap --singlenode
-check "it takes a commit" new_commit config2 fourth
+check "the new host has a working copy" eccfg_at config2 bootstrap --singlenode
+check "the new host accepts a commit" new_commit config2 fourth
 section "Migrate nodes gradually" 03
 check_output 'revision 6' "an old node gets it with svn update" at mta2 old_svn update "$conf"
-check "and has the file" has mta2 fourth
-check_output 'has moved' "the old server takes no commits" at mta2 old_svn mkdir --message No "$url/default/boot/no"
+check "the old node has the file" has mta2 fourth
+check_output 'has moved' "the old server rejects commits" at mta2 old_svn mkdir --message No "$url/default/boot/no"
 
 section "Switch over"
 check_within 30 "after the second takeover nodes follow again" has mta1 fourth
 section "Finish the migration"
-check_code 64 "then there is no way back" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
+check_code 64 "a finished takeover cannot be undone" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
 check "the package can be upgraded" at manager dpkg_install "$(package_of_version 99.0)"
 at manager host_reboot
 check_within 20 "a boot opens the port of the new server" eccfg_at mta1 pull
 
 section "Move a server to another host"
-check "the other host takes a commit" new_commit mta1 fifth
-check_within 60 "which comes to the nodes" has mta2 fifth
+check "the other host accepts a commit" new_commit mta1 fifth
+check_within 60 "the nodes receive that commit" has mta2 fifth
 for host in mta1 mta2 config2; do at "$host" in_host sed -i 's/config2/config2 config3/' /etc/hosts; done
 section "Rename a server"
-check "it takes one under its new name" new_commit mta1 sixth
-check_within 60 "which comes to the nodes" has mta2 sixth
-check_equal "$(grep -c '^```sh$' "$page")" "$(printf '%s\n' "${typed_blocks[@]}" | sort -u | wc -l)" "every block was typed"
+check "the renamed server accepts a commit" new_commit mta1 sixth
+check_within 60 "the nodes receive that commit" has mta2 sixth
+check_equal "$(grep -c '^```sh$' "$page")" "$(printf '%s\n' "${typed_blocks[@]}" | sort -u | wc -l)" "every block was run"

@@ -1,7 +1,7 @@
-# What every case begins with.
+# The preamble of every case.
 # shellcheck source-path=SCRIPTDIR/..
 set -eEuo pipefail
-trap 'echo "       | ${BASH_SOURCE[0]}, line $LINENO: ended with $?"' ERR
+trap 'echo "       | ${BASH_SOURCE[0]}, line $LINENO: exited with $?"' ERR
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . lib/check.sh
 . lib/host.sh

@@ -1,5 +1,5 @@
-# A control group for everything that is run, so that those which systemd makes in the test hosts can
-# be found and removed: no namespace does that.
+# Runs everything in one control group, so that the groups that systemd creates in the test hosts can be
+# found and removed. No namespace cleans those up.
 
 cgroups=()
 
@@ -17,7 +17,7 @@ make_cgroup() {
     done </proc/self/cgroup
 }
 
-# Those of runs that were killed before they could do it.
+# Removes the groups of runs that were killed before they could clean up.
 remove_stale_cgroups() { # PARENT
     local group
     for group in "$1"/ecconfigd-test-*; do
@@ -26,7 +26,7 @@ remove_stale_cgroups() { # PARENT
     done
 }
 
-in_cgroup() { # COMMAND…: becomes it
+in_cgroup() { # COMMAND…: execs it
     local group
     for group in "${cgroups[@]}"; do
         echo "$BASHPID" >"$group/cgroup.procs"
@@ -34,7 +34,7 @@ in_cgroup() { # COMMAND…: becomes it
     exec "$@"
 }
 
-# Groups can be removed when the last of their processes is gone, which takes the kernel a moment.
+# A group can only be removed after its last process has exited, which can take a moment.
 remove_cgroup() {
     local group
     for group in "${cgroups[@]}"; do

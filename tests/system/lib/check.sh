@@ -1,24 +1,24 @@
-# Checks: each is a line of the output and of the results.
+# Assertions. Each one prints a line and appends to the results file.
 
-# check WHAT COMMAND…: the command succeeds.
+# check DESCRIPTION COMMAND…: the command succeeds.
 check() {
     check_code 0 "$@"
 }
 
-# check_code CODE WHAT COMMAND…: the command ends with this code.
+# check_code CODE DESCRIPTION COMMAND…: the command exits with this code.
 check_code() {
     local expected=$1 what=$2 code=0
     shift 2
-    # A file: what is left running by the command would hold a pipe open.
+    # Use a file, because a background process of the command would hold a pipe open.
     "$@" >"$WORK/output" 2>&1 || code=$?
     if [ "$code" -eq "$expected" ]; then
         pass "$what"
     else
-        fail "$what" "exit code $code, not $expected, of: $*" "$(cat "$WORK/output")"
+        fail "$what" "expected exit code $expected, got $code from: $*" "$(cat "$WORK/output")"
     fi
 }
 
-# check_output PATTERN WHAT COMMAND…: the output, errors included, matches the regular expression.
+# check_output PATTERN DESCRIPTION COMMAND…: stdout or stderr matches the regular expression.
 check_output() {
     local pattern=$1 what=$2
     shift 2
@@ -30,18 +30,18 @@ check_output() {
     fi
 }
 
-# check_within SECONDS WHAT COMMAND…: the command succeeds before the time is over.
+# check_within SECONDS DESCRIPTION COMMAND…: the command succeeds before the timeout.
 check_within() {
     local seconds=$1 what=$2
     shift 2
     if within "$seconds" "$@"; then
         pass "$what"
     else
-        fail "$what" "not within $seconds s: $*" "$("$@" 2>&1 || true)"
+        fail "$what" "timed out after $seconds s: $*" "$("$@" 2>&1 || true)"
     fi
 }
 
-# check_equal EXPECTED ACTUAL WHAT
+# check_equal EXPECTED ACTUAL DESCRIPTION
 check_equal() {
     if [ "$1" = "$2" ]; then
         pass "$3"
@@ -50,7 +50,7 @@ check_equal() {
     fi
 }
 
-# within SECONDS COMMAND…: whether the command succeeds before the time is over.
+# within SECONDS COMMAND…: retries the command until it succeeds or the timeout expires.
 within() {
     local end=$((SECONDS + $1))
     shift
@@ -64,19 +64,19 @@ not() {
     ! "$@"
 }
 
-pass() { # WHAT
+pass() { # DESCRIPTION
     echo "ok     $1"
     echo "pass $1" >>"$WORK/results"
 }
 
-fail() { # WHAT LINES…
+fail() { # DESCRIPTION LINES…
     echo "FAILED $1"
     echo "fail $1" >>"$WORK/results"
     shift
     printf '%s\n' "$@" | tail -n 30 | sed 's/^/       | /'
 }
 
-# A number worth knowing, told again at the end.
+# Records a measurement for the final summary.
 figure() { # TEXT
     echo "       $1"
     echo "$1" >>"$WORK/figures"

@@ -1,13 +1,13 @@
-# Clients of the server in the host: the real curl and the real git.
+# Runs the real curl and git against the server in the test host.
 
 server=https://localhost:2027
 
-# The password that the first start has made up.
+# The password that the first start generated.
 password() { # ACCOUNT
     sed -n "s/^$1 //p" "$(state_dir)/initial-passwords"
 }
 
-# curl as an account; PASSWORD is for those that have another one than the first.
+# Runs curl as an account. Set PASSWORD if the initial password has changed.
 curl_as() { # ACCOUNT ARGUMENTS…
     local account=$1
     shift
@@ -26,7 +26,7 @@ answers() {
     beside_host curl --silent --show-error --fail --max-time 10 --insecure "$server/livez"
 }
 
-# git as the administrator.
+# Runs git as admin.
 git_admin() { # ARGUMENTS…
     beside_host env HOME="$WORK" GIT_CONFIG_NOSYSTEM=1 GIT_TERMINAL_PROMPT=0 \
         GIT_SSL_CAINFO="$(state_dir)/apache/server.crt" \
@@ -38,7 +38,7 @@ repository() { # [SUBCLUSTER]
     echo "https://admin:${PASSWORD:-$(password admin)}@localhost:2027/config/${1:-default}"
 }
 
-# Commits what there is in a clone, and a file with a text, and pushes it.
+# Writes a file, commits all changes in the clone, and pushes them.
 commit() { # CLONE FILE TEXT
     mkdir -p "$(dirname "$1/$2")"
     echo "$3" >"$1/$2"

@@ -1,5 +1,4 @@
-# The jobs of the cron file, run as cron does: the variables of the file, then the rest of the line
-# with sh.
+# Runs the jobs in the cron file like cron: sets the file's variables, then runs the command with sh.
 
 # shellcheck source=host.sh
 . lib/host.sh

@@ -1,4 +1,4 @@
-# Types the commands of a page of docs/ on a terminal of a host.
+# Runs the commands from a page in docs/ in a terminal on a test host.
 
 # shellcheck source=host.sh
 . lib/host.sh
@@ -16,8 +16,8 @@ read_blocks() { # PAGE [SECTION]
     ' "../../docs/$1"
 }
 
-# Runs a block in an interactive bash with history expansion, and types the answers to its prompts.
-typed() { # BLOCK ANSWERS…
+# Runs a block in an interactive bash with history expansion, and responds to its prompts.
+typed() { # BLOCK RESPONSES…
     { echo 'set -o history -H' && cat "$1"; } >"$host_root/root/block"
     shift
     { (($# == 0)) || printf '%s\n' "$@"; } |

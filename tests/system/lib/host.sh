@@ -1,5 +1,5 @@
-# A test host: Debian with systemd as process 1 (or without), ecconfigd installed, and a network of
-# its own with nothing but a loopback interface. A case has one at a time; lib/hosts.sh has several.
+# A test host: Debian with or without systemd as PID 1, with ecconfigd installed, in a network namespace
+# that has only a loopback interface. A case has one host at a time, unless it uses lib/hosts.sh.
 
 host_root=
 host_nspawn=
@@ -11,7 +11,7 @@ state_dir() {
     echo "$host_root/var/ecconfigd"
 }
 
-# Makes the host's disk from the installed layer, or from another one.
+# Creates the host's disk from a layer, by default the one with the package installed.
 host_make() { # [LAYER]
     host_disk "$@"
     ip netns add "$host_network"
@@ -29,27 +29,27 @@ host_disk() { # [LAYER]
         "lowerdir=${1:-$WORK/installed}/upper:$ROOTFS,upperdir=$dir/upper,workdir=$dir/work"
 }
 
-# Boots it, and waits until systemd has started everything.
+# Boots the host, and waits until systemd has started all units.
 host_boot() {
     host_spawn --boot
     host_init=$(child_named systemd)
     within 60 host_has_booted || { tail -n 20 "$WORK/console-$host_machine" && return 1; }
 }
 
-# Starts it without an init system, as many containers are.
+# Starts the host without an init system, like many containers.
 host_start_plain() {
     host_spawn --as-pid2 sleep infinity
     host_init=$(child_named '\(sd-stubinit\)')
 }
 
-host_spawn() { # ARGUMENTS OF systemd-nspawn…
+host_spawn() { # NSPAWN-ARGUMENTS…
     systemd-nspawn --quiet --directory="$host_root" --machine="$host_machine" \
         --register=no --keep-unit --network-namespace-path="/run/netns/$host_network" \
         --resolv-conf=off --timezone=off --console=pipe "$@" </dev/null >"$WORK/console-$host_machine" 2>&1 &
     host_nspawn=$!
 }
 
-# The process of the host that nspawn has started, when it has become what it shall be.
+# Waits for nspawn's child process to have this name, and prints its PID.
 child_named() { # PATTERN
     local end=$((SECONDS + 30))
     while [ "$SECONDS" -lt "$end" ]; do
@@ -69,13 +69,13 @@ host_has_booted() {
 
 host_halt() {
     [ -n "$host_nspawn" ] || return 0
-    # The kernel ends what process 1 leaves behind.
+    # The kernel kills all other processes when PID 1 exits.
     kill -KILL "$host_init" 2>/dev/null || kill -KILL "$host_nspawn"
     wait "$host_nspawn" 2>/dev/null || true
     host_nspawn=
 }
 
-# The disk stays as it is.
+# The disk is preserved.
 host_reboot() {
     host_halt
     host_boot
@@ -94,26 +94,26 @@ host_disk_remove() {
     rm -rf "${host_root%/root}"
 }
 
-# What somebody wants to know who has to find out why a case ended early.
+# Prints the end of the journal if a case exits early.
 report_host() { # CODE
     [ "$1" -ne 0 ] && [ -n "$host_nspawn" ] || return 0
     in_host journalctl --no-pager --lines 10 2>/dev/null | sed 's/^/       | /' || true
 }
 
-# Runs a command in the host, as root, with nothing of the tests' environment.
+# Runs a command in the host as root, with a clean environment.
 in_host() {
-    # Nothing here takes longer, and a hung command should cost one check.
+    # A hung command should fail only one check.
     timeout --foreground 120 nsenter --target "$host_init" --all -- \
         env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 SYSTEMD_PAGER=cat \
         SYSTEMD_COLORS=0 "$@"
 }
 
-# Runs a line of shell in the host.
+# Runs a shell command in the host.
 sh_in_host() {
     in_host sh -c "$1"
 }
 
-# Runs a command of the machine that is tested on, in the host's network.
+# Runs one of the test machine's own programs in the host's network namespace.
 beside_host() {
     nsenter --net="/run/netns/$host_network" -- "$@"
 }
@@ -134,12 +134,12 @@ drop_in() { # UNIT
     [ -z "$host_nspawn" ] || in_host systemctl daemon-reload
 }
 
-# The service's journal, without what systemd says of it.
-journal() { # ARGUMENTS OF journalctl…
+# The service's own journal entries, without systemd's.
+journal() { # JOURNALCTL-ARGUMENTS…
     in_host journalctl --quiet --no-pager SYSLOG_IDENTIFIER=ecconfigd "$@"
 }
 
-# Now, for journalctl --since. (With a filter, --after-cursor leaves out the first line that it finds.)
+# The current time, for journalctl --since. With a filter, --after-cursor would skip the first match.
 now() {
     date +@%s.%6N
 }

@@ -1,4 +1,4 @@
-# Several test hosts in one network: a bridge with each of them on a port.
+# Several test hosts, connected by a bridge.
 
 # shellcheck source=host.sh
 . lib/host.sh
@@ -7,7 +7,7 @@ bridge='hosts-bridge'
 hosts=()
 declare -A hosts_root hosts_nspawn hosts_init
 
-# Makes hosts and boots them. They know each other by name; the addresses are 192.0.2.1, 192.0.2.2 …
+# Creates and boots hosts. They resolve each other by name, and have the addresses 192.0.2.1, 192.0.2.2 …
 hosts_boot() { # LAYER NAME…
     local layer=$1 name
     shift
@@ -23,7 +23,7 @@ hosts_boot() { # LAYER NAME…
     done
 }
 
-hosts_add() { # LAYER NUMBER NAMES OF ALL…
+hosts_add() { # LAYER NUMBER ALL-NAMES…
     local number=$2 line=0 other
     host_disk "$1"
     shift 2
@@ -40,7 +40,7 @@ hosts_add() { # LAYER NUMBER NAMES OF ALL…
     ip -n "$host_network" link set eth0 up
 }
 
-# Runs a function of the tests for one of them.
+# Runs a test function against the named host.
 at() { # NAME FUNCTION…
     local host_machine=$1 host_network=$1 code=0
     local host_root=${hosts_root[$1]-} host_nspawn=${hosts_nspawn[$1]-} host_init=${hosts_init[$1]-}

@@ -1,10 +1,10 @@
-"""Keeps connections busy until the server ends them, and tells how it did.
+"""Keeps connections busy until the server closes them, and reports how it did so.
 
 Usage: kept_connections.py PORT CONNECTIONS
 
-Each connection sends a request as soon as the last one is answered, and never sends one twice. A
-line "busy" says that all of them are at it. At the end: how many were told with "Connection: close",
-how many were closed under a request.
+Each connection sends requests back to back and never retries one. The script prints "busy" once all
+connections are active. At the end, it prints how many were notified with "Connection: close" and how
+many were closed during a request.
 """
 
 import http.client
@@ -18,27 +18,27 @@ busy = threading.Barrier(number + 1)
 ends = []
 
 
-def ask_until_the_end():
+def request_until_closed():
     connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=60, context=context)
     connection.connect()
-    answered = 0
+    responses = 0
     while True:
         try:
             connection.request("GET", "/livez")
-            answer = connection.getresponse()
-            answer.read()
+            response = connection.getresponse()
+            response.read()
         except OSError as error:
-            ends.append(f"closed under a request ({error})")
+            ends.append(f"closed during a request ({error})")
             return
-        answered += 1
-        if answered == 1:
+        responses += 1
+        if responses == 1:
             busy.wait()
-        if answer.will_close:
-            ends.append("told")
+        if response.will_close:
+            ends.append("notified")
             return
 
 
-threads = [threading.Thread(target=ask_until_the_end) for _ in range(number)]
+threads = [threading.Thread(target=request_until_closed) for _ in range(number)]
 for thread in threads:
     thread.start()
 busy.wait()
