@@ -1,5 +1,5 @@
-# Clients that ask all the time, and what became of each of their requests. Each writes one line for
-# a request to a file of its own, and ends when the file "stop" is there.
+# Load generators. Each client logs one line per request to its own file, and exits when the file "stop"
+# exists.
 
 # shellcheck source=client.sh
 . lib/client.sh
@@ -8,12 +8,12 @@ load_dir=$WORK/load-$$
 load_url=$server/config/default/boot/default/large.conf
 load_clients=()
 
-# Eight: pollers that keep their connection and such that make a new one each time, two that clone,
+# Starts eight clients: three keep-alive pollers, two that reconnect for every request, two that clone and
 # one that commits.
 load_start() {
     mkdir -p "$load_dir"
     git_admin clone --quiet "$(repository)" "$load_dir/working-copy"
-    # Large enough for answers to be on their way when the server is told to stop.
+    # Large enough that responses are in progress when the server stops.
     seq 50000 | tee "$load_dir/expected" >"$load_dir/working-copy/default/large.conf"
     commit "$load_dir/working-copy" default/counter.conf "change 0" 2>/dev/null
     load_client keep-alive-1 poll_kept_alive --http1.1
@@ -42,12 +42,12 @@ load_goes_on() {
     [ ! -e "$load_dir/stop" ]
 }
 
-# What curl says after each transfer.
+# The line that curl prints after each transfer.
 load_format='request %{http_code} %{exitcode} %{size_download} %{num_connects} %{time_total}\n'
 
-# Fifty requests over one connection, for as long as the server keeps it. A connection that it closes
-# under a request makes curl ask again by itself, which only --verbose tells.
-poll_kept_alive() { # VERSION OF HTTP
+# Sends fifty requests over one connection. If the server closes it during a request, curl retries
+# silently, which only --verbose reveals.
+poll_kept_alive() { # HTTP-VERSION
     local transfers=()
     for _ in {1..50}; do
         transfers+=(--output /dev/null "$load_url")
@@ -84,14 +84,14 @@ commit_often() {
     done
 }
 
-# How many of a KIND went well: request, clone or commit.
+# Counts the successful operations of a KIND: request, clone or commit.
 load_count() { # KIND
     cat "$load_dir"/*.requests | awk -v kind="$1" -v size="$(stat --format %s "$load_dir/expected")" '
         $1 == kind && (kind != "request" || $2 == 200 && $3 == 0 && $4 == size) { count++ }
         END { print count + 0 }'
 }
 
-# Everything that failed: answers that are wrong or cut short, and what the clients said.
+# Prints all failures: wrong or truncated responses, and the clients' error messages.
 load_failures() {
     awk -v size="$(stat --format %s "$load_dir/expected")" '
         $1 == "request" && ($2 != 200 || $3 != 0 || $4 != size) { print FILENAME ": " $0 }
@@ -99,7 +99,7 @@ load_failures() {
     grep -Hv "$load_died" "$load_dir"/*.errors || true
 }
 
-# Kept connections that were closed under a request. curl asks again, so that nobody notices.
+# Keep-alive connections that were closed during a request. curl hides this by retrying.
 load_died="Connection died, retrying"
 load_asked_again() {
     grep -H "$load_died" "$load_dir"/*.errors || true
@@ -109,8 +109,8 @@ load_longest_s() {
     cat "$load_dir"/*.requests | awk '$1 == "request" && $6 > most { most = $6 } END { print most }'
 }
 
-# Tells what the clients have done, and that nothing failed.
-load_check() { # WHAT they did it beside
+# Records the clients' totals, and checks that nothing failed.
+load_check() { # DESCRIPTION
     local requests clones commits failures failed asked_again again
     requests=$(load_count request)
     clones=$(load_count clone)
@@ -120,17 +120,17 @@ load_check() { # WHAT they did it beside
     failed=$(load_failures | wc -l)
     again=$(load_asked_again | wc -l)
     figure "$1, 8 clients: $requests requests, $clones clones, $commits commits, $failed failures, \
-$again asked again, longest request $(load_longest_s) s"
+$again retries, longest request $(load_longest_s) s"
     check_equal "" "$failures" "no request, clone or commit failed"
-    check_equal "" "$asked_again" "no kept connection was closed under a request"
+    check_equal "" "$asked_again" "no keep-alive connection was closed during a request"
     check "no request took longer than ten seconds" \
         awk -v longest="$(load_longest_s)" 'BEGIN { exit !(longest < 10) }'
-    check "the clients were busy" [ "$requests" -gt 0 -a "$clones" -gt 0 -a "$commits" -gt 0 ]
+    check "the clients generated load" [ "$requests" -gt 0 -a "$clones" -gt 0 -a "$commits" -gt 0 ]
     # The first revision is the template, the second the large file.
     check_equal "$((commits + 2))" \
         "$(git --git-dir "$(state_dir)/repo/default" -c safe.directory='*' rev-list --first-parent --count boot)" \
-        "each acknowledged commit is there, once"
-    # git fails if packs are consolidated while it reads them. Damage would stay.
+        "each acknowledged commit exists exactly once"
+    # git fails if the server repacks while it is reading. Real corruption would persist.
     check_within 30 "git fsck finds nothing" git --git-dir "$(state_dir)/repo/default" \
         -c safe.directory='*' fsck --full --strict --no-dangling
 }

@@ -1,4 +1,4 @@
-# Three hosts that become a cluster by docs/cluster.md, block by block.
+# Builds a three-member cluster by following docs/cluster.md.
 
 # shellcheck source=client.sh
 . lib/client.sh
@@ -7,12 +7,12 @@
 # shellcheck source=documentation.sh
 . lib/documentation.sh
 
-# The administrator's password, when the case has set it.
+# The administrator's password, once the case has set it.
 # shellcheck disable=SC2034 # the cases use it
 secret=correct-horse-battery-staple
 ecconfigd=/opt/msys/ecelerity/sbin/ecconfigd
 
-block() { # NUMBER ANSWERS…
+block() { # NUMBER RESPONSES…
     local number=$1
     shift
     typed "$blocks/0$number" "$@"
@@ -20,24 +20,24 @@ block() { # NUMBER ANSWERS…
 fingerprint() {
     openssl x509 -noout -fingerprint -sha256 -in "$(state_dir)/apache/server.crt" | sed 's/.*=/SHA256:/'
 }
-# In the place of the fingerprint that the block shows.
+# Replaces the block's placeholder fingerprint.
 fill_in_fingerprint() { # NUMBER FINGERPRINT
     sed -i "s/SHA256:AB:CD:…/$2/" "$blocks/0$1"
 }
-set_password() { # ACCOUNT WORD [OPTIONS…]
+set_password() { # ACCOUNT PASSWORD [OPTIONS…]
     local account=$1 word=$2
     shift 2
     in_host "$ecconfigd" passwd --create "$@" "$account" <<<"$word"
 }
-members_are() { # ALL VOTERS: and all of them answer, as seen from here
+members_are() { # HEALTHY-COUNT VOTER-COUNT, as seen from this host
     in_host "$ecconfigd" members >"$WORK/members" &&
         [ "$(awk '$4 == "ok"' "$WORK/members" | wc -l)" -eq "$1" ] &&
         [ "$(awk '$3 ~ /^(leader|follower|witness)$/' "$WORK/members" | wc -l)" -eq "$2" ]
 }
-leader() { # the name, once there is one
+leader() { # prints its name, or fails if there is none
     { in_host "$ecconfigd" members || true; } | awk '$3 == "leader" { print $1 }' | grep .
 }
-logs_in() { # ACCOUNT WORD
+logs_in() { # ACCOUNT PASSWORD
     PASSWORD=$2 curl_as "$1" "$server/config/" --output /dev/null
 }
 # Commits a text through this host.
@@ -46,16 +46,16 @@ change() { # TEXT
     rm -rf "$clone"
     git_admin clone --quiet "$(repository)" "$clone" && commit "$clone" default/cluster.conf "$1"
 }
-has() { # TEXT: of all that was acknowledged anywhere, this is the newest
+has() { # TEXT: the result of a consistent read
     [ "$(curl_as admin "$server/config/default/boot/default/cluster.conf?consistent")" = "$1" ]
 }
 check_all_have() { # TEXT
     for host in cm1 cm2 cm3; do
-        check_within 10 "$host has it" at "$host" has "$1"
+        check_within 10 "$host has the commit" at "$host" has "$1"
     done
 }
 
-# Makes a cluster of cm1, cm2 and cm3.
+# Creates a cluster of cm1, cm2 and cm3.
 three_members() {
     read_blocks cluster.md
     hosts_boot "$(bare_layer)" cm1 cm2 cm3
@@ -71,6 +71,6 @@ three_members() {
         check "$host: join" at "$host" block 3 "$secret"
         check_within 60 "$host: it is a member" at "$host" sh_in_host "$ecconfigd members | grep -q '^$host '"
     done
-    check_within 60 "all of them vote" at cm1 members_are 3 3
+    check_within 60 "all members are voters" at cm1 members_are 3 3
     PASSWORD=$secret
 }

@@ -1,4 +1,4 @@
-# What the tests need from Debian.
+# Installs the Debian packages that the tests need.
 
 install_needs() {
     local missing=() need
@@ -11,7 +11,7 @@ install_needs() {
         apt-get update -qq
         install_quietly "${missing[@]}"
     fi
-    # Not every relative of Debian has it, and its case can be left out.
+    # Some Debian derivatives do not have lintian, and its check is optional.
     command -v lintian >/dev/null || install_quietly lintian || true
 }
 

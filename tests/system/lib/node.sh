@@ -1,4 +1,4 @@
-# Nodes: eccfg in hosts, and what stands for the mail server there.
+# Runs eccfg in test hosts, with a fake mail server.
 
 # shellcheck source=client.sh
 . lib/client.sh
@@ -6,12 +6,12 @@
 etc=/opt/msys/ecelerity/etc
 mail_server=${etc%/etc}/server
 
-# eccfg as root, and as the administrator for the server.
+# Runs eccfg as root, logged in as admin.
 eccfg() { # ARGUMENTS…
     as root "$@"
 }
 
-# eccfg as a user of the host, and as the administrator for the server.
+# Runs eccfg as the given user, logged in as admin.
 as() { # USER ARGUMENTS…
     local user=$1
     shift
@@ -19,12 +19,12 @@ as() { # USER ARGUMENTS…
         /opt/msys/ecelerity/bin/eccfg --username admin "$@"
 }
 
-# Lets the node have the password of the service's account.
+# Stores ecuser's password on the node.
 store_password() {
     password ecuser | in_host /opt/msys/ecelerity/bin/eccfg store-password
 }
 
-# A mail server in the host; to be called when it has booted.
+# Installs the fake mail server. The host must have booted.
 mail_server_make() { # [ROOT]
     local root=${1:-$host_root}
     install -m 0755 lib/ec_console.sh "$root/opt/msys/ecelerity/bin/ec_console"
@@ -34,15 +34,15 @@ mail_server_make() { # [ROOT]
     in_host touch /tmp/2025
 }
 
-# What it was told since this was last asked. Whether it is healthy is asked before and after each change.
+# Prints and clears the commands that the fake mail server received, except for health checks.
 told() { # [ROOT]
     local file=${1:-$host_root}$mail_server/told
     [ ! -e "$file" ] || { sed '/ version$/d' "$file" && rm "$file"; }
 }
 
-# A second host in the network of the first, without an init system.
+# Creates a second host without an init system, in the first host's network namespace.
 neighbour_make() { # NAME
-    # shellcheck disable=SC2034 # host_spawn takes it
+    # shellcheck disable=SC2034 # host_spawn reads it
     local host_root host_nspawn host_init host_machine=$1
     host_disk
     host_start_plain
@@ -58,7 +58,7 @@ neighbour_remove() {
     host_disk_remove
 }
 
-# Runs a function of the tests for the second host instead of the first.
+# Runs a test function against the second host.
 at_neighbour() { # FUNCTION…
     host_init=$neighbour_init "$@"
 }

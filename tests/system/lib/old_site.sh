@@ -1,16 +1,16 @@
-# A site as the original's manual describes it, with Debian's Subversion and Apache.
+# Simulates a site that runs the original, as its manual describes it, with Debian's Subversion and Apache.
 
 # shellcheck source=original.sh
 . lib/original.sh
 
 old_secret='the old password'
 
-# Prints where a layer with those programs is. It is made once.
+# Prints the path of a layer with those programs, and creates it on first use.
 old_layer() {
     local layer=$ROOTFS-subversion half=$ROOTFS-subversion.half
     [ -d "$layer" ] || {
         rm -rf "$half" && mkdir -p "$half"/{upper,work,root,lists/partial,debs/partial}
-        # This machine knows the way to the packages, and the test hosts have no network.
+        # Download the packages here, because the test hosts have no network.
         local apt=(apt-get -qq -o "Dir::State::status=$ROOTFS/var/lib/dpkg/status" -o "Dir::State::lists=$half/lists"
             -o "Dir::Etc::sourcelist=$ROOTFS/etc/apt/sources.list" -o Dir::Etc::sourceparts=-
             -o "Dir::Cache=$half" -o "Dir::Cache::archives=$half/debs")
@@ -101,7 +101,7 @@ END
     in_host systemctl start ecconfigd
 }
 
-# Subversion's client in a host, as the administrator.
+# Runs svn in a host, as admin.
 old_svn() { # ARGUMENTS…
     in_host runuser -u ecuser -- svn --non-interactive --trust-server-cert-failures=unknown-ca,other \
         --username admin --password "$old_secret" "$@"

@@ -27,7 +27,7 @@ imitate_systemd() { # VERSION ROOT
     esac
 }
 
-# Puts a wrapper earlier in the PATH.
+# Installs a wrapper earlier in the PATH.
 reject_option() { # ROOT PROGRAM OPTION
     install /dev/stdin "$1/usr/sbin/$2" <<END
 #!/bin/sh

@@ -1,9 +1,9 @@
-# The original's files on a host, as its manual names them: what is in them is made up here.
+# Creates fake files of the original, at the paths that its manual lists.
 
 # shellcheck source=host.sh
 . lib/host.sh
 
-# All of it. Its account is there before the package that would make it.
+# Creates all of them, and the ecuser account that the package would otherwise create.
 original_make() {
     in_host useradd --system --home-dir /opt/msys/ecelerity ecuser
     original_programs
@@ -23,7 +23,7 @@ original_make() {
 original_programs() {
     local program
     for program in sbin/ecconfigd bin/eccfg bin/ecconfigd_ctl bin/create_ssl_cert; do
-        printf '#!/bin/sh\n# stands for the original %s\n' "$program" |
+        printf '#!/bin/sh\n# placeholder for the original %s\n' "$program" |
             original_file 0755 "/opt/msys/ecelerity/$program"
     done
 }
@@ -51,8 +51,8 @@ original_file() { # MODE PATH: from standard input
     install -D -m "$1" /dev/stdin "$host_root$2"
 }
 
-# Everything on the host's disk, or below these paths, but logs and what package managers note: kind,
-# mode, owner and time of each, and the sums of all files.
+# Lists the type, mode, owner, modification time and checksum of every file on the host or under these
+# paths, except for logs and package manager state.
 listing() { # [PATH…]
     # shellcheck disable=SC2016 # the host's shell expands it
     in_host sh -c '
@@ -67,13 +67,13 @@ listing() { # [PATH…]
         sort /tmp/listing && rm /tmp/listing' sh "${@:-/}"
 }
 
-# The original's files, what starts a server, and the owners of the directories that the package uses, too.
+# Lists the original's files, the service definitions, and the owners of directories that we share with it.
 original_files() {
     listing /opt /etc/init.d /etc/cron.d /etc/rc3.d /etc/systemd /usr/lib/systemd/system /var/ecconfigd/ 2>/dev/null |
         awk '$2 != "d" { print } $2 == "d" && $1 ~ "^/var/ecconfigd" { print $1, $3, $4 }'
 }
 
-# check_same FILE WHAT COMMAND…: what is listed is as it is in the file.
+# check_same FILE DESCRIPTION COMMAND…: the command's output equals the file.
 check_same() {
     local file=$1 what=$2
     shift 2

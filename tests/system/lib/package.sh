@@ -1,5 +1,4 @@
-# The package, and disks that it is installed on. $PACKAGES is the directory that packaging/build
-# has filled.
+# Installs the package on test hosts. $PACKAGES is the output directory of packaging/build.
 
 # shellcheck source=host.sh
 . lib/host.sh
@@ -10,7 +9,7 @@ package() {
     ls "$PACKAGES"/*.deb
 }
 
-# The same with another version, to have one to upgrade from.
+# Repacks the package with another version number, for upgrade tests.
 package_of_version() { # VERSION
     local dir=$WORK/unpacked-$1 deb=$WORK/ecconfigd_$1.deb
     [ -e "$deb" ] || {
@@ -21,7 +20,7 @@ package_of_version() { # VERSION
     echo "$deb"
 }
 
-# An overlay with the package installed and the socket enabled, above the root file system. Hosts take it as a lower layer.
+# Creates an overlay with the package installed and the socket enabled. Hosts use it as a lower layer.
 install_layer() { # DIRECTORY
     mkdir -p "$1"/{upper,work,root}
     mount -t overlay overlay -o "lowerdir=$ROOTFS,upperdir=$1/upper,workdir=$1/work" "$1/root"
@@ -31,8 +30,8 @@ install_layer() { # DIRECTORY
     umount "$1/root"
 }
 
-# With dpkg, in a container without an init system, as disks for other machines are made: whoever
-# makes them has a policy-rc.d that lets nothing start.
+# Installs the package the way image builders do: in a container without an init system, and with a
+# policy-rc.d that prevents services from starting.
 install_into() { # ROOT
     printf '#!/bin/sh\nexit 101\n' >"$1/usr/sbin/policy-rc.d"
     chmod 0755 "$1/usr/sbin/policy-rc.d"
@@ -50,7 +49,7 @@ bare_layer() {
     echo "$WORK/bare"
 }
 
-# Puts a package into the host's /root, in place of one that lies there.
+# Copies a package to the host's /root, replacing any earlier one.
 hand_over() { # PACKAGE
     rm -f "$host_root"/root/*.deb
     cp "$1" "$host_root/root/"
@@ -62,7 +61,7 @@ dpkg_install() { # PACKAGE
     sh_in_host 'DEBIAN_FRONTEND=noninteractive dpkg --install /root/*.deb'
 }
 
-# What the administrator of a server does after the installation.
+# The administrator's first step after installing a server.
 enable_socket() {
     in_host systemctl --quiet enable --now ecconfigd.socket
 }

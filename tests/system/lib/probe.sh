@@ -1,18 +1,18 @@
 #!/bin/sh
-# Runs in the service's sandbox, before the server, and tells what can be done there: a line for each
-# directive of the unit, "allowed", "denied" and what was tried.
+# Runs in the service's sandbox before the server. For each directive in the unit, it tries an operation
+# and prints "allowed" or "denied".
 
 try() { # DIRECTIVE COMMAND…
     directive=$1
     shift
-    if answer=$("$@" 2>&1); then
+    if output=$("$@" 2>&1); then
         echo "allowed $directive"
     else
-        echo "denied $directive: $answer"
+        echo "denied $directive: $output"
     fi
 }
 
-is_writable() { # PATH: whether it is mounted so
+is_writable() { # PATH: whether it is mounted read-write
     findmnt --noheadings --output OPTIONS --target "$1" | grep -q '^rw'
 }
 process_of_others() {
@@ -25,7 +25,7 @@ write_to_memory_that_runs() {
     esac
     perl -e 'syscall($ARGV[0], 0, 4096, 7, 0x22, -1, 0) != -1 or die "$!\n"' "$mmap"
 }
-socket_of_family() { # NUMBER: other failures than that there is no such family count as one
+socket_of_family() { # NUMBER: only EAFNOSUPPORT counts as denied
     perl -e 'socket(my $s, $ARGV[0], 2, 0) or $! == 97 and die "$!\n"' "$1"
 }
 set_user_id_bit() {

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Runs the cases, in mount and process namespaces of its own: as their process 1.
+# Runs the cases as PID 1 of new mount and PID namespaces.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . lib/package.sh
 
-# Hosts, network namespaces and what programs leave below /run disappear with this file system.
+# Hosts, network namespaces and other files under /run disappear with this file system.
 umask 022
 mount -t tmpfs -o mode=0755 tmpfs /run
 export WORK=/run/ecconfigd-test
@@ -21,9 +21,9 @@ fi
 for case in "${cases[@]}"; do
     began=$SECONDS
     echo "== $(basename "$case" .sh)"
-    # A case that ends before its end is a failure whatever its checks said.
-    bash "$case" || { echo "FAILED $case has ended with $?" && echo "fail $case" >>"$WORK/results"; }
-    # Cases wait for files to appear, and must not find one that an earlier case has left.
+    # A case that exits early has failed, regardless of its checks.
+    bash "$case" || { echo "FAILED $case exited with $?" && echo "fail $case" >>"$WORK/results"; }
+    # Cases wait for files to appear, so remove those that an earlier case left.
     find "$WORK" -maxdepth 1 -type f ! -name results ! -name figures ! -name '*.deb' -delete
     echo "   $((SECONDS - began)) s"
 done
@@ -32,7 +32,7 @@ passed=$(grep -c '^pass' "$WORK/results" || true)
 failed=$(grep -c '^fail' "$WORK/results" || true)
 printf '\n== figures\n'
 [ ! -e "$WORK/figures" ] || cat "$WORK/figures"
-echo "the whole of tests/system/run: $(($(date +%s) - BEGAN)) s"
+echo "total time: $(($(date +%s) - BEGAN)) s"
 printf '\n'
 sed -n 's/^fail /failed: /p' "$WORK/results"
 echo "$passed passed, $failed failed"
