@@ -32,7 +32,7 @@ const RETIRED: [(&str, &str); 24] = [
 ];
 
 /// Old spellings that must keep working: hidden options, a URL between members, and fields in stored formats.
-const ALIASES: [&str; 3] = ["follow-only", "put-out", "vote-only"];
+const ALIASES: [&str; 4] = ["follow-only", "patience", "put-out", "vote-only"];
 
 const CHECKED: [&str; 12] = [
     "CONTRIBUTING.md",

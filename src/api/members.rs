@@ -182,7 +182,8 @@ impl Admitted {
         [self.name.as_str(), address, "", "pending", "", ""].map(str::to_owned)
     }
 
-    fn details(&self) -> [String; 2] {
+    /// Why the server is not a member yet, and how to revoke its admission.
+    pub fn details(&self) -> [String; 2] {
         let Self { name, announced, listed, .. } = self;
         let reason = match (announced, listed) {
             (_, None) => "not listed in global/msgc_server.conf".to_owned(),

@@ -22,7 +22,7 @@ pub(super) fn members(visit: &Visit) -> Result<Page, Error> {
         .members()
         .admitted()
         .iter()
-        .for_each(|server| page.add(Paragraph::of(&server.to_string())));
+        .for_each(|server| page.add(Paragraph::of(&server.details().join(". "))));
     Ok(page)
 }
 

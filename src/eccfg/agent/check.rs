@@ -80,7 +80,7 @@ impl TreeValidator for TreeCheck<'_> {
             ..ShellCommand::new(self.session, "check", &self.command)
         };
         let Err(failure) = command.run(|output| self.has_accepted(output)) else { return Ok(()) };
-        Err(reject(failure.at_stage(FailureStage::Check)))
+        Err(reject(*failure.at_stage(FailureStage::Check)))
     }
 }
 

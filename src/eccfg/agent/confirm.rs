@@ -120,7 +120,7 @@ impl TreeValidator for Confirmation<'_> {
     fn validate(&self, _tree: &Path) -> Result<(), TreeRejection> {
         let confirmed = self.reload_and_watch();
         self.is_confirmed.set(confirmed.is_ok());
-        confirmed.map_err(reject)
+        confirmed.map_err(|failure| reject(*failure))
     }
 }
 
