@@ -53,7 +53,7 @@ pub fn change(session: &Session) -> Result<(), Error> {
         &PasswordRequest { password: password.clone() },
     )?;
     let login = Credentials::new(session.author(), password).with_source(PasswordSource::Typed);
-    session.caller().remember(&login);
+    session.caller().store(&login);
     session.output.info("Password changed. It will reach the other servers within seconds.");
     Ok(())
 }
