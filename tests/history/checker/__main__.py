@@ -1,4 +1,4 @@
-"""Runs a check. `tests/history/run` has made the namespaces that it runs in."""
+"""Runs the history checker inside the namespaces that `tests/history/run` has created."""
 
 import argparse
 import collections
@@ -26,9 +26,9 @@ from rollouts import Rollouts
 REGISTERS = ["default", "west"]
 CLIENTS = 8
 SCENARIO_NODES = 8
-# Commits must be taken again within this time after the last fault.
+# Seconds after the last fault within which commits must be accepted again.
 RECOVERY = 30
-# A question that was asked then has ended by this time.
+# Seconds to wait for a client's last request to finish.
 ENDING = 60
 
 
@@ -42,15 +42,15 @@ def main():
     parser.add_argument("--nodes", type=int, default=0)
     parser.add_argument("--pushers", type=int, default=0)
     parser.add_argument("--scenario", action="store_true")
-    parser.add_argument("--far-sites", action="store_true")
+    parser.add_argument("--remote-sites", action="store_true")
     parser.add_argument("--binaries", type=Path, required=True)
-    parser.add_argument("--kept", type=Path, required=True, help=argparse.SUPPRESS)
+    parser.add_argument("--output-dir", type=Path, required=True, help=argparse.SUPPRESS)
     args = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     links = f" --round-trip {args.round_trip} --loss {args.loss}" if args.round_trip or args.loss else ""
     form = f"--members {args.members} --seconds {args.seconds} --seed {args.seed}{links}" + f" --pushers {args.pushers}" * bool(args.pushers)
     form = ("--scenario" if args.scenario else form) + f" --nodes {args.nodes}" * bool(args.nodes)
-    form = "--far-sites" if args.far_sites else form
+    form = "--remote-sites" if args.far_sites else form
     print(f"tests/history/run {form}", flush=True)
     history = History()
     try:
@@ -59,9 +59,9 @@ def main():
         wrong = [traceback.format_exc()]
     history.write(args.kept / "history.jsonl")
     for sentence in wrong[:20]:
-        print(f"WRONG: {sentence}")
+        print(f"FAIL: {sentence}")
     if wrong:
-        print(f"{len(wrong)} wrong, seed {args.seed}, {args.members} members: logs and history are in {args.kept}")
+        print(f"{len(wrong)} problems (seed {args.seed}, {args.members} members); the logs and the history are in {args.kept}")
     return bool(wrong)
 
 
@@ -90,7 +90,7 @@ def _run(args, history):
     def tell(text):
         print(f"{time.monotonic() - began:7.1f} s  {text}", flush=True)
 
-    tell(f"{args.members} members are there")
+    tell(f"started {args.members} members")
     for client in clients:
         client.start()
     if rollouts:
@@ -103,14 +103,14 @@ def _run(args, history):
         wrong.append(str(error))
     cluster.heal()
     healed = time.monotonic()
-    tell("all is well again")
+    tell("removed all faults")
     wrong += _recovered(cluster, history, healed, tell)
     for client in clients:
         client.over.set()
     for client in clients:
         client.join(ENDING)
         if client.is_alive():
-            wrong.append(f"client {client.number} has no answer for {ENDING} s")
+            wrong.append(f"client {client.number} received no response for {ENDING} s")
     try:
         cluster.wait_for_members()
         wrong += rollouts.finish(tell) if rollouts else []
@@ -134,7 +134,7 @@ def _run(args, history):
 
 
 def _recovered(cluster, history, healed, tell):
-    """Waits until each member has taken a commit."""
+    """Waits until a commit through each member has been accepted."""
     waiting = {member.number for member in cluster.members}
     while waiting and time.monotonic() < healed + RECOVERY:
         time.sleep(0.2)
@@ -142,17 +142,17 @@ def _recovered(cluster, history, healed, tell):
         waiting -= {op.member for op in taken}
     ends = [op.end for op in history.of(PUSH, OK) if op.start > healed]
     if ends:
-        tell(f"the first commit after that was taken within {min(ends) - healed:.1f} s")
-    return [f"no commit was taken through m{number} within {RECOVERY} s after the last fault" for number in waiting]
+        tell(f"the next commit was accepted after {min(ends) - healed:.1f} s")
+    return [f"no commit was accepted through m{number} within {RECOVERY} s of the last fault" for number in waiting]
 
 
 def _caught_up(cluster):
-    """Each member has all that was acknowledged, before it is looked into."""
+    """Makes sure that each member has applied every acknowledged commit before its files are inspected."""
     wrong = []
     for member in cluster.members:
         status, content = cluster.ask(member.number, "GET", "/subclusters?consistent")
         if status != 200:
-            wrong.append(f"{member.name} does not catch up: {status} {content!r}")
+            wrong.append(f"{member.name} did not catch up: {status} {content!r}")
     return wrong
 
 
@@ -162,8 +162,8 @@ def _summary(history, began):
     ends = [began, *sorted(op.end for op in history.of(PUSH, OK))]
     longest = max((b - a for a, b in zip(ends, ends[1:])), default=0)
     return (f"{len(history.operations)} operations: commits {counts[PUSH, OK]} acknowledged, "
-            f"{counts[PUSH, REFUSED]} refused, {counts[PUSH, UNKNOWN]} unknown; reads {counts[READ, OK]} "
-            f"answered ({consistent} consistent), {counts[READ, REFUSED] + counts[READ, UNKNOWN]} not; "
+            f"{counts[PUSH, REFUSED]} rejected, {counts[PUSH, UNKNOWN]} unknown; reads {counts[READ, OK]} "
+            f"succeeded ({consistent} consistent), {counts[READ, REFUSED] + counts[READ, UNKNOWN]} failed; "
             f"longest time without a commit {longest:.1f} s")
 
 

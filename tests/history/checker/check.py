@@ -1,4 +1,4 @@
-"""What must hold: each check returns what is wrong, in sentences."""
+"""The invariants. Each check returns a list of violations."""
 
 import collections
 
@@ -6,7 +6,7 @@ from history import OK, PUSH, READ, REFUSED
 
 
 def final_histories(members, registers):
-    """{register: the commits of `boot`, oldest first}, and what is wrong with the repositories."""
+    """Returns {register: the commits of `boot`, oldest first} and the problems found in the repositories."""
     wrong, histories = [], {}
     for register in registers:
         refs = collections.defaultdict(list)
@@ -21,46 +21,46 @@ def final_histories(members, registers):
         for member in members:
             commits = member.git(register, "rev-list", "--first-parent", "--reverse", "boot").split()
             if histories.setdefault(register, commits) != commits:
-                wrong.append(f"the history of {register} at {member.name} is another one")
+                wrong.append(f"the history of {register} differs on {member.name}")
     return histories, wrong
 
 
 def logs(members):
-    """No member has been in a state that should not be."""
+    """No member has panicked."""
     wrong = []
     for member in members:
         lines = member.log.read_text(errors="replace").splitlines()
-        wrong += [f"{member.name} has logged: {line}" for line in lines if "panicked at" in line]
+        wrong += [f"{member.name} logged: {line}" for line in lines if "panicked at" in line]
     return wrong
 
 
 def commits(history, histories):
-    """What was acknowledged is there, once, and what was refused is not."""
+    """Every acknowledged commit is in the history exactly once, and no rejected commit is."""
     wrong = []
     for register, final in histories.items():
         if len(set(final)) != len(final):
-            wrong.append(f"{register}: a commit is there twice")
+            wrong.append(f"{register}: a commit appears twice")
     for push in history.of(PUSH):
         there = push.commit in histories[push.register]
         if push.outcome == OK and not there:
             wrong.append(f"LOST: {_told(push)}")
         if push.outcome == REFUSED and there:
-            wrong.append(f"refused and there: {_told(push)}")
+            wrong.append(f"rejected but committed: {_told(push)}")
     return wrong
 
 
 def reads(history, histories):
-    """Every read shows a revision as it is in the end: nobody has seen what came to nothing."""
+    """Every read matches the final history, so no client saw an uncommitted revision."""
     wrong = []
     for read in history.of(READ, OK):
         final = histories[read.register]
         if not 1 <= read.revision <= len(final) or final[read.revision - 1] != read.commit:
-            wrong.append(f"a read has shown what never was: {_told(read)}")
+            wrong.append(f"a read returned a revision that was never committed: {_told(read)}")
     return wrong
 
 
 def contents(history, member, registers):
-    """Every file that was served is what its commit has: each is told in the commit's message, too."""
+    """Every served file matches its commit. The commit message repeats the file's content."""
     texts = {}
     for register in registers:
         for line in member.git(register, "log", "--format=%H %s", "boot").splitlines():
@@ -70,20 +70,20 @@ def contents(history, member, registers):
 
 
 def monotonic(history):
-    """On one connection no read goes back."""
+    """Reads on one connection are monotonic."""
     wrong, newest = [], {}
     for read in sorted(history.of(READ, OK), key=lambda op: op.start):
         key = read.connection, read.register
         before = newest.get(key)
         if before and read.revision < before.revision:
-            wrong.append(f"a read went back: {_told(read)} after {_told(before)}")
+            wrong.append(f"a read returned an older revision: {_told(read)} after {_told(before)}")
         newest[key] = read
     return wrong
 
 
 def linearizable(history, histories):
-    """Commits and reads with ?consistent take place between question and answer, one after the
-    other: revisions are the order, so what begins after something has ended must not be before it."""
+    """Commits and ?consistent reads are linearizable. Revision numbers define the order, so an operation that
+    starts after another has finished must not have an earlier revision."""
     wrong = []
     for register, final in histories.items():
         place = {commit: number for number, commit in enumerate(final, 1)}
@@ -97,7 +97,7 @@ def linearizable(history, histories):
                 one = ended.popleft()
                 newest = one if newest is None or one.revision > newest.revision else newest
             if newest and op.revision < newest.revision + (op.kind == PUSH):
-                wrong.append(f"not linearizable: {_told(op)} began after {_told(newest)} had ended")
+                wrong.append(f"not linearizable: {_told(op)} started after {_told(newest)} had finished")
     return wrong
 
 

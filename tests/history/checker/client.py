@@ -1,4 +1,4 @@
-"""A client: commits and reads, through any member, one after the other."""
+"""A client that sends commits and reads to random members, one at a time."""
 
 import json
 import random
@@ -11,17 +11,17 @@ from connection import Connection, Unanswered
 from history import OK, PUSH, READ, REFUSED, UNKNOWN, Operation
 from member import PORT
 
-# Longer than a member waits for a decision, and shorter.
+# One is longer than a member's own timeout for a commit, and one is shorter.
 PATIENT, IMPATIENT = 40, 2
 CONNECT = 3
-# Bytes of the file that makes some commits large: their packs travel ahead of the log's entries.
+# Size of the file that makes some commits so large that their packs are sent ahead of the log entries.
 BALLAST = 40_000
-# What the server says when it cannot know whether a commit was made.
+# Part of the server's error when the outcome of a commit is unknown.
 MAY_HAVE_BEEN = "may or may not"
 
 
 class Client(threading.Thread):
-    """What it chooses follows from the seed and its number."""
+    """Its random choices are determined by the seed and its number."""
 
     def __init__(self, number, seed, members, registers, password, history):
         super().__init__(daemon=True)
@@ -42,11 +42,11 @@ class Client(threading.Thread):
                 done = self.push(member, register, patience)
             else:
                 done = self.read(member, register, kind == "consistent", patience)
-            # Who is refused for a reason that stays tries no faster than a person would.
+            # Back off after a failure.
             time.sleep(self.chance.random() * (0.1 if done else 0.3))
 
     def push(self, member, register, patience):
-        """Commits upon what it has seen last."""
+        """Commits on top of the last revision that it saw."""
         if register not in self.known and not self.read(member, register, False, patience):
             return False
         _, parent = self.known.pop(register)
@@ -88,7 +88,7 @@ class Client(threading.Thread):
             else:
                 [found] = json.loads(answer)
                 if found.get("error"):
-                    # That is how one is told of that cannot be read, beside others that can.
+                    # An unreadable subcluster is reported inside a successful response.
                     op.outcome, op.text = REFUSED, found["error"]
                 else:
                     op.revision, op.commit = found["revision"], found["commit"]
@@ -124,5 +124,5 @@ def _outcome(status, text):
         return OK
     if MAY_HAVE_BEEN in text or text.startswith("no report"):
         return UNKNOWN
-    # A definite no is the server's word; what a fault of its own comes to is not.
+    # Only an explicit rejection is definite. After a server error, the outcome is unknown.
     return REFUSED if status == 200 or status < 500 else UNKNOWN

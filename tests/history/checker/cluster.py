@@ -1,4 +1,4 @@
-"""The cluster: made, asked, and waited for."""
+"""Creates the cluster, queries it and waits for it."""
 
 import json
 import subprocess
@@ -15,18 +15,18 @@ PATIENCE = 120
 
 
 class Cluster:
-    """The members, and the wire between them."""
+    """The members and the network between them."""
 
     def __init__(self, count, binaries, directory, seed, usual):
         self.wire = hosts.make(count, seed, usual)
         self.members = [Member(number, binaries, directory) for number in range(count)]
         self.directory = directory
         self.password = ""
-        # What has gone wrong that no client was told of.
+        # Problems that no client could observe.
         self.wrong = []
 
     def make(self, registers):
-        """Starts the servers, makes them one cluster, and the subclusters in it."""
+        """Starts the servers, joins them into a cluster and creates the subclusters."""
         for member in self.members:
             member.start()
         for member in self.members:
@@ -45,12 +45,12 @@ class Cluster:
                 self.ask(0, "PUT", f"/subclusters/{register}")
 
     def _list(self):
-        """Puts the members into global/msgc_server.conf."""
+        """Lists the members in global/msgc_server.conf."""
         lines = "".join(f'{m.name} = "{hosts.address(m.number)}:{PORT}"\n' for m in self.members)
         self.commit_global("msgc_server.conf", f"msgc_server {{\npeers = [\n{lines}]\n}}\n")
 
     def commit_global(self, name, content):
-        """Changes a file of global, through the first member."""
+        """Commits a file to global through the first member."""
         url = f"https://admin:{self.password}@{hosts.client_address(0)}:{PORT}/config/global"
         clone = Path(tempfile.mkdtemp(dir=self.directory))
 
@@ -65,7 +65,7 @@ class Cluster:
         git("-C", clone, "push", "--quiet", "origin", "HEAD:boot")
 
     def ask(self, number, method, path, patience=20, body=None, headers=()):
-        """A short question, on a connection of its own."""
+        """Sends one request on a new connection."""
         connection = Connection(hosts.client_address(number), PORT, self.password, 3)
         try:
             status, _, content = connection.ask(method, path, body, headers, patience)
@@ -74,7 +74,7 @@ class Cluster:
             connection.close()
 
     def roles(self, number):
-        """{name: role} of all members, as this one sees them; nothing if it does not say."""
+        """Returns {name: role} as seen by this member, or {} if the request fails."""
         try:
             status, content = self.ask(number, "GET", "/members", 3)
         except Unanswered:
@@ -84,7 +84,7 @@ class Cluster:
         return {member["name"]: member["role"] for member in json.loads(content)["members"]}
 
     def wait_for_members(self, patience=PATIENCE):
-        """Until all of them see all of them, all vote that can, none lacks anything, and one leads."""
+        """Waits until every member sees all members and one leader, and all except the read replicas can vote."""
         end = time.monotonic() + patience
         seen = {}
         while time.monotonic() < end:
@@ -93,7 +93,7 @@ class Cluster:
             if filled and all(self._whole(roles) for roles in seen.values()):
                 return
             time.sleep(0.5)
-        raise RuntimeError(f"the members are not together again within {patience} s: {seen}")
+        raise RuntimeError(f"the cluster did not recover within {patience} s: {seen}")
 
     def _whole(self, roles):
         ranks = list(roles.values())
@@ -101,7 +101,7 @@ class Cluster:
             and ranks.count("leader") == 1 and all((roles[m.name] == "learner") == m.only_follows for m in self.members)
 
     def leader(self):
-        """The number of the member that most of them take for the leader."""
+        """The number of the member that most members consider the leader."""
         running = [m.number for m in self.members if m.runs() and not m.paused]
         with ThreadPoolExecutor() as pool:
             said = [[n for n, role in roles.items() if role == "leader"] for roles in pool.map(self.roles, running)]
@@ -109,12 +109,12 @@ class Cluster:
         return int(max(names, key=names.count)[1:]) if names else None
 
     def heal(self):
-        """Ends all faults."""
+        """Removes all faults."""
         self.wire.set({})
         for member in self.members:
             member.resume()
             member.make_room()
             if member.has_ended():
-                self.wrong.append(f"{member.name} has ended by itself: {member.last_words()}")
+                self.wrong.append(f"{member.name} exited unexpectedly: {member.last_words()}")
             if not member.runs():
                 member.start()

@@ -1,4 +1,4 @@
-"""A kept connection to a member: HTTP over TLS."""
+"""A persistent HTTPS connection to a member."""
 
 import base64
 import http.client
@@ -10,7 +10,7 @@ _count = itertools.count(1)
 
 
 class Unanswered(Exception):
-    """No answer came. `sent` says whether the question may have arrived."""
+    """No response arrived. `sent` is whether the request may have reached the server."""
 
     def __init__(self, error, sent):
         super().__init__(f"{type(error).__name__}: {error}")
@@ -18,10 +18,10 @@ class Unanswered(Exception):
 
 
 class Connection:
-    """One connection; it is never made again behind the caller's back."""
+    """A single connection that never reconnects implicitly."""
 
     def __init__(self, host, port, password, patience):
-        # Who the server is does not matter here.
+        # The server's identity is irrelevant to these tests.
         context = ssl._create_unverified_context()
         self.number = next(_count)
         self._http = http.client.HTTPSConnection(host, port, timeout=patience, context=context)
@@ -32,7 +32,7 @@ class Connection:
             self._headers["Authorization"] = f"Basic {word}"
 
     def ask(self, method, path, body=None, headers=(), patience=None):
-        """The status, the headers and the content of an answer."""
+        """Returns the status, headers and body of the response."""
         try:
             if self._http.sock is None:
                 self._http.connect()

@@ -1,4 +1,4 @@
-"""Three voters near each other, and two servers that only follow, each behind a bad line."""
+"""Three voters at one site, and two read replicas behind slow, lossy links."""
 
 import statistics
 import time
@@ -18,28 +18,28 @@ def run(args):
         cluster.members[number].only_follows = True
     _set_lines(cluster, SLOW)
     cluster.make([])
-    # One node at each server.
+    # One node for each server.
     fleet = Fleet(cluster, MEMBERS)
     times = [_commit(fleet) for _ in range(20)]
-    for what, seconds in zip(["acknowledged", "on all nodes"], zip(*times)):
-        print(f"a commit is {what} after {statistics.median(seconds):.3f} s, at most {max(seconds):.3f} s")
-    until("a far server lists all nodes", lambda: _has(cluster, "/nodes", *(node.name for node in fleet.nodes)))
+    for what, seconds in zip(["acknowledged", "applied on all nodes"], zip(*times)):
+        print(f"a commit is {what} after {statistics.median(seconds):.3f} s (median), {max(seconds):.3f} s (max)")
+    until("a read replica lists all nodes", lambda: _has(cluster, "/nodes", *(node.name for node in fleet.nodes)))
     far = fleet.nodes[FAR[0]]
-    far.file.write_text("from afar")
+    far.file.write_text("remote edit")
     far.administer("commit", "--message", "From afar")
-    until("all nodes have it", lambda: all(node.file.read_text() == "from afar" for node in fleet.nodes))
+    until("all nodes have it", lambda: all(node.file.read_text() == "remote edit" for node in fleet.nodes))
 
     _set_lines(cluster, CUT)
     cluster.members[2].kill()
     value = fleet.commit("good")
-    until("a far server says how old it is", lambda: _has(cluster, "/readyz", "behind since 20"))
-    until("and serves what it has", lambda: _has(cluster, f"/config/fleet/boot/{pack.FILE}", "from afar"))
-    print("two voters of five servers take a commit, and the far ones serve")
+    until("the read replica reports that it is stale", lambda: _has(cluster, "/readyz", "behind since 20"))
+    until("the read replica still serves files", lambda: _has(cluster, f"/config/fleet/boot/{pack.FILE}", "remote edit"))
+    print("two of five servers accepted a commit, and the read replicas kept serving")
     cluster.members[2].start()
     _set_lines(cluster, SLOW)
     began = time.monotonic()
-    until("the far server catches up", lambda: _has(cluster, f"/config/fleet/boot/{pack.FILE}", value))
-    print(f"it has caught up {time.monotonic() - began:.1f} s after its line came back")
+    until("the read replica catches up", lambda: _has(cluster, f"/config/fleet/boot/{pack.FILE}", value))
+    print(f"the read replica caught up {time.monotonic() - began:.1f} s after its link was restored")
     fleet.wait_for(value)
     cluster.wait_for_members()
     return cluster.wrong + check.logs(cluster.members)

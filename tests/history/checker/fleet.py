@@ -1,4 +1,4 @@
-"""The nodes of one subcluster, and somebody who commits to it."""
+"""The nodes of one subcluster, and a client that commits to it."""
 
 import json
 import time
@@ -11,12 +11,12 @@ from connection import Unanswered
 from node import Node
 
 SUBCLUSTER = "fleet"
-# Seconds that a mail server has to become healthy.
+# Seconds that a mail server is given to become healthy.
 CONFIRM = 4
 
 
 class Fleet:
-    """A configuration is its revision and a word, such as `7 good` or `8 sick`. The first node is the canary."""
+    """A configuration is a revision number and a word, such as `7 good` or `8 unhealthy`. The first node is the canary."""
 
     def __init__(self, cluster, count):
         self.cluster = cluster
@@ -33,7 +33,7 @@ class Fleet:
             node.start()
 
     def configure(self, rollout="", nodes=""):
-        """Commits settings, and waits until all nodes have them."""
+        """Commits settings and waits until all nodes have them."""
         self.cluster.commit_global("ecconfigd.conf", f"""nodes {{ confirm = {CONFIRM} {nodes} }}
 group "canary" {{ nodes = ( "mta0" ) }}
 rollout "{SUBCLUSTER}" {{ {rollout} }}
@@ -45,14 +45,14 @@ rollout "{SUBCLUSTER}" {{ {rollout} }}
         return {row["node"] for row in rows if not row["is_behind"]} == {node.name for node in self.nodes}
 
     def get(self, path):
-        """What the first member says that answers."""
+        """Returns the JSON from the first member that responds successfully."""
         answer = self._ask("GET", path)
         return answer and json.loads(answer)
 
-    def _ask(self, method, path, **request):
+    def _ask(self, method, path, **options):
         for member in self.cluster.members:
             try:
-                status, content = self.cluster.ask(member.number, method, path, 5, **request)
+                status, content = self.cluster.ask(member.number, method, path, 5, **options)
                 if status == 200:
                     return content
             except Unanswered:
@@ -60,7 +60,7 @@ rollout "{SUBCLUSTER}" {{ {rollout} }}
         return None
 
     def try_commit(self, word):
-        """The new configuration, if it was acknowledged."""
+        """Returns the new configuration if the commit was acknowledged."""
         head = self.get(f"/subclusters/{SUBCLUSTER}?consistent")
         if not head or not head["commit"]:
             return None
@@ -71,7 +71,7 @@ rollout "{SUBCLUSTER}" {{ {rollout} }}
         return value if answer and pack.reason(answer) is None else None
 
     def commit(self, word):
-        return until("a commit is taken", lambda: self.try_commit(word))
+        return until("a commit is accepted", lambda: self.try_commit(word))
 
     def rollout(self, field):
         return (self.get(f"/subclusters/{SUBCLUSTER}/rollout?consistent") or {}).get(field)
@@ -84,10 +84,10 @@ rollout "{SUBCLUSTER}" {{ {rollout} }}
 
 
 def until(what, look):
-    """What `look` finds as soon as it finds anything."""
+    """Polls `probe` and returns its first truthy result."""
     end = time.monotonic() + PATIENCE
     while not (found := look()):
         if time.monotonic() > end:
-            raise RuntimeError(f"not within {PATIENCE} s: {what}")
+            raise RuntimeError(f"timed out after {PATIENCE} s waiting until {what}")
         time.sleep(0.1)
     return found

@@ -1,16 +1,16 @@
-"""What clients have asked and been told."""
+"""The record of client requests and their outcomes."""
 
 import dataclasses
 import json
 import threading
 
-OK, REFUSED, UNKNOWN = "ok", "refused", "unknown"
+OK, REFUSED, UNKNOWN = "ok", "rejected", "unknown"
 PUSH, READ = "push", "read"
 
 
 @dataclasses.dataclass
 class Operation:
-    """A question, and what came of it. Times are of one clock, in seconds."""
+    """A request and its outcome. Times are in seconds on one monotonic clock."""
 
     kind: str
     register: str
@@ -27,7 +27,7 @@ class Operation:
 
 
 class History:
-    """All operations, in the order in which they ended."""
+    """All operations, in order of completion."""
 
     def __init__(self):
         self._lock = threading.Lock()

@@ -1,4 +1,4 @@
-"""Hosts: network namespaces, each with one device to the others and one to the clients."""
+"""Simulated hosts: network namespaces with one interface for members and one for clients."""
 
 import subprocess
 from pathlib import Path
@@ -9,17 +9,17 @@ MTU = "9000"
 
 
 def address(number):
-    """Where the other members reach a member."""
+    """The address that other members connect to."""
     return f"10.77.0.{number + 1}"
 
 
 def client_address(number):
-    """Where clients reach it, whatever becomes of the network between the members."""
+    """The address that clients connect to. Network faults do not affect it."""
     return f"10.78.{number}.2"
 
 
 def make(count, seed, usual):
-    """Makes the hosts h0, h1, … and the wire between them."""
+    """Creates the hosts h0, h1, … and the network between them."""
     return wire.Wire([_make(number) for number in range(count)], seed, usual)
 
 
@@ -41,7 +41,7 @@ def _make(number):
 
 
 def make_for_nodes(count, members):
-    """Makes the hosts hn0, hn1, … on a bridge, from which they reach the members as clients do."""
+    """Creates the hosts hn0, hn1, … on a bridge, with routes to the members' client addresses."""
     Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
     _ip("link", "add", "nodes", "up", "type", "bridge")
     _ip("address", "add", "10.79.0.254/24", "dev", "nodes")
@@ -57,7 +57,7 @@ def make_for_nodes(count, members):
 
 
 def clock(offset):
-    """The variables with which the clock of a program is so many seconds ahead."""
+    """Environment variables that shift a program's clock by `offset` seconds."""
     if not offset:
         return {}
     [library] = Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")
@@ -65,7 +65,7 @@ def clock(offset):
 
 
 def at(number):
-    """What goes before a command that is to run on a host."""
+    """The command prefix that runs a program on a host."""
     return ["ip", "netns", "exec", f"h{number}"]
 
 

@@ -1,4 +1,4 @@
-"""A member: a real server on a host of its own."""
+"""A cluster member: a real server on its own host."""
 
 import hashlib
 import os
@@ -14,18 +14,18 @@ import hosts
 from connection import Connection, Unanswered
 
 PORT = 2027
-# Seconds that systemd gives a server to stop: it hands over first.
+# systemd's stop timeout in seconds, which allows for a leadership transfer.
 STOPPING = 45
-# Each member has a disk of its own, in memory, of which only so much is used as is needed.
+# Each member has its own tmpfs, which only uses as much memory as it needs.
 ROOM = "16g"
-# What a server says of a log that was put back.
+# Log entries about a replication log that was lost or restored from a backup.
 _WHOLE = "this server can vote again"
 _LACKS = "is a copy and may be out of date|will not vote until it has received"
 _OF_COPIES = re.compile(f"{_LACKS}|{_WHOLE}")
 _COMPLAINT = re.compile(r" (WARN|ERROR) +(.*)")
 
 
-# What git fsck says of a commit that came after it had read the objects.
+# What git fsck prints about a commit that arrived after it read the objects.
 _UNSEEN = re.compile(r"error: \S+: invalid (?:reflog entry|sha1 pointer) ([0-9a-f]{40})$")
 
 
@@ -67,45 +67,44 @@ class Member:
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment() | hosts.clock(self.clock_offset))
 
     def wait(self, patience=60):
-        """Until it answers."""
+        """Waits until the server responds."""
         end = time.monotonic() + patience
         while time.monotonic() < end:
             if not self.runs():
-                raise RuntimeError(f"{self.name} has ended by itself: {self.last_words()}")
+                raise RuntimeError(f"{self.name} exited unexpectedly: {self.last_words()}")
             try:
                 connection = Connection(hosts.client_address(self.number), PORT, None, 2)
-                connection.ask("GET", "/live")
+                connection.ask("GET", "/livez")
                 connection.close()
                 return
             except Unanswered:
                 time.sleep(0.1)
-        raise RuntimeError(f"{self.name} does not answer within {patience} s: {self.last_words()}")
+        raise RuntimeError(f"{self.name} did not respond within {patience} s: {self.last_words()}")
 
     def has_ended(self):
-        """Whether it has ended by itself."""
+        """Whether the server exited without being stopped."""
         return self.child is not None and self.child.poll() is not None
 
     def last_words(self):
         return self.log.read_text(errors="replace")[-2000:]
 
     def said(self):
-        """How much it has logged."""
         return self.log.stat().st_size
 
     def complaints(self, since):
-        """The first thing that it has complained of since it had logged so much."""
+        """The first warning or error in the log after the offset `since`."""
         with open(self.log, "rb") as log:
             log.seek(since)
             found = _COMPLAINT.search(log.read().decode(errors="replace"))
-        return found[2] if found else "it says nothing of that"
+        return found[2] if found else "no warning was logged"
 
     def pack_references(self):
-        """As `git gc` does it."""
+        """Packs the refs, as `git gc` does."""
         for register in self._registers():
             self.git(register, "pack-refs", "--all")
 
     def wait_until_whole(self, patience):
-        """Until git finds nothing wrong in its repositories; returns what it finds if it takes longer."""
+        """Waits until git fsck passes in all repositories. Returns its error on timeout."""
         end = time.monotonic() + patience
         while True:
             try:
@@ -119,7 +118,7 @@ class Member:
                 time.sleep(0.5)
 
     def fsck_at_rest(self, register):
-        """git fails if packs are consolidated while it reads them, so such a check is repeated."""
+        """Repeats the check if the server repacked in the meantime, because that makes git fsck fail."""
         packs = self.state / "repo" / register / "objects/pack"
         while True:
             before = set(packs.glob("*"))
@@ -130,8 +129,8 @@ class Member:
                     raise
 
     def _fsck(self, register):
-        """git looks at references and their logs last: what was committed while it read the objects is
-        none of those that it has seen."""
+        """git fsck reads refs and reflogs last, so it reports commits that arrived during the check as missing.
+        Those are verified separately."""
         try:
             self.git(register, "fsck", "--strict", "--no-dangling")
         except RuntimeError as error:
@@ -149,7 +148,7 @@ class Member:
         self._end(signal.SIGKILL)
 
     def stop(self):
-        """As systemd stops it."""
+        """Stops the server gracefully, as systemd does."""
         self.resume()
         self._end(signal.SIGTERM)
 
@@ -164,7 +163,7 @@ class Member:
             self.child.kill()
             self.child.wait()
             self.child = None
-            raise RuntimeError(f"{self.name} does not stop within {STOPPING} s") from None
+            raise RuntimeError(f"{self.name} did not stop within {STOPPING} s") from None
         self.child = None
         self.paused = False
 
@@ -179,12 +178,12 @@ class Member:
         self.paused = False
 
     def fill_disk(self):
-        """Until there is no room for anything. It cannot be smaller than what has come meanwhile."""
+        """Shrinks the file system to its used size. This fails if the server has just written more, so it retries."""
         for _ in range(100):
             disk = os.statvfs(self.state)
             if self._resize((disk.f_blocks - disk.f_bfree) * disk.f_frsize):
                 return
-        raise RuntimeError(f"the disk of {self.name} cannot be filled")
+        raise RuntimeError(f"cannot fill the disk of {self.name}")
 
     def make_room(self):
         self._resize(ROOM)
@@ -194,11 +193,11 @@ class Member:
         return subprocess.run(words, capture_output=True).returncode == 0
 
     def keep(self, directory):
-        """Its files outlive it there."""
+        """Copies the state directory, which disappears with the namespaces."""
         shutil.copytree(self.state, directory / f"{self.name}.state", symlinks=True, ignore_dangling_symlinks=True)
 
     def lose_disk(self):
-        """Everything but what an administrator brings back: certificate, accounts, introduction."""
+        """Deletes everything except what an administrator would restore: certificate, accounts and introduction."""
         shutil.rmtree(self.state / "repo")
         for name in ("log", "journal-1", "journal-2"):
             (self.state / "cluster" / name).unlink(missing_ok=True)
@@ -217,12 +216,12 @@ class Member:
         return self.root / "backup"
 
     def may_lack_something(self):
-        """Whether a backup that was put back has not been filled yet, as its log tells."""
+        """Whether the server's log says that it is still waiting for missing entries."""
         said = [line for line in self.log.read_text(errors="replace").splitlines() if _OF_COPIES.search(line)]
         return bool(said) and _WHOLE not in said[-1]
 
     def was_let_in(self):
-        """Whether it has been told by another member that it is one."""
+        """Whether another member admitted this one to the cluster."""
         return (self.state / "cluster/introduction").exists()
 
     def fingerprint(self):
@@ -230,7 +229,7 @@ class Member:
         return f"SHA256:{hashlib.sha256(der).hexdigest()}"
 
     def join(self, other, password):
-        """As the administrator of this server does it."""
+        """Runs `eccfg join`, as this server's administrator would."""
         subprocess.run(
             [*hosts.at(self.number), self.binaries / "eccfg", "--root", self.root, "--username", "admin",
              "--password", password, "join", "--fingerprint", other.fingerprint(),
@@ -238,7 +237,7 @@ class Member:
             check=True, stdin=subprocess.DEVNULL, capture_output=True, env=_environment())
 
     def git(self, register, *words):
-        """What git says of its repository."""
+        """Runs git in one of the server's repositories and returns the output."""
         repository = self.state / "repo" / register
         done = subprocess.run(["git", "-C", repository, *words], capture_output=True, text=True)
         if done.returncode:

@@ -1,4 +1,4 @@
-"""Carries out the plan."""
+"""Injects the planned faults."""
 
 import random
 import time
@@ -6,14 +6,14 @@ import time
 import damage
 import plan
 
-# After a lost disk a member is emptied, let in, filled, and given a vote.
+# Seconds for a member that lost its disk to be readmitted, catch up and regain its vote.
 FILLING = 90
-# So often git has packed the references of a member that is damaged.
+# Probability that a member's refs are packed before one of its files is corrupted.
 PACKED = 0.3
 
 
 class Nemesis:
-    """Does to the cluster what is planned, and tells."""
+    """Applies each step to the cluster and reports it."""
 
     def __init__(self, cluster, steps, tell):
         self.cluster, self.steps, self.tell = cluster, steps, tell
@@ -49,7 +49,7 @@ class Nemesis:
                 self._cut(other, one)
 
     def _ring(self, members, _):
-        """Each has a majority with its neighbours, and no two the same (of three: a line)."""
+        """Each member sees a different majority: itself and its neighbors. Three members form a line."""
         count = len(members)
         near = 1 if count == 3 else count // 4
         for place, one in enumerate(members):
@@ -93,7 +93,7 @@ class Nemesis:
     _kill_all = _kill
 
     def _kill_again(self, members, delay):
-        """Killed while it starts."""
+        """Kills a member repeatedly during startup."""
         member = self.cluster.members[members[0]]
         for _ in range(3):
             member.kill()
@@ -110,16 +110,15 @@ class Nemesis:
         self.cluster.members[members[0]].stop()
 
     def _full(self, members, _):
-        """No room on the disk."""
         for number in members:
             self.cluster.members[number].fill_disk()
 
     def _lost_disk(self, members, delay):
-        """It comes back empty; if there is a delay, it is killed in the middle of that."""
+        """Restarts a member with an empty disk. With a delay, kills it again while it recovers."""
         self.cluster.heal()
         self.cluster.wait_for_members(FILLING)
         member = self.cluster.members[members[0]]
-        # The first member, which nobody has admitted, stands alone without its log, and takes commits.
+        # The founding member was never admitted, so without its log it would run standalone and accept commits.
         if not member.was_let_in():
             member = self.cluster.members[self._others(member.number)[0]]
         member.kill()
@@ -133,7 +132,7 @@ class Nemesis:
         self.cluster.wait_for_members(FILLING)
 
     def _damage(self, members, number):
-        """A file of each member in turn is damaged while that does not run, and is fixed."""
+        """For each member in turn: kills it, corrupts a file and waits for the repair."""
         self.cluster.heal()
         for one in [members[0], *self._others(members[0])]:
             self.cluster.wait_for_members(FILLING)
@@ -150,12 +149,12 @@ class Nemesis:
         member.wait()
         self.cluster.wait_for_members(FILLING)
         wrong = member.wait_until_whole(FILLING)
-        self.tell(f"damaged {member.name}: {done}; {member.complaints(said)}")
+        self.tell(f"corrupted {member.name}: {done}; {member.complaints(said)}")
         if wrong:
-            raise RuntimeError(f"{member.name} has not fixed the damage ({done}) within {FILLING} s: {wrong}")
+            raise RuntimeError(f"{member.name} did not repair the corruption ({done}) within {FILLING} s: {wrong}")
 
     def _old_disk(self, members, age):
-        """It gets a backup back that is so many seconds old. Whatever comes next finds it so."""
+        """Restores a backup that is `age` seconds old. The next fault does not wait for the member to catch up."""
         self.cluster.heal()
         self.cluster.wait_for_members(FILLING)
         member = self.cluster.members[members[0]]

@@ -1,4 +1,4 @@
-"""A node: a real `eccfg watch` on a host of its own, and something like a mail server."""
+"""A node: a real `eccfg watch` on its own host, with a fake mail server."""
 
 import os
 import signal
@@ -8,11 +8,11 @@ import hosts
 import pack
 from member import PORT
 
-# The mail server notes each configuration that it is told to read, and does what that says.
-RELOAD = """read -r now _ </proc/uptime; value=$(cat "$CONF"); echo "$now $value" >>"$ROOT/told"
-case $value in *refused) echo Reconfigure failed ;; *) echo "$value" >"$ROOT/runs" ;; esac"""
-HEALTH = """read -r value <"$ROOT/runs"
-case $value in *sick) exit 1 ;; *hangs) sleep 60 ;; *dies) sleep 1; kill -9 $$ ;; esac"""
+# The fake mail server records each reload, and fails in the way that the configuration names.
+RELOAD = """read -r now _ </proc/uptime; value=$(cat "$CONF"); echo "$now $value" >>"$ROOT/reloads"
+case $value in *invalid) echo Reconfigure failed ;; *) echo "$value" >"$ROOT/active" ;; esac"""
+HEALTH = """read -r value <"$ROOT/active"
+case $value in *unhealthy) exit 1 ;; *hangs) sleep 60 ;; *dies) sleep 1; kill -9 $$ ;; esac"""
 
 
 class Node:
@@ -27,7 +27,7 @@ class Node:
         self.clock_offset = 0
 
     def bootstrap(self, subcluster):
-        """Each node asks another member first, and knows all of them.
+        """Each node knows all members, and prefers a different one.
 
         The list is explicit, because the members' own addresses are on a network that nodes must not use.
         """
@@ -40,8 +40,8 @@ class Node:
             self.administer("trust", *other)
         with open(self.etc / "cluster.boot", "a") as boot:
             print("repo=" + ",".join(address for *_, address in [first, *others]), file=boot)
-        (self.root / "runs").write_text(self.file.read_text() + "\n")
-        (self.root / "told").write_text(f"0 {self.file.read_text()}\n")
+        (self.root / "active").write_text(self.file.read_text() + "\n")
+        (self.root / "reloads").write_text(f"0 {self.file.read_text()}\n")
 
     def spawn(self, *words, output=subprocess.PIPE):
         """Starts eccfg on this host."""
@@ -52,24 +52,24 @@ class Node:
                                 stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, text=True)
 
     def eccfg(self, *words, code=0):
-        """What eccfg prints. It must end with this code, if one is given."""
+        """Runs eccfg and returns its output. Checks the exit code unless `code` is None."""
         child = self.spawn(*words)
         printed, _ = child.communicate(timeout=300)
         if code not in (None, child.returncode):
-            raise RuntimeError(f"{self.name}: eccfg {words} has ended with {child.returncode}: {printed}")
+            raise RuntimeError(f"{self.name}: eccfg {words} exited with status {child.returncode}: {printed}")
         return printed
 
     def administer(self, *words, code=0):
         return self.eccfg("--username", "admin", "--password", self.cluster.password, *words, code=code)
 
     def start(self):
-        """Unless it runs."""
+        """Starts the agent unless it is running."""
         if self.child is None or self.child.poll() is not None:
             with open(self.root / "log", "a") as log:
                 self.child = self.spawn("watch", output=log)
 
     def kill(self):
-        """All processes of the host, as when its power fails."""
+        """Kills every process on the host, like a power failure."""
         self.child.kill()
         self.child.wait()
         for pid in subprocess.check_output(["ip", "netns", "pids", f"hn{self.number}"]).split():
@@ -79,13 +79,13 @@ class Node:
                 pass
 
     def told(self):
-        """[(seconds since the boot, configuration)] for each reload."""
-        lines = (self.root / "told").read_text().splitlines()
+        """Returns (uptime in seconds, configuration) for each reload."""
+        lines = (self.root / "reloads").read_text().splitlines()
         return [(float(when), value) for when, _, value in (line.partition(" ") for line in lines)]
 
     def has_seen(self, value):
-        return any(told == value for _, told in self.told())
+        return any(loaded == value for _, loaded in self.told())
 
     def runs(self, value):
-        """Whether the file has this, and the mail server has read it last."""
-        return self.file.read_text() == (self.root / "runs").read_text().strip() == self.told()[-1][1] == value
+        """Whether this configuration is installed, and is the last one that the mail server loaded."""
+        return self.file.read_text() == (self.root / "active").read_text().strip() == self.told()[-1][1] == value

@@ -1,4 +1,4 @@
-"""A push of one commit, without git: see gitformat-pack(5) and gitprotocol-pack(5)."""
+"""Builds a push of one commit without git. See gitformat-pack(5) and gitprotocol-pack(5)."""
 
 import hashlib
 import struct
@@ -8,12 +8,12 @@ COMMIT, TREE, BLOB = 1, 2, 3
 _NAMES = {COMMIT: b"commit", TREE: b"tree", BLOB: b"blob"}
 BRANCH = "refs/heads/boot"
 FILE = "value"
-# Another file of some commits, which makes them too large for the log.
-BALLAST = "ballast"
+# A second file that makes some commits too large to be stored in a log entry.
+BALLAST = "padding"
 
 
 def commit(parent, content, seconds, ballast=b""):
-    """The id of a commit whose tree is one file, or two, and the pack that it comes in."""
+    """Returns the ID and the pack of a commit with one or two files."""
     blob = content.encode()
     files = [(BALLAST, ballast)] * bool(ballast) + [(FILE, blob)]
     tree = b"".join(b"100644 %s\0" % name.encode() + bytes.fromhex(_id(BLOB, file)) for name, file in files)
@@ -24,13 +24,13 @@ def commit(parent, content, seconds, ballast=b""):
 
 
 def push(parent, new, pack, branch=BRANCH):
-    """The body of git-receive-pack's request."""
+    """The body of a git-receive-pack request."""
     line = f"{parent} {new} {branch}\0 report-status".encode()
     return b"%04x%s0000" % (len(line) + 4, line) + pack
 
 
 def reason(answer, branch=BRANCH):
-    """What the answer says of the branch: None if it was moved, else why not."""
+    """Returns None if the branch was updated, or else the reason for the rejection."""
     lines = list(_lines(answer))
     for line in lines:
         if line == f"ok {branch}":

@@ -1,4 +1,4 @@
-"""Pushers with a branch each, who all push at the same moments: their entries share writes and packs."""
+"""Clients that push simultaneously to separate branches, so that their entries share writes and packs."""
 
 import random
 import threading
@@ -14,7 +14,7 @@ INTERVAL = 1
 
 
 class Pusher(threading.Thread):
-    """Pushes the same commit until it is acknowledged, and then the next one."""
+    """Retries each commit until it is acknowledged, then moves on to the next."""
 
     def __init__(self, number, seed, cluster, register):
         super().__init__(daemon=True)
@@ -49,7 +49,7 @@ class Pusher(threading.Thread):
         return status == 200 and pack.reason(answer, self.branch) is None
 
     def wrong(self):
-        """The branch begins with what was acknowledged, in that order."""
+        """The branch must start with the acknowledged commits, in order."""
         if not self.acknowledged:
             return [f"no commit to {self.branch} was acknowledged"]
         final = self.cluster.members[0].git(self.register, "rev-list", "--reverse", f"{self.base}..{self.branch}").split()

@@ -1,27 +1,27 @@
-"""What is done to the cluster, and when: all of it follows from the seed."""
+"""The schedule of faults, which is determined by the seed."""
 
 import dataclasses
 import random
 
-# Who leads is known only when the time has come.
+# A placeholder for the member that is the leader when the fault is injected.
 LEADER = "leader"
 
 
 @dataclasses.dataclass
 class Step:
-    """Some faults together, for so many seconds, and then so many seconds without."""
+    """Simultaneous faults, their duration and the recovery time after them, in seconds."""
 
     faults: list
     lasts: float
     rests: float
 
     def __str__(self):
-        return f"{', '.join(map(str, self.faults))} for {self.lasts:.1f} s, then nothing for {self.rests:.1f} s"
+        return f"{', '.join(map(str, self.faults))} for {self.lasts:.1f} s, then no faults for {self.rests:.1f} s"
 
 
 @dataclasses.dataclass
 class Fault:
-    """Something that is done to some members."""
+    """A fault and the members that it affects."""
 
     kind: str
     members: list
@@ -32,7 +32,7 @@ class Fault:
 
 
 def plan(seed, members, seconds):
-    """Steps for about so many seconds. What must have been tried comes first, in any order."""
+    """Steps for about `seconds`. Every kind of fault occurs, in random order, before the list is repeated."""
     chance = random.Random(f"{seed} plan")
     steps, planned = [], 0
     due = []
@@ -49,31 +49,31 @@ def plan(seed, members, seconds):
 
 
 _FAULTS = [
-    "halves", "ring", "deaf", "mute", "alone", "slow", "lossy", "kill", "kill", "kill-all", "pause", "pause",
-    "stop", "kill-again", "full", "lost-disk", "old-disk", "damage",
+    "split", "ring", "drop-incoming", "drop-outgoing", "isolate", "slow", "lossy", "kill", "kill", "kill-all",
+    "pause", "pause", "stop", "crash-loop", "full-disk", "lost-disk", "stale-disk", "corrupt",
 ]
-# A disk is lost by itself: with another member away, what is lost could be a majority.
-_AT_ONCE = [kind for kind in _FAULTS if kind not in ("lost-disk", "old-disk", "damage")]
+# Faults that lose data occur alone, because with another member down they could affect a majority.
+_AT_ONCE = [kind for kind in _FAULTS if kind not in ("lost-disk", "stale-disk", "corrupt")]
 
 
 def _fault(kind, chance, members):
     everyone = list(range(members))
     chance.shuffle(everyone)
     one = chance.choice([everyone[0], LEADER])
-    if kind in ("halves", "ring", "kill-all"):
+    if kind in ("split", "ring", "kill-all"):
         return Fault(kind, everyone)
     if kind == "slow":
         return Fault(kind, chance.choice([[one], everyone]), chance.choice([0.02, 0.1, 0.4, 1.0]))
     if kind == "lossy":
         return Fault(kind, chance.choice([[one], everyone]), chance.choice([0.05, 0.2]))
-    if kind in ("kill", "pause", "full") and chance.random() < 0.3:
+    if kind in ("kill", "pause", "full-disk") and chance.random() < 0.3:
         return Fault(kind, everyone[:(members + 1) // 2])
-    if kind == "kill-again":
+    if kind == "crash-loop":
         return Fault(kind, [one], chance.uniform(0.05, 1.5))
     if kind == "lost-disk":
         return Fault(kind, [one], chance.choice([0, chance.uniform(0.3, 4)]))
-    if kind == "old-disk":
+    if kind == "stale-disk":
         return Fault(kind, [one], chance.uniform(0.5, 5))
-    if kind == "damage":
+    if kind == "corrupt":
         return Fault(kind, [one], chance.random())
     return Fault(kind, [one])

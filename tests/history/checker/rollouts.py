@@ -1,4 +1,4 @@
-"""Good and bad revisions go out in waves while the cluster fails; afterwards, what each node has run is checked."""
+"""Rolls out good and bad revisions while faults are injected, then checks what each node loaded."""
 
 import random
 import re
@@ -8,7 +8,7 @@ from fleet import SUBCLUSTER, Fleet
 
 
 class Rollouts(threading.Thread):
-    """Somebody who commits every few seconds, whatever has become of the revision before."""
+    """Commits every few seconds, regardless of the state of the previous rollout."""
 
     def __init__(self, cluster, count, seed):
         super().__init__(daemon=True)
@@ -19,12 +19,12 @@ class Rollouts(threading.Thread):
 
     def run(self):
         while not self.over.wait(self.chance.uniform(0.5, 6)):
-            self.fleet.try_commit(self.chance.choice(["good", "good", "good", "refused", "sick"]))
-            # As systemd does.
+            self.fleet.try_commit(self.chance.choice(["good", "good", "good", "invalid", "unhealthy"]))
+            # Restart agents that have exited, as systemd would.
             self.fleet.start()
 
     def finish(self, tell):
-        """A last revision must reach all nodes. Returns what is wrong."""
+        """Waits until a final revision reaches all nodes. Returns the problems found."""
         self.over.set()
         self.join()
         self.fleet.start()
@@ -42,12 +42,12 @@ def _wrong(node, stopped):
         if value.endswith("good"):
             good = value
             if _revision(following) < _revision(value) and _revision(value) not in stopped:
-                yield f"has gone back from {value} to {following} without a reason"
+                yield f"reverted from {value} to {following} although the rollout was not stopped"
             continue
         if node.number > 0:
-            yield f"got {value}, which the first wave cannot have confirmed"
+            yield f"received {value}, which the first wave cannot have confirmed"
         if following != good:
-            yield f"has not gone back from {value} to {good}"
+            yield f"did not revert from {value} to {good}"
 
 
 def _revision(value):

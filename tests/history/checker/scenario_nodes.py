@@ -1,17 +1,17 @@
-"""What can befall nodes, one thing after the other: none stays on a revision that its mail server did not confirm."""
+"""A sequence of node failures. No node may stay on a revision that its mail server did not confirm."""
 
 import shutil
 
 from fleet import until
 
-# Seconds after a failed reload within which a node is back.
+# Seconds after a failed reload within which a node must have reverted.
 GOING_BACK = 5
 
 
 def _good(fleet):
     value = fleet.commit("good")
     fleet.wait_for(value)
-    until("all nodes have confirmed it", fleet.all_have_reported)
+    until("all nodes have confirmed the revision", fleet.all_have_reported)
     return value
 
 
@@ -30,15 +30,16 @@ def time_to_go_back(node):
 def a_reload_fails(fleet):
     fleet.configure()
     good = _good(fleet)
-    _bad(fleet, "refused")
+    _bad(fleet, "invalid")
     fleet.wait_for(good)
-    until("all have told why", lambda: f"{len(fleet.nodes)} of " in fleet.nodes[0].eccfg("nodes", "--failed", code=None))
-    return f"the slowest node was back after {max(map(time_to_go_back, fleet.nodes)):.2f} s"
+    summary = f"{len(fleet.nodes)} nodes: {len(fleet.nodes)} failed"
+    until("all nodes have reported the failure", lambda: summary in fleet.nodes[0].eccfg("nodes", "--failed", code=None))
+    return f"the slowest node reverted after {max(map(time_to_go_back, fleet.nodes)):.2f} s"
 
 
 def the_health_command_fails_or_hangs(fleet):
     good = _good(fleet)
-    for word in ("sick", "hangs"):
+    for word in ("unhealthy", "hangs"):
         _bad(fleet, word)
         fleet.wait_for(good)
 
@@ -87,14 +88,14 @@ def a_key_is_taken_to_another_machine_which_is_renamed_then(fleet):
 def drift_is_seen_and_restored(fleet):
     other, node = fleet.nodes[:2]
     good = node.file.read_text()
-    node.file.write_text("by hand")
-    # A node looks at its files after each revision, and else every five minutes.
+    node.file.write_text("manual edit")
+    # A node checks its files after each revision, and otherwise every five minutes.
     fleet.configure(nodes="drift = report")
-    until("it is seen", lambda: "+by hand" in other.eccfg("drift", node.name, code=None))
+    until("the drift is reported", lambda: "+manual edit" in other.eccfg("drift", node.name, code=None))
     fleet.configure(nodes="drift = restore restore_after = 0")
     node.eccfg("pull", "--auto")
     fleet.wait_for(good)
-    assert node.file.with_suffix(".mine").read_text() == "by hand"
+    assert node.file.with_suffix(".mine").read_text() == "manual edit"
 
 
 STEPS = [

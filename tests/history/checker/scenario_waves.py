@@ -1,4 +1,4 @@
-"""What can befall a rollout, one thing after the other, while all clocks are hours apart."""
+"""A sequence of rollout scenarios, with the machines' clocks hours apart."""
 
 from fleet import SUBCLUSTER, until
 from scenario_nodes import time_to_go_back
@@ -14,7 +14,7 @@ def _finish(fleet, value):
 
 def _in_first_wave(fleet):
     value = fleet.commit("good")
-    until("the canary runs it", lambda: fleet.nodes[0].runs(value))
+    until("the canary runs the revision", lambda: fleet.nodes[0].runs(value))
     return value
 
 
@@ -32,25 +32,25 @@ def a_good_change_goes_out_in_waves(fleet):
     value = fleet.commit("good")
     assert fleet.cluster.ask(1, "GET", f"/config/{SUBCLUSTER}/boot/value?consistent")[1].decode() == value
     _finish(fleet, value)
-    canary, *others = [next(when for when, told in node.told() if told == value) for node in fleet.nodes]
+    canary, *others = [next(when for when, loaded in node.told() if loaded == value) for node in fleet.nodes]
     assert canary + BAKE <= min(others) <= max(others) - BAKE, (canary, others)
     return f"from the first node to the last in {max(others) - canary:.1f} s"
 
 
 def a_reload_fails_in_the_first_wave(fleet):
     good = fleet.nodes[0].file.read_text()
-    bad = fleet.commit("refused")
+    bad = fleet.commit("invalid")
     assert "stopped in wave 1 of 4: mta0" in fleet.nodes[1].eccfg("rollout", "wait", code=1)
     fleet.wait_for(good)
     assert fleet.have_seen(bad) == fleet.nodes[:1]
-    return f"the canary was back after {time_to_go_back(fleet.nodes[0]):.2f} s"
+    return f"the canary reverted after {time_to_go_back(fleet.nodes[0]):.2f} s"
 
 
 def the_leader_is_killed_in_the_second_wave(fleet):
     leader = fleet.cluster.leader()
     value = fleet.commit("good")
     waiting = fleet.nodes[leader].spawn("rollout", "wait", "--timeout", "200")
-    until("the second wave has begun", lambda: len(fleet.have_seen(value)) > 1)
+    until("the second wave has started", lambda: len(fleet.have_seen(value)) > 1)
     fleet.cluster.members[leader].kill()
     assert waiting.wait() == 0, waiting.stdout.read()
     fleet.wait_for(value)
@@ -62,7 +62,7 @@ def a_node_is_away_and_takes_what_is_due_when_it_is_back(fleet):
     away = fleet.nodes[1]
     away.kill()
     value = fleet.commit("good")
-    until("it is its turn", lambda: value.startswith(f"{_due(fleet, away)} "))
+    until("the revision is assigned to the offline node", lambda: value.startswith(f"{_due(fleet, away)} "))
     assert fleet.rollout("state") == "running"
     away.start()
     _finish(fleet, value)
@@ -87,12 +87,12 @@ def a_change_is_superseded_by_one_that_is_paused_over_a_change_of_the_leader(fle
     fleet.configure(f"{WAVES} bake = 0")
     canary.kill()
     second = fleet.commit("good")
-    until("it is the turn of the canary", lambda: second.startswith(f"{_due(fleet, canary)} "))
+    until("the revision is assigned to the canary", lambda: second.startswith(f"{_due(fleet, canary)} "))
     other.administer("rollout", "pause")
     fleet.cluster.members[fleet.cluster.leader()].kill()
     canary.start()
-    until("the canary runs it", lambda: canary.runs(second))
-    assert until("there is another leader", lambda: fleet.rollout("state")) == "paused"
+    until("the canary runs the revision", lambda: canary.runs(second))
+    assert until("a new leader is elected", lambda: fleet.rollout("state")) == "paused"
     fleet.cluster.heal()
     fleet.cluster.wait_for_members()
     assert fleet.have_seen(second) == [canary]
