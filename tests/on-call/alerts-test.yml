@@ -1,4 +1,4 @@
-# For promtool test rules: all is well for ten minutes, and then each alert has its reason.
+# For `promtool test rules`. Each series is healthy for ten minutes and then triggers its alert.
 rule_files: [../../packaging/monitoring/alerts.yml]
 tests:
   - interval: 1m

@@ -1,4 +1,4 @@
-"""Chromium, through chromedriver."""
+"""Drives Chromium through chromedriver."""
 
 import os
 import shutil
@@ -45,15 +45,16 @@ class Browser(webdriver.Chrome):
         return self
 
     def press(self, label):
-        """Goes to the link or button that begins so with the key Tab, and presses Enter: no test has a mouse."""
+        """Tabs to the link or button whose text starts with `label` and presses Enter. The tests never use a mouse."""
         for _ in range(200):
             if self.value("document.activeElement.closest('a, button')?.textContent ?? ''").startswith(label):
                 before = self.value("performance.timeOrigin")
                 webdriver.ActionChains(self).send_keys(Keys.ENTER).perform()
-                until(label, lambda: self.value(f"performance.timeOrigin != {before} && document.readyState == 'complete'"))
+                until(f"the page behind {label} has loaded",
+                      lambda: self.value(f"performance.timeOrigin != {before} && document.readyState == 'complete'"))
                 return self
             webdriver.ActionChains(self).send_keys(Keys.TAB).perform()
-        raise AssertionError(f"the keyboard does not reach {label}: {self.text}")
+        raise AssertionError(f"cannot reach {label} with the keyboard: {self.text}")
 
     def all(self, selector):
         return self.find_elements("css selector", selector)
@@ -66,7 +67,7 @@ class Browser(webdriver.Chrome):
         return self.value("document.body.innerText")
 
     def findings(self):
-        """What axe-core says by all its rules, what the policy has refused, and whether the page is too wide."""
+        """Returns axe-core violations, Content Security Policy violations and horizontal overflow."""
         self.execute_script(Path(os.environ["AXE"]).read_text())
         found = self.value("axe.run({preload: false}).then(it => it.violations.map(it => [it.id, it.nodes[0].html]))")
         found += [entry["message"] for entry in self.get_log("browser") if entry["source"] != "network"]

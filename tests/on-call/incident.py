@@ -1,4 +1,4 @@
-"""A night on call: a revision has failed on the first node, and somebody has edited a file on another."""
+"""An incident: a revision has failed on the canary, and another node has an uncommitted edit."""
 
 import os
 
@@ -19,8 +19,8 @@ def happen(server):
     """Revision 3 of default is the one that fails."""
     server.add_account("postmaster", "reader")
     server.configure('group "canary" { nodes = ( "mta1" ) }\nrollout "default" { waves = ( "canary" "50%" ) }')
-    good = server.commit("default", {FILE: GOOD}, "Add the gateway of the partner")
-    until("it is for all nodes", lambda: server.get("/subclusters/default/rollout")["state"] == "complete")
+    good = server.commit("default", {FILE: GOOD}, "Add the gateway for the partner")
+    until("the rollout is complete", lambda: server.get("/subclusters/default/rollout")["state"] == "complete")
     for number in range(3, 13):
         server.report(f"mta{number}", good)
     for name in ("mta1", "mta2"):
@@ -29,8 +29,8 @@ def happen(server):
     for name in ("mta1", "mta2"):
         _pull(server, name)
     server.commit("default", {FILE: BAD}, "Use the new gateway", "hostmaster")
-    until("the first node refuses it", lambda: "reverted to revision" in _pull(server, "mta1"))
-    until("it stops", lambda: server.get("/subclusters/default/rollout")["state"] == "stopped")
+    until("the canary rejects the revision", lambda: "reverted to revision" in _pull(server, "mta1"))
+    until("the rollout stops", lambda: server.get("/subclusters/default/rollout")["state"] == "stopped")
 
 
 def _file(server, node):

@@ -1,4 +1,4 @@
-"""The receiver of a webhook, with a certificate of its own. The first part of the path says how it behaves."""
+"""A webhook receiver with its own certificate. The first path segment selects its behavior."""
 
 import json
 import ssl
@@ -11,9 +11,9 @@ ANSWERS = {
     "ok": b"HTTP/1.1 204 No Content\r\n\r\n",
     "fails": b"HTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n",
     "hangs": b"",
-    "babbles": b"220 this is no HTTP\r\n\r\n",
-    "redirects": b"HTTP/1.1 307 There\r\nLocation: /ok/redirected\r\nContent-Length: 0\r\n\r\n",
-    "lies": b"HTTP/1.1 200 OK\r\nContent-Length: 99999999999\r\n\r\n",
+    "not-http": b"220 this is not HTTP\r\n\r\n",
+    "redirects": b"HTTP/1.1 307 Temporary Redirect\r\nLocation: /ok/redirected\r\nContent-Length: 0\r\n\r\n",
+    "wrong-length": b"HTTP/1.1 200 OK\r\nContent-Length: 99999999999\r\n\r\n",
 }
 
 
@@ -43,7 +43,7 @@ class Receiver(ThreadingHTTPServer):
         return [body for body in bodies if wanted.items() <= body.items()]
 
     def handle_error(self, *_):
-        """Senders are killed."""
+        """Ignores connection errors, because the tests kill senders."""
 
 
 class _Request(BaseHTTPRequestHandler):
@@ -52,5 +52,5 @@ class _Request(BaseHTTPRequestHandler):
         answer = ANSWERS["ok" if self.server.is_mended else self.path.split("/")[1]]
         self.server.requests.append(self)
         self.wfile.write(answer)
-        # Until the sender has had enough.
+        # Wait until the sender closes the connection.
         self.rfile.read()

@@ -1,4 +1,4 @@
-"""Makes the pictures of docs/console.md."""
+"""Regenerates the screenshots in docs/console.md."""
 
 from contextlib import ExitStack
 

@@ -1,4 +1,4 @@
-"""Real servers below temporary directories, and what administrators and nodes do with them."""
+"""Real servers in temporary directories, with helpers that act as administrators and nodes."""
 
 import base64
 import hashlib
@@ -21,7 +21,7 @@ PATIENCE = 60
 
 
 def until(what, look):
-    """What `look` finds as soon as it finds anything. Whom it asks may not be there yet."""
+    """Polls `probe` and returns its first truthy result. Ignores connection errors while a server starts."""
     end = time.monotonic() + PATIENCE
     while time.monotonic() < end:
         try:
@@ -30,11 +30,11 @@ def until(what, look):
         except OSError:
             pass
         time.sleep(0.1)
-    raise AssertionError(f"not within {PATIENCE} s: {what}")
+    raise AssertionError(f"timed out after {PATIENCE} s waiting until {what}")
 
 
 def free_port():
-    """One that no connection gets for its own end."""
+    """A port below the ephemeral range, so that no outgoing connection takes it."""
     while True:
         with socket.socket() as probe:
             if probe.connect_ex(("127.0.0.1", port := random.randrange(10_000, 32_000))):
@@ -48,7 +48,7 @@ def run(*words, code=0, input="", **options):
 
 
 class Server:
-    """`cleanup` registers what is to be done at the end."""
+    """`cleanup` registers a function to call after the test."""
 
     def __init__(self, cleanup, name="cm1"):
         self.name, self.port, self.root = name, free_port(), Path(tempfile.mkdtemp())
@@ -64,7 +64,7 @@ class Server:
     def start(self):
         with open(self.root / "log", "a") as log:
             self.child = subprocess.Popen(self._command("--log-level", "6"), stdout=log, stderr=log)
-        until("it listens", lambda: self.ask("/livez", None).status == 200)
+        until("the server responds", lambda: self.ask("/livez", None).status == 200)
 
     def kill(self):
         self.child.kill()
@@ -81,7 +81,7 @@ class Server:
         self.passwords[name] = password
 
     def ask(self, path, account="admin", form=None, **headers):
-        """The answer, with its `text`. With a form the request is a POST."""
+        """Returns the response, with its body in `text`. Sends a POST if `form` is given."""
         connection = http.client.HTTPSConnection(
             self.address, timeout=PATIENCE, context=ssl.create_default_context(cafile=self.certificate))
         if account:
@@ -98,7 +98,7 @@ class Server:
         return json.loads(answer.text) if answer.status == 200 else {}
 
     def commit(self, subcluster, files, message="Change", author="admin", code=0):
-        """Pushes with git, and returns the commit."""
+        """Pushes with git and returns the commit ID."""
         clone = Path(tempfile.mkdtemp(dir=self.root))
 
         def git(*words, code=0):
@@ -119,12 +119,12 @@ class Server:
         self.commit("global", {"ecconfigd.conf": settings + "\n"}, "Change the settings", code=code)
 
     def report(self, node, commit, **more):
-        """As a node of `default` does."""
+        """Sends a status report as a node of `default`."""
         query = urlencode({"name": "default", "node": node, "commit": commit, "reload": "ok", **more}, quote_via=quote)
         return self.ask(f"/subclusters?{query}", form={}).status
 
     def trust(self):
-        """The last words of eccfg bootstrap and join."""
+        """The final arguments of `eccfg bootstrap` and `eccfg join`."""
         digest = hashlib.sha256(ssl.PEM_cert_to_DER_cert(self.certificate.read_text())).hexdigest()
         return ["--fingerprint", f"SHA256:{digest}", f"127.0.0.1:{self.port}"]
 
@@ -133,7 +133,7 @@ class Server:
 
 
 def cluster(cleanup):
-    """Three members, the leader first."""
+    """Starts three members and returns them with the leader first."""
     first, *others = servers = [Server(cleanup, f"cm{number}") for number in (1, 2, 3)]
     peers = "".join(f'{server.name} = "127.0.0.1:{server.port}"\n' for server in servers)
     first.commit("global", {"msgc_server.conf": f"msgc_server {{ peers = [\n{peers}] }}\n"}, "List the members")
@@ -147,6 +147,6 @@ def cluster(cleanup):
         found = {member["name"]: member["role"] for member in first.get("/members")["members"]}
         return sorted(found.values()) == ["follower", "follower", "leader"] and found
 
-    found = until("all vote", roles)
-    until("all have everything", lambda: all(server.get("/subclusters?consistent") for server in servers))
+    found = until("all members can vote", roles)
+    until("all members have caught up", lambda: all(server.get("/subclusters?consistent") for server in servers))
     return sorted(servers, key=lambda server: found[server.name] != "leader")

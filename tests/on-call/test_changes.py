@@ -1,4 +1,4 @@
-"""What administrators change in a browser, without scripts."""
+"""Changes that administrators make in a browser, with JavaScript disabled."""
 
 from unittest import TestCase
 
@@ -17,7 +17,7 @@ class Changes(TestCase):
     def file(self, path="a.conf"):
         return self.server.ask(f"/config/default/boot/{path}").text
 
-    def test_an_edit_is_checked_and_keeps_line_ends_and_the_changes_of_others(self):
+    def test_edit_is_validated_and_preserves_line_endings_and_concurrent_changes(self):
         self.server.commit("default", {"a.conf": "\r\n# a\r\n"})
         browser = self.browser.open(EDIT)
         self.assertIn("no changes to commit", browser.fill(message="Why").press("Commit").text)
@@ -33,12 +33,12 @@ class Changes(TestCase):
             self.assertRegex(browser.press("Commit").text, "(?s)has changed since you opened it.*theirs.*mine")
         self.assertEqual(self.file(), "# theirs\n")
 
-    def test_what_was_typed_is_not_lost_with_the_session(self):
+    def test_form_content_survives_an_expired_session(self):
         form = {"content": "# an hour of work", "token": "old"}
         self.assertIn("log in from another tab", self.server.ask("/console/edit", None, form, Accept="text/html").text)
         self.assertIn(form["content"], self.server.ask("/console/edit", form=form).text)
 
-    def test_approval_and_signatures_hold_here_too(self):
+    def test_console_enforces_approvals_and_signatures(self):
         self.server.commit("default", {"a.conf": "# a\n"})
         run("ssh-keygen", "-t", "ed25519", "-N", "", "-f", self.server.root / "key")
         key = (self.server.root / "key.pub").read_text().strip()
@@ -51,7 +51,7 @@ class Changes(TestCase):
         self.assertIn("A proposal by admin is awaiting approval", self.browser.open("/").text)
         self.assertEqual(self.file(), "# a\n")
 
-    def test_a_rollout_is_steered_and_only_what_was_shown_is_rolled_back(self):
+    def test_rollout_buttons_work_and_rollback_undoes_only_reviewed_revisions(self):
         incident.happen(self.server)
         browser = self.browser.open("/console/revision?s=default")
         for button, state in [("Retry", "running"), ("Pause", "paused"), ("Resume", "running"), ("Abort", "stopped")]:

@@ -1,4 +1,4 @@
-"""The metrics in a real Prometheus, and the answers for Nagios."""
+"""The metrics in a real Prometheus, and the Nagios checks."""
 
 import json
 import re
@@ -16,7 +16,7 @@ DOCUMENTED = re.findall(r"^\| `(\w+)` \|.*\| (histogram)?.+ \|$", (PROJECT / "do
 
 class Metrics(TestCase):
     def prometheus(self, servers):
-        """Starts one, and returns what gives the values of an expression."""
+        """Starts Prometheus and returns a function that evaluates an expression."""
         root, port = servers[0].root, free_port()
         jobs = [{"job_name": it.name, "scheme": "https", "tls_config": {"ca_file": str(it.certificate)},
                  "static_configs": [{"targets": [it.address], "labels": {"job": "ecconfigd"}}]} for it in servers]
@@ -32,23 +32,23 @@ class Metrics(TestCase):
                 return sorted(float(series["value"][1]) for series in json.load(it)["data"]["result"])
         return query
 
-    def test_the_alert_rules_hold(self):
+    def test_alert_rules_pass_promtool(self):
         run("promtool", "check", "rules", MONITORING / "alerts.yml")
         run("promtool", "test", "rules", "alerts-test.yml")
 
-    def test_prometheus_gets_what_is_documented_and_it_is_so(self):
+    def test_metrics_match_the_documentation_and_the_cluster_state(self):
         leader, second, third = servers = cluster(self.addCleanup)
         incident.happen(leader)
         leader.commit("default", {"a.conf": "Listener {"}, code=1)
         leader.configure('metrics { allow = ( "127.0.0.0/8" ) }')
         query = self.prometheus(servers)
-        until("all are scraped", lambda: query("up") == [1, 1, 1])
+        until("all members are scraped", lambda: query("up") == [1, 1, 1])
         served = set(re.findall(r"^\w+", leader.ask("/metrics").text, re.M))
         self.assertEqual({re.sub("_(sum|count|bucket)$", "", name) for name in served}, {name for name, _ in DOCUMENTED})
         panels = json.loads((MONITORING / "dashboard.json").read_text())["panels"]
         expressions = [name + "_count" * bool(histogram) for name, histogram in DOCUMENTED]
         for expression in expressions + [target["expr"] for panel in panels for target in panel["targets"]]:
-            until(expression, lambda: query(expression))
+            until(f"{expression} has a value", lambda: query(expression))
         for expression, values in {
             "ecconfigd_is_leader": [0, 0, 1],
             'ecconfigd_head_revision{subcluster="default"}': [3] * 3,
@@ -57,19 +57,19 @@ class Metrics(TestCase):
             'ecconfigd_validation_total{severity="error"}': [0, 0, 1],
             'ALERTS{alertstate="firing",alertname=~".*(ReloadFailed|RolloutStopped)"}': [1, 1],
         }.items():
-            until(expression, lambda: query(expression) == values)
+            until(f"{expression} is {values}", lambda: query(expression) == values)
 
         self.assertRegex(leader.ecconfigd("members", "--nagios"), r"^ECCONFIGD OK - 3 of 3 .* \| well=3;;;0;3 behind=")
         third.kill()
         self.assertIn(f"WARNING - 2 of 3 members are healthy; {third.name}", leader.ecconfigd("members", "--nagios", code=1))
-        until("it is missed", lambda: query(f'ecconfigd_member_up{{member="{third.name}"}}') == [0, 0])
+        until("the member is reported as down", lambda: query(f'ecconfigd_member_up{{member="{third.name}"}}') == [0, 0])
         second.kill()
-        until("there is no leader", lambda: query("ecconfigd_has_leader + ecconfigd_is_leader + ecconfigd_ready") == [0])
+        until("the cluster has no leader", lambda: query("ecconfigd_has_leader + ecconfigd_is_leader + ecconfigd_ready") == [0])
         for command in ("ping", "members"):
             self.assertIn("no-leader", leader.ecconfigd(command, "--nagios", code=2))
             self.assertIn("CRITICAL - cannot reach", second.ecconfigd(command, "--nagios", code=2))
 
-    def test_a_server_alone_tells_them_to_accounts_and_to_no_address_that_is_not_listed(self):
+    def test_standalone_server_requires_a_login_from_unlisted_addresses(self):
         server = Server(self.addCleanup)
         server.configure('metrics { allow = ( "monitor" ) }', code=1)
         server.configure('metrics { allow = ( "192.0.2.0/24" ) }')

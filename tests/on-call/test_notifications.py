@@ -1,4 +1,4 @@
-"""People are told, once, whatever receivers and members do."""
+"""Notifications are delivered despite failing receivers and members."""
 
 import email.policy
 import hmac
@@ -23,52 +23,52 @@ class Notifications(TestCase):
         server = Server(self.addCleanup)
         return server, Receiver(self.addCleanup, server.root)
 
-    def test_each_event_is_told_once_and_signed_and_no_secret_is_shown(self):
+    def test_each_event_is_sent_once_and_signed_without_leaking_secrets(self):
         server, receiver = self.alone()
         incident.happen(server)
         (secret := server.root / "secret").write_text("hidden-key\n")
         (url := server.root / "url").write_text(f"https://localhost:{receiver.server_port}/ok/hidden-token\n")
         server.configure(receiver.stanza("ok", f'secret_file = "{secret}"') + f"""webhook "chat" {{
             url_file = "{url}" ca_file = "{receiver.certificate}" allow = ( "127.0.0.1" ) format = text events = ( commit ) }}""")
-        [failed] = until("the node is told of", lambda: receiver.events("ok", event="node_failed"))
+        [failed] = until("node_failed arrives", lambda: receiver.events("ok", event="node_failed"))
         self.assertEqual([failed[field] for field in ("nodes", "revision", "author")], [["mta1"], 3, "hostmaster (via admin)"])
         self.assertEqual(failed.keys(), SCHEMA["properties"].keys())
         server.commit("default", {"a": "a"}, "Hello <!channel>")
-        self.assertEqual(until("the chat is told", lambda: receiver.events("ok/hidden-token")),
+        self.assertEqual(until("the chat message arrives", lambda: receiver.events("ok/hidden-token")),
                          [{"text": "admin committed revision 4 of default: Hello &lt;!channel&gt;"}])
-        until("all is sent", lambda: is_idle(server))
+        until("the queue is empty", lambda: is_idle(server))
         server.child.terminate()
         server.child.wait()
         make_certificate(server.certificate, server.certificate.with_suffix(".key"), days=5)
         server.start()
-        until("the certificate is told of", lambda: receiver.events("ok", event="certificate") and is_idle(server))
+        until("the certificate warning arrives", lambda: receiver.events("ok", event="certificate") and is_idle(server))
         self.assertEqual([it["event"] for it in receiver.events("ok")], ["rollout_stopped", "node_failed", "commit", "certificate"])
         last = receiver.requests[-1]
         self.assertEqual(last.headers["X-Ecconfigd-Signature"], "sha256=" + hmac.digest(b"hidden-key", last.body, "sha256").hex())
         self.assertNotIn("hidden-", server.ask("/console/notifications").text + (server.root / "log").read_text())
 
-    def test_receivers_that_fail_hang_and_lie_are_tried_again_and_hold_up_no_other(self):
+    def test_failing_receivers_are_retried_and_do_not_block_others(self):
         server, receiver = self.alone()
         server.configure("".join(map(receiver.stanza, ANSWERS)))
         server.report("mta1", "", error="broken")
         reasons = ["returned 500", "returned 307", "invalid HTTP response", "timed out after 10 seconds"]
-        until("the console says why", lambda: all(it in server.ask("/console/notifications").text for it in reasons))
-        self.assertEqual([len(receiver.events(path)) for path in ("ok", "lies", "ok/redirected")], [1, 1, 0])
+        until("the console shows the errors", lambda: all(it in server.ask("/console/notifications").text for it in reasons))
+        self.assertEqual([len(receiver.events(path)) for path in ("ok", "wrong-length", "ok/redirected")], [1, 1, 0])
         self.assertIn(len(receiver.events("fails")), range(2, 6))
         receiver.is_mended = True
-        until("all have taken it", lambda: is_idle(server))
+        until("the queue is empty", lambda: is_idle(server))
         self.assertEqual(len({request.headers["X-Ecconfigd-Id"] for request in receiver.requests}), 1)
 
-    def test_no_author_is_blamed_for_a_failure_of_the_node_itself(self):
+    def test_local_node_failure_names_no_author(self):
         server, receiver = self.alone()
         commit = server.commit("default", {"a": "a"})
         server.configure(receiver.stanza("ok"))
         for node, report, author in [("mta1", {"error": "its disk is full"}, None), ("mta2", {"reload": "failed"}, "admin")]:
             server.report(node, commit, **report)
-            [event] = until("the node is told of", lambda: receiver.events("ok", nodes=[node]))
+            [event] = until("node_failed arrives", lambda: receiver.events("ok", nodes=[node]))
             self.assertEqual(event["author"], author)
 
-    def test_nothing_goes_to_this_host_or_to_an_unverified_one_unless_that_is_meant(self):
+    def test_loopback_and_unverified_receivers_are_rejected_by_default(self):
         server, receiver = self.alone()
         stanza = receiver.stanza("ok", "events = ( no_leader )")
         for old, new, why in [('allow = ( "127.0.0.1" )', "", "is a loopback"), ("ca_file", "secret_file", "TLS handshake with"),
@@ -81,7 +81,7 @@ class Notifications(TestCase):
         server.ecconfigd("notify", "test", "ok")
         self.assertEqual([event["event"] for event in receiver.events("ok")], ["test"])
 
-    def test_the_mail_of_a_commit_has_its_lines_and_arrives_although_one_recipient_is_gone(self):
+    def test_commit_mail_includes_the_diff_and_tolerates_an_unknown_recipient(self):
         server, mails = Server(self.addCleanup), []
 
         class Inbox:
@@ -97,23 +97,23 @@ class Notifications(TestCase):
         self.addCleanup(smtp.stop)
         server.configure(f'mail {{ to = ( "gone@example.com" "postmaster@example.com" ) server = "127.0.0.1:{smtp.port}" }}')
         server.report("mta1", "", error="broken")
-        until("the node is told of", lambda: mails)
+        until("the mail about the node arrives", lambda: mails)
         server.commit("default", {"a": "grün\n"}, "Für alle\n\n.\nBcc: other@example.com")
-        [mail] = until("the commit is told of", lambda: mails[1:])
+        [mail] = until("the mail about the commit arrives", lambda: mails[1:])
         self.assertEqual([mail["Subject"], mail["Bcc"]], ["[ecconfigd] admin committed revision 2 of default: Für alle", None])
         self.assertIn("+grün", mail.get_content())
 
-    def test_the_next_leader_sends_what_the_last_one_could_not_and_the_last_member_tells_by_itself(self):
+    def test_new_leader_sends_pending_events_and_last_member_reports_no_leader(self):
         leader, second, third = cluster(self.addCleanup)
         receiver = Receiver(self.addCleanup, leader.root)
         leader.configure(receiver.stanza("hangs"))
         second.report("mta1", "", error="broken")
-        [first] = until("the leader sends", lambda: receiver.events("hangs"))
+        [first] = until("the leader sends the event", lambda: receiver.events("hangs"))
         leader.commit("default", {"a": "a"})
         leader.kill()
         receiver.is_mended = True
-        until("the commit is told of", lambda: receiver.events("hangs", event="commit") and is_idle(second))
+        until("the commit event arrives", lambda: receiver.events("hangs", event="commit") and is_idle(second))
         self.assertEqual(receiver.events("hangs", event="node_failed"), [first, first])
         self.assertEqual(len(receiver.events("hangs", event="commit")), 1)
         second.kill()
-        until("it tells", lambda: receiver.events("hangs", event="no_leader", server=third.name))
+        until("no_leader arrives", lambda: receiver.events("hangs", event="no_leader", server=third.name))

@@ -1,4 +1,4 @@
-"""Each page, for everybody, on any screen, whatever names and texts there are."""
+"""Every console page, for each role and screen size, and with hostile input."""
 
 from unittest import TestCase
 from urllib.parse import quote
@@ -8,7 +8,7 @@ from browser import Browser
 from servers import Server, until
 
 FILE = f"s=default&path={incident.FILE}"
-# Each page with something that it must say.
+# Each page, with a text that it must contain.
 PAGES = {
     "": "stopped in wave 1 of 3",
     "revision?s=default&r=3": "did you mean",
@@ -50,7 +50,7 @@ class Pages(TestCase):
             self.assertEqual(browser.title, browser.value("document.querySelector('h1').textContent") + " – ecconfigd")
             yield page
 
-    def test_all_pages_are_accessible_on_a_desk_and_on_a_dark_phone(self):
+    def test_all_pages_are_accessible_on_desktop_and_on_a_phone_in_dark_mode(self):
         for look in [{}, {"width": 360, "dark": True}]:
             browser = Browser(self.addCleanup, self.server, **look)
             self.assertEqual(browser.open("/").findings(), [])
@@ -58,7 +58,7 @@ class Pages(TestCase):
                 with self.subTest(page, **look):
                     self.assertEqual(browser.findings(), [])
 
-    def test_a_reader_without_scripts_sees_everything_and_no_button(self):
+    def test_reader_without_javascript_sees_all_pages_but_no_buttons(self):
         browser = Browser(self.addCleanup, self.server, scripts=False).log_in("postmaster")
         self.assertNotIn("Live", browser.text)
         for page in self.visit(browser, PAGES | dict.fromkeys(OF_ADMINISTRATORS, "only administrators may")):
@@ -71,16 +71,16 @@ class Pages(TestCase):
         removed, added = browser.all(".pair del, .pair ins")[:2]
         self.assertEqual(removed.rect["y"], added.rect["y"])
 
-    def test_the_first_screen_updates_itself_and_says_when_it_cannot(self):
+    def test_overview_refreshes_and_reports_a_lost_connection(self):
         server = Server(self.addCleanup)
         browser = Browser(self.addCleanup, server).log_in("admin")
         self.assertIn("No problems found", browser.text)
         server.report("mta7", server.commit("default", {"a": "a"}, "Just committed"), error="out of memory")
-        until("it is shown", lambda: "Just committed" in browser.text and "out of memory" in browser.text)
+        until("the page shows the changes", lambda: "Just committed" in browser.text and "out of memory" in browser.text)
         server.kill()
-        until("it says that it is old", lambda: "the server is not responding" in browser.text)
+        until("the page reports the lost connection", lambda: "the server is not responding" in browser.text)
 
-    def test_no_text_becomes_markup(self):
+    def test_user_input_is_escaped(self):
         server = Server(self.addCleanup)
         browser = Browser(self.addCleanup, server).log_in("admin")
         server.configure("validation { errors = off }")
@@ -95,7 +95,7 @@ class Pages(TestCase):
                 self.assertEqual(browser.all("#x, [href^=javascript]"), [], (page, text))
             self.assertEqual(browser.open(f"/console/login?next={quote(text)}").all("#x"), [])
 
-    def test_large_things_are_paged_and_binary_files_are_facts(self):
+    def test_large_content_is_paginated_and_binary_files_are_summarized(self):
         server = Server(self.addCleanup)
         files = {f"many/{number:03}": "x" for number in range(450)}
         server.commit("default", {"long": "line\n" * 2500, "binary": "\0BYTES", **files})

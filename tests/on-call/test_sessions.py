@@ -1,4 +1,4 @@
-"""Who gets into the console, and whose forms count."""
+"""Console logins, sessions and CSRF protection."""
 
 import re
 from unittest import TestCase
@@ -19,16 +19,16 @@ class Sessions(TestCase):
         cookie = self.log_in(account).getheader("set-cookie").split(";")[0]
         return cookie, re.search('name="token" value="(.+?)"', self.server.ask("/", None, Cookie=cookie).text)[1]
 
-    def test_a_cookie_opens_the_console_only_and_ends_with_the_logout_or_the_password(self):
+    def test_cookie_is_limited_to_the_console_and_expires_on_logout_or_password_change(self):
         self.assertIn("; Secure; HttpOnly; SameSite=Strict", self.log_in("reader").getheader("set-cookie"))
         (first, token), (second, _) = self.session("reader"), self.session("reader")
         self.assertEqual(self.server.ask("/config/", None, Cookie=first).status, 401)
         self.server.ask("/console/logout", None, {"token": token}, Cookie=first)
         self.assertEqual([self.server.ask("/", None, Cookie=it).status for it in (first, second)], [401, 200])
         self.server.add_account("reader", "reader", "another")
-        until("it has ended", lambda: self.server.ask("/", None, Cookie=second).status == 401)
+        until("the session expires", lambda: self.server.ask("/", None, Cookie=second).status == 401)
 
-    def test_a_change_needs_an_administrator_the_own_token_and_the_own_site(self):
+    def test_change_requires_an_administrator_the_session_token_and_the_same_origin(self):
         self.server.commit("default", {"a": "a"})
         (cookie, token), (reader, other) = self.session("admin"), self.session("reader")
 
@@ -41,11 +41,11 @@ class Sessions(TestCase):
         self.assertEqual(refused, [403] * 4)
         self.assertEqual(roll_back(token, Cookie=cookie), 303)
 
-    def test_a_login_leads_to_no_other_site(self):
+    def test_login_never_redirects_to_another_site(self):
         for wanted in ["//example.com/", "https://example.com/console/", "/\\example.com", "example.com"]:
             self.assertEqual(self.log_in("admin", next=wanted).getheader("location"), "/")
 
-    def test_guesses_in_the_form_count_with_those_by_basic(self):
+    def test_form_and_basic_logins_share_one_throttle(self):
         cookie, _ = self.session("admin")
         for guess in range(3):
             self.assertEqual(self.log_in("typed-password", password=guess).status, 403)
@@ -55,6 +55,6 @@ class Sessions(TestCase):
         page = self.server.ask("/console/audit", None, Cookie=cookie)
         self.assertEqual([page.text.count("failed to log in"), page.text.count("typed-password")], [6, 0])
 
-    def test_the_policy_is_strict_and_the_script_is_small(self):
+    def test_content_security_policy_is_strict_and_the_script_is_small(self):
         self.assertNotIn("unsafe", self.server.ask("/").getheader("content-security-policy"))
         self.assertLess(len(self.server.ask("/console/live.js").text), 5000)

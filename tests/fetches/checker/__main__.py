@@ -13,9 +13,9 @@ from client import Pair
 from servers import Ecconfigd, GitHttpBackend
 from source import Source
 
-# So many pairs of clones are brought up to date, and the oldest one makes room for a new one.
+# Number of clone pairs that keep fetching. A new pair replaces the oldest.
 PAIRS = 8
-# After so many differences the rest says nothing new.
+# Stop after this many mismatches.
 MOST_WRONG = 10
 
 
@@ -24,7 +24,7 @@ def main():
     parser.add_argument("--operations", type=int, default=1000)
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
     parser.add_argument("--binaries", type=Path, required=True)
-    parser.add_argument("--kept", type=Path, required=True, help=argparse.SUPPRESS)
+    parser.add_argument("--output-dir", type=Path, required=True, help=argparse.SUPPRESS)
     args = parser.parse_args()
     print(f"tests/fetches/run --operations {args.operations} --seed {args.seed}", flush=True)
     home = Path(tempfile.mkdtemp(prefix="run-", dir=args.kept.resolve()))
@@ -39,7 +39,7 @@ def main():
     finally:
         ours.stop()
         theirs.stop()
-    print(f"{args.operations} operations in {time.monotonic() - began:.0f} s, {wrong} of them wrong")
+    print(f"{args.operations} operations in {time.monotonic() - began:.0f} s, {wrong} mismatches")
     if wrong:
         print(f"the clones are in {home}")
     else:
@@ -48,7 +48,7 @@ def main():
 
 
 def _compare(count, chance, source, home, urls):
-    """Returns how many operations led to different clones."""
+    """Returns the number of operations after which the clones differed."""
     pairs, wrong, refused = {}, 0, 0
     for number in range(1, count + 1):
         source.clocks_differ = number > count / 2
@@ -77,7 +77,7 @@ def _compare(count, chance, source, home, urls):
         elif len(pairs) > PAIRS:
             shutil.rmtree(oldest := next(iter(pairs)))
             pairs.pop(oldest)
-    print(f"both servers refused {refused}, as when a cut leaves nothing")
+    print(f"{refused} operations failed on both servers (for example, a shallow fetch that selects no commits)")
     return wrong
 
 

@@ -1,4 +1,4 @@
-"""Two clones that do the same, one of each server."""
+"""Two clones, one from each server, that run the same commands."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -6,17 +6,17 @@ from git import attempt, git
 
 
 class Pair:
-    """`urls` are those of ecconfigd and of git's own server."""
+    """`urls` holds the URL of ecconfigd, then that of git http-backend."""
 
     def __init__(self, home, directory, urls):
         self._home, self._urls = home, urls
-        self._paths = [directory / "of-ecconfigd", directory / "of-git"]
+        self._paths = [directory / "from-ecconfigd", directory / "from-git"]
         self.commands = []
         self.was_refused = False
         directory.mkdir()
 
     def clone(self, version, options):
-        """Clones from both. Returns what differs."""
+        """Clones from both servers and returns the differences."""
         self.commands.append(f"clone {' '.join(options)}, version {version}")
 
         def one(path, url):
@@ -25,7 +25,7 @@ class Pair:
         return self._both(one)
 
     def fetch(self, version, arguments):
-        """Fetches from both. Returns what differs."""
+        """Fetches from both servers and returns the differences."""
         self.commands.append(f"fetch {' '.join(arguments)}, version {version}")
 
         def one(path, _):
@@ -43,8 +43,8 @@ class Pair:
                 return []
             states = list(threads.map(self._state, self._paths))
         if self._is_partial() and len(self.commands) > 1:
-            # git takes it that a client has all directories and files of the commits that it has, whatever
-            # its filter has left out of them, and leaves them out again where they are wanted.
+            # git assumes that a client has all trees and blobs of its commits, even those that a filter omitted,
+            # and so omits them again when they are requested.
             states[0]["objects"] -= {item for item in states[0]["objects"] if item.startswith(("tree", "blob"))
                                      and item not in states[1]["objects"]}
         return [
@@ -56,7 +56,7 @@ class Pair:
         return all(path.exists() for path in self._paths)
 
     def can_fetch(self):
-        """A clone without its commits cannot tell what it has."""
+        """A clone without commits cannot negotiate a fetch."""
         return self.exists() and "object:type" not in self.commands[0]
 
     def _is_partial(self):
@@ -84,5 +84,5 @@ class Pair:
 
 
 def _differences(ours, theirs):
-    return [("the clone of ecconfigd alone", item) for item in sorted(ours - theirs)] + [
-        ("the clone of git alone", item) for item in sorted(theirs - ours)]
+    return [("only the clone from ecconfigd", item) for item in sorted(ours - theirs)] + [
+        ("only the clone from git", item) for item in sorted(theirs - ours)]

@@ -1,4 +1,4 @@
-"""git, with no configuration but that of the check."""
+"""Runs git in isolation from the system's and the user's configuration."""
 
 import os
 import subprocess
@@ -15,7 +15,7 @@ _CONFIGURATION = {
 
 
 def environment(home, **more):
-    """`more` are further settings, with `_` in place of `.`."""
+    """`extra` holds additional settings, with `_` in place of `.`."""
     settings = _CONFIGURATION | {name.replace("_", "."): value for name, value in more.items()}
     variables = {
         "PATH": os.environ["PATH"],
@@ -32,7 +32,7 @@ def environment(home, **more):
 
 
 def git(home, directory, *arguments, given="", **settings):
-    """What git prints; `given` is its standard input."""
+    """Runs git and returns its output. Raises if it fails."""
     done = attempt(home, directory, *arguments, given=given, **settings)
     if done.returncode:
         raise RuntimeError(f"git {' '.join(arguments)}: {done.stderr}")
@@ -40,7 +40,7 @@ def git(home, directory, *arguments, given="", **settings):
 
 
 def attempt(home, directory, *arguments, given="", **settings):
-    """Runs git, which may fail."""
+    """Runs git without checking its exit status."""
     return subprocess.run(
         ["git", *arguments], cwd=directory, env=environment(home, **settings), input=given,
         text=True, errors="replace", capture_output=True, timeout=300, check=False)

@@ -1,9 +1,9 @@
-"""What is asked for: options of git-clone(1) and git-fetch(1).
+"""Random options for git-clone(1) and git-fetch(1).
 
-`--shallow-exclude` and `--deepen` are not compared where a commit may be older than its parents. git's
-own server answers them with what `git rev-list` excludes. That ends its search a few commits after the
-last one that it selects (`limit_list` in git's revision.c), and so it can select commits that are to be
-excluded, and take the end of a shallow history for unreachable. ecconfigd follows all parents.
+`--shallow-exclude` and `--deepen` are not compared once commits can be older than their parents. git's
+own server implements them with `git rev-list`, which stops a few commits after the last one it selects
+(`limit_list` in git's revision.c). It can therefore select commits that should be excluded, or treat a
+shallow boundary as unreachable. ecconfigd follows all parents.
 """
 
 _FILTERS = [
@@ -13,7 +13,6 @@ _FILTERS = [
 
 
 def clone(random, source):
-    """Options of a clone."""
     options = random.choice([
         [], [], ["--bare"], ["--mirror"], ["--single-branch"], ["--single-branch"], ["--single-branch", "--no-tags"],
         ["--branch", _short(random.choice(source.branches()))],
@@ -26,7 +25,6 @@ def clone(random, source):
 
 
 def fetch(random, source, is_shallow):
-    """Arguments of a fetch."""
     options = random.choice([[], [], [], ["--tags"], ["--no-tags"], ["--prune"], ["--refetch"]])
     if random.random() < (0.6 if is_shallow else 0.2):
         deeper = [] if source.clocks_differ else [f"--deepen={random.randrange(1, 4)}"]

@@ -53,7 +53,7 @@ class GitHttpBackend:
 
 
 class _Handler(http.server.BaseHTTPRequestHandler):
-    """A request as git-http-backend(1) wants to have it."""
+    """Passes a request to git-http-backend(1) as a CGI program."""
 
     def do_GET(self):
         path, _, query = self.path.partition("?")

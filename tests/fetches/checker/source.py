@@ -1,4 +1,4 @@
-"""A history that grows by random changes like those of people."""
+"""A history that grows by random but realistic changes."""
 
 import itertools
 
@@ -10,9 +10,9 @@ _FILES = [
 
 
 class Source:
-    """A bare repository, which is pushed to ecconfigd and served by git as it is.
+    """A bare repository that is pushed to ecconfigd and served directly by git.
 
-    `clocks_differ`: people's clocks do, so that from now on a commit may be older than its parents.
+    Once `clocks_differ` is set, a commit may be older than its parents.
     """
 
     def __init__(self, home, directory, url, random):
@@ -32,15 +32,15 @@ class Source:
         return [name for name in self.references if name.startswith("refs/tags/")]
 
     def commit(self):
-        """One that a reference reaches."""
+        """A random reachable commit."""
         return self._random.choice(self._git("rev-list", "--all").split())
 
     def time(self):
-        """Somewhere in the time of the history."""
+        """A random time within the history."""
         return self._random.randrange(self._first, max(self._first, self._now) + 2)
 
     def change(self):
-        """Makes some changes, and pushes them."""
+        """Makes a few changes and pushes them."""
         for _ in range(self._random.choice((1, 1, 2, 5))):
             changes = [self._commit] * 5 + [self._merge, self._branch, self._rewind, self._tag, self._delete]
             self._random.choice(changes)()
@@ -64,7 +64,7 @@ class Source:
             lines.append(f"merge {merged}")
         for _ in range(self._random.choice((0, 1, 1, 2, 3))):
             path = self._random.choice(_FILES)
-            # Few contents, so that old ones come back and appear at other places.
+            # Few distinct contents, so that old blobs reappear, also under other paths.
             text = f"# {self._random.randrange(30)}\n" * self._random.choice((1, 1, 300))
             lines += [f"M 644 inline {path}", f"data {len(text)}", text]
             if self._random.random() < 0.1:
@@ -80,7 +80,7 @@ class Source:
         self._set(f"refs/heads/b{next(self._names)}", self._random.choice(self.commits))
 
     def _rewind(self):
-        """Sets a branch to another commit, which may have nothing to do with it."""
+        """Resets a branch to a random, possibly unrelated commit."""
         others = [name for name in self.branches() if name != "refs/heads/boot"]
         if others:
             self._set(self._random.choice(others), self._random.choice(self.commits))
@@ -106,4 +106,4 @@ class Source:
         self._git("update-ref", name, target)
 
     def _who(self):
-        return f"Jane <jane@example.com> {self._now} +0000"
+        return f"postmaster <postmaster@example.com> {self._now} +0000"
