@@ -1,9 +1,8 @@
-"""Clones, commits, pushes and deletes with dulwich, and prints the id of the commit.
+"""Clones, commits, pushes and deletes a branch with dulwich, and prints the commit ID.
 
 Usage: with_dulwich.py URL CERTIFICATE
 
-URL is a subcluster's, with name and password in it. CERTIFICATE is the file to verify the server
-with.
+URL is a subcluster's URL, including credentials. CERTIFICATE is used to verify the server.
 """
 
 import io

@@ -1,9 +1,9 @@
-// Clones, commits, pushes and deletes with isomorphic-git, and prints the commit's id.
+// Clones, commits, pushes and deletes a branch with isomorphic-git, and prints the commit ID.
 //
 // Usage: node with_isomorphic_git.mjs URL CERTIFICATE
 //
-// URL is a subcluster's, with name and password in it. CERTIFICATE is the file to verify the server
-// with. isomorphic-git is looked for where NODE_PATH points.
+// URL is a subcluster's URL, including credentials. CERTIFICATE is used to verify the server.
+// NODE_PATH must include isomorphic-git.
 
 import assert from 'node:assert'
 import fs from 'node:fs'
@@ -39,10 +39,10 @@ await git.clone({ ...second, depth: 1 })
 assert.equal(await git.resolveRef({ ...second, ref: 'HEAD' }), commit)
 assert.equal(fs.readFileSync(path.join(second.dir, file), 'utf8'), '# isomorphic-git\n')
 assert.equal((await git.log(second)).length, 1)
-assert(await isThere(topic))
+assert(await refExists(topic))
 
 await push({ ref: 'boot', remoteRef: topic, delete: true })
-assert(!await isThere(topic))
+assert(!await refExists(topic))
 console.log(commit)
 
 async function push(options) {
@@ -50,7 +50,7 @@ async function push(options) {
   assert(result.ok, JSON.stringify(result))
 }
 
-async function isThere(ref) {
+async function refExists(ref) {
   const refs = await git.listServerRefs({ http, url, prefix: ref })
   return refs.some((found) => found.ref === ref)
 }

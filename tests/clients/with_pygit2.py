@@ -1,9 +1,8 @@
-"""Clones, commits, pushes and deletes with pygit2, which is libgit2, and prints the commit's id.
+"""Clones, commits, pushes and deletes a branch with pygit2 (libgit2), and prints the commit ID.
 
 Usage: with_pygit2.py URL CERTIFICATE
 
-URL is a subcluster's, with name and password in it. CERTIFICATE is the file to verify the server
-with.
+URL is a subcluster's URL, including credentials. CERTIFICATE is used to verify the server.
 """
 
 import sys

@@ -10,8 +10,8 @@ for file in passwd group; do
     esac >>"/srv/$file"
     mount --bind "/srv/$file" "/etc/$file"
 done
-for place in /opt /var /run; do
-    mount -t tmpfs -o mode=0755 none "$place"
+for directory in /opt /var /run; do
+    mount -t tmpfs -o mode=0755 none "$directory"
 done
 etc=/opt/msys/ecelerity/etc
 sbin=/opt/msys/ecelerity/sbin
