@@ -13,7 +13,7 @@ from pathlib import Path
 
 from dulwich import porcelain
 
-JANE = b"Jane <jane@example.com>"
+AUTHOR = b"Jane <jane@example.com>"
 TOPIC = "refs/heads/topic/dulwich"
 
 
@@ -25,7 +25,7 @@ def main(url: str, certificate: str, home: Path) -> None:
     file = home / "first/default/dulwich.conf"
     file.write_text("# dulwich\n")
     porcelain.add(first, [file])
-    commit = porcelain.commit(first, b"With dulwich\n", author=JANE, committer=JANE)
+    commit = porcelain.commit(first, b"With dulwich\n", author=AUTHOR, committer=AUTHOR)
     push(first, "refs/heads/boot:refs/heads/boot", f"refs/heads/boot:{TOPIC}")
 
     second = porcelain.clone(url, home / "second", depth=1, errstream=io.BytesIO())
@@ -43,8 +43,8 @@ def push(repository, *refspecs: str) -> None:
     result = porcelain.push(
         repository, "origin", list(refspecs), outstream=io.BytesIO(), errstream=io.BytesIO()
     )
-    refused = {name: reason for name, reason in (result.ref_status or {}).items() if reason}
-    assert not refused, refused
+    rejected = {name: reason for name, reason in (result.ref_status or {}).items() if reason}
+    assert not rejected, rejected
 
 
 if __name__ == "__main__":

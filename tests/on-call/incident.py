@@ -15,7 +15,7 @@ Domain "example.com" {
 BAD = GOOD.replace("mx.example", "relay.example").replace("Retry_Interval", "Retry_Intervall")
 
 
-def happen(server):
+def set_up(server):
     """Revision 3 of default is the one that fails."""
     server.add_account("postmaster", "reader")
     server.configure('group "canary" { nodes = ( "mta1" ) }\nrollout "default" { waves = ( "canary" "50%" ) }')

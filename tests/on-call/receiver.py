@@ -7,7 +7,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from servers import run
 
-ANSWERS = {
+RESPONSES = {
     "ok": b"HTTP/1.1 204 No Content\r\n\r\n",
     "fails": b"HTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n",
     "hangs": b"",
@@ -17,7 +17,7 @@ ANSWERS = {
 }
 
 
-def make_certificate(certificate, key, days=90):
+def create_certificate(certificate, key, days=90):
     run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", days,
         "-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost", "-addext", "basicConstraints=CA:FALSE",
         "-out", certificate, "-keyout", key)
@@ -26,17 +26,17 @@ def make_certificate(certificate, key, days=90):
 class Receiver(ThreadingHTTPServer):
     def __init__(self, cleanup, directory):
         super().__init__(("127.0.0.1", 0), _Request)
-        self.requests, self.is_mended, self.certificate = [], False, directory / "receiver.crt"
-        make_certificate(self.certificate, directory / "receiver.key")
+        self.requests, self.is_repaired, self.certificate = [], False, directory / "receiver.crt"
+        create_certificate(self.certificate, directory / "receiver.key")
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.certificate, directory / "receiver.key")
         self.socket = context.wrap_socket(self.socket, server_side=True)
         threading.Thread(target=self.serve_forever, daemon=True).start()
         cleanup(self.shutdown)
 
-    def stanza(self, path, more=""):
+    def stanza(self, path, extra=""):
         return (f'webhook "{path}" {{ url = "https://localhost:{self.server_port}/{path}" '
-                f'ca_file = "{self.certificate}" allow = ( "127.0.0.1" ) {more} }}\n')
+                f'ca_file = "{self.certificate}" allow = ( "127.0.0.1" ) {extra} }}\n')
 
     def events(self, path, **wanted):
         bodies = [json.loads(request.body) for request in self.requests if request.path == f"/{path}"]
@@ -49,8 +49,8 @@ class Receiver(ThreadingHTTPServer):
 class _Request(BaseHTTPRequestHandler):
     def do_POST(self):
         self.body = self.rfile.read(int(self.headers["Content-Length"]))
-        answer = ANSWERS["ok" if self.server.is_mended else self.path.split("/")[1]]
+        response = RESPONSES["ok" if self.server.is_repaired else self.path.split("/")[1]]
         self.server.requests.append(self)
-        self.wfile.write(answer)
+        self.wfile.write(response)
         # Wait until the sender closes the connection.
         self.rfile.read()

@@ -9,11 +9,11 @@ from servers import PROJECT, cluster
 (PROJECT / "docs/pictures").mkdir(exist_ok=True)
 with ExitStack() as stack:
     server, *_ = cluster(stack.callback)
-    incident.happen(server)
-    for name, path, look in [
+    incident.set_up(server)
+    for name, path, screen in [
         ("overview", "/", {}),
         ("revision", "/console/revision?s=default", {}),
         ("phone", "/console/node?name=mta1", {"width": 360, "dark": True}),
     ]:
-        browser = Browser(stack.callback, server, **look).log_in("admin", path)
+        browser = Browser(stack.callback, server, **screen).log_in("admin", path)
         assert browser.save_screenshot(PROJECT / f"docs/pictures/{name}.png")

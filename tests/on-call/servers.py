@@ -17,34 +17,34 @@ from urllib.parse import quote, urlencode
 
 PROGRAMS = Path(os.environ["BIN_DIR"])
 PROJECT = Path(__file__).resolve().parents[2]
-PATIENCE = 60
+TIMEOUT = 60
 
 
-def until(what, look):
+def until(condition, probe):
     """Polls `probe` and returns its first truthy result. Ignores connection errors while a server starts."""
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + TIMEOUT
     while time.monotonic() < end:
         try:
-            if found := look():
+            if found := probe():
                 return found
         except OSError:
             pass
         time.sleep(0.1)
-    raise AssertionError(f"timed out after {PATIENCE} s waiting until {what}")
+    raise AssertionError(f"timed out after {TIMEOUT} s waiting until {condition}")
 
 
 def free_port():
     """A port below the ephemeral range, so that no outgoing connection takes it."""
     while True:
-        with socket.socket() as probe:
-            if probe.connect_ex(("127.0.0.1", port := random.randrange(10_000, 32_000))):
+        with socket.socket() as sock:
+            if sock.connect_ex(("127.0.0.1", port := random.randrange(10_000, 32_000))):
                 return port
 
 
-def run(*words, code=0, input="", **options):
-    done = subprocess.run(list(map(str, words)), input=input, text=True, capture_output=True, timeout=PATIENCE, **options)
-    assert code in (None, done.returncode), (words, done.returncode, done.stdout, done.stderr)
-    return done.stdout + done.stderr
+def run(*args, code=0, input="", **options):
+    result = subprocess.run(list(map(str, args)), input=input, text=True, capture_output=True, timeout=TIMEOUT, **options)
+    assert code in (None, result.returncode), (args, result.returncode, result.stdout, result.stderr)
+    return result.stdout + result.stderr
 
 
 class Server:
@@ -64,47 +64,47 @@ class Server:
     def start(self):
         with open(self.root / "log", "a") as log:
             self.child = subprocess.Popen(self._command("--log-level", "6"), stdout=log, stderr=log)
-        until("the server responds", lambda: self.ask("/livez", None).status == 200)
+        until("the server responds", lambda: self.request("/livez", None).status == 200)
 
     def kill(self):
         self.child.kill()
         self.child.wait()
 
-    def _command(self, *words):
-        return [PROGRAMS / "ecconfigd", "--root", self.root, "--listen", f"127.0.0.1:{self.port}", *words]
+    def _command(self, *args):
+        return [PROGRAMS / "ecconfigd", "--root", self.root, "--listen", f"127.0.0.1:{self.port}", *args]
 
-    def ecconfigd(self, *words, **options):
-        return run(*self._command(*words), **options)
+    def ecconfigd(self, *args, **options):
+        return run(*self._command(*args), **options)
 
     def add_account(self, name, role, password="secret"):
         self.ecconfigd("passwd", "--create", "--force", "--role", role, name, input=password)
         self.passwords[name] = password
 
-    def ask(self, path, account="admin", form=None, **headers):
+    def request(self, path, account="admin", form=None, **headers):
         """Returns the response, with its body in `text`. Sends a POST if `form` is given."""
         connection = http.client.HTTPSConnection(
-            self.address, timeout=PATIENCE, context=ssl.create_default_context(cafile=self.certificate))
+            self.address, timeout=TIMEOUT, context=ssl.create_default_context(cafile=self.certificate))
         if account:
             headers["Authorization"] = b"Basic " + base64.b64encode(f"{account}:{self.passwords[account]}".encode())
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
         connection.request("GET" if form is None else "POST", path, urlencode(form or {}) or None, headers)
-        answer = connection.getresponse()
-        answer.text = answer.read().decode()
+        response = connection.getresponse()
+        response.text = response.read().decode()
         connection.close()
-        return answer
+        return response
 
     def get(self, path):
-        answer = self.ask(path)
-        return json.loads(answer.text) if answer.status == 200 else {}
+        response = self.request(path)
+        return json.loads(response.text) if response.status == 200 else {}
 
     def commit(self, subcluster, files, message="Change", author="admin", code=0):
         """Pushes with git and returns the commit ID."""
         clone = Path(tempfile.mkdtemp(dir=self.root))
 
-        def git(*words, code=0):
+        def git(*args, code=0):
             environment = {"PATH": os.environ["PATH"], "GIT_SSL_CAINFO": str(self.certificate)}
-            who = ["-c", f"user.name={author}", "-c", "user.email=admin@example.com"]
-            return run("git", *who, *words, cwd=clone, env=environment, code=code)
+            identity = ["-c", f"user.name={author}", "-c", "user.email=admin@example.com"]
+            return run("git", *identity, *args, cwd=clone, env=environment, code=code)
 
         git("clone", f"https://admin:{self.passwords['admin']}@{self.address}/config/{subcluster}", ".")
         for path, content in files.items():
@@ -118,18 +118,18 @@ class Server:
     def configure(self, settings, code=0):
         self.commit("global", {"ecconfigd.conf": settings + "\n"}, "Change the settings", code=code)
 
-    def report(self, node, commit, **more):
+    def report(self, node, commit, **extra):
         """Sends a status report as a node of `default`."""
-        query = urlencode({"name": "default", "node": node, "commit": commit, "reload": "ok", **more}, quote_via=quote)
-        return self.ask(f"/subclusters?{query}", form={}).status
+        query = urlencode({"name": "default", "node": node, "commit": commit, "reload": "ok", **extra}, quote_via=quote)
+        return self.request(f"/subclusters?{query}", form={}).status
 
     def trust(self):
         """The final arguments of `eccfg bootstrap` and `eccfg join`."""
         digest = hashlib.sha256(ssl.PEM_cert_to_DER_cert(self.certificate.read_text())).hexdigest()
         return ["--fingerprint", f"SHA256:{digest}", f"127.0.0.1:{self.port}"]
 
-    def eccfg(self, root, *words, **options):
-        return run(PROGRAMS / "eccfg", "--root", root, "-u", "admin", "-p", self.passwords["admin"], *words, **options)
+    def eccfg(self, root, *args, **options):
+        return run(PROGRAMS / "eccfg", "--root", root, "-u", "admin", "-p", self.passwords["admin"], *args, **options)
 
 
 def cluster(cleanup):

@@ -15,7 +15,7 @@ class Changes(TestCase):
         self.browser = Browser(self.addCleanup, self.server, scripts=False).log_in("admin")
 
     def file(self, path="a.conf"):
-        return self.server.ask(f"/config/default/boot/{path}").text
+        return self.server.request(f"/config/default/boot/{path}").text
 
     def test_edit_is_validated_and_preserves_line_endings_and_concurrent_changes(self):
         self.server.commit("default", {"a.conf": "\r\n# a\r\n"})
@@ -35,8 +35,8 @@ class Changes(TestCase):
 
     def test_form_content_survives_an_expired_session(self):
         form = {"content": "# an hour of work", "token": "old"}
-        self.assertIn("log in from another tab", self.server.ask("/console/edit", None, form, Accept="text/html").text)
-        self.assertIn(form["content"], self.server.ask("/console/edit", form=form).text)
+        self.assertIn("log in from another tab", self.server.request("/console/edit", None, form, Accept="text/html").text)
+        self.assertIn(form["content"], self.server.request("/console/edit", form=form).text)
 
     def test_console_enforces_approvals_and_signatures(self):
         self.server.commit("default", {"a.conf": "# a\n"})
@@ -52,7 +52,7 @@ class Changes(TestCase):
         self.assertEqual(self.file(), "# a\n")
 
     def test_rollout_buttons_work_and_rollback_undoes_only_reviewed_revisions(self):
-        incident.happen(self.server)
+        incident.set_up(self.server)
         browser = self.browser.open("/console/revision?s=default")
         for button, state in [("Retry", "running"), ("Pause", "paused"), ("Resume", "running"), ("Abort", "stopped")]:
             self.assertIn(f"{state} in wave 1", browser.press(button).text)

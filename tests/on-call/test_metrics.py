@@ -38,12 +38,12 @@ class Metrics(TestCase):
 
     def test_metrics_match_the_documentation_and_the_cluster_state(self):
         leader, second, third = servers = cluster(self.addCleanup)
-        incident.happen(leader)
+        incident.set_up(leader)
         leader.commit("default", {"a.conf": "Listener {"}, code=1)
         leader.configure('metrics { allow = ( "127.0.0.0/8" ) }')
         query = self.prometheus(servers)
         until("all members are scraped", lambda: query("up") == [1, 1, 1])
-        served = set(re.findall(r"^\w+", leader.ask("/metrics").text, re.M))
+        served = set(re.findall(r"^\w+", leader.request("/metrics").text, re.M))
         self.assertEqual({re.sub("_(sum|count|bucket)$", "", name) for name in served}, {name for name, _ in DOCUMENTED})
         panels = json.loads((MONITORING / "dashboard.json").read_text())["panels"]
         expressions = [name + "_count" * bool(histogram) for name, histogram in DOCUMENTED]
@@ -73,8 +73,8 @@ class Metrics(TestCase):
         server = Server(self.addCleanup)
         server.configure('metrics { allow = ( "monitor" ) }', code=1)
         server.configure('metrics { allow = ( "192.0.2.0/24" ) }')
-        self.assertEqual(server.ask("/metrics", None).status, 401)
-        text = server.ask("/metrics", "ecuser").text
+        self.assertEqual(server.request("/metrics", None).status, 401)
+        text = server.request("/metrics", "ecuser").text
         self.assertIn("\necconfigd_has_leader 1\n", text)
         self.assertIn('{route="monitoring",code="401"} 1\n', text)
         for command in ("ping", "members"):

@@ -8,24 +8,24 @@ from unittest import TestCase
 from aiosmtpd.controller import Controller
 
 import incident
-from receiver import ANSWERS, Receiver, make_certificate
+from receiver import RESPONSES, Receiver, create_certificate
 from servers import PROJECT, Server, cluster, free_port, until
 
 SCHEMA = json.loads((PROJECT / "docs/notifications.md").read_text().split("```json")[1].split("```")[0])
 
 
 def is_idle(server):
-    return "\necconfigd_notifications_pending 0\n" in server.ask("/metrics").text
+    return "\necconfigd_notifications_pending 0\n" in server.request("/metrics").text
 
 
 class Notifications(TestCase):
-    def alone(self):
+    def standalone(self):
         server = Server(self.addCleanup)
         return server, Receiver(self.addCleanup, server.root)
 
     def test_each_event_is_sent_once_and_signed_without_leaking_secrets(self):
-        server, receiver = self.alone()
-        incident.happen(server)
+        server, receiver = self.standalone()
+        incident.set_up(server)
         (secret := server.root / "secret").write_text("hidden-key\n")
         (url := server.root / "url").write_text(f"https://localhost:{receiver.server_port}/ok/hidden-token\n")
         server.configure(receiver.stanza("ok", f'secret_file = "{secret}"') + f"""webhook "chat" {{
@@ -39,28 +39,28 @@ class Notifications(TestCase):
         until("the queue is empty", lambda: is_idle(server))
         server.child.terminate()
         server.child.wait()
-        make_certificate(server.certificate, server.certificate.with_suffix(".key"), days=5)
+        create_certificate(server.certificate, server.certificate.with_suffix(".key"), days=5)
         server.start()
         until("the certificate warning arrives", lambda: receiver.events("ok", event="certificate") and is_idle(server))
         self.assertEqual([it["event"] for it in receiver.events("ok")], ["rollout_stopped", "node_failed", "commit", "certificate"])
         last = receiver.requests[-1]
         self.assertEqual(last.headers["X-Ecconfigd-Signature"], "sha256=" + hmac.digest(b"hidden-key", last.body, "sha256").hex())
-        self.assertNotIn("hidden-", server.ask("/console/notifications").text + (server.root / "log").read_text())
+        self.assertNotIn("hidden-", server.request("/console/notifications").text + (server.root / "log").read_text())
 
     def test_failing_receivers_are_retried_and_do_not_block_others(self):
-        server, receiver = self.alone()
-        server.configure("".join(map(receiver.stanza, ANSWERS)))
+        server, receiver = self.standalone()
+        server.configure("".join(map(receiver.stanza, RESPONSES)))
         server.report("mta1", "", error="broken")
         reasons = ["returned 500", "returned 307", "invalid HTTP response", "timed out after 10 seconds"]
-        until("the console shows the errors", lambda: all(it in server.ask("/console/notifications").text for it in reasons))
+        until("the console shows the errors", lambda: all(it in server.request("/console/notifications").text for it in reasons))
         self.assertEqual([len(receiver.events(path)) for path in ("ok", "wrong-length", "ok/redirected")], [1, 1, 0])
         self.assertIn(len(receiver.events("fails")), range(2, 6))
-        receiver.is_mended = True
+        receiver.is_repaired = True
         until("the queue is empty", lambda: is_idle(server))
         self.assertEqual(len({request.headers["X-Ecconfigd-Id"] for request in receiver.requests}), 1)
 
     def test_local_node_failure_names_no_author(self):
-        server, receiver = self.alone()
+        server, receiver = self.standalone()
         commit = server.commit("default", {"a": "a"})
         server.configure(receiver.stanza("ok"))
         for node, report, author in [("mta1", {"error": "its disk is full"}, None), ("mta2", {"reload": "failed"}, "admin")]:
@@ -69,12 +69,12 @@ class Notifications(TestCase):
             self.assertEqual(event["author"], author)
 
     def test_loopback_and_unverified_receivers_are_rejected_by_default(self):
-        server, receiver = self.alone()
+        server, receiver = self.standalone()
         stanza = receiver.stanza("ok", "events = ( no_leader )")
-        for old, new, why in [('allow = ( "127.0.0.1" )', "", "is a loopback"), ("ca_file", "secret_file", "TLS handshake with"),
+        for old, new, reason in [('allow = ( "127.0.0.1" )', "", "is a loopback"), ("ca_file", "secret_file", "TLS handshake with"),
                               ("//localhost", "//127.0.0.1", "TLS handshake with")]:
             server.configure(stanza.replace(old, new))
-            self.assertIn(why, server.ecconfigd("notify", "test", "ok", code=69))
+            self.assertIn(reason, server.ecconfigd("notify", "test", "ok", code=69))
         for old, new in [("https:", "http:"), ("//localhost", "//a:secret@localhost"), ("no_leader", "comit")]:
             server.configure(stanza.replace(old, new), code=1)
         server.configure(stanza)
@@ -111,7 +111,7 @@ class Notifications(TestCase):
         [first] = until("the leader sends the event", lambda: receiver.events("hangs"))
         leader.commit("default", {"a": "a"})
         leader.kill()
-        receiver.is_mended = True
+        receiver.is_repaired = True
         until("the commit event arrives", lambda: receiver.events("hangs", event="commit") and is_idle(second))
         self.assertEqual(receiver.events("hangs", event="node_failed"), [first, first])
         self.assertEqual(len(receiver.events("hangs", event="commit")), 1)

@@ -26,7 +26,7 @@ PAGES = {
     "help": "--fingerprint SHA256:",
     "revision?s=default&r=9": "has no revision 9",
 }
-OF_ADMINISTRATORS = {
+ADMIN_PAGES = {
     "accounts": "postmaster",
     "audit": "registered node mta1",
     f"edit?{FILE}": "Content",
@@ -42,7 +42,7 @@ class Pages(TestCase):
     @classmethod
     def setUpClass(cls):
         cls.server = Server(cls.addClassCleanup)
-        incident.happen(cls.server)
+        incident.set_up(cls.server)
 
     def visit(self, browser, pages):
         for page, text in pages.items():
@@ -51,17 +51,17 @@ class Pages(TestCase):
             yield page
 
     def test_all_pages_are_accessible_on_desktop_and_on_a_phone_in_dark_mode(self):
-        for look in [{}, {"width": 360, "dark": True}]:
-            browser = Browser(self.addCleanup, self.server, **look)
+        for screen in [{}, {"width": 360, "dark": True}]:
+            browser = Browser(self.addCleanup, self.server, **screen)
             self.assertEqual(browser.open("/").findings(), [])
-            for page in self.visit(browser.log_in("admin"), PAGES | OF_ADMINISTRATORS):
-                with self.subTest(page, **look):
+            for page in self.visit(browser.log_in("admin"), PAGES | ADMIN_PAGES):
+                with self.subTest(page, **screen):
                     self.assertEqual(browser.findings(), [])
 
     def test_reader_without_javascript_sees_all_pages_but_no_buttons(self):
         browser = Browser(self.addCleanup, self.server, scripts=False).log_in("postmaster")
         self.assertNotIn("Live", browser.text)
-        for page in self.visit(browser, PAGES | dict.fromkeys(OF_ADMINISTRATORS, "only administrators may")):
+        for page in self.visit(browser, PAGES | dict.fromkeys(ADMIN_PAGES, "only administrators may")):
             self.assertEqual(browser.all("main [method=post], [action*=rollback], [href*='/edit']"), [], page)
 
     def test_two_links_lead_to_the_failed_node_the_change_and_its_author(self):
@@ -104,8 +104,8 @@ class Pages(TestCase):
             "files?path=binary": "6 bytes", "revision?r=2": "All 2500 lines", "search?q=line": "There may be more",
             "compare?path=long&page=99": "2401 to 2500 of 2500",
         }.items():
-            html = server.ask(f"/console/{page}&s=default").text
+            html = server.request(f"/console/{page}&s=default").text
             self.assertTrue(text in html and "BYTES" not in html and len(html) < 200_000, page)
         for page in ["files", "history", "blame", "search", "compare", "edit", "revision", "rollback"]:
             for query in ["r=0", "r=4294967295", "path=%00", "path=../a", "path=.", "path=long/a", "path=many//0", "page=0"]:
-                self.assertLess(server.ask(f"/console/{page}?s=default&q=a&{query}").status, 500, (page, query))
+                self.assertLess(server.request(f"/console/{page}?s=default&q=a&{query}").status, 500, (page, query))

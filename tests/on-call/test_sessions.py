@@ -11,22 +11,22 @@ class Sessions(TestCase):
         self.server = Server(self.addCleanup)
         self.server.add_account("reader", "reader")
 
-    def log_in(self, account, **more):
-        form = {"account": account, "password": self.server.passwords.get(account), **more}
-        return self.server.ask("/console/login", None, form)
+    def log_in(self, account, **extra):
+        form = {"account": account, "password": self.server.passwords.get(account), **extra}
+        return self.server.request("/console/login", None, form)
 
     def session(self, account):
         cookie = self.log_in(account).getheader("set-cookie").split(";")[0]
-        return cookie, re.search('name="token" value="(.+?)"', self.server.ask("/", None, Cookie=cookie).text)[1]
+        return cookie, re.search('name="token" value="(.+?)"', self.server.request("/", None, Cookie=cookie).text)[1]
 
     def test_cookie_is_limited_to_the_console_and_expires_on_logout_or_password_change(self):
         self.assertIn("; Secure; HttpOnly; SameSite=Strict", self.log_in("reader").getheader("set-cookie"))
         (first, token), (second, _) = self.session("reader"), self.session("reader")
-        self.assertEqual(self.server.ask("/config/", None, Cookie=first).status, 401)
-        self.server.ask("/console/logout", None, {"token": token}, Cookie=first)
-        self.assertEqual([self.server.ask("/", None, Cookie=it).status for it in (first, second)], [401, 200])
+        self.assertEqual(self.server.request("/config/", None, Cookie=first).status, 401)
+        self.server.request("/console/logout", None, {"token": token}, Cookie=first)
+        self.assertEqual([self.server.request("/", None, Cookie=it).status for it in (first, second)], [401, 200])
         self.server.add_account("reader", "reader", "another")
-        until("the session expires", lambda: self.server.ask("/", None, Cookie=second).status == 401)
+        until("the session expires", lambda: self.server.request("/", None, Cookie=second).status == 401)
 
     def test_change_requires_an_administrator_the_session_token_and_the_same_origin(self):
         self.server.commit("default", {"a": "a"})
@@ -34,11 +34,11 @@ class Sessions(TestCase):
 
         def roll_back(token, account=None, **headers):
             form = {"s": "default", "r": 1, "newest": 2, "message": "Back", "token": token}
-            return self.server.ask("/console/rollback", account, form, **headers).status
+            return self.server.request("/console/rollback", account, form, **headers).status
 
-        refused = [roll_back("", "admin"), roll_back(other, Cookie=cookie), roll_back(other, Cookie=reader),
+        rejected = [roll_back("", "admin"), roll_back(other, Cookie=cookie), roll_back(other, Cookie=reader),
                    roll_back(token, Cookie=cookie, Sec_Fetch_Site="same-site")]
-        self.assertEqual(refused, [403] * 4)
+        self.assertEqual(rejected, [403] * 4)
         self.assertEqual(roll_back(token, Cookie=cookie), 303)
 
     def test_login_never_redirects_to_another_site(self):
@@ -50,11 +50,11 @@ class Sessions(TestCase):
         for guess in range(3):
             self.assertEqual(self.log_in("typed-password", password=guess).status, 403)
             self.server.passwords["reader"] = guess
-            self.assertEqual(self.server.ask("/", "reader").status, 401)
+            self.assertEqual(self.server.request("/", "reader").status, 401)
         self.assertIn("throttling logins from 127.0.0.1 after 6 failed logins", (self.server.root / "log").read_text())
-        page = self.server.ask("/console/audit", None, Cookie=cookie)
+        page = self.server.request("/console/audit", None, Cookie=cookie)
         self.assertEqual([page.text.count("failed to log in"), page.text.count("typed-password")], [6, 0])
 
     def test_content_security_policy_is_strict_and_the_script_is_small(self):
-        self.assertNotIn("unsafe", self.server.ask("/").getheader("content-security-policy"))
-        self.assertLess(len(self.server.ask("/console/live.js").text), 5000)
+        self.assertNotIn("unsafe", self.server.request("/").getheader("content-security-policy"))
+        self.assertLess(len(self.server.request("/console/live.js").text), 5000)

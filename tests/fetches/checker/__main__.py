@@ -16,7 +16,7 @@ from source import Source
 # Number of clone pairs that keep fetching. A new pair replaces the oldest.
 PAIRS = 8
 # Stop after this many mismatches.
-MOST_WRONG = 10
+MAX_MISMATCHES = 10
 
 
 def main():
@@ -27,58 +27,58 @@ def main():
     parser.add_argument("--output-dir", type=Path, required=True, help=argparse.SUPPRESS)
     args = parser.parse_args()
     print(f"tests/fetches/run --operations {args.operations} --seed {args.seed}", flush=True)
-    home = Path(tempfile.mkdtemp(prefix="run-", dir=args.kept.resolve()))
+    home = Path(tempfile.mkdtemp(prefix="run-", dir=args.output_dir.resolve()))
     served = home / "served"
     served.mkdir()
-    began = time.monotonic()
+    started = time.monotonic()
     ours, theirs = Ecconfigd(args.binaries.resolve() / "ecconfigd", home), GitHttpBackend(served, home)
     try:
         source = Source(home, served, ours.url, random.Random(args.seed))
         urls = [ours.url, f"{theirs.url}/default"]
-        wrong = _compare(args.operations, random.Random(args.seed + 1), source, home, urls)
+        mismatches = _compare(args.operations, random.Random(args.seed + 1), source, home, urls)
     finally:
         ours.stop()
         theirs.stop()
-    print(f"{args.operations} operations in {time.monotonic() - began:.0f} s, {wrong} mismatches")
-    if wrong:
+    print(f"{args.operations} operations in {time.monotonic() - started:.0f} s, {mismatches} mismatches")
+    if mismatches:
         print(f"the clones are in {home}")
     else:
         shutil.rmtree(home)
-    return bool(wrong)
+    return bool(mismatches)
 
 
-def _compare(count, chance, source, home, urls):
+def _compare(count, rng, source, home, urls):
     """Returns the number of operations after which the clones differed."""
-    pairs, wrong, refused = {}, 0, 0
+    pairs, mismatches, failed = {}, 0, 0
     for number in range(1, count + 1):
         source.clocks_differ = number > count / 2
-        if number < 4 or chance.random() < 0.5:
+        if number < 4 or rng.random() < 0.5:
             source.change()
-        version = chance.choice("012")
+        version = rng.choice("012")
         directory = home / f"pair-{number}"
-        if not pairs or chance.random() < 0.4:
+        if not pairs or rng.random() < 0.4:
             pair = Pair(home, directory, urls)
-            different = pair.clone(version, operations.clone(chance, source))
+            differences = pair.clone(version, operations.clone(rng, source))
             if pair.can_fetch():
                 pairs[directory] = pair
         else:
-            directory, pair = chance.choice(list(pairs.items()))
-            different = pair.fetch(version, operations.fetch(chance, source, pair.is_shallow()))
-        refused += pair.was_refused
-        if different:
-            wrong += 1
+            directory, pair = rng.choice(list(pairs.items()))
+            differences = pair.fetch(version, operations.fetch(rng, source, pair.is_shallow()))
+        failed += pair.has_failed
+        if differences:
+            mismatches += 1
             print(f"{number}, {directory.name}: {'; '.join(pair.commands)}")
-            print("".join(f"    {line}\n" for line in different[:8]), end="", flush=True)
+            print("".join(f"    {line}\n" for line in differences[:8]), end="", flush=True)
             pairs.pop(directory, None)
-            if wrong == MOST_WRONG:
+            if mismatches == MAX_MISMATCHES:
                 break
         elif directory not in pairs:
             shutil.rmtree(directory)
         elif len(pairs) > PAIRS:
             shutil.rmtree(oldest := next(iter(pairs)))
             pairs.pop(oldest)
-    print(f"{refused} operations failed on both servers (for example, a shallow fetch that selects no commits)")
-    return wrong
+    print(f"{failed} operations failed on both servers (for example, a shallow fetch that selects no commits)")
+    return mismatches
 
 
 if __name__ == "__main__":

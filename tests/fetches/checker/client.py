@@ -2,7 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from git import attempt, git
+from git import try_git, git
 
 
 class Pair:
@@ -12,33 +12,33 @@ class Pair:
         self._home, self._urls = home, urls
         self._paths = [directory / "from-ecconfigd", directory / "from-git"]
         self.commands = []
-        self.was_refused = False
+        self.has_failed = False
         directory.mkdir()
 
     def clone(self, version, options):
         """Clones from both servers and returns the differences."""
         self.commands.append(f"clone {' '.join(options)}, version {version}")
 
-        def one(path, url):
-            return attempt(self._home, path.parent, "clone", "--quiet", "--no-checkout", *options, url,
+        def operation(path, url):
+            return try_git(self._home, path.parent, "clone", "--quiet", "--no-checkout", *options, url,
                            str(path), protocol_version=version)
-        return self._both(one)
+        return self._both(operation)
 
     def fetch(self, version, arguments):
         """Fetches from both servers and returns the differences."""
         self.commands.append(f"fetch {' '.join(arguments)}, version {version}")
 
-        def one(path, _):
-            return attempt(self._home, path, "fetch", "--quiet", *arguments, protocol_version=version)
-        return self._both(one)
+        def operation(path, _):
+            return try_git(self._home, path, "fetch", "--quiet", *arguments, protocol_version=version)
+        return self._both(operation)
 
-    def _both(self, one):
+    def _both(self, operation):
         with ThreadPoolExecutor(2) as threads:
-            done = list(threads.map(one, self._paths, self._urls))
-            if done[0].returncode != done[1].returncode:
-                return [f"ecconfigd: {done[0].returncode} {done[0].stderr}",
-                        f"git: {done[1].returncode} {done[1].stderr}"]
-            self.was_refused = done[0].returncode != 0
+            result = list(threads.map(operation, self._paths, self._urls))
+            if result[0].returncode != result[1].returncode:
+                return [f"ecconfigd: {result[0].returncode} {result[0].stderr}",
+                        f"git: {result[1].returncode} {result[1].stderr}"]
+            self.has_failed = result[0].returncode != 0
             if not self.exists():
                 return []
             states = list(threads.map(self._state, self._paths))

@@ -14,9 +14,9 @@ _CONFIGURATION = {
 }
 
 
-def environment(home, **more):
+def environment(home, **extra):
     """`extra` holds additional settings, with `_` in place of `.`."""
-    settings = _CONFIGURATION | {name.replace("_", "."): value for name, value in more.items()}
+    settings = _CONFIGURATION | {name.replace("_", "."): value for name, value in extra.items()}
     variables = {
         "PATH": os.environ["PATH"],
         "HOME": str(home),
@@ -31,16 +31,16 @@ def environment(home, **more):
     return variables
 
 
-def git(home, directory, *arguments, given="", **settings):
+def git(home, directory, *arguments, stdin="", **settings):
     """Runs git and returns its output. Raises if it fails."""
-    done = attempt(home, directory, *arguments, given=given, **settings)
-    if done.returncode:
-        raise RuntimeError(f"git {' '.join(arguments)}: {done.stderr}")
-    return done.stdout
+    result = try_git(home, directory, *arguments, stdin=stdin, **settings)
+    if result.returncode:
+        raise RuntimeError(f"git {' '.join(arguments)}: {result.stderr}")
+    return result.stdout
 
 
-def attempt(home, directory, *arguments, given="", **settings):
+def try_git(home, directory, *arguments, stdin="", **settings):
     """Runs git without checking its exit status."""
     return subprocess.run(
-        ["git", *arguments], cwd=directory, env=environment(home, **settings), input=given,
+        ["git", *arguments], cwd=directory, env=environment(home, **settings), input=stdin,
         text=True, errors="replace", capture_output=True, timeout=300, check=False)

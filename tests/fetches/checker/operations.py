@@ -18,7 +18,7 @@ def clone(random, source):
         ["--branch", _short(random.choice(source.branches()))],
         ["--single-branch", "--branch", _short(random.choice(source.branches() + source.tags()))]])
     if random.random() < 0.4:
-        options = [*options, *random.choice([[], ["--no-single-branch"]]), _cut(random, source)]
+        options = [*options, *random.choice([[], ["--no-single-branch"]]), _shallow_option(random, source)]
     if random.random() < 0.3:
         options = [*options, f"--filter={random.choice(_FILTERS)}"]
     return options
@@ -28,7 +28,7 @@ def fetch(random, source, is_shallow):
     options = random.choice([[], [], [], ["--tags"], ["--no-tags"], ["--prune"], ["--refetch"]])
     if random.random() < (0.6 if is_shallow else 0.2):
         deeper = [] if source.clocks_differ else [f"--deepen={random.randrange(1, 4)}"]
-        options = [*options, random.choice([_cut(random, source), *deeper])]
+        options = [*options, random.choice([_shallow_option(random, source), *deeper])]
     elif is_shallow and random.random() < 0.3:
         options = [*options, "--unshallow"]
     wanted = random.choice([
@@ -39,11 +39,11 @@ def fetch(random, source, is_shallow):
     return [*options, "origin", *dict.fromkeys(wanted)]
 
 
-def _cut(random, source):
-    cuts = [f"--depth={random.choice((1, 1, 2, 3, 5, 50))}", f"--shallow-since={source.time()}"]
+def _shallow_option(random, source):
+    choices = [f"--depth={random.choice((1, 1, 2, 3, 5, 50))}", f"--shallow-since={source.time()}"]
     if not source.clocks_differ:
-        cuts.append(f"--shallow-exclude={_short(random.choice(source.branches() + source.tags()))}")
-    return random.choice(cuts)
+        choices.append(f"--shallow-exclude={_short(random.choice(source.branches() + source.tags()))}")
+    return random.choice(choices)
 
 
 def _short(name):

@@ -22,10 +22,10 @@ class Ecconfigd:
                 [binary, "--log-level=7", "--listen", "127.0.0.1:0", "--root", root],
                 env=environment(home) | {"NOTIFY_SOCKET": str(path)},
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        said = ""
-        while "READY=1" not in said:
-            said = notify.recv(4096).decode()
-        address = said.split("listening on ")[1].split(",")[0].split(";")[0].strip()
+        message = ""
+        while "READY=1" not in message:
+            message = notify.recv(4096).decode()
+        address = message.split("listening on ")[1].split(",")[0].split(";")[0].strip()
         state = root / "var/ecconfigd"
         shutil.copy(state / "apache/server.crt", home / "server.crt")
         lines = (state / "initial-passwords").read_text().splitlines()
@@ -67,9 +67,9 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             "HTTP_CONTENT_ENCODING": self.headers.get("Content-Encoding", ""),
             "GIT_PROTOCOL": self.headers.get("Git-Protocol", ""),
         }
-        done = subprocess.run(
+        result = subprocess.run(
             ["git", "http-backend"], env=variables, input=body, capture_output=True, check=False)
-        head, _, content = done.stdout.partition(b"\r\n\r\n")
+        head, _, content = result.stdout.partition(b"\r\n\r\n")
         fields = dict(line.split(": ", 1) for line in head.decode().splitlines())
         self.send_response(int(fields.pop("Status", "200").split()[0]))
         for name, value in fields.items():

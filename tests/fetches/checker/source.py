@@ -48,8 +48,8 @@ class Source:
         self._git("push", "--quiet", "--force", "--prune", self._url, "refs/heads/*:refs/heads/*",
                   "refs/tags/*:refs/tags/*")
 
-    def _git(self, *arguments, given=""):
-        return git(self._home, self._path, *arguments, given=given)
+    def _git(self, *arguments, stdin=""):
+        return git(self._home, self._path, *arguments, stdin=stdin)
 
     def _read(self):
         lines = self._git("for-each-ref", "--format=%(refname) %(objectname)").splitlines()
@@ -58,7 +58,7 @@ class Source:
     def _commit(self, merged=None):
         branch = self._random.choice([*self.branches(), "refs/heads/boot"])
         self._now += self._random.choice((0, 1, 60, 3600, 3600, -1800 if self.clocks_differ else 0))
-        lines = [f"commit {branch}", "mark :1", f"committer {self._who()}", "data 0",
+        lines = [f"commit {branch}", "mark :1", f"committer {self._identity()}", "data 0",
                  f"from {self.references[branch]}"]
         if merged:
             lines.append(f"merge {merged}")
@@ -70,7 +70,7 @@ class Source:
             if self._random.random() < 0.1:
                 lines.append(f"D {self._random.choice(_FILES)}")
         marks = self._path / "marks"
-        self._git("fast-import", "--quiet", f"--export-marks={marks}", given="\n".join([*lines, ""]))
+        self._git("fast-import", "--quiet", f"--export-marks={marks}", stdin="\n".join([*lines, ""]))
         self.commits.append(marks.read_text().split()[1])
 
     def _merge(self):
@@ -94,8 +94,8 @@ class Source:
         if kind == 1 and tags:
             target = self.references[self._random.choice(tags)]
         text = (f"object {target}\ntype {self._git('cat-file', '-t', target).strip()}\ntag {name}\n"
-                f"tagger {self._who()}\n\n{name}\n")
-        return self._set(f"refs/tags/{name}", self._git("mktag", given=text).strip())
+                f"tagger {self._identity()}\n\n{name}\n")
+        return self._set(f"refs/tags/{name}", self._git("mktag", stdin=text).strip())
 
     def _delete(self):
         names = [name for name in self.references if name != "refs/heads/boot"]
@@ -105,5 +105,5 @@ class Source:
     def _set(self, name, target):
         self._git("update-ref", name, target)
 
-    def _who(self):
+    def _identity(self):
         return f"postmaster <postmaster@example.com> {self._now} +0000"

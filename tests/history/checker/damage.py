@@ -19,52 +19,52 @@ FILES = {
     "revisions": "repo/*/ecconfigd-cache/revisions",
     "inbox": "repo/.inbox/*",
 }
-_WAYS = ["flip a bit", "flip a bit", "zero a page", "truncate", "delete"]
+_MODES = ["flip a bit", "flip a bit", "zero a page", "truncate", "delete"]
 
 
 def choose(state, seed):
     """Chooses an existing file and a way to corrupt it. The seed determines both."""
-    chance = random.Random(f"{seed} damage")
+    rng = random.Random(f"{seed} damage")
     found = {kind: sorted(path for path in state.glob(pattern) if path.is_file()) for kind, pattern in FILES.items()}
     # Choose the kind first, so that kinds with few files are equally likely.
-    kind = chance.choice([kind for kind, paths in found.items() if paths])
-    return Damage(kind, chance.choice(found[kind]), chance.choice(_WAYS), chance)
+    kind = rng.choice([kind for kind, paths in found.items() if paths])
+    return Corruption(kind, rng.choice(found[kind]), rng.choice(_MODES), rng)
 
 
-class Damage:
+class Corruption:
     """One file and one way to corrupt it."""
 
-    def __init__(self, kind, path, way, chance):
-        self.kind, self.path, self.way, self.chance = kind, path, way, chance
-        self.place = 0
+    def __init__(self, kind, path, mode, rng):
+        self.kind, self.path, self.mode, self.rng = kind, path, mode, rng
+        self.offset = 0
 
-    def do(self):
+    def apply(self):
         """Modifies the file in place, because the server would recognize a replaced file as a copy."""
         content = bytearray(self.path.read_bytes())
-        if self.way == "delete":
+        if self.mode == "delete":
             self.path.unlink()
             return
         if content:
-            self.place = self._place(content)
-        if self.way == "flip a bit" and content:
-            content[self.place] ^= 1 << self.chance.randrange(8)
-        elif self.way == "zero a page":
-            start = self.place - self.place % PAGE
+            self.offset = self._choose_offset(content)
+        if self.mode == "flip a bit" and content:
+            content[self.offset] ^= 1 << self.rng.randrange(8)
+        elif self.mode == "zero a page":
+            start = self.offset - self.offset % PAGE
             end = min(start + PAGE, len(content))
             content[start:end] = bytes(end - start)
-        elif self.way == "truncate":
-            del content[self.place:]
+        elif self.mode == "truncate":
+            del content[self.offset:]
         self.path.chmod(self.path.stat().st_mode | 0o200)
         with open(self.path, "r+b") as file:
             file.write(content)
             file.truncate(len(content))
 
-    def _place(self, content):
+    def _choose_offset(self, content):
         """An offset in a page that is in use, because some files are mostly zeros."""
         starts = range(0, len(content), PAGE)
         used = [start for start in starts if any(content[start:start + PAGE])] or [0]
-        start = self.chance.choice(used)
-        return self.chance.randrange(start, min(start + PAGE, len(content)))
+        start = self.rng.choice(used)
+        return self.rng.randrange(start, min(start + PAGE, len(content)))
 
     def __str__(self):
-        return f"{self.kind} ({self.path.name}, offset {self.place}): {self.way}"
+        return f"{self.kind} ({self.path.name}, offset {self.offset}): {self.mode}"

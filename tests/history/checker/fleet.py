@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import hosts
 import pack
-from cluster import PATIENCE
-from connection import Unanswered
+from cluster import TIMEOUT
+from connection import NoResponse
 from node import Node
 
 SUBCLUSTER = "fleet"
@@ -20,8 +20,8 @@ class Fleet:
 
     def __init__(self, cluster, count):
         self.cluster = cluster
-        hosts.make_for_nodes(count, len(cluster.members))
-        cluster.ask(0, "PUT", f"/subclusters/{SUBCLUSTER}")
+        hosts.create_for_nodes(count, len(cluster.members))
+        cluster.request(0, "PUT", f"/subclusters/{SUBCLUSTER}")
         self.commit("good")
         self.nodes = [Node(number, cluster) for number in range(count)]
         with ThreadPoolExecutor(3) as pool:
@@ -46,16 +46,16 @@ rollout "{SUBCLUSTER}" {{ {rollout} }}
 
     def get(self, path):
         """Returns the JSON from the first member that responds successfully."""
-        answer = self._ask("GET", path)
-        return answer and json.loads(answer)
+        response = self._request("GET", path)
+        return response and json.loads(response)
 
-    def _ask(self, method, path, **options):
+    def _request(self, method, path, **options):
         for member in self.cluster.members:
             try:
-                status, content = self.cluster.ask(member.number, method, path, 5, **options)
+                status, content = self.cluster.request(member.number, method, path, 5, **options)
                 if status == 200:
                     return content
-            except Unanswered:
+            except NoResponse:
                 pass
         return None
 
@@ -66,9 +66,9 @@ rollout "{SUBCLUSTER}" {{ {rollout} }}
             return None
         value = f"{head['revision'] + 1} {word}"
         body = pack.push(head["commit"], *pack.commit(head["commit"], value, 1_700_000_000 + head["revision"]))
-        answer = self._ask("POST", f"/config/{SUBCLUSTER}/git-receive-pack", body=body,
+        response = self._request("POST", f"/config/{SUBCLUSTER}/git-receive-pack", body=body,
                            headers={"Content-Type": "application/x-git-receive-pack-request"})
-        return value if answer and pack.reason(answer) is None else None
+        return value if response and pack.reason(response) is None else None
 
     def commit(self, word):
         return until("a commit is accepted", lambda: self.try_commit(word))
@@ -83,11 +83,11 @@ rollout "{SUBCLUSTER}" {{ {rollout} }}
         until(f"all nodes run {value}", lambda: all(node.runs(value) for node in self.nodes))
 
 
-def until(what, look):
+def until(condition, probe):
     """Polls `probe` and returns its first truthy result."""
-    end = time.monotonic() + PATIENCE
-    while not (found := look()):
+    end = time.monotonic() + TIMEOUT
+    while not (found := probe()):
         if time.monotonic() > end:
-            raise RuntimeError(f"timed out after {PATIENCE} s waiting until {what}")
+            raise RuntimeError(f"timed out after {TIMEOUT} s waiting until {condition}")
         time.sleep(0.1)
     return found

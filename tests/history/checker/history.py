@@ -4,7 +4,7 @@ import dataclasses
 import json
 import threading
 
-OK, REFUSED, UNKNOWN = "ok", "rejected", "unknown"
+OK, REJECTED, UNKNOWN = "ok", "rejected", "unknown"
 PUSH, READ = "push", "read"
 
 

@@ -3,7 +3,7 @@
 import subprocess
 from pathlib import Path
 
-import wire
+import network
 
 MTU = "9000"
 
@@ -18,14 +18,14 @@ def client_address(number):
     return f"10.78.{number}.2"
 
 
-def make(count, seed, usual):
+def create(count, seed, baseline):
     """Creates the hosts h0, h1, … and the network between them."""
-    return wire.Wire([_make(number) for number in range(count)], seed, usual)
+    return network.Network([_create(number) for number in range(count)], seed, baseline)
 
 
-def _make(number):
+def _create(number):
     host, near, far, members = f"h{number}", f"near{number}", f"far{number}", f"members{number}"
-    file = wire.device(members)
+    file = network.device(members)
     _ip("netns", "add", host)
     _ip("link", "set", members, "netns", host)
     _ip("link", "add", near, "type", "veth", "peer", "name", far)
@@ -40,7 +40,7 @@ def _make(number):
     return file
 
 
-def make_for_nodes(count, members):
+def create_for_nodes(count, members):
     """Creates the hosts hn0, hn1, … on a bridge, with routes to the members' client addresses."""
     Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
     _ip("link", "add", "nodes", "up", "type", "bridge")
@@ -69,5 +69,5 @@ def at(number):
     return ["ip", "netns", "exec", f"h{number}"]
 
 
-def _ip(*words):
-    subprocess.run(["ip", *words], check=True)
+def _ip(*args):
+    subprocess.run(["ip", *args], check=True)

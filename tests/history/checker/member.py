@@ -11,18 +11,18 @@ import time
 from pathlib import Path
 
 import hosts
-from connection import Connection, Unanswered
+from connection import Connection, NoResponse
 
 PORT = 2027
 # systemd's stop timeout in seconds, which allows for a leadership transfer.
-STOPPING = 45
+STOP_TIMEOUT = 45
 # Each member has its own tmpfs, which only uses as much memory as it needs.
-ROOM = "16g"
+DISK_SIZE = "16g"
 # Log entries about a replication log that was lost or restored from a backup.
-_WHOLE = "this server can vote again"
-_LACKS = "is a copy and may be out of date|will not vote until it has received"
-_OF_COPIES = re.compile(f"{_LACKS}|{_WHOLE}")
-_COMPLAINT = re.compile(r" (WARN|ERROR) +(.*)")
+_LOG_COMPLETE = "this server can vote again"
+_LOG_INCOMPLETE = "is a copy and may be out of date|will not vote until it has received"
+_LOG_STATE = re.compile(f"{_LOG_INCOMPLETE}|{_LOG_COMPLETE}")
+_WARNING = re.compile(r" (WARN|ERROR) +(.*)")
 
 
 # What git fsck prints about a commit that arrived after it read the objects.
@@ -39,12 +39,12 @@ class Member:
         self.child = None
         self.paused = False
         self.clock_offset = 0
-        self.only_follows = False
+        self.is_read_replica = False
         etc = self.root / "opt/msys/ecelerity/etc"
         etc.mkdir(parents=True)
         (etc / "cluster.boot").write_text(f"cluster_name=default\nnode_name={self.name}\n")
         self.state.mkdir(parents=True)
-        options = f"mode=755,size={ROOM}"
+        options = f"mode=755,size={DISK_SIZE}"
         subprocess.run(["mount", "-t", "tmpfs", "-o", options, "tmpfs", self.state], check=True)
 
     @property
@@ -63,49 +63,49 @@ class Member:
         with open(self.log, "ab") as log:
             self.child = subprocess.Popen(
                 [*hosts.at(self.number), self.binaries / "ecconfigd", "--debug", "--root", self.root,
-                 "--listen", f"0.0.0.0:{PORT}", *["--read-replica"] * self.only_follows],
+                 "--listen", f"0.0.0.0:{PORT}", *["--read-replica"] * self.is_read_replica],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment() | hosts.clock(self.clock_offset))
 
-    def wait(self, patience=60):
+    def wait(self, timeout=60):
         """Waits until the server responds."""
-        end = time.monotonic() + patience
+        end = time.monotonic() + timeout
         while time.monotonic() < end:
             if not self.runs():
-                raise RuntimeError(f"{self.name} exited unexpectedly: {self.last_words()}")
+                raise RuntimeError(f"{self.name} exited unexpectedly: {self.log_tail()}")
             try:
                 connection = Connection(hosts.client_address(self.number), PORT, None, 2)
-                connection.ask("GET", "/livez")
+                connection.request("GET", "/livez")
                 connection.close()
                 return
-            except Unanswered:
+            except NoResponse:
                 time.sleep(0.1)
-        raise RuntimeError(f"{self.name} did not respond within {patience} s: {self.last_words()}")
+        raise RuntimeError(f"{self.name} did not respond within {timeout} s: {self.log_tail()}")
 
-    def has_ended(self):
+    def has_exited(self):
         """Whether the server exited without being stopped."""
         return self.child is not None and self.child.poll() is not None
 
-    def last_words(self):
+    def log_tail(self):
         return self.log.read_text(errors="replace")[-2000:]
 
-    def said(self):
+    def log_size(self):
         return self.log.stat().st_size
 
-    def complaints(self, since):
+    def first_warning(self, since):
         """The first warning or error in the log after the offset `since`."""
         with open(self.log, "rb") as log:
             log.seek(since)
-            found = _COMPLAINT.search(log.read().decode(errors="replace"))
+            found = _WARNING.search(log.read().decode(errors="replace"))
         return found[2] if found else "no warning was logged"
 
-    def pack_references(self):
+    def pack_refs(self):
         """Packs the refs, as `git gc` does."""
         for register in self._registers():
             self.git(register, "pack-refs", "--all")
 
-    def wait_until_whole(self, patience):
+    def wait_for_repair(self, timeout):
         """Waits until git fsck passes in all repositories. Returns its error on timeout."""
-        end = time.monotonic() + patience
+        end = time.monotonic() + timeout
         while True:
             try:
                 for register in self._registers():
@@ -117,7 +117,7 @@ class Member:
                     return str(error)
                 time.sleep(0.5)
 
-    def fsck_at_rest(self, register):
+    def fsck_between_repacks(self, register):
         """Repeats the check if the server repacked in the meantime, because that makes git fsck fail."""
         packs = self.state / "repo" / register / "objects/pack"
         while True:
@@ -145,25 +145,25 @@ class Member:
         return [path.name for path in (self.state / "repo").iterdir() if not path.name.startswith(".")]
 
     def kill(self):
-        self._end(signal.SIGKILL)
+        self._terminate(signal.SIGKILL)
 
     def stop(self):
         """Stops the server gracefully, as systemd does."""
         self.resume()
-        self._end(signal.SIGTERM)
+        self._terminate(signal.SIGTERM)
 
-    def _end(self, number):
+    def _terminate(self, number):
         if self.child is None:
             return
         if self.child.poll() is None:
             self.child.send_signal(number)
         try:
-            self.child.wait(STOPPING)
+            self.child.wait(STOP_TIMEOUT)
         except subprocess.TimeoutExpired:
             self.child.kill()
             self.child.wait()
             self.child = None
-            raise RuntimeError(f"{self.name} did not stop within {STOPPING} s") from None
+            raise RuntimeError(f"{self.name} did not stop within {STOP_TIMEOUT} s") from None
         self.child = None
         self.paused = False
 
@@ -185,14 +185,14 @@ class Member:
                 return
         raise RuntimeError(f"cannot fill the disk of {self.name}")
 
-    def make_room(self):
-        self._resize(ROOM)
+    def restore_disk_size(self):
+        self._resize(DISK_SIZE)
 
     def _resize(self, size):
-        words = ["mount", "-o", f"remount,size={size}", self.state]
-        return subprocess.run(words, capture_output=True).returncode == 0
+        args = ["mount", "-o", f"remount,size={size}", self.state]
+        return subprocess.run(args, capture_output=True).returncode == 0
 
-    def keep(self, directory):
+    def save_state(self, directory):
         """Copies the state directory, which disappears with the namespaces."""
         shutil.copytree(self.state, directory / f"{self.name}.state", symlinks=True, ignore_dangling_symlinks=True)
 
@@ -215,12 +215,12 @@ class Member:
     def _backup(self):
         return self.root / "backup"
 
-    def may_lack_something(self):
+    def is_catching_up(self):
         """Whether the server's log says that it is still waiting for missing entries."""
-        said = [line for line in self.log.read_text(errors="replace").splitlines() if _OF_COPIES.search(line)]
-        return bool(said) and _WHOLE not in said[-1]
+        log_size = [line for line in self.log.read_text(errors="replace").splitlines() if _LOG_STATE.search(line)]
+        return bool(log_size) and _LOG_COMPLETE not in log_size[-1]
 
-    def was_let_in(self):
+    def was_admitted(self):
         """Whether another member admitted this one to the cluster."""
         return (self.state / "cluster/introduction").exists()
 
@@ -236,15 +236,15 @@ class Member:
              f"{hosts.address(other.number)}:{PORT}"],
             check=True, stdin=subprocess.DEVNULL, capture_output=True, env=_environment())
 
-    def git(self, register, *words):
+    def git(self, register, *args):
         """Runs git in one of the server's repositories and returns the output."""
         repository = self.state / "repo" / register
-        done = subprocess.run(["git", "-C", repository, *words], capture_output=True, text=True)
-        if done.returncode:
-            raise RuntimeError(f"{self.name}: git {words[0]} of {register}: {done.stderr}")
-        return done.stdout
+        result = subprocess.run(["git", "-C", repository, *args], capture_output=True, text=True)
+        if result.returncode:
+            raise RuntimeError(f"{self.name}: git {args[0]} of {register}: {result.stderr}")
+        return result.stdout
 
 
 def _environment():
-    ours = {"GIT_SSL_CAINFO", "CURL_CA_BUNDLE", "SSL_CERT_FILE", "EXTRA_ARGS", "NOTIFY_SOCKET"}
-    return {name: value for name, value in os.environ.items() if name not in ours}
+    excluded = {"GIT_SSL_CAINFO", "CURL_CA_BUNDLE", "SSL_CERT_FILE", "EXTRA_ARGS", "NOTIFY_SOCKET"}
+    return {name: value for name, value in os.environ.items() if name not in excluded}

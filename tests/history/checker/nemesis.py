@@ -3,20 +3,20 @@
 import random
 import time
 
-import damage
+import corruption
 import plan
 
 # Seconds for a member that lost its disk to be readmitted, catch up and regain its vote.
-FILLING = 90
+CATCH_UP_TIMEOUT = 90
 # Probability that a member's refs are packed before one of its files is corrupted.
-PACKED = 0.3
+PACKED_REFS_PROBABILITY = 0.3
 
 
 class Nemesis:
     """Applies each step to the cluster and reports it."""
 
-    def __init__(self, cluster, steps, tell):
-        self.cluster, self.steps, self.tell = cluster, steps, tell
+    def __init__(self, cluster, steps, report):
+        self.cluster, self.steps, self.report = cluster, steps, report
         self.links = {}
 
     def run(self, seconds):
@@ -24,16 +24,16 @@ class Nemesis:
         for number, step in enumerate(self.steps):
             if time.monotonic() >= end:
                 break
-            self.tell(f"step {number}: {step}")
+            self.report(f"step {number}: {step}")
             self.links = {}
             for fault in step.faults:
-                self._begin(fault)
-            self.cluster.wire.set(self.links)
-            time.sleep(step.lasts)
+                self._inject(fault)
+            self.cluster.network.set(self.links)
+            time.sleep(step.duration)
             self.cluster.heal()
-            time.sleep(step.rests)
+            time.sleep(step.recovery)
 
-    def _begin(self, fault):
+    def _inject(self, fault):
         members = [self.cluster.leader() if m == plan.LEADER else m for m in fault.members]
         members = [0 if member is None else member for member in members]
         getattr(self, "_" + fault.kind.replace("-", "_"))(members, fault.number)
@@ -41,47 +41,47 @@ class Nemesis:
     def _cut(self, source, target):
         self.links[source, target] = (1, 0, 0)
 
-    def _halves(self, members, _):
+    def _split(self, members, _):
         half = members[:len(members) // 2]
-        for one in half:
+        for current in half:
             for other in set(members) - set(half):
-                self._cut(one, other)
-                self._cut(other, one)
+                self._cut(current, other)
+                self._cut(other, current)
 
     def _ring(self, members, _):
         """Each member sees a different majority: itself and its neighbors. Three members form a line."""
         count = len(members)
-        near = 1 if count == 3 else count // 4
-        for place, one in enumerate(members):
-            for other_place, other in enumerate(members):
-                apart = abs(place - other_place)
-                apart = apart if count == 3 else min(apart, count - apart)
-                if apart > near:
-                    self._cut(one, other)
+        reach = 1 if count == 3 else count // 4
+        for index, current in enumerate(members):
+            for other_index, other in enumerate(members):
+                distance = abs(index - other_index)
+                distance = distance if count == 3 else min(distance, count - distance)
+                if distance > reach:
+                    self._cut(current, other)
 
-    def _deaf(self, members, _):
+    def _drop_incoming(self, members, _):
         for other in self._others(members[0]):
             self._cut(other, members[0])
 
-    def _mute(self, members, _):
+    def _drop_outgoing(self, members, _):
         for other in self._others(members[0]):
             self._cut(members[0], other)
 
-    def _alone(self, members, _):
-        self._deaf(members, _)
-        self._mute(members, _)
+    def _isolate(self, members, _):
+        self._drop_incoming(members, _)
+        self._drop_outgoing(members, _)
 
     def _slow(self, members, delay):
-        self._all_ways(members, (0, delay / 2, delay / 2))
+        self._degrade_links(members, (0, delay / 2, delay / 2))
 
     def _lossy(self, members, loss):
-        self._all_ways(members, (loss, 0, 0))
+        self._degrade_links(members, (loss, 0, 0))
 
-    def _all_ways(self, members, how):
-        for one in members:
-            for other in self._others(one):
-                self.links.setdefault((one, other), how)
-                self.links.setdefault((other, one), how)
+    def _degrade_links(self, members, fault):
+        for current in members:
+            for other in self._others(current):
+                self.links.setdefault((current, other), fault)
+                self.links.setdefault((other, current), fault)
 
     def _others(self, number):
         return [m.number for m in self.cluster.members if m.number != number]
@@ -92,7 +92,7 @@ class Nemesis:
 
     _kill_all = _kill
 
-    def _kill_again(self, members, delay):
+    def _crash_loop(self, members, delay):
         """Kills a member repeatedly during startup."""
         member = self.cluster.members[members[0]]
         for _ in range(3):
@@ -109,17 +109,17 @@ class Nemesis:
     def _stop(self, members, _):
         self.cluster.members[members[0]].stop()
 
-    def _full(self, members, _):
+    def _full_disk(self, members, _):
         for number in members:
             self.cluster.members[number].fill_disk()
 
     def _lost_disk(self, members, delay):
         """Restarts a member with an empty disk. With a delay, kills it again while it recovers."""
         self.cluster.heal()
-        self.cluster.wait_for_members(FILLING)
+        self.cluster.wait_for_members(CATCH_UP_TIMEOUT)
         member = self.cluster.members[members[0]]
         # The founding member was never admitted, so without its log it would run standalone and accept commits.
-        if not member.was_let_in():
+        if not member.was_admitted():
             member = self.cluster.members[self._others(member.number)[0]]
         member.kill()
         member.lose_disk()
@@ -129,34 +129,34 @@ class Nemesis:
             member.kill()
             member.start()
         member.wait()
-        self.cluster.wait_for_members(FILLING)
+        self.cluster.wait_for_members(CATCH_UP_TIMEOUT)
 
-    def _damage(self, members, number):
+    def _corrupt(self, members, number):
         """For each member in turn: kills it, corrupts a file and waits for the repair."""
         self.cluster.heal()
-        for one in [members[0], *self._others(members[0])]:
-            self.cluster.wait_for_members(FILLING)
-            self._damage_one(self.cluster.members[one], f"{number} {one}")
+        for current in [members[0], *self._others(members[0])]:
+            self.cluster.wait_for_members(CATCH_UP_TIMEOUT)
+            self._corrupt_one(self.cluster.members[current], f"{number} {current}")
 
-    def _damage_one(self, member, seed):
+    def _corrupt_one(self, member, seed):
         member.kill()
-        if random.Random(seed).random() < PACKED:
-            member.pack_references()
-        done = damage.choose(member.state, seed)
-        done.do()
-        said = member.said()
+        if random.Random(seed).random() < PACKED_REFS_PROBABILITY:
+            member.pack_refs()
+        fault = corruption.choose(member.state, seed)
+        fault.apply()
+        log_size = member.log_size()
         member.start()
         member.wait()
-        self.cluster.wait_for_members(FILLING)
-        wrong = member.wait_until_whole(FILLING)
-        self.tell(f"corrupted {member.name}: {done}; {member.complaints(said)}")
-        if wrong:
-            raise RuntimeError(f"{member.name} did not repair the corruption ({done}) within {FILLING} s: {wrong}")
+        self.cluster.wait_for_members(CATCH_UP_TIMEOUT)
+        error = member.wait_for_repair(CATCH_UP_TIMEOUT)
+        self.report(f"corrupted {member.name}: {fault}; {member.first_warning(log_size)}")
+        if error:
+            raise RuntimeError(f"{member.name} did not repair the corruption ({fault}) within {CATCH_UP_TIMEOUT} s: {error}")
 
-    def _old_disk(self, members, age):
+    def _stale_disk(self, members, age):
         """Restores a backup that is `age` seconds old. The next fault does not wait for the member to catch up."""
         self.cluster.heal()
-        self.cluster.wait_for_members(FILLING)
+        self.cluster.wait_for_members(CATCH_UP_TIMEOUT)
         member = self.cluster.members[members[0]]
         member.kill()
         member.back_up()

@@ -35,32 +35,32 @@ class Node:
         members = [members[(self.number + step) % len(members)] for step in range(len(members))]
         first, *others = [
             ("--fingerprint", m.fingerprint(), f"{hosts.client_address(m.number)}:{PORT}") for m in members]
-        self.administer("bootstrap", "--clustername", subcluster, "--node-name", self.name, *first)
+        self.admin("bootstrap", "--clustername", subcluster, "--node-name", self.name, *first)
         for other in others:
-            self.administer("trust", *other)
+            self.admin("trust", *other)
         with open(self.etc / "cluster.boot", "a") as boot:
             print("repo=" + ",".join(address for *_, address in [first, *others]), file=boot)
         (self.root / "active").write_text(self.file.read_text() + "\n")
         (self.root / "reloads").write_text(f"0 {self.file.read_text()}\n")
 
-    def spawn(self, *words, output=subprocess.PIPE):
+    def spawn(self, *args, output=subprocess.PIPE):
         """Starts eccfg on this host."""
         environment = {"PATH": os.environ["PATH"], "ROOT": self.root, "CONF": self.file, "ECCFG_RELOAD": RELOAD,
                        "ECCFG_HEALTH": HEALTH, **hosts.clock(self.clock_offset)}
         eccfg = self.cluster.members[0].binaries / "eccfg"
-        return subprocess.Popen([*hosts.at(f"n{self.number}"), eccfg, "--root", self.root, *words], env=environment,
+        return subprocess.Popen([*hosts.at(f"n{self.number}"), eccfg, "--root", self.root, *args], env=environment,
                                 stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, text=True)
 
-    def eccfg(self, *words, code=0):
+    def eccfg(self, *args, code=0):
         """Runs eccfg and returns its output. Checks the exit code unless `code` is None."""
-        child = self.spawn(*words)
-        printed, _ = child.communicate(timeout=300)
+        child = self.spawn(*args)
+        stdout, _ = child.communicate(timeout=300)
         if code not in (None, child.returncode):
-            raise RuntimeError(f"{self.name}: eccfg {words} exited with status {child.returncode}: {printed}")
-        return printed
+            raise RuntimeError(f"{self.name}: eccfg {args} exited with status {child.returncode}: {stdout}")
+        return stdout
 
-    def administer(self, *words, code=0):
-        return self.eccfg("--username", "admin", "--password", self.cluster.password, *words, code=code)
+    def admin(self, *args, code=0):
+        return self.eccfg("--username", "admin", "--password", self.cluster.password, *args, code=code)
 
     def start(self):
         """Starts the agent unless it is running."""
@@ -78,14 +78,14 @@ class Node:
             except ProcessLookupError:
                 pass
 
-    def told(self):
+    def reloads(self):
         """Returns (uptime in seconds, configuration) for each reload."""
         lines = (self.root / "reloads").read_text().splitlines()
         return [(float(when), value) for when, _, value in (line.partition(" ") for line in lines)]
 
     def has_seen(self, value):
-        return any(loaded == value for _, loaded in self.told())
+        return any(loaded == value for _, loaded in self.reloads())
 
     def runs(self, value):
         """Whether this configuration is installed, and is the last one that the mail server loaded."""
-        return self.file.read_text() == (self.root / "active").read_text().strip() == self.told()[-1][1] == value
+        return self.file.read_text() == (self.root / "active").read_text().strip() == self.reloads()[-1][1] == value

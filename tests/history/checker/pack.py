@@ -9,17 +9,17 @@ _NAMES = {COMMIT: b"commit", TREE: b"tree", BLOB: b"blob"}
 BRANCH = "refs/heads/boot"
 FILE = "value"
 # A second file that makes some commits too large to be stored in a log entry.
-BALLAST = "padding"
+PADDING_FILE = "padding"
 
 
-def commit(parent, content, seconds, ballast=b""):
+def commit(parent, content, seconds, padding=b""):
     """Returns the ID and the pack of a commit with one or two files."""
     blob = content.encode()
-    files = [(BALLAST, ballast)] * bool(ballast) + [(FILE, blob)]
+    files = [(PADDING_FILE, padding)] * bool(padding) + [(FILE, blob)]
     tree = b"".join(b"100644 %s\0" % name.encode() + bytes.fromhex(_id(BLOB, file)) for name, file in files)
-    who = b"history <history@localhost> %d +0000" % seconds
+    identity = b"history <history@localhost> %d +0000" % seconds
     text = b"tree %s\nparent %s\nauthor %s\ncommitter %s\n\n%s\n" % (
-        _id(TREE, tree).encode(), parent.encode(), who, who, blob)
+        _id(TREE, tree).encode(), parent.encode(), identity, identity, blob)
     return _id(COMMIT, text), _pack([(COMMIT, text), (TREE, tree), *((BLOB, file) for _, file in files)])
 
 
@@ -29,9 +29,9 @@ def push(parent, new, pack, branch=BRANCH):
     return b"%04x%s0000" % (len(line) + 4, line) + pack
 
 
-def reason(answer, branch=BRANCH):
+def reason(response, branch=BRANCH):
     """Returns None if the branch was updated, or else the reason for the rejection."""
-    lines = list(_lines(answer))
+    lines = list(_lines(response))
     for line in lines:
         if line == f"ok {branch}":
             return None
@@ -40,11 +40,11 @@ def reason(answer, branch=BRANCH):
     return f"no report: {lines}"
 
 
-def _lines(answer):
-    while len(answer) >= 4 and answer[:4] != b"0000":
-        length = int(answer[:4], 16)
-        yield answer[4:length].decode(errors="replace").rstrip("\n")
-        answer = answer[length:]
+def _lines(response):
+    while len(response) >= 4 and response[:4] != b"0000":
+        length = int(response[:4], 16)
+        yield response[4:length].decode(errors="replace").rstrip("\n")
+        response = response[length:]
 
 
 def _id(kind, content):

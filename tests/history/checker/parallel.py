@@ -6,8 +6,8 @@ import time
 
 import hosts
 import pack
-from client import CONNECT, PATIENT
-from connection import Connection, Unanswered
+from client import CONNECT_TIMEOUT, LONG_TIMEOUT
+from connection import Connection, NoResponse
 from member import PORT
 
 INTERVAL = 1
@@ -21,14 +21,14 @@ class Pusher(threading.Thread):
         self.number, self.cluster, self.register = number, cluster, register
         self.branch = f"refs/heads/parallel-{number}"
         self.base = cluster.members[0].git(register, "rev-parse", "boot").strip()
-        self.chance = random.Random(f"{seed} pusher {number}")
-        self.over = threading.Event()
+        self.rng = random.Random(f"{seed} pusher {number}")
+        self.stopping = threading.Event()
         self.connection = None
         self.acknowledged = []
 
     def run(self):
         old, parent = "0" * 40, self.base
-        while not self.over.wait(-time.monotonic() % INTERVAL):
+        while not self.stopping.wait(-time.monotonic() % INTERVAL):
             count = len(self.acknowledged)
             commit, packed = pack.commit(parent, f"{self.number} {count}", 1_700_000_000 + count)
             if self._push(pack.push(old, commit, packed, self.branch)):
@@ -38,17 +38,17 @@ class Pusher(threading.Thread):
                 self.connection = None
 
     def _push(self, body):
-        address = hosts.client_address(self.chance.randrange(len(self.cluster.members)))
-        self.connection = self.connection or Connection(address, PORT, self.cluster.password, CONNECT)
+        address = hosts.client_address(self.rng.randrange(len(self.cluster.members)))
+        self.connection = self.connection or Connection(address, PORT, self.cluster.password, CONNECT_TIMEOUT)
         try:
-            status, _, answer = self.connection.ask(
+            status, _, response = self.connection.request(
                 "POST", f"/config/{self.register}/git-receive-pack", body,
-                {"Content-Type": "application/x-git-receive-pack-request"}, PATIENT)
-        except Unanswered:
+                {"Content-Type": "application/x-git-receive-pack-request"}, LONG_TIMEOUT)
+        except NoResponse:
             return False
-        return status == 200 and pack.reason(answer, self.branch) is None
+        return status == 200 and pack.reason(response, self.branch) is None
 
-    def wrong(self):
+    def problems(self):
         """The branch must start with the acknowledged commits, in order."""
         if not self.acknowledged:
             return [f"no commit to {self.branch} was acknowledged"]

@@ -12,11 +12,11 @@ class Step:
     """Simultaneous faults, their duration and the recovery time after them, in seconds."""
 
     faults: list
-    lasts: float
-    rests: float
+    duration: float
+    recovery: float
 
     def __str__(self):
-        return f"{', '.join(map(str, self.faults))} for {self.lasts:.1f} s, then no faults for {self.rests:.1f} s"
+        return f"{', '.join(map(str, self.faults))} for {self.duration:.1f} s, then no faults for {self.recovery:.1f} s"
 
 
 @dataclasses.dataclass
@@ -33,18 +33,18 @@ class Fault:
 
 def plan(seed, members, seconds):
     """Steps for about `seconds`. Every kind of fault occurs, in random order, before the list is repeated."""
-    chance = random.Random(f"{seed} plan")
+    rng = random.Random(f"{seed} plan")
     steps, planned = [], 0
-    due = []
+    remaining = []
     while planned < seconds:
-        if not due:
-            due = list(_FAULTS)
-            chance.shuffle(due)
-        count = chance.choice([1, 1, 1, 2, 3])
-        faults = [_fault(due.pop(), chance, members)]
-        faults += [_fault(chance.choice(_AT_ONCE), chance, members) for _ in range(count - 1)]
-        steps.append(Step(faults, chance.uniform(2, 10), chance.choice([0, 1, 3, 5])))
-        planned += steps[-1].lasts + steps[-1].rests
+        if not remaining:
+            remaining = list(_FAULTS)
+            rng.shuffle(remaining)
+        count = rng.choice([1, 1, 1, 2, 3])
+        faults = [_fault(remaining.pop(), rng, members)]
+        faults += [_fault(rng.choice(_COMBINABLE), rng, members) for _ in range(count - 1)]
+        steps.append(Step(faults, rng.uniform(2, 10), rng.choice([0, 1, 3, 5])))
+        planned += steps[-1].duration + steps[-1].recovery
     return steps
 
 
@@ -53,27 +53,27 @@ _FAULTS = [
     "pause", "pause", "stop", "crash-loop", "full-disk", "lost-disk", "stale-disk", "corrupt",
 ]
 # Faults that lose data occur alone, because with another member down they could affect a majority.
-_AT_ONCE = [kind for kind in _FAULTS if kind not in ("lost-disk", "stale-disk", "corrupt")]
+_COMBINABLE = [kind for kind in _FAULTS if kind not in ("lost-disk", "stale-disk", "corrupt")]
 
 
-def _fault(kind, chance, members):
-    everyone = list(range(members))
-    chance.shuffle(everyone)
-    one = chance.choice([everyone[0], LEADER])
+def _fault(kind, rng, members):
+    shuffled = list(range(members))
+    rng.shuffle(shuffled)
+    target = rng.choice([shuffled[0], LEADER])
     if kind in ("split", "ring", "kill-all"):
-        return Fault(kind, everyone)
+        return Fault(kind, shuffled)
     if kind == "slow":
-        return Fault(kind, chance.choice([[one], everyone]), chance.choice([0.02, 0.1, 0.4, 1.0]))
+        return Fault(kind, rng.choice([[target], shuffled]), rng.choice([0.02, 0.1, 0.4, 1.0]))
     if kind == "lossy":
-        return Fault(kind, chance.choice([[one], everyone]), chance.choice([0.05, 0.2]))
-    if kind in ("kill", "pause", "full-disk") and chance.random() < 0.3:
-        return Fault(kind, everyone[:(members + 1) // 2])
+        return Fault(kind, rng.choice([[target], shuffled]), rng.choice([0.05, 0.2]))
+    if kind in ("kill", "pause", "full-disk") and rng.random() < 0.3:
+        return Fault(kind, shuffled[:(members + 1) // 2])
     if kind == "crash-loop":
-        return Fault(kind, [one], chance.uniform(0.05, 1.5))
+        return Fault(kind, [target], rng.uniform(0.05, 1.5))
     if kind == "lost-disk":
-        return Fault(kind, [one], chance.choice([0, chance.uniform(0.3, 4)]))
+        return Fault(kind, [target], rng.choice([0, rng.uniform(0.3, 4)]))
     if kind == "stale-disk":
-        return Fault(kind, [one], chance.uniform(0.5, 5))
+        return Fault(kind, [target], rng.uniform(0.5, 5))
     if kind == "corrupt":
-        return Fault(kind, [one], chance.random())
-    return Fault(kind, [one])
+        return Fault(kind, [target], rng.random())
+    return Fault(kind, [target])

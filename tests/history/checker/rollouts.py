@@ -14,29 +14,29 @@ class Rollouts(threading.Thread):
         super().__init__(daemon=True)
         self.fleet = Fleet(cluster, count)
         self.fleet.configure('waves = ( "canary" "50%" ) bake = 0')
-        self.chance = random.Random(f"{seed} rollouts")
-        self.over = threading.Event()
+        self.rng = random.Random(f"{seed} rollouts")
+        self.stopping = threading.Event()
 
     def run(self):
-        while not self.over.wait(self.chance.uniform(0.5, 6)):
-            self.fleet.try_commit(self.chance.choice(["good", "good", "good", "invalid", "unhealthy"]))
+        while not self.stopping.wait(self.rng.uniform(0.5, 6)):
+            self.fleet.try_commit(self.rng.choice(["good", "good", "good", "invalid", "unhealthy"]))
             # Restart agents that have exited, as systemd would.
             self.fleet.start()
 
-    def finish(self, tell):
+    def finish(self, report):
         """Waits until a final revision reaches all nodes. Returns the problems found."""
-        self.over.set()
+        self.stopping.set()
         self.join()
         self.fleet.start()
         self.fleet.wait_for(self.fleet.commit("good"))
         logs = "".join(member.log.read_text(errors="replace") for member in self.fleet.cluster.members)
         stopped = set(map(int, re.findall(rf"revision (\d+) of {SUBCLUSTER} stopped", logs)))
-        tell(f"{sum(len(node.told()) - 1 for node in self.fleet.nodes)} reloads, {len(stopped)} rollouts stopped")
-        return [f"{node.name} {what}" for node in self.fleet.nodes for what in _wrong(node, stopped)]
+        report(f"{sum(len(node.reloads()) - 1 for node in self.fleet.nodes)} reloads, {len(stopped)} rollouts stopped")
+        return [f"{node.name} {problem}" for node in self.fleet.nodes for problem in _problems(node, stopped)]
 
 
-def _wrong(node, stopped):
-    values = [value for _, value in node.told()]
+def _problems(node, stopped):
+    values = [value for _, value in node.reloads()]
     good = values[0]
     for value, following in zip(values, values[1:]):
         if value.endswith("good"):

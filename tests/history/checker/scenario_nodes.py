@@ -5,7 +5,7 @@ import shutil
 from fleet import until
 
 # Seconds after a failed reload within which a node must have reverted.
-GOING_BACK = 5
+REVERT_TIMEOUT = 5
 
 
 def _good(fleet):
@@ -21,30 +21,30 @@ def _bad(fleet, word):
     return value
 
 
-def time_to_go_back(node):
-    (failed, _), (back, _) = node.told()[-2:]
-    assert back - failed <= GOING_BACK, f"{node.name} took {back - failed:.1f} s"
+def time_to_revert(node):
+    (failed, _), (back, _) = node.reloads()[-2:]
+    assert back - failed <= REVERT_TIMEOUT, f"{node.name} took {back - failed:.1f} s"
     return back - failed
 
 
-def a_reload_fails(fleet):
+def reload_fails(fleet):
     fleet.configure()
     good = _good(fleet)
     _bad(fleet, "invalid")
     fleet.wait_for(good)
     summary = f"{len(fleet.nodes)} nodes: {len(fleet.nodes)} failed"
     until("all nodes have reported the failure", lambda: summary in fleet.nodes[0].eccfg("nodes", "--failed", code=None))
-    return f"the slowest node reverted after {max(map(time_to_go_back, fleet.nodes)):.2f} s"
+    return f"the slowest node reverted after {max(map(time_to_revert, fleet.nodes)):.2f} s"
 
 
-def the_health_command_fails_or_hangs(fleet):
+def health_check_fails_or_hangs(fleet):
     good = _good(fleet)
     for word in ("unhealthy", "hangs"):
         _bad(fleet, word)
         fleet.wait_for(good)
 
 
-def it_dies_while_all_servers_are_away_and_half_of_the_nodes_lose_their_power(fleet):
+def mail_server_dies_while_all_servers_are_down_and_half_the_nodes_lose_power(fleet):
     good = _good(fleet)
     _bad(fleet, "dies")
     for machine in [*fleet.cluster.members, *fleet.nodes[::2]]:
@@ -56,16 +56,16 @@ def it_dies_while_all_servers_are_away_and_half_of_the_nodes_lose_their_power(fl
     _good(fleet)
 
 
-def a_key_is_revoked_at_another_member_while_its_node_waits(fleet):
+def key_is_revoked_on_another_member_during_a_long_poll(fleet):
     other, node = fleet.nodes[:2]
-    other.administer("nodes", "revoke", node.name)
+    other.admin("nodes", "revoke", node.name)
     assert node.child.wait(10) == 3
-    node.administer("register")
+    node.admin("register")
     node.start()
     _good(fleet)
 
 
-def a_key_is_taken_to_another_machine_which_is_renamed_then(fleet):
+def key_is_copied_to_another_machine_and_both_are_renamed(fleet):
     victim, thief = fleet.nodes[-2:]
     thief.kill()
     shutil.copy(victim.etc / ".eccfg/key", thief.etc / ".eccfg/key")
@@ -78,14 +78,14 @@ def a_key_is_taken_to_another_machine_which_is_renamed_then(fleet):
     assert "cannot be used to report for node mta0" in thief.eccfg("pull", "--auto", code=3)
     victim.kill()
     for node in (victim, thief):
-        node.administer("nodes", "remove", node.name)
+        node.admin("nodes", "remove", node.name)
         node.name += "-renamed"
-        node.administer("register", "--node-name", node.name)
+        node.admin("register", "--node-name", node.name)
     fleet.start()
     _good(fleet)
 
 
-def drift_is_seen_and_restored(fleet):
+def drift_is_reported_and_reverted(fleet):
     other, node = fleet.nodes[:2]
     good = node.file.read_text()
     node.file.write_text("manual edit")
@@ -99,10 +99,10 @@ def drift_is_seen_and_restored(fleet):
 
 
 STEPS = [
-    a_reload_fails,
-    the_health_command_fails_or_hangs,
-    it_dies_while_all_servers_are_away_and_half_of_the_nodes_lose_their_power,
-    a_key_is_revoked_at_another_member_while_its_node_waits,
-    a_key_is_taken_to_another_machine_which_is_renamed_then,
-    drift_is_seen_and_restored,
+    reload_fails,
+    health_check_fails_or_hangs,
+    mail_server_dies_while_all_servers_are_down_and_half_the_nodes_lose_power,
+    key_is_revoked_on_another_member_during_a_long_poll,
+    key_is_copied_to_another_machine_and_both_are_renamed,
+    drift_is_reported_and_reverted,
 ]
