@@ -95,13 +95,13 @@ END_OF_LIST
 )
 check_equal "$documented" "$(listing_of_deb)" "the .deb has every file at its documented path"
 
-looked_at() {
-    sh -c '. ../../packaging/lib/original; printf "%s\n" $changeable $fixed' | sort
+checked_paths() {
+    sh -c '. ../../packaging/lib/original; printf "%s\n" $editable $fixed' | sort
 }
-in_places_of_others() {
+shared_paths() {
     listing_of_deb | awk '$3 !~ "^/usr/" || $3 ~ "^/usr/lib/systemd/system/" { print $3 }'
 }
-check_equal "$(in_places_of_others)" "$(looked_at)" "the installation checks every shared path for conflicts"
+check_equal "$(shared_paths)" "$(checked_paths)" "the installation checks every shared path for conflicts"
 
 # Paths that differ between the distributions.
 there=$(sed -e 's#/zsh/vendor-completions/#/zsh/site-functions/#' \

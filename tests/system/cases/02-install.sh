@@ -10,7 +10,7 @@ enabled() { # UNIT
     in_host systemctl is-enabled "$1" || true
 }
 
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 host_boot
 check_output 'systemctl enable --now ecconfigd' "dpkg installs it, and prints the next step" dpkg_install "$(package)"
 check_equal "" "$(in_host dpkg --audit)" "dpkg --audit finds no problems"
@@ -20,14 +20,14 @@ check_equal "disabled disabled disabled disabled disabled" \
         eccfg-put-running.timer; do
         enabled "$unit"
     done | paste -sd ' ')" "nothing is enabled"
-check_code 7 "the port is closed" answers
+check_code 7 "the port is closed" responds
 check "the vendor's installer can write its password file" in_host runuser -u ecuser -- test -w /var/ecconfigd/repo
 check "an upgrade succeeds" dpkg_install "$(package_of_version 50.0)"
 host_reboot
-check_code 7 "the port is still closed after an upgrade and a reboot" answers
+check_code 7 "the port is still closed after an upgrade and a reboot" responds
 check_equal repo "$(in_host ls /var/ecconfigd)" "no server has run"
 check "the administrator enables the server" in_host systemctl enable --now ecconfigd
-check "the server responds" answers
+check "the server responds" responds
 check_equal "ecuser:ecuser 755" "$(owner_and_mode /var/ecconfigd)" "ecuser owns /var/ecconfigd"
 check_equal "ecuser:ecuser 600" "$(owner_and_mode /var/ecconfigd/initial-passwords)" \
     "only ecuser and root can read the initial passwords"
@@ -35,14 +35,14 @@ check_output ':/opt/msys/ecelerity:/usr/sbin/nologin$' "ecuser has no login shel
 check "the init script is enabled for sysvinit" sh_in_host 'test -e /etc/rc2.d/S??ecconfigd && test -e /etc/rc0.d/K??ecconfigd'
 check_output 'The configuration server has started' "the journal catalog is installed" \
     in_host journalctl --catalog --list-catalog f7895f90cd654b6588f8924ede435f04
-check_equal "" "$(journal -p warning)" "nothing was worth a warning"
+check_equal "" "$(journal -p warning)" "no warnings were logged"
 host_reboot
 check "the socket listens after the next boot" is_active ecconfigd.socket
 check "the server responds after the next boot" live
 host_remove
 
 # Package scripts only start services if sysvinit reports a runlevel.
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 rm "$host_root/sbin/runlevel"
 printf '#!/bin/sh\necho N 2\n' >"$host_root/sbin/runlevel"
 chmod 0755 "$host_root/sbin/runlevel"

@@ -11,25 +11,25 @@ version() {
     # shellcheck disable=SC2016 # dpkg-query expands it
     in_host dpkg-query --show --showformat '${Version} ${db:Status-Status}' ecconfigd
 }
-serves_anew() { # PID
+new_process_serves() { # PID
     [ "$(unit MainPID)" != "$1" ] && live
 }
 
 old=$(package_of_version 0.9)
 older=$(package_of_version 0.8)
 new_version=$(dpkg-deb --field "$(package)" Version)
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 host_boot
 check "an older version is installed" dpkg_install "$older"
 enable_socket
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 password=$(password admin)
 identity=$(in_host sha256sum /var/ecconfigd/apache/server.key)
 load_start
 for deb in "$old" "$(package)"; do
     pid=$(unit MainPID)
     check "upgrade to $(dpkg-deb --field "$deb" Version)" dpkg_install "$deb"
-    check "a new process is serving" serves_anew "$pid"
+    check "a new process is serving" new_process_serves "$pid"
     check_equal /opt/msys/ecelerity/sbin/ecconfigd "$(program)" "it runs the new executable"
 done
 load_stop
@@ -39,12 +39,12 @@ check_equal "$password" "$(password admin)" "the passwords are the same"
 check_equal "$identity" "$(in_host sha256sum /var/ecconfigd/apache/server.key)" "the key is the same"
 
 in_host systemctl stop ecconfigd.service 2>/dev/null
-check "the same version once more" dpkg_install "$(package)"
+check "reinstall the same version" dpkg_install "$(package)"
 check_code 3 "a stopped service is not started" is_active ecconfigd.service
 check "its socket still listens" is_active ecconfigd.socket
 
 in_host systemctl --quiet disable --now ecconfigd.socket ecconfigd.service
-check "the same version once more" dpkg_install "$(package)"
+check "reinstall the same version" dpkg_install "$(package)"
 check_equal disabled "$(in_host systemctl is-enabled ecconfigd.socket || true)" \
     "a disabled socket stays disabled"
 check_code 3 "a disabled socket is not started" is_active ecconfigd.socket

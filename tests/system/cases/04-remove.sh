@@ -12,12 +12,12 @@ remains() {
         \( -name '*ecconfigd*' -o -name '*eccfg*' -o -name '*msys*' -o -name '*create_ssl_cert*' \) -print
 }
 
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 host_boot
 check_equal "" "$(remains)" "the host starts without any of the package's files"
 check "install" dpkg_install "$(package)"
 enable_socket
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 git_admin clone --quiet "$(repository)" "$WORK/clone-kept"
 check "a commit" commit "$WORK/clone-kept" default/kept.conf "this is kept"
 password=$(password admin)
@@ -44,5 +44,5 @@ check_equal "" "$(in_host systemctl list-units --all --no-legend --plain 'ecc*')
 
 check "install after the purge" dpkg_install "$(package)"
 enable_socket
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 check "the passwords are new" [ "$(password admin)" != "$password" ]

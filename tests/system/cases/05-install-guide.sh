@@ -9,7 +9,7 @@ tarball=$WORK/tarball-block
 mv "$(grep -l 'tar --extract' "$blocks"/*)" "$tarball"
 secret='correct horse battery staple'
 # The responses to a block's prompts.
-answers_of() { # BLOCK
+responses_for() { # BLOCK
     ! grep -qE ' (passwd|bootstrap) ' "$1" || printf '%s\n' "$secret" "$secret"
 }
 version() {
@@ -23,18 +23,18 @@ levels() {
     in_host cat /opt/msys/ecelerity/etc/environment
 }
 
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 # The restore steps must work there, too.
 mount -t tmpfs -o mode=0755 tmpfs "$(mkdir "$(state_dir)" && state_dir)"
 mkdir -m 0700 "$(state_dir)/lost+found"
 host_boot
-hand_over "$(package)"
+copy_package "$(package)"
 for block in "$blocks"/*; do
     # Simulate the release of the next version.
     ! grep -q 'apt install' "$block" || [ ! -e "$host_root/var/ecconfigd/accounts" ] ||
-        hand_over "$(package_of_version 99.0)"
-    mapfile -t answers < <(answers_of "$block")
-    check "install.md: $(head -n 1 "$block")" typed "$block" "${answers[@]}"
+        copy_package "$(package_of_version 99.0)"
+    mapfile -t responses < <(responses_for "$block")
+    check "install.md: $(head -n 1 "$block")" run_block "$block" "${responses[@]}"
 done
 check "the page still has its command blocks" [ "$(find "$blocks" -type f | wc -l)" -ge 9 ]
 check_equal 99.0 "$(version)" "the next version is installed at the end"
@@ -47,9 +47,9 @@ check_equal "ECCONFIGD_ARGS='--log-level 6'" "$(levels)" "the log level is set p
 check_output 'started' "the start is logged at that level" journal --priority notice --lines 20
 host_remove
 
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 host_boot
 cp "$PACKAGES"/{*.tar.gz,SHA256SUMS} "$host_root/root/"
-check "install.md: the tarball" typed "$tarball"
+check "install.md: the tarball" run_block "$tarball"
 check "the tarball's server starts" in_host systemctl enable --now ecconfigd
 check "the tarball's server responds" live

@@ -8,7 +8,7 @@ rpm_in_host() {
     rpm --root "$host_root" --nodeps --ignoreos --nosignature "$@" "$PACKAGES"/*.rpm
 }
 
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 # As on RHEL 7, and on RHEL 9 without chkconfig.
 mv "$host_root/usr/bin/systemd-sysusers" "$host_root/root/"
 rm -r "$host_root/etc/init.d"
@@ -22,9 +22,9 @@ enabled() {
         eccfg-watch.service eccfg-put-running.timer | paste -sd ' ' || true
 }
 check_equal "disabled disabled disabled disabled disabled" "$(enabled)" "nothing is enabled"
-check_code 7 "the port is closed" answers
+check_code 7 "the port is closed" responds
 enable_socket
-check "the first connection gets a response" answers
+check "the first connection gets a response" responds
 check_within 10 "it runs as ecuser" in_host pgrep -x -u ecuser ecconfigd
 
 echo "# a job of this host" >>"$host_root/etc/cron.d/msys-ecelerity"
@@ -45,9 +45,9 @@ check "a modified file in /etc is saved" grep -x "# changed here" "$host_root/et
 check "it can be reinstalled over its own data" rpm_in_host --install
 host_remove
 
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 host_boot
-original_make
+original_create
 original_files >"$WORK/before"
 check_output '^  /var/ecconfigd/repo/default$' "an installation alongside the original lists its files" rpm_in_host --install
 check "it can be upgraded alongside the original" rpm_in_host --upgrade --replacepkgs
@@ -55,7 +55,7 @@ check_same "$WORK/before" "the original is unchanged" original_files
 # This host has no Subversion to read them.
 in_host mv /var/ecconfigd/repo /var/ecconfigd/apache /srv/
 check "a takeover installs the package's files" in_host /usr/lib/ecconfigd/ecconfigd takeover
-check "the server responds" answers
+check "the server responds" responds
 check "the takeover can be undone" in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
 check "rpm erases it" rpm --root "$host_root" --erase ecconfigd
 check_equal "$(grep -v /var/ecconfigd "$WORK/before")" "$(original_files | grep -v /var/ecconfigd)" \

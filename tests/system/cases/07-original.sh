@@ -7,7 +7,7 @@
 
 # Unattended, without a terminal.
 apt_install() {
-    hand_over "$(package)"
+    copy_package "$(package)"
     sh_in_host 'exec apt-get install --yes /root/*.deb </dev/null'
 }
 status() {
@@ -16,26 +16,26 @@ status() {
 }
 # Prints the Nth indented block of the installation's output: the paths found, then the commands.
 block() { # N
-    tr -d '\r' <"$WORK/refusal" | awk -v wanted="$1" '
+    tr -d '\r' <"$WORK/install-output" | awk -v wanted="$1" '
         / Found:$/       { begun = 1 }
         /^  / && !inside { inside = 1; block += begun }
         !/^  /           { inside = 0 }
         inside && block == wanted'
 }
 
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 host_boot
 check "apt-get installs it on a bare host" apt_install
 check "apt-get purges it" sh_in_host 'apt-get purge --yes ecconfigd </dev/null'
 in_host userdel ecuser
-original_make
+original_create
 # ecuser can give a repository any name.
-made_up=$'/var/ecconfigd/repo/x\n$(touch evil)'
-in_host mkdir -p "$made_up/db"
-in_host touch "$made_up/format"
+hostile_name=$'/var/ecconfigd/repo/x\n$(touch evil)'
+in_host mkdir -p "$hostile_name/db"
+in_host touch "$hostile_name/format"
 original_files >"$WORK/before"
 check "apt-get installs it alongside the original" apt_install
-cp "$WORK/output" "$WORK/refusal"
+cp "$WORK/output" "$WORK/install-output"
 check_equal installed "$(status)" "dpkg reports it as installed"
 check_equal "" "$(in_host dpkg --audit)" "dpkg --audit finds no problems"
 check_equal "/etc/cron.d/msys-ecelerity
@@ -51,11 +51,11 @@ check_equal "/etc/cron.d/msys-ecelerity
 /var/ecconfigd/repo/svn-auth.htdigest
 /var/ecconfigd/repo/x?\$(touch evil)" "$(block 1 | sed "s/^  //" | sort)" "every path that was found is listed"
 check_output '^Nothing was changed' "the suggested command works" sh_in_host "$(block 2)"
-check_output 'install the subversion package' "a takeover says what it lacks" \
+check_output 'install the subversion package' "a takeover names the missing package" \
     in_host /usr/lib/ecconfigd/ecconfigd takeover
-check_output 'the original was not modified' "and that it changed nothing" in_host /usr/lib/ecconfigd/ecconfigd takeover
+check_output 'the original was not modified' "the failed takeover reports that it changed nothing" in_host /usr/lib/ecconfigd/ecconfigd takeover
 host_reboot
-check "the port is still closed after a reboot" not answers
+check "the port is still closed after a reboot" not responds
 check_same "$WORK/before" "nothing has changed" original_files
 check "it is upgraded" dpkg_install "$(package_of_version 99.0)"
 check "it is removed" in_host dpkg --remove ecconfigd
@@ -81,21 +81,21 @@ check "our server still responds" in_host /opt/msys/ecelerity/sbin/ecconfigd pin
 host_remove
 
 # Earlier versions had no conflict check. They failed at the init script, after replacing the programs.
-careless() {
-    local dir=$WORK/careless
+unchecked_version() {
+    local dir=$WORK/unchecked_version
     dpkg-deb --raw-extract "$(package)" "$dir"
     rm "$dir/DEBIAN/preinst"
     sed -i "s/^Version: .*/Version: 0.5/" "$dir/DEBIAN/control"
-    dpkg-deb --root-owner-group -Zgzip -z1 --build "$dir" "$WORK/careless.deb" >/dev/null
-    echo "$WORK/careless.deb"
+    dpkg-deb --root-owner-group -Zgzip -z1 --build "$dir" "$WORK/unchecked_version.deb" >/dev/null
+    echo "$WORK/unchecked_version.deb"
 }
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 host_boot
-original_make
-check_code 1 "a version without the check fails halfway over the original" dpkg_install "$(careless)"
+original_create
+check_code 1 "a version without the check fails halfway over the original" dpkg_install "$(unchecked_version)"
 listing >"$WORK/before"
 check_code 100 "this version aborts before unpacking" apt_install
-cp "$WORK/output" "$WORK/refusal"
+cp "$WORK/output" "$WORK/install-output"
 check_same "$WORK/before" "it changes nothing" listing
 check_equal "/etc/cron.d/msys-ecelerity
 /etc/init.d/ecconfigd
@@ -110,14 +110,14 @@ block 2 >"$host_root/root/away"
 check "the printed commands move those files away" in_host bash -e /root/away
 check "the installation then succeeds" apt_install
 enable_socket
-check_within 10 "the server responds" answers
+check_within 10 "the server responds" responds
 host_remove
 
 # Any single part of the original is enough to cause staging.
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 host_start_plain
 in_host useradd --system ecuser
-part() { # WHAT COMMAND…
+part() { # DESCRIPTION COMMAND…
     "${@:2}"
     original_files >"$WORK/before"
     check_output 'installed alongside the original' "$1: the files are staged" dpkg_install "$(package)"
@@ -131,7 +131,7 @@ linked_state() {
     mv "$host_root/var/ecconfigd" "$host_root/srv/ecconfigd"
     ln -s ../srv/ecconfigd "$host_root/var/ecconfigd"
 }
-hand_over "$(package)"
+copy_package "$(package)"
 part "only the original's repositories" original_repositories
 part "only its init script" original_init
 part "only its cron file" original_cron

@@ -10,7 +10,7 @@ state=/var/ecconfigd
 others="$state/README $state/lost+found $state/mnt $state/apache/chain.pem $state/cluster/notes
     $state/repo/svn $state/repo/default/hooks/post-update $state/repo/default/notes
     $state/repo/backup $state/repo/default.old $state/repo/own $state/repo/link $state/repo/todo"
-others_make() {
+create_foreign_files() {
     sh_in_host "
         echo read >$state/README
         install -d -m 0700 $state/lost+found && echo found >$state/lost+found/12
@@ -28,26 +28,26 @@ others_make() {
     git init --quiet --bare "$host_root$state/repo/own"
     in_host chown -R ecuser:ecuser "$state/repo/svn" "$state/repo/own"
 }
-# shellcheck disable=SC2086 # these are words
-listing_of_others() {
+# shellcheck disable=SC2086 # word splitting is intended
+list_foreign_files() {
     listing $others
 }
 
 older=$(package_of_version 0.9)
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 host_boot
 check "an older version is installed" dpkg_install "$older"
 enable_socket
-check_within 10 "the server answers" answers
+check_within 10 "the server responds" responds
 in_host systemctl stop ecconfigd.socket ecconfigd.service
-others_make
-listing_of_others >"$WORK/before"
+create_foreign_files
+list_foreign_files >"$WORK/before"
 check "it is upgraded" dpkg_install "$(package)"
-check "the same version once more" dpkg_install "$(package)"
+check "reinstall the same version" dpkg_install "$(package)"
 check "remove" in_host dpkg --remove ecconfigd
 check "install again" dpkg_install "$(package)"
-check_within 10 "the server answers" answers
-check_same "$WORK/before" "the foreign files are unchanged" listing_of_others
+check_within 10 "the server responds" responds
+check_same "$WORK/before" "the foreign files are unchanged" list_foreign_files
 
 # ecuser could try to redirect root with links.
 links="$state/tmp $state/nodes $state/repo.before-joining-1 $state/cluster.before-joining-1"
@@ -58,14 +58,14 @@ sh_in_host "mkdir /srv/precious && cp -a $state/repo/default /srv/precious/ && e
 in_host systemctl stop ecconfigd.socket ecconfigd.service
 listing /srv >"$WORK/elsewhere"
 check "purge" in_host dpkg --purge ecconfigd
-cp "$WORK/output" "$WORK/told"
-check_same "$WORK/before" "the foreign files are unchanged after the purge" listing_of_others
+cp "$WORK/output" "$WORK/purge-output"
+check_same "$WORK/before" "the foreign files are unchanged after the purge" list_foreign_files
 check_same "$WORK/elsewhere" "nothing behind a link is deleted" listing /srv
-told() {
-    sed -n 's/^note: kept \(.*\) (not created by this package)$/\1/p' "$WORK/told" | sort
+kept_files() {
+    sed -n 's/^note: kept \(.*\) (not created by this package)$/\1/p' "$WORK/purge-output" | sort
 }
-# shellcheck disable=SC2086 # these are words
-check_equal "$(printf '%s\n' $others $links | sort)" "$(told)" "the purge lists every file that it kept"
+# shellcheck disable=SC2086 # word splitting is intended
+check_equal "$(printf '%s\n' $others $links | sort)" "$(kept_files)" "the purge lists every file that it kept"
 remains() {
     in_host find "$state" /opt/msys /etc/init.d/ecconfigd /etc/cron.d/msys-ecelerity /var/log/ecelerity \
         \( -name accounts -o -name initial-passwords -o -name server.key -o -path "$state/repo/global" \
@@ -75,8 +75,8 @@ check_equal "" "$(remains)" "none of the package's files remain"
 
 # The remaining files now look like part of the original.
 check "a Subversion repository is enough to cause staging" dpkg_install "$(package)"
-cp "$WORK/output" "$WORK/refusal"
-check "the installation lists that repository" grep -x "  $state/repo/svn" "$WORK/refusal"
+cp "$WORK/output" "$WORK/install-output"
+check "the installation lists that repository" grep -x "  $state/repo/svn" "$WORK/install-output"
 sh_in_host "mv $state/repo/svn $state/repo/default /srv/ && rm $links"
 check "the takeover succeeds without it" in_host /usr/lib/ecconfigd/ecconfigd takeover
-check_within 10 "the server responds" answers
+check_within 10 "the server responds" responds

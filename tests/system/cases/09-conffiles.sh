@@ -16,7 +16,7 @@ next_version() { # VERSION
     echo "$deb"
 }
 upgrade() { # PACKAGE
-    hand_over "$1"
+    copy_package "$1"
     sh_in_host 'exec apt-get install --yes /root/*.deb </dev/null'
 }
 last_lines() { # [SUFFIX]
@@ -26,7 +26,7 @@ diverted() {
     in_host dpkg-divert --list '*ecconfigd*' '*msys*'
 }
 
-host_make "$(bare_layer)"
+host_create "$(bare_layer)"
 host_boot
 check "install" upgrade "$(package)"
 for file in "${files[@]}"; do

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # systemd accepts all units, the sandbox is strict, and the service works inside it.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
-host_make
+host_create
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 
 units=(ecconfigd.socket ecconfigd.service ecconfigd-retry.service eccfg-pull.service eccfg-pull.timer
     eccfg-put-running.service eccfg-put-running.timer eccfg-watch.service)
@@ -39,12 +39,12 @@ files_allowed() {
     [ "$hard" -ge 65536 ] || { echo 0 && return; }
     in_host prlimit --pid "$pid" --nofile --noheadings --output SOFT
 }
-in_its_files() {
+in_its_mounts() {
     in_host nsenter --target "$pid" --mount "$@"
 }
 check_output 'Read-only' "its view of the file system is read-only" \
-    in_its_files touch /opt/msys/ecelerity/x
-check "/var/ecconfigd is writable" in_its_files touch /var/ecconfigd/tmp/x
+    in_its_mounts touch /opt/msys/ecelerity/x
+check "/var/ecconfigd is writable" in_its_mounts touch /var/ecconfigd/tmp/x
 check_output '^(0|65536)$' "LimitNOFILE applies" files_allowed
 
 clone=$WORK/clone
@@ -52,21 +52,21 @@ check "git clones" git_admin clone --quiet "$(repository)" "$clone"
 check_output 'Committed revision 2' "git commits" commit "$clone" default/units.conf "# checked"
 check "a file from the new revision is served" \
     curl_as admin "$server/config/default/boot/default/units.conf" --output /dev/null
-check "git fsck finds nothing" git --git-dir "$(state_dir)/repo/default" \
+check "git fsck finds no problems" git --git-dir "$(state_dir)/repo/default" \
     -c safe.directory='*' fsck --full --strict --no-dangling
 
 set_password() {
     sh_in_host "echo '$2' | /opt/msys/ecelerity/sbin/ecconfigd passwd --create --role reader $1"
 }
-check "root sets a password" set_password jane 'a word that nobody knows'
-PASSWORD='a word that nobody knows' check "the account works immediately" \
+check "root sets a password" set_password jane 'a long test password'
+PASSWORD='a long test password' check "the account works immediately" \
     curl_as jane "$server/config/default/boot/default/units.conf" --output /dev/null
 check "the service reloads the accounts" in_host systemctl reload ecconfigd
-PASSWORD='a word that nobody knows' check "the account works after a reload" \
+PASSWORD='a long test password' check "the account works after a reload" \
     curl_as jane "$server/config/default/boot/default/units.conf" --output /dev/null
 
 fingerprint() {
-    beside_host openssl s_client -connect localhost:2027 </dev/null 2>/dev/null |
+    in_host_network openssl s_client -connect localhost:2027 </dev/null 2>/dev/null |
         openssl x509 -noout -fingerprint -sha256
 }
 before=$(fingerprint)
@@ -77,4 +77,4 @@ changed() {
 check_within 10 "the new certificate is served without a restart" changed
 check "clients that trust it are served" live
 check "the service never exited" in_host test -d "/proc/$pid"
-check_equal '' "$(journal -p warning)" "nothing was worth a warning"
+check_equal '' "$(journal -p warning)" "no warnings were logged"

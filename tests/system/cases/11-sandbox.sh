@@ -13,7 +13,7 @@ denied() {
     sed -n 's/^denied \([A-Za-z=]*\):.*/\1/p' <<<"$1" | words
 }
 
-host_make
+host_create
 host_boot
 in_host mkdir -p /usr/lib/modules
 in_host touch /home/ecconfigd-test /tmp/ecconfigd-test /dev/ecconfigd-test /usr/lib/modules/ecconfigd-test

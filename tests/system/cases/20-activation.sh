@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # The socket listens from boot, and the first connection starts the service.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
-host_make
+host_create
 host_boot
 
 check "the socket listens after the boot" is_active ecconfigd.socket
 check_code 3 "the service is not running yet" is_active ecconfigd.service
 began=$(date +%s%N)
-check "the first request gets a response" answers
+check "the first request gets a response" responds
 figure "first response after boot, including service startup: $((($(date +%s%N) - began) / 1000000)) ms"
 check "the service is now running" is_active ecconfigd.service
 check_equal https "$(unit FileDescriptorName ecconfigd.socket)" "the socket has its name"

@@ -5,9 +5,9 @@
 restarts=50
 reloads=20
 
-host_make
+host_create
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 load_start
 since=$(now)
 
@@ -33,4 +33,4 @@ check "the clients generated enough load" enough
 reloaded=$(in_host journalctl --quiet --no-pager --output cat --since "$since" -u ecconfigd _PID=1 |
     grep -c '^Reloaded ' || true)
 check_equal "$reloads" "$reloaded" "systemd completed every reload"
-check_equal "" "$(journal -p warning)" "nothing was worth a warning"
+check_equal "" "$(journal -p warning)" "no warnings were logged"

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # How a restart handles keep-alive connections.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
-host_make
+host_create
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 
 restart_ms() {
     local began
@@ -12,7 +12,7 @@ restart_ms() {
     echo "$((($(date +%s%N) - began) / 1000000))"
 }
 
-beside_host python3 lib/kept_connections.py 2027 20 >"$WORK/kept" &
+in_host_network python3 lib/keep_alive.py 2027 20 >"$WORK/kept" &
 kept=$!
 within 20 grep -q busy "$WORK/kept"
 restart_ms >/dev/null
@@ -22,8 +22,8 @@ check_equal "20 notified" "$(tail -n +2 "$WORK/kept")" "busy HTTP/1.1 connection
 
 # Simulates a client that ignores its idle connection until it needs it again, like git and curl. It is
 # blocked on this second server, which does not respond while the file exists.
-elsewhere() {
-    beside_host python3 -c '
+second_server() {
+    in_host_network python3 -c '
 import os, socket, sys, time
 server = socket.create_server(("127.0.0.1", 2028))
 client = server.accept()[0]
@@ -31,26 +31,26 @@ open(sys.argv[1], "w").close()
 while os.path.exists(sys.argv[1]):
     time.sleep(0.05)' "$WORK/elsewhere"
 }
-elsewhere_listens() {
-    beside_host ss --no-header --listening --tcp --numeric '( sport = :2028 )' | grep -q .
+second_server_listens() {
+    in_host_network ss --no-header --listening --tcp --numeric '( sport = :2028 )' | grep -q .
 }
-restart_beside_idle() { # HTTP-VERSION
-    elsewhere &
-    within 10 elsewhere_listens
+restart_with_idle_client() { # HTTP-VERSION
+    second_server &
+    within 10 second_server_listens
     curl_as admin "$1" --noproxy '*' --output /dev/null "$server/livez" \
         --output /dev/null http://127.0.0.1:2028/ 2>/dev/null || true &
     within 10 test -e "$WORK/elsewhere"
     took=$(restart_ms)
     rm "$WORK/elsewhere"
-    within 10 not elsewhere_listens
+    within 10 not second_server_listens
 }
 for version in --http1.1 --http2; do
-    restart_beside_idle "$version"
+    restart_with_idle_client "$version"
     figure "restart with an idle client using $version: $took ms"
     check "an idle client with $version does not delay the restart" [ "$took" -lt 5000 ]
 done
 
-beside_host python3 -c '
+in_host_network python3 -c '
 import socket, ssl, time
 handshake = socket.create_connection(("localhost", 2027))
 request = ssl._create_unverified_context().wrap_socket(socket.create_connection(("localhost", 2027)))
@@ -59,7 +59,7 @@ print("sent", flush=True)
 handshake.recv(1)' >"$WORK/half" 2>&1 &
 within 10 grep -q sent "$WORK/half"
 took=$(restart_ms)
-alone=$(restart_ms)
-figure "restart with an incomplete request: $took ms, without it: $alone ms"
-check "an incomplete request delays a restart by at most 2 s" [ "$((took - alone))" -le 2000 ]
-check "the server answers" live
+baseline=$(restart_ms)
+figure "restart with an incomplete request: $took ms, without it: $baseline ms"
+check "an incomplete request delays a restart by at most 2 s" [ "$((took - baseline))" -le 2000 ]
+check "the server responds" live

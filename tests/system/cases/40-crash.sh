@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # A server that hangs or dies is restarted, with backoff. No failure closes the port permanently.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
-host_make
+host_create
 drop_in ecconfigd.service <<'END'
 [Service]
 WatchdogSec=2
 END
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 
 since=$(now)
 pid=
-another_serves() {
+new_process_serves() {
     [ "$(unit MainPID)" != "$pid" ] && live
 }
 remember() {
@@ -27,25 +27,25 @@ log_of_systemd() {
 }
 
 remember
-still_same() {
+same_pid() {
     [ "$(unit MainPID)" = "$pid" ]
 }
-check_code 1 "a healthy server feeds the watchdog" within 5 not still_same
+check_code 1 "a healthy server feeds the watchdog" within 5 not same_pid
 
 remember
 in_host kill -STOP "$pid"
-check_within 15 "a hung server is restarted" another_serves
+check_within 15 "a hung server is restarted" new_process_serves
 figure "hung server replaced after $(took), with WatchdogSec=2"
 check_output 'Watchdog timeout' "the journal reports the watchdog timeout" log_of_systemd
 
 remember
 in_host kill -KILL "$pid"
-check_within 10 "a killed server is restarted" another_serves
+check_within 10 "a killed server is restarted" new_process_serves
 figure "killed server replaced after $(took)"
 
 remember
 in_host kill -ABRT "$pid"
-check_within 10 "a crashed server is restarted" another_serves
+check_within 10 "a crashed server is restarted" new_process_serves
 
 check_output 'waiting 2 s before starting' "after the third failure it backed off" journal --since "$since"
 
@@ -54,7 +54,7 @@ starts_during() { # SECONDS
     local since end=$((SECONDS + $1))
     since=$(now)
     while [ "$SECONDS" -lt "$end" ]; do
-        beside_host curl --silent --insecure --max-time 1 "$server/livez" || sleep 0.05
+        in_host_network curl --silent --insecure --max-time 1 "$server/livez" || sleep 0.05
     done >/dev/null
     in_host journalctl --quiet --output cat --since "$since" -u ecconfigd.service _PID=1 | grep -c '^Starting' || true
 }
@@ -78,7 +78,7 @@ rm "$host_root/opt/msys/ecelerity/etc/environment"
 check_within 10 "when it is fixed, the next client starts the server" live
 
 in_host systemctl stop ecconfigd.socket ecconfigd.service
-beside_host python3 -c 'import socket, time; s = socket.create_server(("", 2027)); print(flush=True); time.sleep(7)' \
+in_host_network python3 -c 'import socket, time; s = socket.create_server(("", 2027)); print(flush=True); time.sleep(7)' \
     >"$WORK/taken" &
 within 10 test -s "$WORK/taken"
 check_code 1 "a port in use fails the start" in_host systemctl start ecconfigd

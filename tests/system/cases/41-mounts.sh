@@ -3,7 +3,7 @@
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/node.sh
 
-host_make
+host_create
 install -d "$host_root/srv/state" "$host_root/srv/empty"
 chown --reference="$(state_dir)" "$host_root"/srv/{state,empty}
 echo '/srv/state /var/ecconfigd none bind,noauto 0 0' >"$host_root/etc/fstab"
@@ -24,12 +24,12 @@ check_output 'covered by a mount' "it logs the reason" journal
 check_within 10 "it does not start on the empty directory" sh_in_host 'journalctl -u ecconfigd | grep -q "now contains no data"'
 check_equal "" "$(ls "$host_root/srv/empty")" "it has written nothing there"
 in_host umount /var/ecconfigd
-check_within 40 "it recovers after the unmount" answers
+check_within 40 "it recovers after the unmount" responds
 host_remove
 
-host_make
+host_create
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 check "a node is bootstrapped" eccfg bootstrap
 in_host cp -a "$etc" /srv/etc
 in_host systemctl start eccfg-watch

@@ -2,8 +2,8 @@
 # Unusual host settings, and a stalled journal.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 
-host_make
-beside_host sh -c 'echo 1 >/proc/sys/net/ipv6/bindv6only'
+host_create
+in_host_network sh -c 'echo 1 >/proc/sys/net/ipv6/bindv6only'
 echo "ECCONFIGD_ARGS='--log-level 6'" >"$host_root/opt/msys/ecelerity/etc/environment"
 host_boot
 check_within 10 "with bindv6only=1 it accepts IPv4" live https://127.0.0.1:2027

@@ -2,12 +2,12 @@
 # On a configuration error, the service exits with a sysexits(3) code, logs one line that explains the
 # fix, and is not restarted.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
-host_make
+host_create
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 
 # fails_to_start CODE PATTERN DESCRIPTION
-refuses() {
+fails_to_start() {
     local since
     since=$(now)
     check_code 1 "$3: systemctl restart fails" in_host systemctl restart ecconfigd
@@ -26,20 +26,20 @@ own_args() { # VALUE
 
 in_host chown root: /var/ecconfigd/apache/server.key
 in_host chmod 0600 /var/ecconfigd/apache/server.key
-refuses 78 'server.key' "unreadable key"
+fails_to_start 78 'server.key' "unreadable key"
 check_output 'server.key' "unreadable key: logged as an error of the unit" in_host journalctl --unit ecconfigd --priority err _TRANSPORT=stdout
 own_args '--log-level 0'
-refuses 78 'server.key' "unreadable key, --log-level 0"
+fails_to_start 78 'server.key' "unreadable key, --log-level 0"
 rm "$host_root/opt/msys/ecelerity/etc/environment"
 in_host chown ecuser: /var/ecconfigd/apache/server.key
-check "fixed, it starts" in_host systemctl start ecconfigd
+check "it starts after the fix" in_host systemctl start ecconfigd
 
 own_args '--log-level loud'
-refuses 64 "loud.*log-level|log-level.*loud" "bad ECCONFIGD_ARGS"
+fails_to_start 64 "loud.*log-level|log-level.*loud" "bad ECCONFIGD_ARGS"
 own_args "\"--log-level 'x\""
-refuses 64 'ECCONFIGD_ARGS' "unterminated quote in ECCONFIGD_ARGS"
+fails_to_start 64 'ECCONFIGD_ARGS' "unterminated quote in ECCONFIGD_ARGS"
 own_args '--no-such-thing'
-refuses 64 'no-such-thing' "unknown option"
+fails_to_start 64 'no-such-thing' "unknown option"
 echo 'EXTRA_ARGS="-n service1"' >"$host_root/opt/msys/ecelerity/etc/environment"
 check "the mail server's arguments in the same file do not stop it" in_host systemctl restart ecconfigd
 rm "$host_root/opt/msys/ecelerity/etc/environment"
@@ -47,15 +47,15 @@ rm "$host_root/opt/msys/ecelerity/etc/environment"
 in_host chown root: /var/ecconfigd
 in_host mv /var/ecconfigd/apache /var/ecconfigd/apache.away
 check_code 1 "a directory that cannot be created: systemctl restart fails" in_host systemctl restart ecconfigd
-check_output 'cannot create directory /var/ecconfigd/apache' "the journal says so" journal --output cat --lines 3
+check_output 'cannot create directory /var/ecconfigd/apache' "the journal reports it" journal --output cat --lines 3
 check_equal activating "$(unit ActiveState)" "systemd retries, because a full disk has the same exit code"
 in_host mv /var/ecconfigd/apache.away /var/ecconfigd/apache
 in_host chown ecuser: /var/ecconfigd
-check "fixed, it starts" in_host systemctl start ecconfigd
+check "it starts after the fix" in_host systemctl start ecconfigd
 
 in_host mv /var/ecconfigd/apache/server.key /home/
 in_host ln -s /home/server.key /var/ecconfigd/apache/
-refuses 78 '/home/server.key is hidden .* ProtectHome' "key under /home"
+fails_to_start 78 '/home/server.key is hidden .* ProtectHome' "key under /home"
 drop_in ecconfigd.service <<<$'[Service]\nProtectHome=no'
 check "following the hint fixes it" in_host systemctl start ecconfigd
 
@@ -81,5 +81,5 @@ check_code 69 "port in use: exit code 69 without socket activation" run_by_hand
 check_output 'which program is using the port.*ss -ltnp' "port in use: the message explains the fix" run_by_hand
 check_equal 1 "$( (run_by_hand 2>&1 || true) | wc -l)" "port in use: one line of output"
 in_host systemctl stop taker
-check "fixed, it starts" in_host systemctl start ecconfigd
+check "it starts after the fix" in_host systemctl start ecconfigd
 check "it serves" live

@@ -3,14 +3,14 @@
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 init=/etc/init.d/ecconfigd
 boot=/opt/msys/ecelerity/etc/cluster.boot
-host_make
+host_create
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 
 main_pid() {
     unit MainPID
 }
-other_pid_than() { # PID
+pid_differs_from() { # PID
     [ "$(main_pid)" != "$1" ] && live
 }
 # The EXTRA_ARGS in the running server's environment.
@@ -18,31 +18,31 @@ extra_args() {
     in_host cat "/proc/$(main_pid)/environ" | tr '\0' '\n' | sed -n 's/^EXTRA_ARGS=//p'
 }
 
-check_code 0 "status: 0 when it runs" in_host $init status
+check_code 0 "status: 0 when it is running" in_host $init status
 check_output 'is running: listening on' "status shows systemd's status text" in_host $init status
 pid=$(main_pid)
-check_code 0 "start: 0 when it runs already" in_host $init start
-check_equal "$pid" "$(main_pid)" "start leaves a running server alone"
+check_code 0 "start: 0 when it is already running" in_host $init start
+check_equal "$pid" "$(main_pid)" "start does not restart a running server"
 check_code 0 "reload: 0" in_host $init reload
 check_code 0 "force-reload: 0" in_host $init force-reload
 check_equal "$pid" "$(main_pid)" "reload and force-reload do not restart it"
 check_code 0 "restart: 0" in_host $init restart
-check "restart replaces the process" other_pid_than "$pid"
+check "restart replaces the process" pid_differs_from "$pid"
 pid=$(main_pid)
 check_code 0 "try-restart: 0" in_host $init try-restart
-check "try-restart restarts a running server" other_pid_than "$pid"
-check_code 0 "wait: 0 when it answers" in_host $init wait
+check "try-restart restarts a running server" pid_differs_from "$pid"
+check_code 0 "wait: 0 when it responds" in_host $init wait
 
 check_code 0 "stop: 0" in_host $init stop
 check_code 3 "stop stops the service" is_active ecconfigd.service
 check_code 3 "stop stops the socket, which would start it again" is_active ecconfigd.socket
-check_code 0 "stop: 0 when it is stopped already" in_host $init stop
+check_code 0 "stop: 0 when it is already stopped" in_host $init stop
 check_code 3 "status: 3 when it is stopped" in_host $init status
 check_code 7 "reload: 7 when it is stopped" in_host $init reload
 check_code 7 "force-reload: 7 when it is stopped" in_host $init force-reload
 check_code 0 "try-restart: 0 when it is stopped" in_host $init try-restart
-check_code 3 "try-restart leaves a stopped server alone" is_active ecconfigd.service
-check_code 1 "wait: 1 when it does not run" in_host $init wait
+check_code 3 "try-restart does not start a stopped server" is_active ecconfigd.service
+check_code 1 "wait: 1 when it is not running" in_host $init wait
 check_code 0 "restart: 0 when it is stopped" in_host $init restart
 check "restart starts a stopped server" live
 check_code 0 "stop" in_host $init stop
@@ -54,12 +54,12 @@ check_output 'first connection' "status mentions socket activation" in_host $ini
 
 check_code 2 "2 without an action" in_host $init
 check_code 2 "2 with two actions" in_host $init start stop
-check_code 3 "3 for an action that there is not" in_host $init no-such-action
+check_code 3 "3 for an unknown action" in_host $init no-such-action
 check_output '^Usage: ' "an unknown action prints the usage" in_host $init no-such-action
 as_nobody() {
     in_host setpriv --reuid nobody --regid nogroup --clear-groups $init "$1"
 }
-check_code 4 "4 for others than root" as_nobody stop
+check_code 4 "4 for a non-root user" as_nobody stop
 check_code 3 "any user can check the status" as_nobody status
 in_host $init start >/dev/null
 check_code 0 "any user can check the status" as_nobody status
@@ -85,7 +85,7 @@ for export in '' 'export '; do
 done
 echo "EXTRA_ARGS='--log-level 5'" >"$host_root/opt/msys/ecelerity/etc/environment"
 check_code 0 "restart with EXTRA_ARGS" in_host env EXTRA_ARGS='--log-level 6' $init restart
-check_equal "--log-level 6" "$(extra_args)" "the caller's EXTRA_ARGS goes before the file's"
+check_equal "--log-level 6" "$(extra_args)" "the caller's EXTRA_ARGS overrides the file's"
 check_code 0 "restart with empty EXTRA_ARGS" in_host env EXTRA_ARGS= $init restart
 check_equal "" "$(extra_args)" "an empty EXTRA_ARGS also overrides the file's"
 rm "$host_root/opt/msys/ecelerity/etc/environment"
@@ -102,12 +102,12 @@ check_output 'unexpected argument.*no-such-option' "the reason is printed" \
     in_host env EXTRA_ARGS=--no-such-option $init start
 check_code 1 "nothing is left in /run after a failed start" in_host test -e /run/ecconfigd.environment
 check_code 1 "status: 1 when it has failed" in_host $init status
-crash_until_refused() {
+fail_repeatedly() {
     for _ in 1 2 3 4 5 6 7; do
         in_host env EXTRA_ARGS=--no-such-option systemctl start ecconfigd || true
     done
 }
-crash_until_refused 2>/dev/null
+fail_repeatedly 2>/dev/null
 check_code 0 "start works immediately after many failed starts" in_host $init start
 
 sh_in_host "echo cluster_name=default >$boot"
@@ -119,14 +119,14 @@ check_code 0 "start: 0 if the socket uses another port" in_host $init start
 check_code 0 "wait: 0 if the socket uses another port" in_host $init wait
 in_host systemctl stop ecconfigd.service 2>/dev/null
 check "ping finds a socket whose service has not started" in_host /opt/msys/ecelerity/sbin/ecconfigd ping
-# Nobody reaches a server at an address that no network has.
+# Listen on an unroutable address.
 drop_in ecconfigd.socket <<<$'[Socket]\nListenStream=\nListenStream=192.0.2.99:2028\nFreeBind=yes'
 in_host systemctl stop ecconfigd.socket ecconfigd.service
 began=$(date +%s%N)
 check_code 1 "start: 1 with cluster.boot if the server does not respond" in_host env TRY=2 $init start
 took=$((($(date +%s%N) - began) / 1000000))
 check "TRY=2 waits for 2 + 1 seconds, took $took ms" [ "$took" -ge 2900 -a "$took" -lt 8000 ]
-check_output 'Waiting for ecconfigd to respond, up to 3 s left.*unreachable' "it tells what it waits for" \
+check_output 'Waiting for ecconfigd to respond, up to 3 s left.*unreachable' "it reports what it is waiting for" \
     in_host env TRY=2 $init start
 check_output '^error: timed out waiting for ecconfigd' "it reports the timeout" in_host env TRY=1 $init start
 cp "$WORK/output" "$WORK/timeout"

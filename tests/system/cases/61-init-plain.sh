@@ -5,7 +5,7 @@ init=/etc/init.d/ecconfigd
 etc=/opt/msys/ecelerity/etc
 pid_file=/run/ecconfigd.pid
 log=/var/log/ecelerity/ecconfigd.log
-host_make
+host_create
 host_start_plain
 
 main_pid() {
@@ -25,8 +25,8 @@ alive() {
 check_code 3 "status: 3 before the first start" in_host $init status
 check_code 0 "stop: 0 before the first start" in_host $init stop
 check_code 0 "start: 0" in_host $init start
-check "the server answers" live
-check_code 0 "status: 0 when it runs" in_host $init status
+check "the server responds" live
+check_code 0 "status: 0 when it is running" in_host $init status
 check_output 'is running \(PID [0-9]' "status shows the PID" in_host $init status
 check_equal ecuser "$(main_user)" "it runs as ecuser"
 check_equal "" "$(in_host ps -o ppid=,args= | grep '[i]nit.d/ecconfigd' || true)" "no shell is left running"
@@ -40,31 +40,31 @@ check "git clones" git_admin clone --quiet "$(repository)" "$clone"
 check "git commits" commit "$clone" default/plain.conf "# checked"
 
 pid=$(main_pid)
-check_code 0 "start: 0 when it runs already" in_host $init start
-check_equal "$pid" "$(main_pid)" "start leaves a running server alone"
+check_code 0 "start: 0 when it is already running" in_host $init start
+check_equal "$pid" "$(main_pid)" "start does not restart a running server"
 check_code 0 "reload: 0" in_host $init reload
 check_code 0 "force-reload: 0" in_host $init force-reload
 check_equal "$pid" "$(main_pid)" "reload and force-reload do not restart it"
-check "the server answers" live
+check "the server responds" live
 check_code 0 "restart: 0" in_host $init restart
 check_code 1 "restart stops the old process" alive "$pid"
-check "the server answers" live
+check "the server responds" live
 pid=$(main_pid)
 check_code 0 "try-restart: 0" in_host $init try-restart
 check_code 1 "try-restart restarts a running server" alive "$pid"
-check_code 0 "wait: 0 when it answers" in_host $init wait
+check_code 0 "wait: 0 when it responds" in_host $init wait
 
 pid=$(main_pid)
 check_code 0 "stop: 0" in_host $init stop
 check_code 1 "stop waits for the process to exit" alive "$pid"
 check_code 1 "stop removes the pid file" in_host test -e $pid_file
-check_code 0 "stop: 0 when it is stopped already" in_host $init stop
+check_code 0 "stop: 0 when it is already stopped" in_host $init stop
 check_code 3 "status: 3 when it is stopped" in_host $init status
 check_code 7 "reload: 7 when it is stopped" in_host $init reload
 check_code 7 "force-reload: 7 when it is stopped" in_host $init force-reload
 check_code 0 "try-restart: 0 when it is stopped" in_host $init try-restart
-check_code 1 "try-restart leaves a stopped server alone" in_host test -e $pid_file
-check_code 1 "wait: 1 when it does not run" in_host $init wait
+check_code 1 "try-restart does not start a stopped server" in_host test -e $pid_file
+check_code 1 "wait: 1 when it is not running" in_host $init wait
 check_code 0 "restart: 0 when it is stopped" in_host $init restart
 
 # Replace the executable, like an upgrade.
@@ -89,8 +89,8 @@ as_nobody() {
     in_host setpriv --reuid nobody --regid nogroup --clear-groups $init "$1"
 }
 check_code 2 "2 without an action" in_host $init
-check_code 3 "3 for an action that there is not" in_host $init no-such-action
-check_code 4 "4 for others than root" as_nobody start
+check_code 3 "3 for an unknown action" in_host $init no-such-action
+check_code 4 "4 for a non-root user" as_nobody start
 check_code 3 "status: 3 for any user when it is stopped" as_nobody status
 in_host $init start >/dev/null
 check_code 4 "status: 4 for a user who cannot inspect the process" as_nobody status
@@ -116,7 +116,7 @@ wait "$upload" || true
 variants() {
     check_code 0 "$1: start: 0, and the caller's output is closed" \
         in_host env EXTRA_ARGS="--log-level '6'" timeout 20 sh -c "$init start | cat"
-    check "$1: the server answers" live
+    check "$1: the server responds" live
     check_equal ecuser "$(main_user)" "$1: it runs as ecuser"
     check_equal "--log-level '6'" "$(extra_args)" "$1: it received EXTRA_ARGS"
     check_code 0 "$1: stop: 0" in_host $init stop
@@ -148,7 +148,7 @@ check_output '^who=ecuser$' "the file is evaluated by ecuser and not by root" \
 check_code 1 "root's other variables do not reach the server" \
     sh_in_host "tr '\\0' '\\n' </proc/$(main_pid)/environ | grep MY_SECRET"
 check_code 0 "restart with EXTRA_ARGS" in_host env EXTRA_ARGS='--log-level 6' $init restart
-check_equal "--log-level 6" "$(extra_args)" "the caller's EXTRA_ARGS goes before the file's"
+check_equal "--log-level 6" "$(extra_args)" "the caller's EXTRA_ARGS overrides the file's"
 environment <<<'EXTRA_ARGS=--no-such-option'
 in_host chmod 0600 $etc/environment
 check_output "^warning: ignoring $etc/environment because ecuser cannot read it" \
@@ -189,7 +189,7 @@ sh_in_host "echo cluster_name=default >$etc/cluster.boot"
 check_output 'ecconfigd: answers' "start waits for a response with cluster.boot" in_host $init start
 in_host kill -STOP "$(main_pid)"
 check_code 1 "1 for an unresponsive server" in_host env TRY=1 $init start
-check_output 'Waiting for ecconfigd to respond, up to 3 s left' "it tells what it waits for" \
+check_output 'Waiting for ecconfigd to respond, up to 3 s left' "it reports what it is waiting for" \
     in_host env TRY=2 $init start
 check_output '^error: timed out waiting' "it reports the timeout" in_host env TRY=1 $init start
 check_output "^hint: .*$log" "the error points to the log" in_host env TRY=1 $init start

@@ -6,7 +6,7 @@ environment=/opt/msys/ecelerity/etc/environment
 
 actions() { # MANAGER
     check_output 'ecconfigd: answers' "$1: start waits for a response" in_host $ctl start
-    check_code 0 "$1: start: 0 when it runs already" in_host $ctl start
+    check_code 0 "$1: start: 0 when it is already running" in_host $ctl start
     check_code 0 "$1: status: 0" in_host $ctl status
     check_code 0 "$1: restart with EXTRA_ARGS" in_host env EXTRA_ARGS='--log-level 6' $ctl restart
     check_output '^EXTRA_ARGS=--log-level 6$' "$1: EXTRA_ARGS is passed on" \
@@ -14,7 +14,7 @@ actions() { # MANAGER
     check_code 0 "$1: stop: 0" in_host $ctl stop
     check_code 3 "$1: status: 3" in_host $ctl status
     check_code 2 "$1: 2 without an action" in_host $ctl
-    check_code 2 "$1: 2 for an action that there is not" in_host $ctl reload
+    check_code 2 "$1: 2 for an unknown action" in_host $ctl reload
 }
 
 waits() { # MANAGER SECONDS: how long it takes to detect an unresponsive server
@@ -30,20 +30,20 @@ waits() { # MANAGER SECONDS: how long it takes to detect an unresponsive server
     check_output 'up to 55 s left' "$1: without TRY it is 10 + 9 + ... + 1" in_host timeout "$2" $ctl start
 }
 
-host_make
+host_create
 host_boot
 in_host systemctl stop ecconfigd.socket
 actions systemd
 drop_in ecconfigd.socket <<<$'[Socket]\nListenStream=\nListenStream=2028'
 check_output 'ecconfigd: answers' "systemd: start uses the socket's port" in_host $ctl start
 check "systemd: ping uses the socket's port" in_host /opt/msys/ecelerity/sbin/ecconfigd ping
-# Nobody reaches a server at an address that no network has.
+# Listen on an unroutable address.
 drop_in ecconfigd.socket <<<$'[Socket]\nListenStream=\nListenStream=192.0.2.99:2028\nFreeBind=yes'
 in_host systemctl stop ecconfigd.socket ecconfigd.service
 waits systemd 2
 host_remove
 
-host_make
+host_create
 host_start_plain
 actions plain
 in_host /etc/init.d/ecconfigd start >/dev/null

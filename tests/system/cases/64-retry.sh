@@ -35,8 +35,8 @@ retries() { # MANAGER
     echo cluster_name=default >"$host_root$etc/cluster.boot"
     echo TRY=1 >"$host_root$etc/environment"
     check_code 1 "$1: with cluster.boot, it fails after the timeout" in_host timeout 20 $init start
-    cp "$WORK/output" "$WORK/words"
-    check_output 'Address already in use' "$1: the reason is printed" cat "$WORK/words"
+    cp "$WORK/output" "$WORK/start-output"
+    check_output 'Address already in use' "$1: the reason is printed" cat "$WORK/start-output"
     release
     hold_lock 30
     check_code 1 "$1: a held lock fails the start after the timeout" in_host timeout 20 $init start
@@ -57,8 +57,8 @@ retries() { # MANAGER
     stop
     hold_lock 3
     check "$1: restart waits for the lock" in_host $init restart
-    cp "$WORK/output" "$WORK/words"
-    check_output 'Retrying the start, up to 55 s left .*another ecconfigd' "$1: it reports the retries" cat "$WORK/words"
+    cp "$WORK/output" "$WORK/start-output"
+    check_output 'Retrying the start, up to 55 s left .*another ecconfigd' "$1: it reports the retries" cat "$WORK/start-output"
     check "$1: the server responds" live
 
     check_code 6 "$1: a usage error is not retried" in_host env EXTRA_ARGS=--no-such-option timeout 15 $init restart
@@ -70,11 +70,11 @@ retries() { # MANAGER
     check_output 'ecconfigd is running[: ]' "$1: status" in_host $init status
 }
 
-host_make
+host_create
 host_boot
 retries systemd
 host_remove
 
-host_make
+host_create
 host_start_plain
 retries plain

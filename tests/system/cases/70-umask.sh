@@ -4,39 +4,39 @@
 . lib/package.sh
 init=/etc/init.d/ecconfigd
 
-careful() { # SHELL-COMMAND
+strict_umask() { # SHELL-COMMAND
     sh_in_host "umask 0077; $1"
 }
 who() { # PATH
     in_host stat --format '%U %a' "$1"
 }
 
-(umask 0077 && install_layer "$WORK/careful")
-host_make "$WORK/careful"
+(umask 0077 && install_layer "$WORK/strict_umask")
+host_create "$WORK/strict_umask"
 check_equal "0 755" "$(stat --format '%u %a' "$host_root/opt/msys/ecelerity/sbin")" \
     "the installed directories are world-readable"
 host_boot
-check_within 10 "the server answers after the boot" live
-check "restart" careful "$init restart"
-check "restart with EXTRA_ARGS" careful "EXTRA_ARGS='--log-level 5' $init restart"
-check "the server answers" live
-check "create_ssl_cert" careful "/opt/msys/ecelerity/bin/create_ssl_cert ecconfigd localhost /var/ecconfigd/apache"
+check_within 10 "the server responds after boot" live
+check "restart" strict_umask "$init restart"
+check "restart with EXTRA_ARGS" strict_umask "EXTRA_ARGS='--log-level 5' $init restart"
+check "the server responds" live
+check "create_ssl_cert" strict_umask "/opt/msys/ecelerity/bin/create_ssl_cert ecconfigd localhost /var/ecconfigd/apache"
 check_equal "ecuser 644" "$(who /var/ecconfigd/apache/server.crt)" "the certificate is world-readable"
 check_equal "ecuser 600" "$(who /var/ecconfigd/apache/server.key)" "only ecuser can read the key"
-check "passwd" careful "echo 'a word that nobody knows' | /opt/msys/ecelerity/sbin/ecconfigd passwd --create --role reader jane"
+check "passwd" strict_umask "echo 'a long test password' | /opt/msys/ecelerity/sbin/ecconfigd passwd --create --role reader jane"
 check_equal "ecuser 600" "$(who /var/ecconfigd/accounts)" "only ecuser can read the accounts"
-check "restart" careful 'systemctl restart ecconfigd'
-PASSWORD='a word that nobody knows' check "the account works" curl_as jane "$server/config/default/boot/" --output /dev/null
+check "restart" strict_umask 'systemctl restart ecconfigd'
+PASSWORD='a long test password' check "the account works" curl_as jane "$server/config/default/boot/" --output /dev/null
 check "any user can ping the server" \
     in_host setpriv --reuid nobody --regid nogroup --clear-groups /opt/msys/ecelerity/sbin/ecconfigd ping
-check "git clones" git_admin clone --quiet "$(repository)" "$WORK/clone-careful"
-check_equal "" "$(journal -p warning)" "nothing was worth a warning"
+check "git clones" git_admin clone --quiet "$(repository)" "$WORK/clone-strict_umask"
+check_equal "" "$(journal -p warning)" "no warnings were logged"
 host_remove
 
-host_make "$WORK/careful"
+host_create "$WORK/strict_umask"
 host_start_plain
-check "without systemd: start" careful "$init start"
-check "without systemd: the server answers" live
-check "without systemd: restart" careful "$init restart"
+check "without systemd: start" strict_umask "$init start"
+check "without systemd: the server responds" live
+check "without systemd: restart" strict_umask "$init restart"
 check_equal "root 644" "$(who /run/ecconfigd.pid)" "without systemd: the PID file is world-readable"
 check_equal "ecuser 755" "$(who /var/ecconfigd)" "without systemd: any user can reach the certificate"

@@ -2,7 +2,7 @@
 # The administrator supplies the initial passwords as systemd credentials.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 secret='correct horse battery staple'
-host_make
+host_create
 install -d -m 0700 "$host_root/etc/credstore"
 (umask 0077 && echo "$secret" >"$host_root/etc/credstore/admin-password")
 # The workaround in docs/install.md for systemd before 251.
@@ -10,7 +10,7 @@ if [ -n "${ECCONFIGD_SYSTEMD-}" ] || [ "${ECCONFIGD_DEBIAN-}" = bullseye ]; then
     chroot "$host_root" sh -c 'chgrp -R ecuser /etc/credstore && chmod -R g+rX /etc/credstore'
 fi
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 PASSWORD=$secret check "admin has the supplied password" \
     curl_as admin "$server/config/default/boot/" --output /dev/null
 PASSWORD=wrong check_code 22 "a wrong password is rejected" curl_as admin "$server/config/default/boot/" --output /dev/null
@@ -26,8 +26,8 @@ check "restart without the credential" in_host systemctl restart ecconfigd
 PASSWORD=$secret check "the password is unchanged" curl_as admin "$server/config/default/boot/" --output /dev/null
 host_remove
 
-host_make
+host_create
 host_boot
 check "on any version, passwd works before the first start" in_host /opt/msys/ecelerity/sbin/ecconfigd passwd admin <<<"$secret"
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 PASSWORD=$secret check "admin is an administrator with that password" curl_as admin --request PUT "$server/subclusters/west"

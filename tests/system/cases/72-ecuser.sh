@@ -7,18 +7,18 @@ etc=/opt/msys/ecelerity/etc
 as_ecuser() {
     in_host setpriv --reuid ecuser --regid ecuser --clear-groups "$@"
 }
-of_its_environment() { # PATTERN
+server_environment() { # PATTERN
     in_host cat "/proc/$(unit MainPID)/environ" | tr '\0' '\n' | { grep "$1" || true; }
 }
-host_make
+host_create
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 sh_in_host "umask 077; echo SECRET=of-root >/root/secret"
 
 as_ecuser ln -s /root/secret $etc/environment
 check "the server restarts if environment is a link" in_host systemctl restart ecconfigd
-check_within 10 "the server answers" live
-check_equal "" "$(of_its_environment of-root)" "the link's target is not in the server's environment"
+check_within 10 "the server responds" live
+check_equal "" "$(server_environment of-root)" "the link's target is not in the server's environment"
 check_output 'environment.*cannot be read.*ProtectHome' \
     "the journal reports the problem" journal
 check_code 0 "the init script restarts it" in_host /etc/init.d/ecconfigd restart
@@ -33,7 +33,7 @@ for unit in ecconfigd ecconfigd-retry eccfg-pull eccfg-put-running eccfg-watch; 
     check_equal 0 "$(unit LimitCORE $unit.service)" "$unit has core dumps disabled"
 done
 check "systemctl restart" in_host systemctl restart ecconfigd
-check_equal "" "$(of_its_environment of-ecuser)" "systemd does not load ecuser's variables"
+check_equal "" "$(server_environment of-ecuser)" "systemd does not load ecuser's variables"
 
 sh_in_host "mkdir /root/dir && echo cluster_name=default >$etc/cluster.boot"
 as_ecuser ln -s /root/dir $etc/.eccfg
@@ -42,7 +42,7 @@ for unit in eccfg-pull eccfg-put-running; do
     check_code 1 "$unit fails if .eccfg is a link" in_host systemctl start $unit
 done
 check_code 6 "eccfg store-password fails if .eccfg is a link" \
-    sh_in_host 'echo "a word that nobody knows" | /opt/msys/ecelerity/bin/eccfg store-password'
+    sh_in_host 'echo "a long test password" | /opt/msys/ecelerity/bin/eccfg store-password'
 check_equal "" "$(in_host ls -A /root/dir)" "nothing was written to the link's target"
 
 sh_in_host 'mkdir -p /srv/project/global && touch /srv/project/.git /srv/project/global/.git'

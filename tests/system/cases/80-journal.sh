@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Each log level writes exactly the expected priorities to the journal, with fields for filtering.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
-host_make
+host_create
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 clone=$WORK/clone-journal
 git_admin clone --quiet "$(repository)" "$clone"
 

@@ -2,7 +2,7 @@
 # journalctl -x explains every event that an operator acts on, with its fields filled in.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/node.sh
-catalogue=../../systemd/ecconfigd.catalog
+catalog=../../systemd/ecconfigd.catalog
 
 explained() { # MESSAGE ID
     in_host journalctl --quiet --no-pager --catalog "MESSAGE_ID=$1"
@@ -11,7 +11,7 @@ is_explained() { # TEXT
     in_host journalctl --quiet --no-pager --catalog --unit ecconfigd | grep -q "Subject: $1"
 }
 
-host_make
+host_create
 # A small disk that is easy to fill.
 mount -t tmpfs -o size=48m,mode=0755 tmpfs "$(state_dir)"
 chown --reference="$host_root/var/ecconfigd" "$(state_dir)"
@@ -20,9 +20,9 @@ echo "EXTRA_ARGS='--log-level 5'" >"$host_root/opt/msys/ecelerity/etc/environmen
 mkdir -p "$host_root/etc/systemd/system/ecconfigd.service.d"
 printf '[Service]\nLimitNOFILE=300\n' >"$host_root/etc/systemd/system/ecconfigd.service.d/few.conf"
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 
-clone=$WORK/clone-catalogue
+clone=$WORK/clone-catalog
 git_admin clone --quiet "$(repository)" "$clone"
 git_admin clone --quiet "$(repository)" "$clone-2"
 check "a commit" commit "$clone" default/a.conf "a"
@@ -46,10 +46,10 @@ present=$(git -C "$clone" rev-parse HEAD)
 check "a node reports the latest revision" report "commit=$present"
 check "another revision" commit "$clone" default/d.conf "d"
 refused=$(git -C "$clone" rev-parse HEAD)
-goes_no_further() {
+rollout_stops() {
     report "commit=$present&refused=$refused" && is_explained "Rollout of revision .* of default has stopped"
 }
-check_within 20 "the rollout stops when the node rejects the revision" goes_no_further
+check_within 20 "the rollout stops when the node rejects the revision" rollout_stops
 
 check "a node with a key" eccfg bootstrap
 pull_as() { # HOST NAME
@@ -77,16 +77,16 @@ in_host openssl req -x509 -newkey rsa:2048 -nodes -days 5 -subj /CN=localhost \
     -addext subjectAltName=DNS:localhost -keyout /var/ecconfigd/apache/server.key \
     -out /var/ecconfigd/apache/server.crt 2>/dev/null
 served() {
-    beside_host openssl s_client -connect localhost:2027 </dev/null 2>/dev/null |
+    in_host_network openssl s_client -connect localhost:2027 </dev/null 2>/dev/null |
         openssl x509 -noout -subject | grep -qx 'subject=CN = localhost'
 }
 check_within 20 "an externally issued certificate is loaded" served
-last_day_is_told() {
+status_shows_expiry() {
     unit StatusText | grep -q "valid until $(date --utc --date '5 days' +%F)"
 }
-check_within 10 "the status shows its expiry date" last_day_is_told
+check_within 10 "the status shows its expiry date" status_shows_expiry
 
-beside_host python3 -c 'if True:
+in_host_network python3 -c 'if True:
     import socket, sys
     all = [socket.create_connection(("localhost", 2027)) for _ in range(100)]
     sys.stdin.read()' < <(sleep 10) 2>/dev/null &
@@ -110,8 +110,8 @@ in_host rm "$drop_in/panic.conf"
 in_host systemctl daemon-reload
 check "the service is stopped for the last time" in_host systemctl stop ecconfigd.socket ecconfigd.service
 
-for id in $(sed -n 's/^-- //p' "$catalogue"); do
-    subject=$(sed -n "/^-- $id/,/^$/s/^Subject: //p" "$catalogue")
+for id in $(sed -n 's/^-- //p' "$catalog"); do
+    subject=$(sed -n "/^-- $id/,/^$/s/^Subject: //p" "$catalog")
     # The journal substitutes values for the catalog's fields.
     pattern=$(sed 's/@[A-Z_]*@/.*/g' <<<"$subject")
     check_output "Subject: $pattern" "explained: $subject" explained "$id"

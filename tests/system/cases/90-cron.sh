@@ -2,7 +2,7 @@
 # The cron file, for hosts that do not use the systemd timers.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/cron.sh
-host_make
+host_create
 cat >"$host_root/opt/msys/ecelerity/bin/eccfg" <<'END'
 #!/bin/sh
 echo "eccfg $*"

@@ -15,7 +15,7 @@ pulled() {
     [ "$(in_host cat "$etc/conf/default/late.conf")" = late ]
 }
 
-host_make
+host_create
 # Preset the initial password, as in an unattended installation.
 install -d "$host_root/etc/credstore"
 echo 'chosen-before' >"$host_root/etc/credstore/admin-password"

@@ -9,7 +9,7 @@ change() { # FILE TEXT
     git_admin -C "$clone" pull --quiet
     commit "$clone" "$1" "$2" 2>/dev/null
 }
-strangers() { # lists the node's files that ecuser does not own
+foreign_files() { # lists the node's files that ecuser does not own
     sh_in_host "cd $etc && find conf .eccfg cluster.boot ! -user ecuser"
 }
 who() { # PATH
@@ -27,53 +27,53 @@ put_running() {
 status() { # UNIT
     in_host systemctl status --no-pager --full "$1"
 }
-notes() { # UNIT: its journal since $since
+unit_log() { # UNIT: its journal since $since
     in_host journalctl --sync
     in_host journalctl --quiet --no-pager --output cat --since "$since" -u "$1"
 }
-has_said_so() { # the node runs the latest revision, and its reload succeeded
+node_is_up_to_date() { # the node runs the latest revision, and its reload succeeded
     eccfg nodes default | grep -q '^manager  *default  *[0-9][0-9]*   *[0-9].* ago  *ok$'
 }
 saved() { # GIT-ARGUMENTS…: inspects the saved running configuration
     git --git-dir "$(state_dir)/repo/default" -c safe.directory='*' "$@"
 }
 
-host_make
+host_create
 # Created the way the vendor's installer does.
 (umask 0077 && printf 'autoupdate=true\n' >"$host_root$etc/cluster.boot" &&
     echo cluster_name=default >>"$host_root$etc/cluster.boot")
 host_boot
-mail_server_make
-check_within 10 "the server answers" live
+mail_server_create
+check_within 10 "the server responds" live
 git_admin clone --quiet "$(repository)" "$clone"
 check_equal "root:ecuser 1775" "$(who $etc)" "ecuser can swap its own files in etc"
 
 check_output '^A    /opt/msys/ecelerity/etc/conf/default/ecelerity.conf$' "root bootstraps from the local server without a prompt" \
     eccfg bootstrap
-check_equal "" "$(strangers)" "ecuser owns the entire working copy"
+check_equal "" "$(foreign_files)" "ecuser owns the entire working copy"
 check_output '^autoupdate=true$' "cluster.boot keeps its lines" in_host cat $etc/cluster.boot
 check_equal "root:root 755" "$(who $etc/sample-configs)" "root still owns the package's files"
-check_equal "" "$(told)" "the mail server is not reloaded"
+check_equal "" "$(received_commands)" "the mail server is not reloaded"
 check_output '^URL: https://localhost:2027/config/default' "info shows the server's URL" eccfg info
 
 sh_in_host "umask 0077 && cd $etc/conf && mkdir manager && echo '# own' >manager/own.conf &&
     cp default/common.conf x && echo '# root' >>x && mv x default/common.conf"
 check_output '^Committed revision 2\.$' "root commits files that only root can read" \
     eccfg commit --add-all --message 'Of root'
-check_equal "" "$(strangers)" "ecuser owns them afterward"
+check_equal "" "$(foreign_files)" "ecuser owns them afterward"
 (umask 0077 && password admin >"$host_root/root/password")
 sh_in_host "echo '# again' >>$etc/conf/default/common.conf"
 check_output '^Committed revision 3\.$' "the password file may be readable only by root" in_host \
     /opt/msys/ecelerity/bin/eccfg --username admin --password-file /root/password commit --message Again
-check_equal "" "$(told)" "a commit reloads nothing"
+check_equal "" "$(received_commands)" "a commit reloads nothing"
 
 change default/ecuser.conf one
 check_output '^A    default/ecuser.conf$' "ecuser pulls" as ecuser pull
-check_equal "ecuser: /tmp/2025 config reload" "$(told)" "the mail server is told to reload, once"
+check_equal "ecuser: /tmp/2025 config reload" "$(received_commands)" "the mail server is reloaded once"
 change default/root.conf one
 check_output '^A    default/root.conf$' "root pulls" eccfg pull
-check_equal "ecuser: /tmp/2025 config reload" "$(told)" "a pull by root also reloads as ecuser"
-check_equal "" "$(strangers)" "ecuser owns all files"
+check_equal "ecuser: /tmp/2025 config reload" "$(received_commands)" "a pull by root also reloads as ecuser"
+check_equal "" "$(foreign_files)" "ecuser owns all files"
 in_host mkdir /srv/others
 in_host chmod 0755 /srv/others
 check_code 6 "root cannot create a working copy where ecuser cannot write" \
@@ -90,12 +90,12 @@ in_host mv $etc/.eccfg/key.aside $etc/.eccfg/key
 since=$(now)
 check "eccfg-pull.service" pull
 check "the service pulls the new revision" has default/timer.conf one
-check_output '^A    default/timer.conf$' "the journal lists the files" notes eccfg-pull
-check_output '^OK: default at revision 6' "the journal shows the revision" notes eccfg-pull
-check_equal "ecuser: /tmp/2025 config reload" "$(told)" "the mail server is told to reload, once"
+check_output '^A    default/timer.conf$' "the journal lists the files" unit_log eccfg-pull
+check_output '^OK: default at revision 6' "the journal shows the revision" unit_log eccfg-pull
+check_equal "ecuser: /tmp/2025 config reload" "$(received_commands)" "the mail server is reloaded once"
 since=$(now)
 check "a pull without changes succeeds" pull
-check_equal "" "$(notes eccfg-pull)$(told)" "it logs nothing and does not reload"
+check_equal "" "$(unit_log eccfg-pull)$(received_commands)" "it logs nothing and does not reload"
 
 change default/timer.conf two
 sh_in_host "umask 0077 && mkdir -p $etc/conf/prepared/by && echo '# root' >$etc/conf/prepared/by/root"
@@ -103,25 +103,25 @@ since=$(now)
 check "files created by root do not block the pull" pull
 check "the new revision is there" has default/timer.conf two
 check "root's files are kept" in_host test -e $etc/conf/prepared/by/root
-check_equal "" "$(strangers)" "ecuser now owns them"
-told >/dev/null
+check_equal "" "$(foreign_files)" "ecuser now owns them"
+received_commands >/dev/null
 
 change default/timer.conf three
 in_host touch $mail_server/hangs
 check_code 1 "the pull fails if the mail server hangs" pull
 check "the files are still updated" has default/timer.conf three
 check_output 'the mail server failed to reload' "systemctl status shows the failed reload" status eccfg-pull
-check_output 'the mail server does not answer' "and the output of the command" status eccfg-pull
+check_output 'the mail server is not responding' "the command's output is included" status eccfg-pull
 check_code 1 "the next pull also fails" pull
 in_host rm $mail_server/hangs
-told >/dev/null
+received_commands >/dev/null
 check "the pull succeeds once the mail server responds" pull
-check_equal "ecuser: /tmp/2025 config reload" "$(told)" "the pending reload runs"
+check_equal "ecuser: /tmp/2025 config reload" "$(received_commands)" "the pending reload runs"
 check "another pull succeeds" pull
-check_equal "" "$(told)" "the reload is not repeated"
+check_equal "" "$(received_commands)" "the reload is not repeated"
 
 check "eccfg-put-running.service" put_running
-check_equal "ecuser: /tmp/2025 config showrecurse" "$(told)" "it queries the mail server as ecuser"
+check_equal "ecuser: /tmp/2025 config showrecurse" "$(received_commands)" "it queries the mail server as ecuser"
 check_equal "Threads = 4" "$(saved show running:manager/running.conf)" "it saves the running configuration under the node's name"
 check_output '^ecuser ' "it commits as ecuser" saved log --format='%an ' running
 check "a second run succeeds" put_running
@@ -129,8 +129,8 @@ check_equal 1 "$(saved rev-list --count running)" "an unchanged configuration is
 in_host touch $mail_server/hangs
 since=$(now)
 check_code 1 "it fails if the mail server hangs" put_running
-check_output 'config showrecurse: the mail server does not answer' "the status shows the error" status eccfg-put-running
-check_output 'config showrecurse: the mail server does not answer' "the journal shows the error" notes eccfg-put-running
+check_output 'config showrecurse: the mail server is not responding' "the status shows the error" status eccfg-put-running
+check_output 'config showrecurse: the mail server is not responding' "the journal shows the error" unit_log eccfg-put-running
 in_host rm $mail_server/hangs
 
 for service in eccfg-pull eccfg-put-running; do
@@ -148,14 +148,14 @@ in_host systemctl --quiet disable --now eccfg-pull.timer eccfg-put-running.timer
 
 # Use the watch service instead of the timer.
 since=$(now)
-told >/dev/null
+received_commands >/dev/null
 check "eccfg-watch.service" in_host systemctl --quiet enable --now eccfg-watch.service
 change default/timer.conf five
 check_within 10 "it applies a change immediately" has default/timer.conf five
 # The node reports with its next poll, after the reload has finished.
-check_within 10 "the server knows which revision the node has" has_said_so
-check_equal "ecuser: /tmp/2025 config reload" "$(told)" "the mail server is told to reload, once"
-check_output '^U    default/timer.conf$' "the journal lists the files" notes eccfg-watch
+check_within 10 "the server knows which revision the node has" node_is_up_to_date
+check_equal "ecuser: /tmp/2025 config reload" "$(received_commands)" "the mail server is reloaded once"
+check_output '^U    default/timer.conf$' "the journal lists the files" unit_log eccfg-watch
 in_host systemctl restart ecconfigd
 change default/timer.conf six
 check_within 20 "it still applies changes after a server restart" has default/timer.conf six
@@ -175,7 +175,7 @@ restart_often() {
     done
 }
 check "ecuser's PATH does not affect restarts" restart_often
-check_equal "" "$(notes ecconfigd | grep nowhere || true)" "root does not load ecuser's LD_PRELOAD"
+check_equal "" "$(unit_log ecconfigd | grep nowhere || true)" "root does not load ecuser's LD_PRELOAD"
 in_host rm $etc/environment
 
 check "purge" in_host dpkg --purge ecconfigd

@@ -7,39 +7,39 @@
 has() { # FILE TEXT
     [ "$(in_host cat "$etc/conf/$1")" = "$2" ]
 }
-careful_bootstrap() { # as root with umask 0077
+strict_bootstrap() { # as root with umask 0077
     sh_in_host "umask 0077 && ECCFG_PASSWORD='$(password admin)' /opt/msys/ecelerity/bin/eccfg \
         --username admin bootstrap --fingerprint '$fingerprint' manager"
 }
 
-host_make
+host_create
 host_boot
-check_within 10 "the server answers" live
+check_within 10 "the server responds" live
 check "the manager bootstraps" eccfg bootstrap
 fingerprint=SHA256:$(openssl x509 -noout -fingerprint -sha256 -in "$(state_dir)/apache/server.crt" | sed 's/.*=//')
 
-neighbour_make mta2
-at_neighbour mail_server_make "$neighbour_root"
-check_code 5 "an unverified server is not trusted" at_neighbour eccfg bootstrap manager
-check_equal "" "$(at_neighbour job 1)" "cron does nothing before the bootstrap"
-check_output '^A    /opt/msys/ecelerity/etc/conf/default/ecelerity.conf$' "a node bootstraps from another machine" at_neighbour careful_bootstrap
-check_code 0 "ecuser can pull although root's umask is 0077" at_neighbour as ecuser pull
-check_equal "" "$(at_neighbour job 1)" "the cron job is silent without changes"
+neighbor_create mta2
+at_neighbor mail_server_create "$neighbor_root"
+check_code 5 "an unverified server is not trusted" at_neighbor eccfg bootstrap manager
+check_equal "" "$(at_neighbor job 1)" "cron does nothing before the bootstrap"
+check_output '^A    /opt/msys/ecelerity/etc/conf/default/ecelerity.conf$' "a node bootstraps from another machine" at_neighbor strict_bootstrap
+check_code 0 "ecuser can pull although root's umask is 0077" at_neighbor as ecuser pull
+check_equal "" "$(at_neighbor job 1)" "the cron job is silent without changes"
 
 sh_in_host "echo '# changed' >$etc/conf/default/new.conf"
 check_output '^Committed revision 2' "the manager commits" eccfg commit --add-all --message 'For all'
-check_equal "" "$(at_neighbour job 1)" "the cron job pulls silently"
-check "the other node has the change" at_neighbour has default/new.conf '# changed'
-check_equal "ecuser: /tmp/2025 config reload" "$(told "$neighbour_root")" "its mail server is reloaded"
+check_equal "" "$(at_neighbor job 1)" "the cron job pulls silently"
+check "the other node has the change" at_neighbor has default/new.conf '# changed'
+check_equal "ecuser: /tmp/2025 config reload" "$(received_commands "$neighbor_root")" "its mail server is reloaded"
 sh_in_host "echo '# changed again' >$etc/conf/default/new.conf"
 check "the manager commits" eccfg commit --message 'For all again'
-touch "$neighbour_root$mail_server/hangs"
-check_output 'the mail server failed to reload' "cron's mail reports a mail server that hangs" at_neighbour job 1
-check_output 'does not answer' "and the output of the command" at_neighbour job 1
-rm "$neighbour_root$mail_server/hangs"
+touch "$neighbor_root$mail_server/hangs"
+check_output 'the mail server failed to reload' "cron's mail reports a mail server that hangs" at_neighbor job 1
+check_output 'is not responding' "the command's output is included" at_neighbor job 1
+rm "$neighbor_root$mail_server/hangs"
 
-echo node_name=west2 >>"$neighbour_root$etc/cluster.boot"
-check_output 'registered as west2' "the node registers its new name" at_neighbour eccfg register
-check_equal "" "$(at_neighbour job 2)" "the cron job saves the running configuration silently"
+echo node_name=west2 >>"$neighbor_root$etc/cluster.boot"
+check_output 'registered as west2' "the node registers its new name" at_neighbor eccfg register
+check_equal "" "$(at_neighbor job 2)" "the cron job saves the running configuration silently"
 check_equal "Threads = 4" "$(git --git-dir "$(state_dir)/repo/default" -c safe.directory='*' \
     show running:west2/running.conf)" "it uses the node name from cluster.boot"

@@ -11,11 +11,11 @@ status() {
 who() { # PATH
     in_host stat --format '%U:%G %a' "$1"
 }
-says_no_leader() {
+reports_no_leader() {
     in_host systemctl status ecconfigd | grep 'NO LEADER: cannot accept changes' >/dev/null
 }
 
-leads_not() { # NAME
+is_not_leader() { # NAME
     local now
     now=$(leader) && [ "$now" != "$1" ]
 }
@@ -32,9 +32,9 @@ begin
 hosts_boot "$(bare_layer)" cm1 cm2 cm3
 took "three hosts boot"
 for host in cm1 cm2 cm3; do
-    at "$host" hand_over "$(package)"
+    at "$host" copy_package "$(package)"
     check "$host: install" at "$host" block 1
-    check_within 10 "$host: it answers" at "$host" live
+    check_within 10 "$host: it responds" at "$host" live
     check_output 'standalone' "$host: it is standalone" at "$host" status
 done
 check "cm1: the administrator's password" at cm1 set_password admin "$secret"
@@ -79,14 +79,14 @@ for host in cm1 cm2 cm3; do
     check "$host: eccfg fails over while the first server is stopped" at "$host" in_host /opt/msys/ecelerity/bin/eccfg pull --auto
 done
 at cm1 in_host systemctl start ecconfigd
-check_within 60 "all of them answer again" at cm1 members_are 3 3
+check_within 60 "all members are healthy again" at cm1 members_are 3 3
 
 # The first host's power fails.
 begin
 at cm1 host_halt
 check_within 30 "without cm1: a commit through cm2" at cm2 change two
 took "from the loss of the leader to a commit"
-check_within 10 "another member is leader" at cm2 leads_not cm1
+check_within 10 "another member is leader" at cm2 is_not_leader cm1
 check_output ' unreachable ' "ecconfigd members shows the unreachable member" at cm3 in_host "$ecconfigd" members
 check_code 1 "ecconfigd members exits with 1" at cm3 in_host "$ecconfigd" members
 begin
@@ -108,9 +108,9 @@ check_code 22 "the isolated member rejects consistent reads" at "$lost" \
     curl_as admin "$server/config/default/boot/default/cluster.conf?consistent"
 check_output '^two$' "the isolated member still serves stale reads" at "$lost" \
     curl_as admin "$server/config/default/boot/default/cluster.conf"
-check_within 20 "systemctl status shows that it has no leader" at "$lost" says_no_leader
+check_within 20 "systemctl status shows that it has no leader" at "$lost" reports_no_leader
 ip -n "$lost" link set eth0 up
-check_within 60 "all of them answer again" at "$other" members_are 3 3
+check_within 60 "all members are healthy again" at "$other" members_are 3 3
 check_all_have three
 
 # The leader is stopped.
@@ -124,7 +124,7 @@ begin
 check "an immediate commit succeeds" at "$other" change four
 took "a commit immediately after the leader was stopped"
 check "the former leader is started" at "$leader" in_host systemctl start ecconfigd.socket ecconfigd.service
-check "another member is leader" at "$other" leads_not "$leader"
+check "another member is leader" at "$other" is_not_leader "$leader"
 check_all_have four
 
 # A peer's address may be a host name.
@@ -158,7 +158,7 @@ join_again() {
 }
 check "cm3: a new key" at cm3 new_key
 check "cm3: join again" at cm3 join_again
-check_within 30 "all of them answer, and vote" at cm1 members_are 3 3
+check_within 30 "all members are healthy voters" at cm1 members_are 3 3
 check_all_have five
 
 # Remove a member, and purge its data.

@@ -9,7 +9,7 @@ new_secret=a-new-one-for-everybody
 stolen=$WORK/stolen
 
 # The intruder has an administrator's password, a member's key, and another server.
-let_in_his_server() {
+admit_rogue_server() {
     curl_as admin --request POST --header 'Content-Type: application/json' --output /dev/null \
         --data '{"name": "evil", "key": "sha256//AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="}' \
         "$server/members"
@@ -22,12 +22,12 @@ steal_key() {
 # receives nothing until it sends data.
 opens_with_stolen_key() {
     # The exit code is meaningless, because the input ends either way.
-    beside_host timeout 10 openssl s_client -connect localhost:2027 -alpn ecconfigd-member/1 \
+    in_host_network timeout 10 openssl s_client -connect localhost:2027 -alpn ecconfigd-member/1 \
         -cert "$stolen/server.crt" -key "$stolen/server.key" \
-        < <(sleep 2) >"$WORK/heard" 2>&1 || true
-    grep -q 'CONNECTED' "$WORK/heard" && ! grep -q 'alert' "$WORK/heard"
+        < <(sleep 2) >"$WORK/handshake" 2>&1 || true
+    grep -q 'CONNECTED' "$WORK/handshake" && ! grep -q 'alert' "$WORK/handshake"
 }
-refused() { # ACCOUNT PASSWORD
+is_rejected() { # ACCOUNT PASSWORD
     local code
     code=$(PASSWORD=$2 curl_as "$1" "$server/config/" --output /dev/null --write-out '%{http_code}' 2>/dev/null || true)
     [ "$code" = 401 ]
@@ -36,7 +36,7 @@ pulls() {
     in_host /opt/msys/ecelerity/bin/eccfg pull --auto
 }
 # Searches the output of the last check.
-said() { # PATTERN
+last_output_has() { # PATTERN
     grep -E -- "$1" "$WORK/output"
 }
 names() {
@@ -44,15 +44,15 @@ names() {
 }
 
 # Reads continuously from the first server that responds, and records each time that none does.
-clients_go_on() {
-    local number=0 host answered
+read_continuously() {
+    local number=0 host responded
     while [ ! -e "$WORK/clients-end" ]; do
         number=$((number + 1))
-        answered=
+        responded=
         for host in cm1 cm2 cm3; do
-            ! at "$host" logs_in probe "$secret" 2>/dev/null || { answered=1 && break; }
+            ! at "$host" logs_in probe "$secret" 2>/dev/null || { responded=1 && break; }
         done
-        [ -n "$answered" ] || echo "read $number: no server responded" >>"$WORK/clients-failed"
+        [ -n "$responded" ] || echo "read $number: no server responded" >>"$WORK/clients-failed"
         echo "$number" >"$WORK/clients-reads"
         sleep 0.2
     done
@@ -67,7 +67,7 @@ check "cm1's node pulls" at cm1 pulls
 
 check "the intruder creates an account" at cm2 set_password mallory evil --force --role administrator
 check_within 10 "all servers accept that account" at cm3 logs_in mallory evil
-check "the intruder admits a server" at cm1 let_in_his_server
+check "the intruder admits a server" at cm1 admit_rogue_server
 at cm3 steal_key
 check "the intruder has cm3's key" at cm1 opens_with_stolen_key
 check "the intruder commits" at cm1 change "of the intruder"
@@ -75,12 +75,12 @@ check "the intruder commits" at cm1 change "of the intruder"
 blocks=$WORK/break-in-$$
 read_blocks security.md "After a break-in"
 check_equal 7 "$(find "$blocks" -type f | wc -l)" "docs/security.md has the expected command blocks"
-clients_go_on &
+read_continuously &
 clients=$!
 
 sed -i 's/cm3/evil/' "$blocks/01"
 check "remove unknown members" at cm2 block 1
-said '^evil ' >"$WORK/list" || true
+last_output_has '^evil ' >"$WORK/list" || true
 check "the intruder's server was listed" test -s "$WORK/list"
 check_equal "cm1 cm2 cm3" "$(at cm2 names)" "the intruder's server is removed"
 
@@ -97,7 +97,7 @@ for host in $order "$last"; do
     check_within 30 "$host: all members are healthy voters" at "$host" members_are 3 3
     check "$host: list the members" at "$host" block 3
     check_code 1 "$host: its key has changed" [ "$before" = "$(at "$host" fingerprint)" ]
-    check "$host: a commit" at "$host" change "$host has another key"
+    check "$host: a commit" at "$host" change "$host has a new key"
 done
 for host in cm1 cm2 cm3; do
     check_code 1 "$host rejects the stolen key" at "$host" opens_with_stolen_key
@@ -111,14 +111,14 @@ check "change the passwords" at cm2 block 5 "$new_secret" "$new_secret" "$new_se
 for host in cm1 cm2 cm3; do
     check_within 10 "$host accepts the new admin password" at "$host" logs_in admin "$new_secret"
     check_within 10 "$host accepts the new ecuser password" at "$host" logs_in ecuser "$new_secret-2"
-    check "$host rejects the old password" at "$host" refused admin "$secret"
-    check "$host rejects the intruder" at "$host" refused mallory evil
+    check "$host rejects the old password" at "$host" is_rejected admin "$secret"
+    check "$host rejects the intruder" at "$host" is_rejected mallory evil
 done
 PASSWORD=$new_secret
 check "cm1's node stores the new password" at cm1 block 6 "$new_secret-2"
 check "cm1's node pulls with it" at cm1 pulls
 check "review the changes" at cm1 block 7 "$new_secret" "$new_secret"
-said 'of the intruder' >"$WORK/log" || true
+last_output_has 'of the intruder' >"$WORK/log" || true
 check "the log shows the intruder's commit" test -s "$WORK/log"
 touch "$WORK/clients-end"
 wait "$clients"

@@ -9,7 +9,7 @@
 
 page=../../docs/migration.md
 conf=/opt/msys/ecelerity/etc/conf
-typed_blocks=()
+blocks_run=()
 
 # Runs a section's blocks, each on the host that its first line names.
 section() { # TITLE [BLOCK-GLOB]
@@ -19,8 +19,8 @@ section() { # TITLE [BLOCK-GLOB]
     for block in "$blocks"/${2:-*}; do
         host=$(sed -n '1s/^# on //p' "$block")
         sed -i "1c PATH=/usr/lib/ecconfigd:\$PATH" "$block"
-        check "$1, on $host: $(sed -n 2p "$block")" at "$host" typed "$block"
-        typed_blocks+=("$1 ${block##*/}")
+        check "$1, on $host: $(sed -n 2p "$block")" at "$host" run_block "$block"
+        blocks_run+=("$1 ${block##*/}")
     done
 }
 eccfg_at() { # HOST ARGUMENTS…
@@ -57,7 +57,7 @@ for host in manager mta1 mta2; do
     check "$host is a node of the original" at "$host" old_svn checkout "$url/default/boot" "$conf"
 done
 write mta1 default/mine.txt unversioned
-for host in manager config2; do at "$host" hand_over "$(package)"; done
+for host in manager config2; do at "$host" copy_package "$(package)"; done
 programs >"$WORK/programs"
 
 section "Install the package"
@@ -75,7 +75,7 @@ check_equal "0 1 * * * root /opt/msys/ecelerity/bin/ec_rotate" \
 check_equal stop "$(at mta1 in_host cat /run/eccfg-action)" "the original's eccfg service was stopped"
 check_code 1 "the original's eccfg service was removed" at mta1 sh_in_host 'test -e /etc/init.d/eccfg || test -L /etc/rc3.d/S86eccfg'
 at mta1 host_reboot
-check_code 7 "a node opens no port, even after a reboot" at mta1 answers
+check_code 7 "a node opens no port, even after a reboot" at mta1 responds
 check_output 'Committed revision 5' "the old password commits the next revision" new_commit manager third
 check_within 30 "the nodes receive that revision" has mta1 third
 check_code 64 "an undo that would lose a revision is rejected" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
@@ -112,4 +112,4 @@ for host in mta1 mta2 config2; do at "$host" in_host sed -i 's/config2/config2 c
 section "Rename a server"
 check "the renamed server accepts a commit" new_commit mta1 sixth
 check_within 60 "the nodes receive that commit" has mta2 sixth
-check_equal "$(grep -c '^```sh$' "$page")" "$(printf '%s\n' "${typed_blocks[@]}" | sort -u | wc -l)" "every block was run"
+check_equal "$(grep -c '^```sh$' "$page")" "$(printf '%s\n' "${blocks_run[@]}" | sort -u | wc -l)" "every block was run"

@@ -3,7 +3,7 @@
 
 cgroups=()
 
-make_cgroup() {
+create_cgroup() {
     local controllers path mount
     while IFS=: read -r _ controllers path; do
         case $controllers in

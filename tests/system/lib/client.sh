@@ -11,24 +11,24 @@ password() { # ACCOUNT
 curl_as() { # ACCOUNT ARGUMENTS…
     local account=$1
     shift
-    beside_host curl --silent --show-error --fail --max-time 60 \
+    in_host_network curl --silent --show-error --fail --max-time 60 \
         --cacert "$(state_dir)/apache/server.crt" \
         --user "$account:${PASSWORD:-$(password "$account")}" "$@"
 }
 
 live() {
-    beside_host curl --silent --show-error --fail --max-time 10 \
+    in_host_network curl --silent --show-error --fail --max-time 10 \
         --cacert "$(state_dir)/apache/server.crt" "${1:-$server}/livez"
 }
 
 # Before the first start there is no certificate to trust.
-answers() {
-    beside_host curl --silent --show-error --fail --max-time 10 --insecure "$server/livez"
+responds() {
+    in_host_network curl --silent --show-error --fail --max-time 10 --insecure "$server/livez"
 }
 
 # Runs git as admin.
 git_admin() { # ARGUMENTS…
-    beside_host env HOME="$WORK" GIT_CONFIG_NOSYSTEM=1 GIT_TERMINAL_PROMPT=0 \
+    in_host_network env HOME="$WORK" GIT_CONFIG_NOSYSTEM=1 GIT_TERMINAL_PROMPT=0 \
         GIT_SSL_CAINFO="$(state_dir)/apache/server.crt" \
         GIT_AUTHOR_NAME=Admin GIT_AUTHOR_EMAIL=admin@example.com \
         GIT_COMMITTER_NAME=Admin GIT_COMMITTER_EMAIL=admin@example.com git "$@"

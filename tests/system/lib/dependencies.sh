@@ -1,6 +1,6 @@
 # Installs the Debian packages that the tests need.
 
-install_needs() {
+install_dependencies() {
     local missing=() need
     for need in systemd-nspawn:systemd-container debootstrap:debootstrap shellcheck:shellcheck \
         dash:dash ip:iproute2 curl:curl git:git python3:python3 openssl:openssl rpm:rpm \

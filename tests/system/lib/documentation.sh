@@ -17,7 +17,7 @@ read_blocks() { # PAGE [SECTION]
 }
 
 # Runs a block in an interactive bash with history expansion, and responds to its prompts.
-typed() { # BLOCK RESPONSES…
+run_block() { # BLOCK RESPONSES…
     { echo 'set -o history -H' && cat "$1"; } >"$host_root/root/block"
     shift
     { (($# == 0)) || printf '%s\n' "$@"; } |

@@ -12,7 +12,7 @@ state_dir() {
 }
 
 # Creates the host's disk from a layer, by default the one with the package installed.
-host_make() { # [LAYER]
+host_create() { # [LAYER]
     host_disk "$@"
     ip netns add "$host_network"
     ip -n "$host_network" link set lo up
@@ -114,7 +114,7 @@ sh_in_host() {
 }
 
 # Runs one of the test machine's own programs in the host's network namespace.
-beside_host() {
+in_host_network() {
     nsenter --net="/run/netns/$host_network" -- "$@"
 }
 

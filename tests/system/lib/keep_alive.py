@@ -1,6 +1,6 @@
 """Keeps connections busy until the server closes them, and reports how it did so.
 
-Usage: kept_connections.py PORT CONNECTIONS
+Usage: keep_alive.py PORT CONNECTIONS
 
 Each connection sends requests back to back and never retries one. The script prints "busy" once all
 connections are active. At the end, it prints how many were notified with "Connection: close" and how

@@ -16,11 +16,11 @@ load_start() {
     # Large enough that responses are in progress when the server stops.
     seq 50000 | tee "$load_dir/expected" >"$load_dir/working-copy/default/large.conf"
     commit "$load_dir/working-copy" default/counter.conf "change 0" 2>/dev/null
-    load_client keep-alive-1 poll_kept_alive --http1.1
-    load_client keep-alive-2 poll_kept_alive --http1.1
-    load_client keep-alive-3 poll_kept_alive --http2
-    load_client new-connection-1 poll_anew
-    load_client new-connection-2 poll_anew
+    load_client keep-alive-1 poll_keep_alive --http1.1
+    load_client keep-alive-2 poll_keep_alive --http1.1
+    load_client keep-alive-3 poll_keep_alive --http2
+    load_client new-connection-1 poll_reconnecting
+    load_client new-connection-2 poll_reconnecting
     load_client clone-1 clone_often "$load_dir/clone-1"
     load_client clone-2 clone_often "$load_dir/clone-2"
     load_client commit commit_often
@@ -38,7 +38,7 @@ load_stop() {
     wait "${load_clients[@]}"
 }
 
-load_goes_on() {
+load_is_running() {
     [ ! -e "$load_dir/stop" ]
 }
 
@@ -47,25 +47,25 @@ load_format='request %{http_code} %{exitcode} %{size_download} %{num_connects} %
 
 # Sends fifty requests over one connection. If the server closes it during a request, curl retries
 # silently, which only --verbose reveals.
-poll_kept_alive() { # HTTP-VERSION
+poll_keep_alive() { # HTTP-VERSION
     local transfers=()
     for _ in {1..50}; do
         transfers+=(--output /dev/null "$load_url")
     done
-    while load_goes_on; do
+    while load_is_running; do
         curl_as admin "$1" --verbose --write-out "$load_format" "${transfers[@]}" \
             2> >(grep -E 'Connection died|^curl: ' >&2) || true
     done
 }
 
-poll_anew() {
-    while load_goes_on; do
+poll_reconnecting() {
+    while load_is_running; do
         curl_as admin --write-out "$load_format" --output /dev/null "$load_url" || true
     done
 }
 
 clone_often() { # DIRECTORY
-    while load_goes_on; do
+    while load_is_running; do
         rm -rf "$1"
         if git_admin clone --quiet "$(repository)" "$1" &&
             cmp "$1/default/large.conf" "$load_dir/expected"; then
@@ -76,7 +76,7 @@ clone_often() { # DIRECTORY
 
 commit_often() {
     local number=0
-    while load_goes_on; do
+    while load_is_running; do
         number=$((number + 1))
         ! commit "$load_dir/working-copy" default/counter.conf "change $number" 2>"$load_dir/push" ||
             { grep -q 'Committed revision' "$load_dir/push" && echo commit; } ||
@@ -101,7 +101,7 @@ load_failures() {
 
 # Keep-alive connections that were closed during a request. curl hides this by retrying.
 load_died="Connection died, retrying"
-load_asked_again() {
+load_retries() {
     grep -H "$load_died" "$load_dir"/*.errors || true
 }
 
@@ -111,18 +111,18 @@ load_longest_s() {
 
 # Records the clients' totals, and checks that nothing failed.
 load_check() { # DESCRIPTION
-    local requests clones commits failures failed asked_again again
+    local requests clones commits failures failed retries again
     requests=$(load_count request)
     clones=$(load_count clone)
     commits=$(load_count commit)
     failures=$(load_failures)
-    asked_again=$(load_asked_again)
+    retries=$(load_retries)
     failed=$(load_failures | wc -l)
-    again=$(load_asked_again | wc -l)
+    again=$(load_retries | wc -l)
     figure "$1, 8 clients: $requests requests, $clones clones, $commits commits, $failed failures, \
 $again retries, longest request $(load_longest_s) s"
     check_equal "" "$failures" "no request, clone or commit failed"
-    check_equal "" "$asked_again" "no keep-alive connection was closed during a request"
+    check_equal "" "$retries" "no keep-alive connection was closed during a request"
     check "no request took longer than ten seconds" \
         awk -v longest="$(load_longest_s)" 'BEGIN { exit !(longest < 10) }'
     check "the clients generated load" [ "$requests" -gt 0 -a "$clones" -gt 0 -a "$commits" -gt 0 ]
@@ -131,6 +131,6 @@ $again retries, longest request $(load_longest_s) s"
         "$(git --git-dir "$(state_dir)/repo/default" -c safe.directory='*' rev-list --first-parent --count boot)" \
         "each acknowledged commit exists exactly once"
     # git fails if the server repacks while it is reading. Real corruption would persist.
-    check_within 30 "git fsck finds nothing" git --git-dir "$(state_dir)/repo/default" \
+    check_within 30 "git fsck finds no problems" git --git-dir "$(state_dir)/repo/default" \
         -c safe.directory='*' fsck --full --strict --no-dangling
 }

@@ -15,7 +15,7 @@ ecconfigd=/opt/msys/ecelerity/sbin/ecconfigd
 block() { # NUMBER RESPONSES…
     local number=$1
     shift
-    typed "$blocks/0$number" "$@"
+    run_block "$blocks/0$number" "$@"
 }
 fingerprint() {
     openssl x509 -noout -fingerprint -sha256 -in "$(state_dir)/apache/server.crt" | sed 's/.*=/SHA256:/'
@@ -60,9 +60,9 @@ three_members() {
     read_blocks cluster.md
     hosts_boot "$(bare_layer)" cm1 cm2 cm3
     for host in cm1 cm2 cm3; do
-        at "$host" hand_over "$(package)"
+        at "$host" copy_package "$(package)"
         check "$host: install" at "$host" block 1
-        check_within 10 "$host: it answers" at "$host" live
+        check_within 10 "$host: it responds" at "$host" live
     done
     check "cm1: the administrator's password" at cm1 set_password admin "$secret"
     check "cm1: list the members" at cm1 block 2 "$secret" "$secret"

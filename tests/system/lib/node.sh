@@ -25,7 +25,7 @@ store_password() {
 }
 
 # Installs the fake mail server. The host must have booted.
-mail_server_make() { # [ROOT]
+mail_server_create() { # [ROOT]
     local root=${1:-$host_root}
     install -m 0755 lib/ec_console.sh "$root/opt/msys/ecelerity/bin/ec_console"
     install -d "$root$mail_server"
@@ -35,30 +35,30 @@ mail_server_make() { # [ROOT]
 }
 
 # Prints and clears the commands that the fake mail server received, except for health checks.
-told() { # [ROOT]
-    local file=${1:-$host_root}$mail_server/told
+received_commands() { # [ROOT]
+    local file=${1:-$host_root}$mail_server/commands
     [ ! -e "$file" ] || { sed '/ version$/d' "$file" && rm "$file"; }
 }
 
 # Creates a second host without an init system, in the first host's network namespace.
-neighbour_make() { # NAME
+neighbor_create() { # NAME
     # shellcheck disable=SC2034 # host_spawn reads it
     local host_root host_nspawn host_init host_machine=$1
     host_disk
     host_start_plain
-    neighbour_root=$host_root
-    neighbour_nspawn=$host_nspawn
-    neighbour_init=$host_init
-    trap 'report_host $?; neighbour_remove; host_remove' EXIT
+    neighbor_root=$host_root
+    neighbor_nspawn=$host_nspawn
+    neighbor_init=$host_init
+    trap 'report_host $?; neighbor_remove; host_remove' EXIT
 }
 
-neighbour_remove() {
-    local host_root=$neighbour_root host_nspawn=$neighbour_nspawn host_init=$neighbour_init
+neighbor_remove() {
+    local host_root=$neighbor_root host_nspawn=$neighbor_nspawn host_init=$neighbor_init
     host_halt
     host_disk_remove
 }
 
 # Runs a test function against the second host.
-at_neighbour() { # FUNCTION…
-    host_init=$neighbour_init "$@"
+at_neighbor() { # FUNCTION…
+    host_init=$neighbor_init "$@"
 }

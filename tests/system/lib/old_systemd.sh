@@ -1,20 +1,20 @@
 # Imitates the systemd of RHEL 8 (239) and RHEL 7 (219), which Debian does not have, by removing what they lack.
 
-lacking_in_239='FixedRandomDelay|LoadCredential|OnSuccess|ProcSubset|ProtectClock|ProtectHostname'
-lacking_in_239+='|ProtectKernelLogs|ProtectProc|RestartSteps|RestartMaxDelaySec'
+missing_in_239='FixedRandomDelay|LoadCredential|OnSuccess|ProcSubset|ProtectClock|ProtectHostname'
+missing_in_239+='|ProtectKernelLogs|ProtectProc|RestartSteps|RestartMaxDelaySec'
 
 # From src/core/load-fragment-gperf.gperf.m4 of RHEL 7's systemd, which is also built without seccomp.
-lacking_in_219="$lacking_in_239|FileDescriptorName|KeyringMode|LockPersonality|LogLevelMax|MemoryDenyWriteExecute"
-lacking_in_219+='|MemoryHigh|MemoryMax|PrivateUsers|ProtectControlGroups|ProtectKernelModules|ProtectKernelTunables'
-lacking_in_219+='|ReadWritePaths|RemoveIPC|RestrictNamespaces|RestrictRealtime|RestrictSUIDSGID|SystemCall[A-Za-z]*'
-lacking_in_219+='|RestrictAddressFamilies|StartLimitIntervalSec|TriggerLimitBurst'
+missing_in_219="$missing_in_239|FileDescriptorName|KeyringMode|LockPersonality|LogLevelMax|MemoryDenyWriteExecute"
+missing_in_219+='|MemoryHigh|MemoryMax|PrivateUsers|ProtectControlGroups|ProtectKernelModules|ProtectKernelTunables'
+missing_in_219+='|ReadWritePaths|RemoveIPC|RestrictNamespaces|RestrictRealtime|RestrictSUIDSGID|SystemCall[A-Za-z]*'
+missing_in_219+='|RestrictAddressFamilies|StartLimitIntervalSec|TriggerLimitBurst'
 
 imitate_systemd() { # VERSION ROOT
     local units=("$2"/usr/lib/systemd/system/ecc*)
     case $1 in
-        239) sed -Ei "/^($lacking_in_239)=/d; /^Type=exec$/d" "${units[@]}" ;;
+        239) sed -Ei "/^($missing_in_239)=/d; /^Type=exec$/d" "${units[@]}" ;;
         219)
-            sed -Ei "/^($lacking_in_219)=/d; /^(Type=exec|ProtectSystem=strict)$/d" "${units[@]}"
+            sed -Ei "/^($missing_in_219)=/d; /^(Type=exec|ProtectSystem=strict)$/d" "${units[@]}"
             # The sockets of 219 have neither limit.
             printf '[Unit]\nStartLimitIntervalSec=0\n[Socket]\nTriggerLimitBurst=0\n' \
                 >>"$2/usr/lib/systemd/system/ecconfigd.socket"

@@ -4,7 +4,7 @@
 . lib/host.sh
 
 # Creates all of them, and the ecuser account that the package would otherwise create.
-original_make() {
+original_create() {
     in_host useradd --system --home-dir /opt/msys/ecelerity ecuser
     original_programs
     original_init

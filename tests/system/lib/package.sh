@@ -50,14 +50,14 @@ bare_layer() {
 }
 
 # Copies a package to the host's /root, replacing any earlier one.
-hand_over() { # PACKAGE
+copy_package() { # PACKAGE
     rm -f "$host_root"/root/*.deb
     cp "$1" "$host_root/root/"
 }
 
 # Installs a package in the host, or upgrades to it.
 dpkg_install() { # PACKAGE
-    hand_over "$1"
+    copy_package "$1"
     sh_in_host 'DEBIAN_FRONTEND=noninteractive dpkg --install /root/*.deb'
 }
 

@@ -15,10 +15,10 @@ try() { # DIRECTIVE COMMAND…
 is_writable() { # PATH: whether it is mounted read-write
     findmnt --noheadings --output OPTIONS --target "$1" | grep -q '^rw'
 }
-process_of_others() {
+see_other_processes() {
     test -e /proc/1
 }
-write_to_memory_that_runs() {
+map_writable_executable() {
     case $(uname -m) in
         x86_64) mmap=9 ;;
         aarch64) mmap=222 ;;
@@ -52,7 +52,7 @@ try ProtectHostname hostname elsewhere
 try ProtectKernelLogs dmesg
 try ProtectKernelModules files_of /usr/lib/modules
 try ProtectKernelTunables is_writable /sys/kernel
-try ProtectProc process_of_others
+try ProtectProc see_other_processes
 try ProcSubset test -e /proc/sys
 try RestrictAddressFamilies socket_of_family 17
 try RestrictAddressFamilies=inet socket_of_family 2
@@ -60,7 +60,7 @@ try RestrictNamespaces unshare --user true
 try RestrictRealtime chrt --fifo 1 true
 try RestrictSUIDSGID set_user_id_bit
 try LockPersonality setarch --addr-no-randomize true
-try MemoryDenyWriteExecute write_to_memory_that_runs
+try MemoryDenyWriteExecute map_writable_executable
 try SystemCallFilter renice -n 5 -p $$
 try NoNewPrivileges grep -q '^NoNewPrivs:[[:space:]]*0' /proc/self/status
 try CapabilityBoundingSet grep -q '^CapBnd:.*[1-9a-f]' /proc/self/status

@@ -6,7 +6,7 @@ suite_packages=systemd,systemd-sysv,dbus,iproute2,procps,ca-certificates
 test_hostname=manager
 
 # Prints its path, and creates it on first use.
-make_rootfs() {
+create_rootfs() {
     local cache version rootfs
     cache=${XDG_CACHE_HOME:-/var/cache}/ecconfigd-test
     version=$({ declare -f bootstrap && echo "$suite_packages" "$test_hostname"; } | cksum | cut -d' ' -f1)
