@@ -150,7 +150,7 @@ impl ObjectLookup for SomeObjects {
         id.as_bytes()[0] & 1 == 0
     }
 
-    fn is_enough(&mut self, common: &[Id]) -> bool {
+    fn is_ready(&mut self, common: &[Id]) -> bool {
         common.len() > 1
     }
 }

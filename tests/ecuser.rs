@@ -124,7 +124,7 @@ mod server {
             done
             fails "$sbin/ecconfigd" users
             fails "$sbin/ecconfigd" recover --force-new-cluster
-            fails "$sbin/ecconfigd" passwd jane <<<'a word that nobody knows'
+            fails "$sbin/ecconfigd" passwd jane <<<'a long test password'
             cmp /srv/before /srv/accounts
             test "$(stat -c %U:%a /srv/accounts)" = root:600"#,
         );
@@ -136,7 +136,7 @@ mod server {
     fn files_created_by_root_belong_to_ecuser() {
         assert_no_escalation(
             r#"
-            "$sbin/ecconfigd" passwd jane <<<'a word that nobody knows'
+            "$sbin/ecconfigd" passwd jane <<<'a long test password'
             test "$(cd /var/ecconfigd && stat -c %U:%a accounts accounts.lock | xargs)" = 'ecuser:600 ecuser:640'
             "$sbin/ecconfigd" users | grep jane"#,
         );
@@ -169,7 +169,7 @@ mod node {
             r#"
             mkdir /srv/etc
             as_ecuser ln -s /srv/etc "$etc/.eccfg"
-            fails "$bin/eccfg" store-password <<<'a word that nobody knows'
+            fails "$bin/eccfg" store-password <<<'a long test password'
             test -z "$(ls -A /srv/etc)"
             # A symlinked trust file is not read as root, and its content is not printed.
             rm "$etc/.eccfg"
@@ -191,7 +191,7 @@ mod node {
         assert_no_escalation(
             r#"
             umask 077
-            "$bin/eccfg" store-password <<<'a word that nobody knows'
+            "$bin/eccfg" store-password <<<'a long test password'
             test "$(cd "$etc/.eccfg" && stat -c %U:%a . password | xargs)" = 'ecuser:755 ecuser:600'"#,
         );
     }

@@ -320,7 +320,7 @@ mod tests {
             nodes { confirm = 30 } nodes "west" { confirm = 5 }"#,
         );
         let (west, east) = (settings.validation.of("west"), settings.validation.of("east"));
-        assert_eq!((west.errors, west.warnings), (Action::Off, Action::Refuse));
+        assert_eq!((west.errors, west.warnings), (Action::Off, Action::Reject));
         assert_eq!(*west.ignore, ["west/scripts/*"]);
         assert_eq!((east.errors, east.warnings), (Action::Warn, Action::Warn));
         assert_eq!(*east.allow_unknown, ["my_module"]);

@@ -79,7 +79,7 @@ impl<T> PerSubcluster<T> {
 }
 
 const ACTIONS: &[(&str, Action)] =
-    &[("refuse", Action::Refuse), ("warn", Action::Warn), ("off", Action::Off)];
+    &[("refuse", Action::Reject), ("warn", Action::Warn), ("off", Action::Off)];
 const DRIFT: OneOf<bool> = OneOf(&[("report", false), ("restore", true)], false);
 const FILE: StringOf<String> = StringOf(
     |path| path.starts_with('/').then(|| path.to_owned()),
@@ -120,7 +120,7 @@ stanza! {
     /// apply to the settings file itself.
     "validation" => ValidationSettings {
         /// How to handle a file that the mail server cannot parse: reject the change, print a warning, or ignore it.
-        "errors" => errors: Action = OneOf(ACTIONS, Action::Refuse),
+        "errors" => errors: Action = OneOf(ACTIONS, Action::Reject),
         /// How to handle a likely error, such as a misspelled option.
         "warnings" => warnings: Action = OneOf(ACTIONS, Action::Warn),
         /// Files to exclude from validation, as paths in the working copy. The first matching pattern wins. A pattern
@@ -137,7 +137,7 @@ stanza! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Rejects the change that introduces it.
-    Refuse,
+    Reject,
     /// Reports it and accepts the change.
     Warn,
     /// Does not report it.

@@ -69,8 +69,8 @@ fn apply(
     };
     *severity = match action {
         Action::Off => return None,
-        Action::Refuse if !is_preexisting => Severity::Error,
-        Action::Refuse => Severity::Warning,
+        Action::Reject if !is_preexisting => Severity::Error,
+        Action::Reject => Severity::Warning,
         Action::Warn => (*severity).min(Severity::Warning),
     };
     Some(found)

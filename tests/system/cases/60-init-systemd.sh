@@ -112,7 +112,7 @@ check_code 0 "start works immediately after many failed starts" in_host $init st
 
 sh_in_host "echo cluster_name=default >$boot"
 check_code 0 "start: 0 with cluster.boot if the server responds" in_host $init start
-check_output 'ecconfigd: answers' "it reports that the server responds" in_host $init restart
+check_output 'ecconfigd is responding' "it reports that the server responds" in_host $init restart
 drop_in ecconfigd.socket <<<$'[Socket]\nListenStream=\nListenStream=2028'
 in_host systemctl stop ecconfigd.socket
 check_code 0 "start: 0 if the socket uses another port" in_host $init start

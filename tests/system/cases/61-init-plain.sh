@@ -186,7 +186,7 @@ in_host pkill -TERM -x ecconfigd
 wait "$hand" || true
 
 sh_in_host "echo cluster_name=default >$etc/cluster.boot"
-check_output 'ecconfigd: answers' "start waits for a response with cluster.boot" in_host $init start
+check_output 'ecconfigd is responding' "start waits for a response with cluster.boot" in_host $init start
 in_host kill -STOP "$(main_pid)"
 check_code 1 "1 for an unresponsive server" in_host env TRY=1 $init start
 check_output 'Waiting for ecconfigd to respond, up to 3 s left' "it reports what it is waiting for" \

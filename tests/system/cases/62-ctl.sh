@@ -5,7 +5,7 @@ ctl=/opt/msys/ecelerity/bin/ecconfigd_ctl
 environment=/opt/msys/ecelerity/etc/environment
 
 actions() { # MANAGER
-    check_output 'ecconfigd: answers' "$1: start waits for a response" in_host $ctl start
+    check_output 'ecconfigd is responding' "$1: start waits for a response" in_host $ctl start
     check_code 0 "$1: start: 0 when it is already running" in_host $ctl start
     check_code 0 "$1: status: 0" in_host $ctl status
     check_code 0 "$1: restart with EXTRA_ARGS" in_host env EXTRA_ARGS='--log-level 6' $ctl restart
@@ -35,7 +35,7 @@ host_boot
 in_host systemctl stop ecconfigd.socket
 actions systemd
 drop_in ecconfigd.socket <<<$'[Socket]\nListenStream=\nListenStream=2028'
-check_output 'ecconfigd: answers' "systemd: start uses the socket's port" in_host $ctl start
+check_output 'ecconfigd is responding' "systemd: start uses the socket's port" in_host $ctl start
 check "systemd: ping uses the socket's port" in_host /opt/msys/ecelerity/sbin/ecconfigd ping
 # Listen on an unroutable address.
 drop_in ecconfigd.socket <<<$'[Socket]\nListenStream=\nListenStream=192.0.2.99:2028\nFreeBind=yes'

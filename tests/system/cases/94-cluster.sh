@@ -73,7 +73,7 @@ for host in cm1 cm2 cm3; do
     check_within 10 "$host accepts the password" at "$host" logs_in ecuser 'of all of them'
 done
 
-# Nobody has run eccfg on cm1 since the others joined.
+# eccfg has not run on cm1 since the others joined.
 at cm1 in_host systemctl stop ecconfigd.socket ecconfigd.service
 for host in cm1 cm2 cm3; do
     check "$host: eccfg fails over while the first server is stopped" at "$host" in_host /opt/msys/ecelerity/bin/eccfg pull --auto
