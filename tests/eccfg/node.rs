@@ -33,7 +33,7 @@ impl Node {
     pub fn of(server: &Server) -> Self {
         let mut node = Self::new();
         let there = Layout::new(&server.root);
-        node.trust.accept(&address(server), ServerVerification::ThisMachine(&there)).unwrap();
+        node.trust.accept(&address(server), ServerVerification::LocalServer(&there)).unwrap();
         node
     }
 

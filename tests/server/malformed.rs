@@ -232,7 +232,7 @@ fn malformed_pushes_are_rejected() {
         push_body(zero, commit, "refs/heads/a\r", b""),
     ];
     for body in bodies {
-        let reply = push_body(&server, &body);
+        let reply = send_push(&server, &body);
         assert_eq!(reply.status, 400, "{}", body.escape_ascii());
     }
     assert_eq!(state(&server), before);
@@ -384,7 +384,7 @@ fn tree_bombs_are_rejected() {
     let text = text.replacen("author", &format!("parent {parent}\nauthor"), 1);
     let new = id(COMMIT, text.as_bytes());
     let pack = pack.object(COMMIT, text.as_bytes()).bytes();
-    let reply = push_body(&server, &push_body(&parent, new, "refs/heads/boot", &pack));
+    let reply = send_push(&server, &push_body(&parent, new, "refs/heads/boot", &pack));
     assert!(reply.text().contains("ng refs/heads/boot "), "{reply:?}");
     assert_eq!(state(&server), before);
     assert_healthy(&server);
@@ -484,14 +484,14 @@ fn push(server: &Server, new: Oid, pack: &[u8]) -> Reply {
 }
 
 fn push_to(server: &Server, new: Oid, name: &str, pack: &[u8]) -> Reply {
-    push_body(server, &push_body(Oid::ZERO_SHA1, new, name, pack))
+    send_push(server, &push_body(Oid::ZERO_SHA1, new, name, pack))
 }
 
 fn push_of_name(server: &Server, new: Oid, name: &str) {
     push_to(server, new, name, &Pack::new().bytes());
 }
 
-fn push_body(server: &Server, body: &[u8]) -> Reply {
+fn send_push(server: &Server, body: &[u8]) -> Reply {
     post(server.curl("/config/default/git-receive-pack"), &request_type("receive-pack"), body)
 }
 
