@@ -126,6 +126,8 @@ fn passwd_on_a_stopped_member_with_a_damaged_file_fails_with_advice() {
     assert_eq!(rejected.status.code(), Some(78), "{rejected:?}");
     let output = String::from_utf8_lossy(&rejected.stderr).into_owned();
     assert!(output.contains("is missing or empty"), "{output}");
+    assert!(output.contains("nothing was changed"), "{output}");
+    assert!(output.contains("run `systemctl start ecconfigd`"), "{output}");
     machines.start(1);
     assert_all_accept_login(&machines, "after the restart");
 }

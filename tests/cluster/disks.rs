@@ -15,17 +15,17 @@ fn commit_through_a_member_with_a_locked_repository_is_acknowledged_and_visible(
     let stuck = machines.follower();
     let lock = repository(&machines, stuck).join("refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
-    succeeds(machines.push(stuck, "default", "some.conf", "decided\n"));
+    succeeds(machines.push(stuck, "default", "some.conf", "committed\n"));
     let shown = || machines.curl(stuck, "/config/default/boot/some.conf").send();
-    assert_eq!(shown().text(), "decided\n");
+    assert_eq!(shown().text(), "committed\n");
     // The repository still has the old content when the reload compares it with the log.
     let member = machines.all[stuck].running();
     member.signal(Signal::SIGHUP);
     member.wait_for_log("reloaded accounts, certificate and repositories");
-    assert_eq!(shown().text(), "decided\n");
+    assert_eq!(shown().text(), "committed\n");
 
     fs::remove_file(lock).unwrap();
-    assert_eq!(machines.read(stuck, "default/boot/some.conf"), "decided\n");
+    assert_eq!(machines.read(stuck, "default/boot/some.conf"), "committed\n");
     machines.assert_same("default");
 }
 

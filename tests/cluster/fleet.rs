@@ -15,8 +15,8 @@ use crate::machines::Machines;
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 const NODES: u64 = 6;
 
-/// A node with a fake mail server. A reload loads `a.conf` unless it contains `refused`. The health check fails if it
-/// contains `sick`, and hangs if it contains `hangs`.
+/// A node with a fake mail server. A reload loads `a.conf` unless it contains `invalid`. The health check fails if it
+/// contains `unhealthy`, and hangs if it contains `hangs`.
 struct Node {
     dir: TempDir,
     name: String,
@@ -54,11 +54,12 @@ impl Node {
         let etc = node.etc();
         let (conf, runs) = (etc.join("conf/a.conf"), node.runs());
         let reload = format!(
-            "grep -q refused {0} && echo Reconfigure failed || cp {0} {1}",
+            "grep -q invalid {0} && echo Reconfigure failed || cp {0} {1}",
             conf.display(),
             runs.display()
         );
-        let health = format!("grep -q hangs {0} && sleep 60; ! grep -q sick {0}", runs.display());
+        let health =
+            format!("grep -q hangs {0} && sleep 60; ! grep -q unhealthy {0}", runs.display());
         let quoted = |text: &str| shlex::try_quote(text).unwrap().into_owned();
         let settings =
             format!("ECCFG_RELOAD={}\nECCFG_HEALTH={}\n", quoted(&reload), quoted(&health));
@@ -73,7 +74,7 @@ impl Node {
 
     /// The configuration that its mail server has loaded.
     fn runs(&self) -> PathBuf {
-        self.dir.path().join("runs")
+        self.dir.path().join("loaded")
     }
 
     fn eccfg(&self) -> Command {
@@ -133,7 +134,7 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
     nodes.iter_mut().for_each(Node::start);
     let all_at = |nodes: &[Node], content: &str| nodes.iter().all(|node| node.is_at(content));
 
-    for (number, sabotage) in ["refused", "sick", "hangs"].into_iter().enumerate() {
+    for (number, sabotage) in ["invalid", "unhealthy", "hangs"].into_iter().enumerate() {
         let (good, bad) = (format!("good {number}\n"), format!("{sabotage}\n"));
         push(&machines, number, &good);
         eventually("all nodes have the good revision", || all_at(&nodes, &good));
@@ -147,18 +148,18 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
     }
 
     // During the health checks, kill a member that some nodes poll, and restart half of the nodes.
-    push(&machines, 1, "good at last\n");
-    eventually("all nodes have the good revision", || all_at(&nodes, "good at last\n"));
-    push(&machines, 1, "sick at last\n");
+    push(&machines, 1, "good again\n");
+    eventually("all nodes have the good revision", || all_at(&nodes, "good again\n"));
+    push(&machines, 1, "unhealthy again\n");
     eventually("some nodes try the bad revision", || {
-        nodes.iter().any(|node| node.is_at("sick at last\n"))
+        nodes.iter().any(|node| node.is_at("unhealthy again\n"))
     });
     machines.kill(1);
     for node in nodes.iter_mut().step_by(2) {
         node.kill();
         node.start();
     }
-    eventually("all nodes have reverted", || all_at(&nodes, "good at last\n"));
+    eventually("all nodes have reverted", || all_at(&nodes, "good again\n"));
     push(&machines, 0, "fixed\n");
     eventually("all nodes have the fix", || all_at(&nodes, "fixed\n"));
 }

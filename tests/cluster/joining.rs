@@ -9,10 +9,10 @@ use crate::machines::Machines;
 fn joining_server_receives_the_repositories_and_moves_its_own_aside() {
     let mut machines = Machines::standalone(2);
     machines.list(&[0, 1]);
-    succeeds(machines.push(0, "default", "some.conf", "the first one's\n"));
+    succeeds(machines.push(0, "default", "some.conf", "from m0\n"));
     machines.join(1);
     machines.wait_for_members([0, 1]);
-    assert_eq!(machines.read(1, "default/boot/some.conf"), "the first one's\n");
+    assert_eq!(machines.read(1, "default/boot/some.conf"), "from m0\n");
     let root = machines.all[1].root();
     assert!(root.join("var/ecconfigd/repo.before-joining-1/default").is_dir());
     assert!(!machines.all[1].log().contains("waiting to join the cluster; check"));

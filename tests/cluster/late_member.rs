@@ -61,7 +61,7 @@ fn create_history(machines: &Machines, revisions: usize) {
         let content = format!("# {number}\n");
         write!(
             stream,
-            "commit refs/heads/boot\ncommitter Jane <jane@example.com> {when} +0000\ndata 0\n{from}\
+            "commit refs/heads/boot\ncommitter Editor <editor@example.com> {when} +0000\ndata 0\n{from}\
              M 644 inline default/{file}.conf\ndata {}\n{content}\n",
             content.len(),
         )
