@@ -269,7 +269,7 @@ impl Machines {
         command.output().unwrap()
     }
 
-    /// Waits until this member has applied all that was acknowledged.
+    /// Waits until this member has applied every acknowledged change.
     #[track_caller]
     pub fn catch_up(&self, number: usize) {
         eventually("the member has caught up", || {

@@ -29,16 +29,16 @@ fn pinned_subcluster_accepts_commits_only_through_its_member() {
         machines.curl(other, "/subclusters/default/override").json("PUT", &body).status,
         200
     );
-    succeeds(machines.push(other, "default", "some.conf", "through it\n"));
+    succeeds(machines.push(other, "default", "some.conf", "while it is up\n"));
 
     machines.kill(pinned);
-    let output = fails(machines.push(other, "default", "some.conf", "not through it\n"));
+    let output = fails(machines.push(other, "default", "some.conf", "while it is down\n"));
     assert!(output.contains(&format!("is pinned to {name}, which is unreachable")), "{output}");
     succeeds(machines.push(other, "global", "some.conf", "another subcluster\n"));
 
     machines.start(pinned);
     eventually("the pinned member accepts commits again", || {
-        machines.push(other, "default", "some.conf", "it is back\n").status.success()
+        machines.push(other, "default", "some.conf", "after its restart\n").status.success()
     });
     let reply = machines.curl(other, "/subclusters/default/override").json("DELETE", &body);
     assert_eq!(reply.status, 200);

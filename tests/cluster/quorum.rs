@@ -59,7 +59,7 @@ fn without_a_quorum_reads_succeed_and_commits_fail() {
     assert_eq!(reply.status, 503, "{reply:?}");
     machines.start(0);
     eventually("commits are accepted again", || {
-        machines.push(2, "default", "some.conf", "with one back\n").status.success()
+        machines.push(2, "default", "some.conf", "with a quorum\n").status.success()
     });
 }
 

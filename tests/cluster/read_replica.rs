@@ -27,7 +27,7 @@ fn read_replica_forwards_changes_is_not_in_the_quorum_and_serves_while_partition
     wait_for_readyz(&machines, "ok, but behind since 20");
     assert_eq!(machines.git(1).clone_of("default").read("some.conf"), "far\n");
     assert!(
-        fails(machines.push(1, "default", "other.conf", "cut off\n"))
+        fails(machines.push(1, "default", "other.conf", "partitioned\n"))
             .contains("nothing was changed")
     );
     machines.start(0);

@@ -32,7 +32,7 @@ fn survivor_becomes_standalone_with_force_new_cluster() {
     assert!(output.contains("is now standalone"), "{output}");
     machines.start(0);
     assert_eq!(machines.read(0, "default/boot/some.conf"), "kept\n");
-    succeeds(machines.push(0, "default", "some.conf", "alone\n"));
+    succeeds(machines.push(0, "default", "some.conf", "standalone\n"));
 }
 
 #[test]
@@ -41,11 +41,11 @@ fn member_of_the_old_cluster_can_join_the_survivor() {
     (0..3).for_each(|number| machines.kill(number));
     succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
     machines.start(0);
-    succeeds(machines.push(0, "default", "some.conf", "alone\n"));
+    succeeds(machines.push(0, "default", "some.conf", "standalone\n"));
     machines.start(1);
     machines.join(1);
     machines.wait_for_members([0, 1]);
-    assert_eq!(machines.read(1, "default/boot/some.conf"), "alone\n");
+    assert_eq!(machines.read(1, "default/boot/some.conf"), "standalone\n");
 }
 
 /// The survivor has the entries in its log, but could not apply them to its repository.

@@ -219,15 +219,15 @@ fn returning_member_accepts_an_unknown_leader() {
         assert_eq!(reply.status, 200, "{method}");
     }
     eventually("the new member is the leader", || machines.leader() == 3);
-    succeeds(machines.push(3, "default", "some.conf", "while it was away\n"));
+    succeeds(machines.push(3, "default", "some.conf", "while m2 was down\n"));
     machines.start(2);
     eventually("the returning member has caught up", || {
         let reply = machines.curl(2, "/config/default/boot/some.conf?consistent").send();
-        reply.status == 200 && reply.text() == "while it was away\n"
+        reply.status == 200 && reply.text() == "while m2 was down\n"
     });
     machines.kill(1);
     eventually("the returning member votes", || {
-        machines.push(3, "default", "some.conf", "with it\n").status.success()
+        machines.push(3, "default", "some.conf", "with m2\n").status.success()
     });
     assert_is_rejected(&machines, 0, 2);
 }
@@ -238,10 +238,10 @@ fn second_machine_with_a_running_members_name_is_not_admitted() {
     machines.add("m1");
     let output = fails(machines.try_join(3));
     assert!(output.contains("member m1 is already running at"), "{output}");
-    succeeds(machines.push(1, "default", "some.conf", "the first one\n"));
+    succeeds(machines.push(1, "default", "some.conf", "through the real m1\n"));
     machines.kill(2);
     eventually("the cluster tolerates one failure", || {
-        machines.push(1, "default", "some.conf", "goes on\n").status.success()
+        machines.push(1, "default", "some.conf", "without m2\n").status.success()
     });
     machines.start(2);
     eventually("all members respond", || {

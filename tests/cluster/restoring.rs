@@ -95,12 +95,12 @@ fn lost_cluster_is_rebuilt_from_a_backup() {
     succeeds(machines.ecconfigd(0, &["restore", "--force-new-cluster", &file]));
     (0..3).for_each(|number| machines.start(number));
     assert_eq!(machines.read(0, "default/boot/some.conf"), "kept\n");
-    succeeds(machines.push(0, "default", "some.conf", "alone\n"));
+    succeeds(machines.push(0, "default", "some.conf", "standalone\n"));
     machines.join(1);
     machines.join(2);
     machines.wait_for_members(0..3);
     for number in 0..3 {
-        assert_eq!(machines.read(number, "default/boot/some.conf"), "alone\n");
+        assert_eq!(machines.read(number, "default/boot/some.conf"), "standalone\n");
     }
     succeeds(machines.push(2, "default", "some.conf", "together\n"));
     machines.assert_same("default");
@@ -124,7 +124,9 @@ fn torn_copy_of_a_member_is_repaired_from_the_others() {
     assert!(!later.is_empty());
     later.iter().for_each(|path| fs::remove_file(path).unwrap());
     machines.start(torn);
-    assert!(machines.all[torn].log().contains("subcluster default lacks its newest revisions"));
+    assert!(
+        machines.all[torn].log().contains("subcluster default is missing its newest revisions")
+    );
     eventually("the member has caught up", || {
         let reply = machines.curl(torn, "/config/default/boot/some.conf").send();
         reply.status == 200 && reply.text() == "after\n"

@@ -82,7 +82,7 @@ fn rollout_continues_after_losing_the_leader() {
 }
 
 #[test]
-fn wave_does_not_complete_because_its_nodes_reports_are_unreachable() {
+fn wave_does_not_complete_while_node_reports_are_unreachable() {
     let (mut machines, mut nodes) = site("bake = 3600");
     let member = machines.follower();
     succeeds(machines.push(member, "default", "default/a.conf", "# a\n"));

@@ -68,7 +68,7 @@ impl Reader {
         let before = self.lines.insert(subcluster.to_owned(), lines).unwrap_or_default();
         if lines < before {
             self.errors.push(format!(
-                "member {} went back in {subcluster} from {before} lines to {lines}",
+                "member {} went backward in {subcluster} from {before} lines to {lines}",
                 self.endpoint
             ));
         }
