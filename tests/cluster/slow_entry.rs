@@ -91,8 +91,8 @@ fn slow_entry_delays_later_commits_only_on_that_member() {
     let slow = SlowPush::begin(&machines, follower, "default");
     commit(&machines, leader, "west", "# one\n");
     commit(&machines, leader, "global", "# new\n");
-    commit(&machines, leader, "west", "# needs what is new in global\n");
-    // With this entry the follower learns that those before it are committed.
+    commit(&machines, leader, "west", "# depends on the new global\n");
+    // This entry tells the follower that the earlier ones are committed.
     commit(&machines, leader, "default", "# the last one\n");
     eventually("the follower has all entries", || {
         let members = machines.members();
@@ -107,7 +107,7 @@ fn slow_entry_delays_later_commits_only_on_that_member() {
 
     assert!(slow.end());
     ["default", "global", "west"].iter().for_each(|name| machines.assert_same(name));
-    assert_eq!(all()[2].as_deref(), Some("# needs what is new in global\n"));
+    assert_eq!(all()[2].as_deref(), Some("# depends on the new global\n"));
 }
 
 #[test]

@@ -17,14 +17,14 @@ fn stuck_leader_does_not_block_the_cluster() {
     let lock = repository.join("refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
     let other = machines.follower();
-    succeeds(machines.push(other, "default", "some.conf", "decided\n"));
+    succeeds(machines.push(other, "default", "some.conf", "committed\n"));
     eventually("another member is the leader", || machines.leader() != stuck);
-    succeeds(machines.push(other, "default", "some.conf", "decided without it\n"));
+    succeeds(machines.push(other, "default", "some.conf", "committed without it\n"));
 
     fs::remove_file(lock).unwrap();
     eventually("the member has caught up", || {
         let reply = machines.curl(stuck, "/config/default/boot/some.conf").send();
-        reply.text() == "decided without it\n"
+        reply.text() == "committed without it\n"
     });
     machines.assert_same("default");
 }
@@ -35,7 +35,7 @@ fn stuck_follower(machines: &Machines) -> (usize, PathBuf) {
     let repository = machines.all[stuck].root().join("var/ecconfigd/repo/default");
     let lock = repository.join("refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
-    succeeds(machines.push(machines.leader(), "default", "some.conf", "decided\n"));
+    succeeds(machines.push(machines.leader(), "default", "some.conf", "committed\n"));
     machines.all[stuck].running().wait_for_log("cannot apply a committed entry on this host");
     (stuck, lock)
 }
@@ -52,7 +52,7 @@ fn stuck_member_stops_promptly_during_a_reload() {
     assert!(started.elapsed() < Duration::from_secs(15), "{:?}", started.elapsed());
     fs::remove_file(lock).unwrap();
     machines.start(stuck);
-    assert_eq!(machines.read(stuck, "default/boot/some.conf"), "decided\n");
+    assert_eq!(machines.read(stuck, "default/boot/some.conf"), "committed\n");
     machines.assert_same("default");
 }
 
@@ -64,7 +64,7 @@ fn stuck_member_completes_a_reload() {
     server.signal(Signal::SIGHUP);
     server.wait_for_log("reloaded accounts, certificate and repositories");
     fs::remove_file(lock).unwrap();
-    assert_eq!(machines.read(stuck, "default/boot/some.conf"), "decided\n");
+    assert_eq!(machines.read(stuck, "default/boot/some.conf"), "committed\n");
     machines.assert_same("default");
 }
 
