@@ -15,7 +15,7 @@ use crate::{
 pub enum Effect {
     /// Apply this change to the subcluster's repository.
     ChangeRepository(SubclusterChange),
-    /// Take the repository of the subcluster with this name out of service.
+    /// Take this subcluster's repository out of service.
     RemoveRepository(String),
     /// Report that this notification was dropped undelivered, because the outbox is full.
     ReportDropped(Notification),

@@ -1,4 +1,7 @@
-//! The audit log. The text of a record is replicated state, so every version must generate the same text.
+//! The audit log.
+//!
+//! Each member words the record of a subcluster change itself, so different versions may store different text. That
+//! is safe only as long as nothing parses the text, and members never compare their states.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +24,7 @@ impl AuditLog {
         self.0.iter().map(|(_, record)| record.clone()).collect()
     }
 
-    /// Of these commits, those that were forced despite validation errors, with the reason given for each.
+    /// The commits among `commits` that were forced despite validation errors, with the reason given for each.
     pub fn forced(&self, subcluster: &str, commits: &[Id]) -> BTreeMap<Id, String> {
         let forced = self.0.iter().filter_map(|(_, record)| record.forced.as_ref());
         let forced = forced.filter(|forced| forced.subcluster == subcluster);
@@ -44,13 +47,11 @@ impl AuditLog {
         let name = &change.subcluster;
         let mut forced = None;
         let what = match &change.change {
-            Operation::Create(_) => format!("made the subcluster {name}"),
-            Operation::BeginConflict => format!("put the subcluster {name} into CONFLICT"),
-            Operation::EndConflict => format!("ended the CONFLICT of subcluster {name}"),
-            Operation::Pin { node } => format!("made {node} the MASTER of subcluster {name}"),
-            Operation::Resume { .. } => {
-                format!("ended the override of the MASTER of subcluster {name}")
-            }
+            Operation::Create(_) => format!("created subcluster {name}"),
+            Operation::BeginConflict => format!("put subcluster {name} into CONFLICT"),
+            Operation::EndConflict => format!("resolved the CONFLICT of subcluster {name}"),
+            Operation::Pin { node } => format!("pinned the leader of subcluster {name} to {node}"),
+            Operation::Resume { .. } => format!("unpinned the leader of subcluster {name}"),
             Operation::UpdateRollouts(_) => return,
             Operation::Move(transaction) => {
                 let (Some(reason), Some(boot)) = (&transaction.forced, transaction.boot()) else {
@@ -58,7 +59,7 @@ impl AuditLog {
                 };
                 let commit = boot.new.to_string();
                 let what =
-                    format!("had the invalid commit {commit:.7} of {name} go live ({reason})");
+                    format!("forced invalid commit {commit:.7} of subcluster {name} ({reason})");
                 let (subcluster, reason) = (name.clone(), reason.clone());
                 forced = Some(ForcedRevision { subcluster, commit, reason });
                 what

@@ -66,7 +66,7 @@ pub enum NodeKeyChange {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         token: Option<String>,
     },
-    /// Revokes the key of a node.
+    /// Revokes a node's key.
     Revoke {
         /// The name of the node, in lower case.
         node: String,
@@ -106,7 +106,7 @@ pub enum NodeKeyRejection {
         node: String,
     },
     /// A revoked key cannot be registered again.
-    #[error("this key of node {node} was revoked; the node needs a new key")]
+    #[error("this key was revoked; node {node} needs a new key")]
     Revoked {
         /// The node that had the key.
         node: String,
@@ -296,7 +296,7 @@ mod tests {
     }
 
     fn add_token(hash: &str, node: &str) -> NodeKeyChange {
-        let (hash, node, by) = (hash.into(), node.into(), "jane".into());
+        let (hash, node, by) = (hash.into(), node.into(), "postmaster".into());
         NodeKeyChange::AddToken { hash, node, by, when: NOW, until: NOW + 60 }
     }
 
@@ -343,7 +343,7 @@ mod tests {
         keys.apply(&register("a", "mta1", NOW + 61, Some("t"))).unwrap_err();
         assert_eq!(valid(&keys), []);
         keys.apply(&register("a", "mta1", NOW + 60, Some("t"))).unwrap();
-        assert_eq!(keys.get("a").unwrap().by, "jane");
+        assert_eq!(keys.get("a").unwrap().by, "postmaster");
         keys.apply(&register("a", "mta1", NOW + 90, Some("t"))).unwrap();
         keys.apply(&register("b", "mta1", NOW, Some("t"))).unwrap_err();
         assert_eq!(valid(&keys), [("a", "mta1")]);

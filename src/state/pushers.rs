@@ -50,8 +50,8 @@ impl Pushers {
 
     fn of(&self, subcluster: &str) -> Vec<(String, Pushed)> {
         let prefix = format!("{subcluster}/");
-        let of = self.0.below(&prefix);
-        of.map(|(commit, pushed)| (commit.to_owned(), pushed.clone())).collect()
+        let rows = self.0.below(&prefix);
+        rows.map(|(commit, pushed)| (commit.to_owned(), pushed.clone())).collect()
     }
 
     fn evict_oldest(&mut self) {

@@ -125,12 +125,12 @@ impl State {
 
     /// All subclusters with their references and overrides.
     pub fn subcluster_states(&self) -> Vec<SubclusterState> {
-        let of = |name: &String| SubclusterState {
+        let state_of = |name: &String| SubclusterState {
             name: name.clone(),
             refs: self.refs_of(name).into_iter().flatten().collect(),
             overrides: self.overrides_of(name),
         };
-        self.subcluster_names().map(of).collect()
+        self.subcluster_names().map(state_of).collect()
     }
 
     /// The references of a subcluster; `None` if it does not exist.

@@ -159,8 +159,8 @@ impl Overrides {
     }
 }
 
-/// Checks that no update sets a reference whose name another one needs as a directory, or the reverse.
-/// `first_from` returns the first name of an existing reference that is not less than its argument.
+/// Checks that no update sets a reference whose name is a directory prefix of another reference, or vice versa.
+/// `first_from` returns the first existing reference name that is not less than its argument.
 ///
 /// # Errors
 /// [`Rejection::RefNameConflict`], even if the other reference is deleted by the same updates.
