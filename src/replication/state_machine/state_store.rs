@@ -320,12 +320,12 @@ mod tests {
             })),
             of_subcluster(Operation::Move(moves("refs/heads/other", 0, 3))),
             of_subcluster(Operation::Move(moves("refs/heads/other", 3, 0))),
-            account("jane", true),
+            account("editor", true),
             of_subcluster(Operation::BeginConflict),
             admitted("key"),
             Command::AnnounceMember { key: "key".into(), id: 7 },
             of_subcluster(Operation::Pin { node: "m1".into() }),
-            account("john", true),
+            account("auditor", true),
             Command::ChangeNodeKeys(NodeKeyChange::AddToken {
                 hash: "abcd".into(),
                 node: "mta7".into(),
@@ -347,7 +347,7 @@ mod tests {
             }),
             Command::ChangeNodeKeys(NodeKeyChange::Revoke { node: "mta7".into(), when: 1 }),
             of_subcluster(Operation::EndConflict),
-            account("jane", false),
+            account("editor", false),
             of_subcluster(Operation::Resume { node: "m1".into() }),
         ]
     }

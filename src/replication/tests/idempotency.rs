@@ -143,7 +143,7 @@ async fn resubmitted_password_change_does_not_undo_a_later_one() {
             .map(account);
     let change = |from: &Option<accounts::StoredAccount>, to: &Option<accounts::StoredAccount>| {
         Command::ChangeAccount(AccountChange {
-            name: "jane".into(),
+            name: "editor".into(),
             from: from.clone(),
             account: to.clone(),
         })
@@ -151,7 +151,7 @@ async fn resubmitted_password_change_does_not_undo_a_later_one() {
     let log =
         [change(&None, &old), change(&old, &mine), change(&mine, &newer), change(&old, &mine)];
     apply_commands(&mut machine, log.into_iter()).await;
-    assert_eq!(machine.state.now().accounts.get("jane").cloned(), newer);
+    assert_eq!(machine.state.now().accounts.get("editor").cloned(), newer);
 }
 
 /// Applies the changes, simulates a restart, and replays the last `again` of them. Returns their results and the
