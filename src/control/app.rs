@@ -216,14 +216,14 @@ impl App {
     }
 
     /// The author of a revision, followed by the account that pushed it if they differ.
-    pub fn author(&self, subcluster: &str, facts: &RevisionInfo) -> String {
-        let by = self
+    pub fn author(&self, subcluster: &str, info: &RevisionInfo) -> String {
+        let via = self
             .log
             .state()
             .pushers
-            .get(subcluster, facts.commit)
+            .get(subcluster, info.commit)
             .map(|account| format!(" (via {account})"));
-        format!("{}{}", facts.author, by.unwrap_or_default())
+        format!("{}{}", info.author, via.unwrap_or_default())
     }
 
     /// Periodically saves the last login times.
@@ -237,9 +237,9 @@ impl App {
 
     /// Drops the reports of nodes that were removed through another member.
     async fn apply_node_removals(self: Arc<Self>) {
-        let mut named = self.log.removed_nodes();
+        let mut removals = self.log.removed_nodes();
         loop {
-            match named.recv().await {
+            match removals.recv().await {
                 Ok(node) => _ = self.nodes.local.remove_node(&node),
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return,

@@ -35,10 +35,12 @@ pub struct FleetRow<'a> {
 pub fn rows<'a>(app: &App, all: &'a AllReports) -> Vec<FleetRow<'a>> {
     let snapshots = app.store.snapshots();
     let snapshots: HashMap<&str, &Snapshot> =
-        snapshots.iter().map(|(name, it)| (name.as_str(), &**it)).collect();
+        snapshots.iter().map(|(name, snapshot)| (name.as_str(), &**snapshot)).collect();
     let now = node_reports::now();
-    let parts =
-        all.reports.iter().flat_map(|it| it.report.parts.iter().map(move |part| (it, part)));
+    let parts = all
+        .reports
+        .iter()
+        .flat_map(|received| received.report.parts.iter().map(move |part| (received, part)));
     let rows = parts.filter_map(|(received, part)| {
         let assignment = assignment(snapshots.get(&*part.subcluster)?, &received.report.node);
         Some(FleetRow::new(received, part, &assignment, now))
@@ -93,10 +95,12 @@ impl<'a> FleetRow<'a> {
     /// it received before its reload failed. `None` for failures that no revision caused. Blocks.
     pub fn culprit(&self, app: &App) -> Option<(&'a str, RevisionInfo)> {
         let report = &self.received.report;
-        let refused =
-            report.parts.iter().find(|it| it.rejected.is_some() && it.rejected != it.commit);
-        let last = report.parts.iter().max_by_key(|it| (it.since, it.subcluster != GLOBAL));
-        let part = refused.or(last.filter(|_| self.assessment.mail_server.has_failed()))?;
+        let rejected = report
+            .parts
+            .iter()
+            .find(|part| part.rejected.is_some() && part.rejected != part.commit);
+        let last = report.parts.iter().max_by_key(|part| (part.since, part.subcluster != GLOBAL));
+        let part = rejected.or(last.filter(|_| self.assessment.mail_server.has_failed()))?;
         let subcluster = app.store.get_if_open(&part.subcluster)?.ok()?;
         let number = subcluster.revision_of(part.rejected.or(part.commit)?)?;
         Some((&part.subcluster, browse::facts(&subcluster, number).ok()?))
