@@ -50,7 +50,7 @@ impl NodeKeyRequest {
                     .into(),
             )
         })?;
-        let of = NodeKey {
+        let x = NodeKey {
             node: node.to_ascii_lowercase(),
             subcluster: subcluster.clone(),
             by: by.to_owned(),

@@ -118,8 +118,8 @@ impl PendingLogin {
 }
 
 impl From<LoginError> for Error {
-    fn from(rejection: LoginError) -> Self {
-        match rejection {
+    fn from(error: LoginError) -> Self {
+        match error {
             LoginError::WrongPassword => Self::Unauthorized,
             LoginError::TooMany => Self::TooManyLogins,
             LoginError::Busy => Self::Busy,
@@ -160,14 +160,14 @@ mod tests {
     #[test]
     fn attempts_are_limited_per_address() {
         let attempts = Arc::new(LoginAttempts::default());
-        let begin = |client, number| attempts.join(client, tag(number)).map(|joined| joined.1);
+        let join = |client, number| attempts.join(client, tag(number)).map(|joined| joined.1);
         let mut held: Vec<_> =
-            (0..MAX_LOGINS_PER_ADDRESS).map(|number| begin(HERE, number).unwrap()).collect();
-        let more = begin(HERE, MAX_LOGINS_PER_ADDRESS);
+            (0..MAX_LOGINS_PER_ADDRESS).map(|number| join(HERE, number).unwrap()).collect();
+        let more = join(HERE, MAX_LOGINS_PER_ADDRESS);
         assert!(matches!(more, Err(Error::TooManyLogins)));
-        assert!(begin(THERE, 0).is_ok());
+        assert!(join(THERE, 0).is_ok());
         drop(held.pop());
-        assert!(begin(HERE, MAX_LOGINS_PER_ADDRESS).is_ok());
+        assert!(join(HERE, MAX_LOGINS_PER_ADDRESS).is_ok());
     }
 
     #[test]

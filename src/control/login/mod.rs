@@ -30,7 +30,7 @@ pub(crate) use self::password::reject_login;
 pub(crate) use self::throttle::REJECTED_BYTES;
 
 /// How many failed logins are remembered. They are not replicated, or anyone could flush the audit trail with them.
-const MAX_REJECTED: usize = 100;
+const MAX_FAILURES: usize = 100;
 
 /// The replicated accounts and those in this host's files.
 pub struct AccountStore {
@@ -111,7 +111,7 @@ impl Logins {
     fn record_failure(&self, name: &str, is_known: bool, client: IpAddr) {
         let who = if is_known { name } else { "an unknown user" };
         let mut failures = self.failures.lock();
-        failures.truncate(MAX_REJECTED - 1);
+        failures.truncate(MAX_FAILURES - 1);
         failures.push_front(AuditRecord::now(
             who,
             client.to_string(),

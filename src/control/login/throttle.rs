@@ -125,14 +125,17 @@ impl LoginThrottle {
     pub(crate) fn was_rejected(&self, client: IpAddr, tag: &[u8; 32]) -> bool {
         let addresses = self.addresses.lock();
         let rejected = addresses.get(&network(client)).map(|record| &record.rejected);
-        rejected.into_iter().flatten().any(|(it, at)| it == tag && at.elapsed() < REJECTION_TTL)
+        rejected
+            .into_iter()
+            .flatten()
+            .any(|(known, at)| known == tag && at.elapsed() < REJECTION_TTL)
     }
 
     /// Counts a failed login and returns the address's failure count.
     pub(crate) fn failed(&self, client: IpAddr, tag: [u8; 32]) -> u32 {
         let mut addresses = self.addresses.lock();
         let record = record(&mut addresses, client);
-        record.rejected.retain(|(it, at)| *it != tag && at.elapsed() < REJECTION_TTL);
+        record.rejected.retain(|(known, at)| *known != tag && at.elapsed() < REJECTION_TTL);
         if record.rejected.len() == MAX_REJECTED {
             record.rejected.remove(0);
         }
@@ -210,7 +213,7 @@ mod tests {
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 1));
     const THERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 2));
 
-    fn guessed(times: u32) -> LoginThrottle {
+    fn after_failures(times: u32) -> LoginThrottle {
         let throttle = LoginThrottle::default();
         for _ in 0..times {
             throttle.failed(HERE, [0; 32]);
@@ -220,24 +223,24 @@ mod tests {
 
     #[test]
     fn delay_doubles_after_the_free_failures() {
-        assert_eq!(guessed(FREE_FAILURES).decide(HERE, "admin", false), Decision::Check);
-        let sixth = guessed(FREE_FAILURES + 1).decide(HERE, "admin", false);
-        let seventh = guessed(FREE_FAILURES + 2).decide(HERE, "admin", false);
+        assert_eq!(after_failures(FREE_FAILURES).decide(HERE, "admin", false), Decision::Check);
+        let sixth = after_failures(FREE_FAILURES + 1).decide(HERE, "admin", false);
+        let seventh = after_failures(FREE_FAILURES + 2).decide(HERE, "admin", false);
         assert_eq!(sixth, Decision::Delay(FIRST_DELAY));
-        assert!(!guessed(FREE_FAILURES).is_throttled(HERE));
-        assert!(guessed(FREE_FAILURES + 1).is_throttled(HERE));
+        assert!(!after_failures(FREE_FAILURES).is_throttled(HERE));
+        assert!(after_failures(FREE_FAILURES + 1).is_throttled(HERE));
         assert_eq!(seventh, Decision::Delay(FIRST_DELAY * 2));
-        assert_eq!(guessed(1000).decide(HERE, "admin", false), Decision::Delay(MAX_DELAY));
+        assert_eq!(after_failures(1000).decide(HERE, "admin", false), Decision::Delay(MAX_DELAY));
     }
 
     #[test]
     fn other_addresses_are_not_affected() {
-        assert_eq!(guessed(100).decide(THERE, "admin", false), Decision::Check);
+        assert_eq!(after_failures(100).decide(THERE, "admin", false), Decision::Check);
     }
 
     #[test]
     fn cached_password_from_a_known_address_is_not_delayed() {
-        let throttle = guessed(100);
+        let throttle = after_failures(100);
         throttle.succeeded(HERE, "ecuser");
         assert_eq!(throttle.decide(HERE, "ecuser", true), Decision::Check);
         assert_eq!(throttle.decide(HERE, "ecuser", false), Decision::Delay(MAX_DELAY));
@@ -254,7 +257,7 @@ mod tests {
 
     #[test]
     fn delayed_logins_are_limited() {
-        let throttle = guessed(100);
+        let throttle = after_failures(100);
         for _ in 0..MAX_DELAYED {
             assert_eq!(throttle.decide(HERE, "admin", false), Decision::Delay(MAX_DELAY));
         }

@@ -106,11 +106,11 @@ impl NodeReports {
 
 /// Merges this server's reports with those of the other members.
 fn merge(mut reports: Vec<ReceivedReport>, others: NodeReportResponses) -> AllReports {
-    let is_standalone = others.responses.is_empty();
+    let has_only_local_reports = others.responses.is_empty();
     for (received_at, response) in &others.responses {
         reports.extend(read_reports(*received_at, response));
     }
-    if !is_standalone {
+    if !has_only_local_reports {
         reports = newest_of_each(reports);
     }
     AllReports { reports, silent: others.silent }
@@ -170,21 +170,24 @@ mod tests {
     }
 
     /// The addresses that are left, each with the number of the instance.
-    fn left(reports: &[ReceivedReport]) -> Vec<(u64, String)> {
+    fn remaining(reports: &[ReceivedReport]) -> Vec<(u64, String)> {
         let newest = newest_of_each(reports.to_vec());
         let address = |received: &ReceivedReport| received.from.unwrap().to_string();
-        newest.iter().map(|it| (it.report.instance.unwrap(), address(it))).collect()
+        newest
+            .iter()
+            .map(|received| (received.report.instance.unwrap(), address(received)))
+            .collect()
     }
 
     #[test]
     fn node_on_a_server_host_is_recognized_when_it_polls_another_server() {
         let (here, elsewhere) = ("127.0.0.1", "192.0.2.1");
         let reports = [received("mta", 7, here, 60), received("mta", 7, elsewhere, 1)];
-        assert_eq!(left(&reports), [(7, elsewhere.into())]);
+        assert_eq!(remaining(&reports), [(7, elsewhere.into())]);
         let reports = [received("mta", 7, "::", 1), received("mta", 7, elsewhere, 60)];
-        assert_eq!(left(&reports), [(7, "::".into())]);
+        assert_eq!(remaining(&reports), [(7, "::".into())]);
         let reports = [received("mta", 7, here, 60), received("mta", 8, elsewhere, 1)];
-        assert_eq!(left(&reports).len(), 2, "another machine");
+        assert_eq!(remaining(&reports).len(), 2, "another machine");
     }
 
     #[test]
@@ -192,11 +195,11 @@ mod tests {
         let (one, other) = ("192.0.2.1", "192.0.2.2");
         let offline = OFFLINE_AFTER.as_secs() + 10;
         let reports = [received("mta", 7, one, 60), received("mta", 7, other, 1)];
-        assert_eq!(left(&reports).len(), 2);
+        assert_eq!(remaining(&reports).len(), 2);
         let reports = [received("mta", 7, one, offline), received("mta", 8, other, 1)];
-        assert_eq!(left(&reports), [(8, other.into())]);
+        assert_eq!(remaining(&reports), [(8, other.into())]);
         let reports = [received("mta", 7, one, offline), received("mta1", 8, other, 1)];
-        assert_eq!(left(&reports).len(), 2, "a different name");
+        assert_eq!(remaining(&reports).len(), 2, "a different name");
     }
 
     #[test]

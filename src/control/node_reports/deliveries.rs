@@ -44,13 +44,13 @@ impl Deliveries {
             self.0.pop_front();
         }
         let (subcluster, known) = (subcluster.to_owned(), clock::now());
-        let quick = reports.filter(|received| runs(&received.report, &subcluster, commit));
-        let quick = quick.filter_map(|received| {
+        let early = reports.filter(|received| runs(&received.report, &subcluster, commit));
+        let early = early.filter_map(|received| {
             let since = received.report.has_since(&subcluster, Some(commit))?;
             // If the node's first report already had this revision, its arrival time is unknown.
             (since > received.since).then(|| (received.sender(), since))
         });
-        let arrivals = quick.collect();
+        let arrivals = early.collect();
         self.0.push_back(RevisionDelivery { subcluster, commit, known, arrivals });
     }
 

@@ -57,7 +57,7 @@ pub(super) fn read_reports(
     received_at: SystemTime,
     response: &[u8],
 ) -> impl Iterator<Item = ReceivedReport> {
-    let shifted = |(it, offset): (ReceivedReport, _)| Some(it.checked()?.shifted(offset));
+    let shifted = |(report, offset): (ReceivedReport, _)| Some(report.checked()?.shifted(offset));
     read(received_at, response).filter_map(shifted)
 }
 
@@ -66,7 +66,8 @@ pub(super) fn read_deliveries(
     received_at: SystemTime,
     response: &[u8],
 ) -> impl Iterator<Item = RevisionDelivery> {
-    read(received_at, response).map(|(it, offset): (RevisionDelivery, _)| it.shifted(offset))
+    read(received_at, response)
+        .map(|(delivery, offset): (RevisionDelivery, _)| delivery.shifted(offset))
 }
 
 /// Parses the elements of a response, each paired with the milliseconds by which our clock is ahead. Elements in an
