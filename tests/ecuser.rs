@@ -240,7 +240,10 @@ mod node {
             fails "$bin/eccfg" --password-file /srv/password trust --ca-file /srv/ca mgr"#,
         );
         let Some(printed) = printed else { return };
-        assert!(printed.contains("/srv/ca: no authority"), "{printed}");
+        assert!(
+            printed.contains("/srv/ca") && printed.contains("no PEM certificate found"),
+            "{printed}"
+        );
     }
 }
 

@@ -60,7 +60,7 @@ check_output 'follower of cm1, 3 members' "another member's status shows it as f
 check "cm2: check the cluster" at cm2 block 4 "$secret" "$secret"
 check_equal "cm1 cm2 cm3" "$(tr -d '\r' <"$WORK/output" | grep -E '^cm[123]( cm[123])*$' | paste -sd ' ')" \
     "eccfg lists the master and the slaves"
-check_output 'kept in /var/ecconfigd/repo.before-joining-1' "a joined member logs where its old repositories are" \
+check_output 'saved in /var/ecconfigd/repo.before-joining-1' "a joined member logs where its old repositories are" \
     at cm2 journal -p warning
 check "the old repositories are kept" at cm2 in_host test -d /var/ecconfigd/repo.before-joining-1/default
 
