@@ -50,7 +50,7 @@ impl NodeKeyRequest {
                     .into(),
             )
         })?;
-        let x = NodeKey {
+        let node_key = NodeKey {
             node: node.to_ascii_lowercase(),
             subcluster: subcluster.clone(),
             by: by.to_owned(),
@@ -58,7 +58,7 @@ impl NodeKeyRequest {
             revoked: None,
         };
         let replaces = replaces.clone();
-        Ok(NodeKeyChange::Register { key: key.to_string(), of, replaces, token })
+        Ok(NodeKeyChange::Register { key: key.to_string(), of: node_key, replaces, token })
     }
 }
 
