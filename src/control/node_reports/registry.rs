@@ -164,10 +164,10 @@ impl Reports {
         let offline = clock::now().minus(OFFLINE_AFTER);
         let same_name = self.by_sender.range(Sender::first_of(&sender.node)..);
         let same_name = same_name.take_while(|(other, _)| other.node == sender.node);
-        let silent =
+        let stale =
             same_name.filter(|(other, received)| *other != sender && received.seen < offline);
-        let silent: Vec<Sender> = silent.map(|(other, _)| other.clone()).collect();
-        silent.iter().for_each(|other| _ = self.remove(other));
+        let stale: Vec<Sender> = stale.map(|(other, _)| other.clone()).collect();
+        stale.iter().for_each(|other| _ = self.remove(other));
     }
 
     fn remove(&mut self, sender: &Sender) -> Option<ReceivedReport> {
@@ -184,16 +184,16 @@ impl Reports {
     /// Evicts a sixteenth of this network's nodes, which amortizes the cost over the following reports.
     fn evict(&mut self, from: Option<IpAddr>) {
         let offline = clock::now().minus(OFFLINE_AFTER);
-        let theirs = self.by_sender.values().filter(|received| received.from == from);
-        let mut theirs: Vec<_> = theirs
+        let candidates = self.by_sender.values().filter(|received| received.from == from);
+        let mut candidates: Vec<_> = candidates
             .map(|received| match received.seen < offline {
                 true => (false, Reverse(Timestamp::default()), received.seen, received.sender()),
                 false => (true, Reverse(received.since), Timestamp::default(), received.sender()),
             })
             .collect();
-        theirs.sort_unstable();
-        let count = theirs.len() / 16 + 1;
-        theirs.iter().take(count).for_each(|(.., sender)| _ = self.remove(sender));
+        candidates.sort_unstable();
+        let count = candidates.len() / 16 + 1;
+        candidates.iter().take(count).for_each(|(.., sender)| _ = self.remove(sender));
     }
 
     /// Adjusts all times after a clock step. A host may boot with its clock a year behind, and correcting that must not
@@ -210,9 +210,9 @@ impl Reports {
 
     fn remove_expired(&mut self) {
         let limit = clock::now().minus(NODE_REPORT_TTL);
-        let silent = self.by_sender.values().filter(|received| received.seen <= limit);
-        let silent: Vec<Sender> = silent.map(ReceivedReport::sender).collect();
-        silent.iter().for_each(|sender| _ = self.remove(sender));
+        let expired = self.by_sender.values().filter(|received| received.seen <= limit);
+        let expired: Vec<Sender> = expired.map(ReceivedReport::sender).collect();
+        expired.iter().for_each(|sender| _ = self.remove(sender));
     }
 }
 
@@ -322,9 +322,9 @@ mod tests {
     fn per_address_counts_match_the_entries() {
         let nodes = registry();
         for number in 0..500_u32 {
-            let silent = if number % 7 == 0 { NODE_REPORT_TTL.as_secs() + 9 } else { 0 };
+            let age = if number % 7 == 0 { NODE_REPORT_TTL.as_secs() + 9 } else { 0 };
             let name = format!("mta{}", number % 90);
-            insert(&nodes, received(&name, ago(silent), (number % 5) as u8));
+            insert(&nodes, received(&name, ago(age), (number % 5) as u8));
         }
         nodes.all();
         let reports = nodes.lock();
@@ -342,16 +342,16 @@ mod tests {
     #[test]
     fn nodes_with_the_same_name_are_listed_until_they_go_offline() {
         let nodes = registry();
-        let mut twin = received("mta1", ago(0), 1);
-        twin.report.instance = Some(7);
-        for received in [received("mta1", ago(0), 1), received("mta1", ago(0), 2), twin.clone()] {
+        let mut clone = received("mta1", ago(0), 1);
+        clone.report.instance = Some(7);
+        for received in [received("mta1", ago(0), 1), received("mta1", ago(0), 2), clone.clone()] {
             insert(&nodes, received);
         }
         insert(&nodes, received("mta10", ago(0), 1));
         assert_eq!(names(&nodes), ["mta1", "mta1", "mta1", "mta10"]);
         let offline = ago(OFFLINE_AFTER.as_secs() + 10);
         nodes.lock().by_sender.values_mut().for_each(|received| received.seen = offline);
-        insert(&nodes, twin);
+        insert(&nodes, clone);
         assert_eq!(names(&nodes), ["mta1", "mta10"]);
     }
 

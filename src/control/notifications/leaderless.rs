@@ -20,7 +20,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) async fn watch(app: Arc<App>) {
     let wants = |receiver: &EventReceiver| receiver.wants(EventKind::NoLeader);
     let mut settings = app.settings.subscribe();
-    while settings.wait_for(|it| it.settings.receivers.iter().any(wants)).await.is_ok() {
+    while settings.wait_for(|active| active.settings.receivers.iter().any(wants)).await.is_ok() {
         // Dropping the set cancels the retries once there is a leader again.
         let (since, mut attempts) = (Instant::now(), JoinSet::new());
         while !app.log.log_status().await.has_leader && !app.log.is_removed() {
@@ -36,8 +36,8 @@ pub(crate) async fn watch(app: Arc<App>) {
                     .settings
                     .receivers
                     .iter()
-                    .filter(|it| wants(it))
-                    .map(|it| notify(it.clone(), event.clone()))
+                    .filter(|receiver| wants(receiver))
+                    .map(|receiver| notify(receiver.clone(), event.clone()))
                     .collect();
             }
             sleep(INTERVAL).await;

@@ -34,7 +34,7 @@ pub(crate) async fn run(app: Arc<App>) {
         let outbox = app.log.state().outbox.clone();
         let is_needed = !receivers.is_empty()
             || outbox.observed("").next().is_some()
-            || outbox.notifications().any(|(_, it)| !it.is_finished);
+            || outbox.notifications().any(|(_, notification)| !notification.is_finished);
         // Without the settings, all receivers would appear to have been removed.
         let has_settings =
             app.store.get_if_open(ecconfigd_momentum::GLOBAL).is_some() && !active.is_locked();

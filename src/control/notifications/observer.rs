@@ -54,7 +54,7 @@ impl Observer {
         changes.extend(reports.into_iter().flat_map(|reports| self.nodes(reports)).flatten());
         let names = store.names();
         changes.extend(
-            self.clear(EventKind::Commit, |name| names.iter().all(|it| it.as_str() != name)),
+            self.clear(EventKind::Commit, |name| names.iter().all(|known| known.as_str() != name)),
         );
         // Drop the state of unwanted kinds, so that subscribing again later does not report a backlog.
         let unwanted = EventKind::VARIANTS.iter().filter(|kind| !self.is_wanted(**kind));
@@ -70,7 +70,8 @@ impl Observer {
         let (kind, name) = (EventKind::Commit, subcluster.name().as_str());
         let Head { revision: newest, commit, .. } = subcluster.snapshot().head?;
         let observation = self.observe(kind, name, Some(format!("{newest} {commit}")))?;
-        let last = observation.from.as_ref().and_then(|it| it.split(' ').next()?.parse().ok());
+        let last =
+            observation.from.as_ref().and_then(|value| value.split(' ').next()?.parse().ok());
         // Existing history is not reported, either to a new subscriber or for a copied subcluster.
         let last = last.unwrap_or(newest);
         let steps: Vec<(u64, u64)> = match newest.checked_sub(last).filter(|new| *new > 0) {
@@ -83,7 +84,7 @@ impl Observer {
             None => vec![(newest - 1, newest)],
         };
         let event = |(previous, number): (u64, u64)| {
-            let facts = browse::facts(subcluster, number).ok()?;
+            let info = browse::info(subcluster, number).ok()?;
             let others = if number - previous > 1 {
                 format!(" (the last of {} new revisions)", number - previous)
             } else {
@@ -91,10 +92,10 @@ impl Observer {
             };
             let text = format!(
                 "{} committed revision {number} of {name}{others}: {}",
-                self.app.author(name, &facts),
-                facts.subject()
+                self.app.author(name, &info),
+                info.subject()
             );
-            Some(Event { previous: Some(previous), ..self.event(kind, &text, Some((name, facts))) })
+            Some(Event { previous: Some(previous), ..self.event(kind, &text, Some((name, info))) })
         };
         Some(self.notice(
             kind,
@@ -108,24 +109,25 @@ impl Observer {
             (EventKind::RolloutStopped, subcluster.name().as_str(), subcluster.snapshot());
         // A newer revision may already have superseded the stopped one.
         let underway = &snapshot.overrides.rollouts.as_ref()?.underway;
-        let rollout = underway.iter().rfind(|it| it.is_stopped() || it.attempt > 0)?;
+        let rollout =
+            underway.iter().rfind(|rollout| rollout.is_stopped() || rollout.attempt > 0)?;
         let RolloutState::Stopped(reason) = &rollout.state else { return None };
         let observation = self.observe(
             kind,
             name,
             Some(format!("{} {}", rollout.target.commit, rollout.attempt)),
         )?;
-        let facts = browse::facts(subcluster, rollout.target.revision).ok()?;
+        let info = browse::info(subcluster, rollout.target.revision).ok()?;
         let text = format!(
             "Rollout of revision {} of {name} by {} stopped in wave {}: {reason}",
-            facts.number,
-            self.app.author(name, &facts),
+            info.number,
+            self.app.author(name, &info),
             rollout.wave() + 1
         );
         Some(self.notice(
             kind,
             vec![observation],
-            vec![self.event(kind, &text, Some((name, facts)))],
+            vec![self.event(kind, &text, Some((name, info)))],
         ))
     }
 
@@ -149,22 +151,22 @@ impl Observer {
         let kind = EventKind::NodeFailed;
         let new = failed.values().filter_map(|row| {
             let commits =
-                row.received.report.parts.iter().filter_map(|it| it.rejected.or(it.commit));
+                row.received.report.parts.iter().filter_map(|part| part.rejected.or(part.commit));
             let commits = commits.map(|commit| format!("{commit:.7}")).collect();
             Some((row, self.observe(kind, row.node(), Some(commits))?))
         });
         let (rows, observations): (Vec<&FleetRow<'_>>, Vec<_>) = new.take(MAX_OBSERVATIONS).unzip();
         let (first, others) = rows.split_first()?;
         let culprit = first.culprit(&self.app);
-        let with = culprit.as_ref().map(|(name, it)| {
-            format!(" to revision {} of {name} by {}", it.number, self.app.author(name, it))
+        let target = culprit.as_ref().map(|(name, info)| {
+            format!(" to revision {} of {name} by {}", info.number, self.app.author(name, info))
         });
         let more =
             if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
         let failure = first.received.report.failure.as_ref();
         let text = format!(
             "Update{} failed on node {}{more}: {}",
-            with.unwrap_or_default(),
+            target.unwrap_or_default(),
             first.node(),
             failure.map_or_else(|| first.reason().to_owned(), |failure| failure.reason())
         );
@@ -198,7 +200,7 @@ impl Observer {
             .observed(&key)
             .next()
             .filter(|(rest, _)| rest.is_empty())
-            .map(|(_, it)| it.clone());
+            .map(|(_, value)| value.clone());
         (from != to && (to.is_none() || self.is_wanted(kind))).then_some(Observation {
             key,
             from,
@@ -217,11 +219,11 @@ impl Observer {
 
     fn event(&self, kind: EventKind, text: &str, about: Option<(&str, RevisionInfo)>) -> Event {
         let event = new_event(kind, self.app.log.members().own_name(), text);
-        let Some((name, facts)) = about else { return event };
+        let Some((name, info)) = about else { return event };
         Event {
             subcluster: Some(name.to_owned()),
-            revision: Some(facts.number),
-            author: Some(self.app.author(name, &facts)),
+            revision: Some(info.number),
+            author: Some(self.app.author(name, &info)),
             ..event
         }
     }
@@ -233,6 +235,10 @@ impl Observer {
         events: Vec<Event>,
     ) -> OutboxChange {
         let receivers = self.receivers.iter().filter(|receiver| receiver.wants(kind));
-        OutboxChange::Notice(observations, events, receivers.map(|it| it.name.clone()).collect())
+        OutboxChange::Notice(
+            observations,
+            events,
+            receivers.map(|receiver| receiver.name.clone()).collect(),
+        )
     }
 }

@@ -32,7 +32,7 @@ impl NotificationSender {
     pub(super) fn start_due(&mut self, app: &Arc<App>, receivers: &[EventReceiver]) {
         let outbox = app.log.state().outbox.clone();
         let mut waiting: Vec<_> =
-            outbox.notifications().filter(|(_, it)| !it.is_finished).collect();
+            outbox.notifications().filter(|(_, notification)| !notification.is_finished).collect();
         self.tried.retain(|key, _| waiting.binary_search_by_key(&key, |(key, _)| key).is_ok());
         // A notification that always fails must not starve later ones.
         waiting.sort_by_key(|(key, _)| self.tried.get(*key).map(|(when, _)| *when));

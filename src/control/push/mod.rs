@@ -94,12 +94,13 @@ impl Push<'_> {
         }
         let options = match PushOptions::read(&request.options) {
             Ok(options) => options,
-            Err(missing) => return Ok(self.reject(&request, Error::BadRequest(missing))),
+            Err(message) => return Ok(self.reject(&request, Error::BadRequest(message))),
         };
-        let intake = ReceiveOptions { limits: self.pack_limits(), should_continue: is_wanted };
+        let receive_options =
+            ReceiveOptions { limits: self.pack_limits(), should_continue: is_wanted };
         let quarantine = match request.has_pack() {
             false => None,
-            true => match Quarantine::receive(self.subcluster, pack, &intake) {
+            true => match Quarantine::receive(self.subcluster, pack, &receive_options) {
                 Ok(quarantine) => Some(quarantine),
                 Err(repository::Error::Cancelled) => return Err(Error::ClientDisconnected),
                 Err(error) => return Ok(self.unpack_failed(&request, error.into())),
@@ -371,8 +372,10 @@ impl Push<'_> {
         let moves_boot = commands.iter().any(|command| command.name == BOOT);
         let other_authors = pushed.other_authors.filter(|_| moves_boot);
         let (snapshot, account) = (self.subcluster.snapshot(), &self.caller.account.name);
-        let records: Vec<RefCommand> =
-            commands.iter().flat_map(|it| snapshot.proposal_records(it, account)).collect();
+        let records: Vec<RefCommand> = commands
+            .iter()
+            .flat_map(|command| snapshot.proposal_records(command, account))
+            .collect();
         let change = RefTransaction {
             updates: commands.iter().chain(&records).map(update).collect(),
             pack: pushed.quarantine.and_then(Quarantine::pack).map(str::to_owned),

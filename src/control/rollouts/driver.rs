@@ -69,7 +69,7 @@ async fn drive_one(
             let nodes = trusted_reports(app, &reports, &rollouts);
             let (name, now) = (subcluster.name().as_str(), (Instant::now(), node_reports::now()));
             let watch = seen.entry(name.to_owned()).or_default();
-            watch.next_change(name, rollout, &nodes, now).and_then(|order| rollouts.after(order))
+            watch.next_change(name, rollout, &nodes, now).and_then(|change| rollouts.after(change))
         }
         _ => with_new_revision(app, subcluster, &rollouts).await.unwrap_or_else(|error| {
             tracing::warn!(subcluster = %subcluster.name(), "cannot start the rollout of a new revision: {error}");
@@ -141,10 +141,10 @@ fn trusted_reports<'a>(
 
 /// Whether a node that is not held has a key for a subcluster.
 fn has_registered_node(app: &App, subcluster: &Subcluster, rollouts: &Rollouts) -> bool {
-    let is_of =
+    let belongs =
         |key: &NodeKey| [key.own_subcluster(), GLOBAL].contains(&subcluster.name().as_str());
     let state = app.log.state();
-    state.node_keys.valid().any(|(_, key)| is_of(key) && !rollouts.held.contains_key(&key.node))
+    state.node_keys.valid().any(|(_, key)| belongs(key) && !rollouts.held.contains_key(&key.node))
 }
 
 /// Logs the progress of a rollout.
@@ -159,7 +159,7 @@ pub(super) fn log_progress(subcluster: &Subcluster, before: &Rollouts, after: &R
     };
     let revision = rollout.target.revision;
     if let RolloutState::Stopped(reason) = &rollout.state {
-        let back = if rollout.plan.reverts_on_failure {
+        let effect = if rollout.plan.reverts_on_failure {
             "updated nodes will revert"
         } else {
             "updated nodes keep it"
@@ -168,11 +168,11 @@ pub(super) fn log_progress(subcluster: &Subcluster, before: &Rollouts, after: &R
             message_id = events::ROLLOUT_STOPPED,
             subcluster = %name,
             revision,
-            "rollout of revision {revision} of {name} stopped ({back}): {reason}",
+            "rollout of revision {revision} of {name} stopped ({effect}): {reason}",
         );
-    } else if before.current().is_none_or(|it| it.target != rollout.target) {
+    } else if before.current().is_none_or(|previous| previous.target != rollout.target) {
         tracing::info!(subcluster = %name, revision, "started rollout of revision {revision} of {name} in {} waves", rollout.plan.waves.len());
-    } else if before.current().is_some_and(|it| it.wave() != rollout.wave()) {
+    } else if before.current().is_some_and(|previous| previous.wave() != rollout.wave()) {
         tracing::info!(
             subcluster = %name,
             revision,
