@@ -54,15 +54,15 @@ impl SharedKeys {
         if last.as_deref() == Some(machine) {
             return false;
         }
-        let is_back = before.as_deref() == Some(machine);
+        let has_reappeared = before.as_deref() == Some(machine);
         known.last.swap(0, 1);
         known.last[0] = Some(machine.into());
         let has_warned =
             known.warned_at.is_some_and(|warned_at| warned_at.elapsed() < WARNING_INTERVAL);
-        if is_back && !has_warned {
+        if has_reappeared && !has_warned {
             known.warned_at = Some(Instant::now());
         }
-        is_back && !has_warned
+        has_reappeared && !has_warned
     }
 }
 

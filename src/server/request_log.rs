@@ -79,7 +79,7 @@ impl RequestLog {
         match error {
             Error::Busy => METRICS.refusals.count("busy"),
             Error::Forbidden(_) => METRICS.refusals.count("forbidden"),
-            Error::Problem(it) if it.status == 403 => METRICS.refusals.count("forbidden"),
+            Error::Problem(problem) if problem.status == 403 => METRICS.refusals.count("forbidden"),
             Error::TooManyLogins => METRICS.refusals.count("throttled"),
             Error::TooLarge(_) => METRICS.refusals.count("too_large"),
             _ => {}

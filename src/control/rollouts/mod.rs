@@ -61,7 +61,8 @@ pub(crate) fn skip_waves(
     author: &Author,
 ) -> Result<(), Error> {
     change(app, subcluster, author, |rollouts, newest| {
-        let known = rollouts.newest().filter(|_| newest.is_some_and(|it| it.commit == commit))?;
+        let known =
+            rollouts.newest().filter(|_| newest.is_some_and(|target| target.commit == commit))?;
         (Some(known) != newest || rollouts.current().is_some()).then(|| rollouts.all_at(newest))
     })
 }
@@ -142,7 +143,7 @@ pub fn execute(
     let node = || {
         node.ok_or_else(|| crate::Error::BadRequest("hold and unhold require a node name".into()))
     };
-    let (what, order) = match command {
+    let (what, requested) = match command {
         RolloutAction::Pause => ("paused", RolloutChange::Pause),
         RolloutAction::Resume => ("resumed", RolloutChange::Resume),
         RolloutAction::Abort => {
@@ -160,7 +161,7 @@ pub fn execute(
     let name = subcluster.name();
     for _ in 0..MAX_ATTEMPTS {
         let rollouts = rollouts_of(&subcluster.snapshot());
-        let Some(next) = rollouts.after(order.clone()) else {
+        let Some(next) = rollouts.after(requested.clone()) else {
             return Err(crate::Error::BadRequest(format!(
                 "this command does not apply to the current state of the rollout of {name}\n\
                  hint: to see the rollout, run `eccfg rollout status --subcluster {name}`\n\

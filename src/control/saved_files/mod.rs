@@ -69,10 +69,10 @@ impl SaveQueue {
         let (result, saved) = oneshot::channel();
         let waiting = QueuedFile { file: file.into(), _share, result };
         if self.add(key.clone(), waiting) {
-            let saving = CommitTask { app: app.clone(), subcluster, caller: caller.clone() };
+            let task = CommitTask { app: app.clone(), subcluster, caller: caller.clone() };
             // A separate task, so that other nodes' files are saved even if this client disconnects. It is supervised
             // because a panic would leave the entry behind, and all later files would wait forever.
-            let save_all = async move { saving.save_all(&key).await };
+            let save_all = async move { task.save_all(&key).await };
             tokio::spawn(supervisor::finite_task("saved files", save_all));
         }
         saved.await.map_err(|_| Error::Panicked)?
@@ -80,12 +80,12 @@ impl SaveQueue {
 
     /// Queues a file. Returns whether the caller must start the commit task.
     fn add(&self, key: BatchKey, waiting: QueuedFile) -> bool {
-        let begins_herd = self.with_limiter(&key, RateLimiter::arrive);
+        let starts_herd = self.with_limiter(&key, RateLimiter::arrive);
         let mut all = self.waiting.lock();
         let is_first = !all.contains_key(&key);
         let files = all.entry(key).or_default();
         files.push(waiting);
-        if begins_herd || is_full_batch(files) {
+        if starts_herd || is_full_batch(files) {
             self.full.notify_waiters();
         }
         is_first
@@ -114,21 +114,22 @@ impl SaveQueue {
             return None;
         }
         let mut bytes = 0;
-        let fit = waiting.iter().take_while(|it| {
+        let batch = waiting.iter().take_while(|queued| {
             let has_space = bytes < MAX_SAVED_BATCH;
-            bytes += it.file.content.len();
+            bytes += queued.file.content.len();
             has_space
         });
-        let count = fit.count();
+        let count = batch.count();
         Some(waiting.drain(..count).collect())
     }
 }
 
 /// Whether to commit these files without delay. Waiting files use up the request body quota.
 fn is_full_batch(files: &[QueuedFile]) -> bool {
-    const MANY: usize = 100;
-    files.len() >= MANY
-        || files.iter().map(|it| it.file.content.len()).sum::<usize>() >= MAX_SAVED_BATCH / 4
+    const MAX_FILES: usize = 100;
+    files.len() >= MAX_FILES
+        || files.iter().map(|queued| queued.file.content.len()).sum::<usize>()
+            >= MAX_SAVED_BATCH / 4
 }
 
 /// The task that commits the queued files of one subcluster.
@@ -147,7 +148,7 @@ impl CommitTask {
                 let _ = tokio::time::timeout(delay, full).await;
             }
             let Some(waiting) = self.app.saves.next(key) else { return };
-            let files: Vec<_> = waiting.iter().map(|it| it.file.clone()).collect();
+            let files: Vec<_> = waiting.iter().map(|queued| queued.file.clone()).collect();
             let results = self.commit_each(&files).await;
             for (waiting, result) in waiting.into_iter().zip(results) {
                 // The client may have disconnected.

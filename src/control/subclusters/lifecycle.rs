@@ -102,9 +102,11 @@ pub async fn copy(
     match history {
         true => {
             let name = new_name(&to)?;
-            administrator.run(move |it| with_history(it, &source, &name)).await
+            administrator
+                .run(move |administrator| with_history(administrator, &source, &name))
+                .await
         }
-        false => administrator.run(move |it| overlay(it, &source, &to)).await,
+        false => administrator.run(move |administrator| overlay(administrator, &source, &to)).await,
     }
 }
 

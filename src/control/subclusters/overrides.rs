@@ -83,7 +83,7 @@ pub async fn override_leader(
     change: fn(String) -> Operation,
 ) -> Result<(), Error> {
     let app = administrator.app.clone();
-    let node = app.log.members().find(node).ok_or_else(|| no_member(&app, node))?;
+    let node = app.log.members().find(node).ok_or_else(|| not_a_member(&app, node))?;
     let change = change(node);
     let next_leader = match &change {
         Operation::Resume { node } => Some(node.clone()),
@@ -98,7 +98,7 @@ pub async fn override_leader(
     Ok(())
 }
 
-fn no_member(app: &App, node: &str) -> Error {
+fn not_a_member(app: &App, node: &str) -> Error {
     let (node, members) = (node.escape_default(), app.log.members().names().join(", "));
     Error::NotAMember(format!("{node} is not a member of the cluster (members: {members})"))
 }

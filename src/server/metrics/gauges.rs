@@ -109,19 +109,25 @@ pub(super) fn register_server(registry: &mut Registry, app: &App) {
         "Number of open long polls and event streams",
         app.quotas.long_polls.taken() as u64,
     );
-    let waiting = app.log.state().outbox.notifications().filter(|(_, it)| !it.is_finished).count();
+    let waiting = app
+        .log
+        .state()
+        .outbox
+        .notifications()
+        .filter(|(_, notification)| !notification.is_finished)
+        .count();
     gauge(
         registry,
         "notifications_pending",
         "Number of notifications waiting to be sent",
         waiting as u64,
     );
-    let end = app.tls.pair().expires().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let expiry = app.tls.pair().expires().duration_since(UNIX_EPOCH).unwrap_or_default();
     gauge(
         registry,
         "certificate_not_after_seconds",
         "Expiry time of the server certificate, in seconds since the Unix epoch",
-        end.as_secs(),
+        expiry.as_secs(),
     );
     if let Ok(disk) = statvfs(&app.spool_dir) {
         gauge(
@@ -183,7 +189,7 @@ pub(super) fn register_process(registry: &mut Registry, started: SystemTime) {
         (
             "process_start_time_seconds",
             "Start time of the process, in seconds since the Unix epoch",
-            started.duration_since(UNIX_EPOCH).ok().map(|it| it.as_secs()),
+            started.duration_since(UNIX_EPOCH).ok().map(|time| time.as_secs()),
         ),
     ];
     for (name, help, value) in values {

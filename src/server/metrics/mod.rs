@@ -35,11 +35,11 @@ pub(crate) async fn get(
     let write = move || {
         let mut registry = Registry::default();
         gauges::register_process(&mut registry, started);
-        let ours = registry.sub_registry_with_prefix("ecconfigd");
-        METRICS.requests.register(ours);
-        gauges::register_log(ours, &worker, &log, &members);
-        gauges::register_subclusters(ours, &worker, &reports);
-        gauges::register_server(ours, &worker);
+        let prefixed = registry.sub_registry_with_prefix("ecconfigd");
+        METRICS.requests.register(prefixed);
+        gauges::register_log(prefixed, &worker, &log, &members);
+        gauges::register_subclusters(prefixed, &worker, &reports);
+        gauges::register_server(prefixed, &worker);
         let mut text = String::new();
         let written = encode_registry(&mut text, &METRICS.registry)
             .and_then(|()| encode(&mut text, &registry));

@@ -57,7 +57,8 @@ pub(crate) fn require_one_host<B>(request: &Request<B>) -> Result<(), Error> {
     match (request.version(), first) {
         (Version::HTTP_11, None) => Err(bad("the request has no Host header")),
         (Version::HTTP_2, Some(host))
-            if authority.is_some_and(|it| !host.as_bytes().eq_ignore_ascii_case(it)) =>
+            if authority
+                .is_some_and(|authority| !host.as_bytes().eq_ignore_ascii_case(authority)) =>
         {
             Err(bad("the request's :authority and Host header differ"))
         }

@@ -98,7 +98,7 @@ async fn receive(
     let mut received = 0;
     // The declared length, or the received length if that is greater.
     let mut length = body.size_hint().lower();
-    let mut gathered = BytesMut::new();
+    let mut buffer = BytesMut::new();
     loop {
         let idle_timeout =
             BODY_IDLE_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
@@ -110,17 +110,17 @@ async fn receive(
         let Ok(data) = frame.into_data() else { continue };
         received += data.len() as u64;
         length = length.max(received);
-        share.resize(spooler.in_memory() + gathered.len() + data.len())?;
-        gathered.extend_from_slice(&data);
-        if gathered.len() >= CHUNK {
+        share.resize(spooler.in_memory() + buffer.len() + data.len())?;
+        buffer.extend_from_slice(&data);
+        if buffer.len() >= CHUNK {
             spooler = spooler
                 .check_length(length, limit)
-                .add(gathered.split().freeze(), app, caller)
+                .add(buffer.split().freeze(), app, caller)
                 .await?;
             share.resize(spooler.in_memory())?;
         }
     }
-    let spooler = spooler.check_length(length, limit).add(gathered.freeze(), app, caller).await?;
+    let spooler = spooler.check_length(length, limit).add(buffer.freeze(), app, caller).await?;
     share.resize(spooler.in_memory())?;
     Ok(spooler)
 }
