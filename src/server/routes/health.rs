@@ -22,10 +22,10 @@ pub(crate) fn ready(app: &App) -> Response<Body> {
     if let Some(impairment) = app.log.impairment().filter(|_| behind.is_none()) {
         return text(StatusCode::SERVICE_UNAVAILABLE, &impairment.to_string());
     }
-    let broken = app.store.count_unreadable().max(app.log.count_damaged());
-    match (app.store.names().len(), broken) {
+    let unreadable_count = app.store.count_unreadable().max(app.log.count_damaged());
+    match (app.store.names().len(), unreadable_count) {
         (0, _) => text(StatusCode::SERVICE_UNAVAILABLE, "this server has no repositories"),
-        (all, broken) if all == broken => {
+        (all, unreadable_count) if all == unreadable_count => {
             text(StatusCode::SERVICE_UNAVAILABLE, "no repository can be read")
         }
         _ => {

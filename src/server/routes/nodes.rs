@@ -94,17 +94,21 @@ type Revision = (Option<u64>, Option<String>, Option<String>);
 fn write_list(app: &App, reports: &[ReceivedReport], subcluster: Option<&str>) -> Vec<u8> {
     let (now, snapshots) = (now(), app.store.snapshots());
     let snapshots: HashMap<&str, _> =
-        snapshots.iter().map(|(name, it)| (name.as_str(), it)).collect();
+        snapshots.iter().map(|(name, snapshot)| (name.as_str(), snapshot)).collect();
     let active = app.settings();
     // Most nodes have the same commits.
     let mut revisions: HashMap<(&str, Id), Revision> = HashMap::new();
-    let parts = reports.iter().flat_map(|it| it.report.parts.iter().map(move |part| (it, part)));
+    let parts = reports
+        .iter()
+        .flat_map(|received| received.report.parts.iter().map(move |part| (received, part)));
     let parts = parts.filter(|(_, part)| subcluster.is_none_or(|name| part.subcluster == name));
     let nodes = parts.map(|(received, part)| {
         let (report, name) = (&received.report, &*part.subcluster);
         // Nothing is assigned in a subcluster that has been deleted.
-        let assigned =
-            snapshots.get(name).map(|it| assignment(it, &report.node)).unwrap_or_default();
+        let assigned = snapshots
+            .get(name)
+            .map(|snapshot| assignment(snapshot, &report.node))
+            .unwrap_or_default();
         let node = FleetRow::new(received, part, &assigned, now).assessment;
         let [(revision, author, pushed_by), (rejected, ..)] =
             [part.commit, part.rejected].map(|id| {
@@ -116,7 +120,7 @@ fn write_list(app: &App, reports: &[ReceivedReport], subcluster: Option<&str>) -
                 };
                 id.map(read).unwrap_or_default()
             });
-        let newest = assigned.newest.map(|it| it.revision);
+        let newest = assigned.newest.map(|target| target.revision);
         NodeStatus {
             node: report.node.clone(),
             from: received.from,
@@ -126,9 +130,9 @@ fn write_list(app: &App, reports: &[ReceivedReport], subcluster: Option<&str>) -
             commit: part.commit,
             revision,
             newest,
-            assigned: assigned.target.map(|it| it.revision),
+            assigned: assigned.target.map(|target| target.revision),
             behind: newest.zip(revision).map(|(newest, own)| newest.saturating_sub(own)),
-            is_behind: assigned.newest.is_none_or(|it| Some(it.commit) != part.commit),
+            is_behind: assigned.newest.is_none_or(|target| Some(target.commit) != part.commit),
             author,
             pushed_by,
             since: part.since.is_known().then(|| part.since.seconds()),

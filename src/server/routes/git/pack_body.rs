@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     /// The response for a pack whose file has been truncated to half its length.
-    async fn cut_short(sideband: Sideband) -> io::Result<Bytes> {
+    async fn truncated_response(sideband: Sideband) -> io::Result<Bytes> {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(&[0; CHUNK]).unwrap();
         let pack = Spool::File(file.into(), 2 * CHUNK as u64);
@@ -141,8 +141,8 @@ mod tests {
 
     #[tokio::test]
     async fn unreadable_pack_ends_with_a_message_or_aborts_the_response() {
-        let response = cut_short(Sideband::Large).await.unwrap();
+        let response = truncated_response(Sideband::Large).await.unwrap();
         assert!(response.ends_with(b"\x03internal server error (see the server's log)"));
-        assert!(cut_short(Sideband::None).await.is_err());
+        assert!(truncated_response(Sideband::None).await.is_err());
     }
 }

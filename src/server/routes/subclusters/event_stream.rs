@@ -61,7 +61,8 @@ pub(crate) fn all_events(
 
 /// Whether the client accepts an event stream.
 pub(super) fn is_wanted(headers: &HeaderMap) -> bool {
-    let accepted = headers.get_all(hyper::header::ACCEPT).iter().filter_map(|it| it.to_str().ok());
+    let accepted =
+        headers.get_all(hyper::header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
     let kinds = accepted.flat_map(|accepted| accepted.split(','));
     let mut kinds = kinds.map(|kind| kind.split(';').next().unwrap_or_default().trim());
     kinds.any(|kind| kind.eq_ignore_ascii_case(EVENTS))
