@@ -159,7 +159,7 @@ async fn serve(connection: Connection<impl Handler>, stream: TcpStream) {
     let (slot, client) = (connection.slot.clone(), connection.client);
     let mut drain = connection.drain.clone();
     // An anonymous client must not be able to prolong a restart by stalling in the handshake or in a request.
-    let delays_stop = async {
+    let drain_deadline = async {
         drain.requested().await;
         Box::pin(sleep(ANONYMOUS_DRAIN_TIMEOUT.get())).await;
         if slot.client().is_authenticated() {
@@ -176,7 +176,7 @@ async fn serve(connection: Connection<impl Handler>, stream: TcpStream) {
     };
     tokio::select! {
         () = served => {}
-        () = delays_stop => tracing::debug!(%client, "closed unauthenticated connection from {client}: the server is shutting down"),
+        () = drain_deadline => tracing::debug!(%client, "closed unauthenticated connection from {client}: the server is shutting down"),
         () = slot.client().evicted() => tracing::debug!(%client, "closed connection from {client}: evicted to free a connection slot"),
     }
 }

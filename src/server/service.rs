@@ -72,10 +72,11 @@ impl Server {
         &self,
         error: &Error,
         as_problem: bool,
-        to: &dyn Requester,
+        requester: &dyn Requester,
         in_flight: &InFlight,
     ) -> Response<Body> {
-        let counted = self.response_quota.count(error_response(error, as_problem), to, in_flight);
+        let counted =
+            self.response_quota.count(error_response(error, as_problem), requester, in_flight);
         counted.unwrap_or_else(|busy| error_response(&busy.into(), false).map(|_| empty()))
     }
 }
@@ -119,12 +120,12 @@ impl Handler for Server {
         let result = respond(self, client, (slot, head), request, &mut progress)
             .instrument(log.span())
             .await;
-        let to: &dyn Requester = progress.caller.as_ref().map_or(&client, |caller| caller);
-        let result =
-            result.and_then(|response| Ok(self.response_quota.count(response, to, in_flight)?));
+        let requester: &dyn Requester = progress.caller.as_ref().map_or(&client, |caller| caller);
+        let result = result
+            .and_then(|response| Ok(self.response_quota.count(response, requester, in_flight)?));
         let mut response = result.unwrap_or_else(|error| {
             log.failed(&error);
-            self.failure(&error, as_problem, to, in_flight)
+            self.failure(&error, as_problem, requester, in_flight)
         });
         if !response.headers().contains_key(X_CONFIG_REVISION)
             && let Some(head) =

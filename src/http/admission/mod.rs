@@ -83,14 +83,15 @@ impl ConnectionSlots {
     pub fn take(&self, client: IpAddr) -> Option<ConnectionSlot> {
         let network = network(client);
         let mut table = self.lock();
-        let has = table.networks.get(&network).map_or(0, |network| network.connections);
-        let reserved = if has < FEW_CONNECTIONS { 0 } else { self.0.slots / RESERVED_CONNECTIONS };
+        let count = table.networks.get(&network).map_or(0, |network| network.connections);
+        let reserved =
+            if count < FEW_CONNECTIONS { 0 } else { self.0.slots / RESERVED_CONNECTIONS };
         let is_full = table.connections >= self.0.slots - reserved;
         if is_full && !table.evict_for(network, Shortage::Connections) {
             table.warn(network, || {
                 format!(
-                    "connection limit reached: rejected a connection from {network}, which already has \
-                     {has}; if the cluster has this many nodes, raise LimitNOFILE in the service unit"
+                    "connection limit reached: rejected a connection from {network}, which already count \
+                     {count}; if the cluster count this many nodes, raise LimitNOFILE in the service unit"
                 )
             });
             return None;

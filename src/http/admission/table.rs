@@ -74,13 +74,13 @@ impl SlotTable {
     pub(crate) fn evict_for(&mut self, newcomer: IpAddr, shortage: Shortage) -> bool {
         let Some(client) = self.eviction_candidate(newcomer, shortage) else { return false };
         let (from, total) = (client.network, self.unauthenticated);
-        let has = self.networks.get(&from).map_or(0, |network| network.unauthenticated.len());
+        let count = self.networks.get(&from).map_or(0, |network| network.unauthenticated.len());
         self.remove(&client);
         client.evict();
         self.warn(from, || {
             format!(
                 "connection limit reached: closing the longest-idle of {total} unauthenticated connections, \
-                 starting with {from}, which has {has}"
+                 starting with {from}, which count {count}"
             )
         });
         true
@@ -95,7 +95,8 @@ impl SlotTable {
         newcomer: IpAddr,
         shortage: Shortage,
     ) -> Option<Arc<ConnectedClient>> {
-        let candidates = self.networks.iter().filter(|(_, it)| !it.unauthenticated.is_empty());
+        let candidates =
+            self.networks.iter().filter(|(_, network)| !network.unauthenticated.is_empty());
         let (address, largest) = candidates.max_by_key(|(_, network)| shortage.count(network))?;
         let oldest = largest.unauthenticated.iter().min_by_key(|client| client.last_active())?;
         let most = shortage.count(largest);

@@ -31,7 +31,7 @@ pub(super) async fn list(
         let snapshot = subcluster.snapshot();
         let proposals = snapshot.proposals().take(MAX_LISTED);
         proposals
-            .map(|it| status_of(&worker, &subcluster, &snapshot, &it))
+            .map(|proposal| status_of(&worker, &subcluster, &snapshot, &proposal))
             .collect::<Result<Vec<_>, _>>()
     };
     Ok(json::respond(StatusCode::OK, &app.pools.reads.run_for(caller, read).await??))

@@ -29,7 +29,9 @@ pub(super) async fn handle(
             let administrator = Administrator::new(app, caller)?;
             let command = json::read(app, caller, request).await?;
             let changed = subcluster.clone();
-            administrator.run(move |it| execute((&it.app, &it.caller), &changed, command)).await?;
+            administrator
+                .run(move |admin| execute((&admin.app, &admin.caller), &changed, command))
+                .await?;
         }
         _ => return Err(Error::BadMethod("GET, HEAD, POST")),
     }

@@ -50,13 +50,15 @@ impl SubclustersRoute {
                 _ => Err(Error::NoRoute),
             };
         };
-        let (name, what) = match below.split_once('/') {
+        let (name, resource) = match below.split_once('/') {
             None => (below, SubclusterResource::Status),
-            Some((name, what)) => (name, SubclusterResource::parse(what).ok_or(Error::NoRoute)?),
+            Some((name, resource)) => {
+                (name, SubclusterResource::parse(resource).ok_or(Error::NoRoute)?)
+            }
         };
         match name {
             "" => Err(Error::NoRoute),
-            _ => Ok(Self::One(name.to_owned(), what)),
+            _ => Ok(Self::One(name.to_owned(), resource)),
         }
     }
 }
@@ -99,7 +101,7 @@ mod tests {
             one("/west"),
             Ok(SubclustersRoute::One("west".into(), SubclusterResource::Status))
         );
-        for (word, what) in [
+        for (word, resource) in [
             ("undelete", SubclusterResource::Undelete),
             ("copy", SubclusterResource::Copy),
             ("conflict", SubclusterResource::Conflict),
@@ -111,7 +113,7 @@ mod tests {
         ] {
             assert_eq!(
                 one(&format!("/west/{word}")),
-                Ok(SubclustersRoute::One("west".into(), what))
+                Ok(SubclustersRoute::One("west".into(), resource))
             );
         }
         for below in ["/", "//copy", "/west/", "/west/copy/", "/west/other", "/west/copy/x", "x"] {

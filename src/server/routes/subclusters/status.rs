@@ -22,7 +22,8 @@ use crate::routes::files::conditional::TaggedContent;
 pub(super) fn head(name: &str, snapshot: &Snapshot, node: Option<&str>) -> SubclusterHead {
     let assigned = node.map(|node| assignment(snapshot, node)).unwrap_or_default();
     let newest = snapshot.head.map(|head| (head.revision, head.commit));
-    let (revision, commit) = assigned.target.map(|it| (it.revision, it.commit)).or(newest).unzip();
+    let (revision, commit) =
+        assigned.target.map(|target| (target.revision, target.commit)).or(newest).unzip();
     let rollout = assigned.target.and_then(|target| assigned.rollout_of(target));
     SubclusterHead {
         name: name.to_owned(),
@@ -125,13 +126,13 @@ pub(super) async fn wait_for_change(
     limit: Duration,
 ) -> Result<TaggedContent, Error> {
     let mut drain = app.drain.clone();
-    let over = async {
+    let timed_out = async {
         tokio::select! {
             () = drain.requested() => {}
             () = sleep(limit) => {}
         }
     };
-    tokio::pin!(over);
+    tokio::pin!(timed_out);
     loop {
         // Subscribe before reading, so that no change is missed in between.
         let mut changes = ChangeListener::new(app, names);
@@ -142,7 +143,7 @@ pub(super) async fn wait_for_change(
         tracing::trace!("long poll is waiting for a change");
         tokio::select! {
             () = changes.changed() => {}
-            () = &mut over => return Ok(status),
+            () = &mut timed_out => return Ok(status),
         }
     }
 }
