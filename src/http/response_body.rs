@@ -32,7 +32,7 @@ impl ResponseBody {
         Self { body, rest: None, delivery, in_flight }
     }
 
-    fn cut(&mut self, mut data: Bytes) -> Bytes {
+    fn split_chunk(&mut self, mut data: Bytes) -> Bytes {
         let unwatched = if self.in_flight.is_http2() { 1 } else { HTTP1_BUFFER };
         let length = match data.len() {
             length if length > RESPONSE_CHUNK => RESPONSE_CHUNK,

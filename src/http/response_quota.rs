@@ -58,8 +58,8 @@ impl ResponseQuota {
     ///
     /// # Errors
     /// [`Error::Busy`] if the quota is exhausted.
-    pub fn reserve(&self, to: &impl Requester, bytes: usize) -> Result<Reserved, Error> {
-        Ok(Reserved(Arc::new(self.small.take_for(to, bytes)?)))
+    pub fn reserve(&self, requester: &impl Requester, bytes: usize) -> Result<Reserved, Error> {
+        Ok(Reserved(Arc::new(self.small.take_for(requester, bytes)?)))
     }
 
     /// Charges a response to the quota until it has been sent.
@@ -69,7 +69,7 @@ impl ResponseQuota {
     pub fn count(
         &self,
         mut response: Response<Body>,
-        to: &(impl Requester + ?Sized),
+        requester: &(impl Requester + ?Sized),
         in_flight: &InFlight,
     ) -> Result<Response<Body>, Error> {
         if response.body().is_end_stream() {
@@ -95,7 +95,7 @@ impl ResponseQuota {
             false => content.saturating_add(STREAM_BYTES),
         };
         let quota = if is_small { &self.small } else { &self.large };
-        Ok(counted(response, Arc::new(quota.take_for(to, bytes)?), stream))
+        Ok(counted(response, Arc::new(quota.take_for(requester, bytes)?), stream))
     }
 }
 

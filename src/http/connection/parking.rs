@@ -65,8 +65,9 @@ impl Parking {
     {
         let mut pending_response = Some(pending_response);
         poll_fn(move |context| {
-            let polled =
-                pending_response.as_mut().map_or(Poll::Pending, |it| Pin::new(it).poll(context));
+            let polled = pending_response
+                .as_mut()
+                .map_or(Poll::Pending, |future| Pin::new(future).poll(context));
             // Do not park while the previous response is unsent, or its tail would be lost with hyper's buffer.
             if polled.is_pending()
                 && is_allowed
