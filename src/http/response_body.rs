@@ -67,7 +67,7 @@ impl hyper::body::Body for ResponseBody {
         };
         self.delivery.offered();
         let frame = match frame.into_data() {
-            Ok(data) => Frame::data(self.cut(data)),
+            Ok(data) => Frame::data(self.split_chunk(data)),
             Err(trailers) => trailers,
         };
         Poll::Ready(Some(Ok(frame)))
