@@ -80,7 +80,7 @@ impl SlotTable {
         self.warn(from, || {
             format!(
                 "connection limit reached: closing the longest-idle of {total} unauthenticated connections, \
-                 starting with {from}, which count {count}"
+                 starting with {from}, which has {count}"
             )
         });
         true
