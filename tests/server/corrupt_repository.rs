@@ -219,7 +219,7 @@ fn assert_broken(server: &Server, case: &str) {
     assert_eq!(server.curl("/config/global/boot/").send().status, 200, "{case}");
 }
 
-const READY_BUT_ONE: &str = "ok, but 1 repositories cannot be read\n";
+const READY_BUT_ONE: &str = "ok, but 1 repository cannot be read\n";
 
 #[track_caller]
 fn assert_recovered(server: &Server, case: &str) {

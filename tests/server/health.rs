@@ -88,7 +88,7 @@ fn readyz_reports_unreadable_repositories() {
         let (status, text) = reload(&mut server);
         match name {
             "global" => {
-                assert_eq!((status, &*text), (200, "ok, but 1 repositories cannot be read\n"))
+                assert_eq!((status, &*text), (200, "ok, but 1 repository cannot be read\n"))
             }
             _ => assert_eq!((status, &*text), (503, "no repository can be read\n")),
         }

@@ -29,7 +29,9 @@ pub(crate) fn ready(app: &App) -> Response<Body> {
             text(StatusCode::SERVICE_UNAVAILABLE, "no repository can be read")
         }
         _ => {
-            let unreadable = (broken > 0).then(|| format!("{broken} repositories cannot be read"));
+            let noun = if unreadable_count == 1 { "repository" } else { "repositories" };
+            let unreadable =
+                (unreadable_count > 0).then(|| format!("{unreadable_count} {noun} cannot be read"));
             let is_invalid =
                 matches!(app.settings().problem, Some(SettingsProblem::Invalid { .. }));
             let invalid = is_invalid.then(|| format!("{SETTINGS_FILE} is invalid"));
