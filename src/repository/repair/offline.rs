@@ -12,7 +12,7 @@ use ecconfigd_git::libgit2;
 use git2::Repository;
 
 use super::{check, corruption, restore};
-use crate::changes::{overrides, write_refs};
+use crate::changes::overrides;
 use crate::refs::ref_names;
 use crate::refs::snapshot::ref_on_disk;
 use crate::subclusters::create::create_files;
@@ -118,7 +118,7 @@ pub fn bring_online(
 ) -> Result<RepairedRefs, Error> {
     let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
     let (path, known) = (store.path(&name), store.last_opened(name.as_str()));
-    let mut moved = {
+    let mut repaired = {
         let writer = known.as_ref().map(|known| known.writer());
         writer.iter().for_each(|writer| _ = writer.discard_early_change());
         overrides::write(&path, overrides)?;
@@ -127,14 +127,14 @@ pub fn bring_online(
     if let Some(known) = &known {
         // These refs were reset at startup because their objects were missing.
         let restored_refs = known.take_restored_refs();
-        moved.lost.extend(moved.manual.extract_if(.., |name| restored_refs.contains(name)));
+        repaired.lost.extend(repaired.manual.extract_if(.., |name| restored_refs.contains(name)));
     }
     let subcluster = match known {
         Some(known) => known.reread().map(|()| known)?,
         None => Arc::new(store.open_subcluster(&name)?),
     };
     store.slots_mut().insert(name, Slot::Open(subcluster));
-    Ok(moved)
+    Ok(repaired)
 }
 
 fn path_of(store: &Store, name: &str) -> Result<std::path::PathBuf, Error> {
@@ -183,12 +183,10 @@ fn refs_on_disk(repository: &Repository, names: &[Ref]) -> Result<Vec<Ref>, Erro
 fn set_refs(repository: &Repository, refs: &[Ref]) -> Result<RepairedRefs, Error> {
     let odb = repository.odb()?;
     let updates = restore::differences(&refs_on_disk(repository, refs)?, refs);
-    let transaction = write_refs::lock_and_compare(repository, &updates)?;
     let is_lost = |update: &RefUpdate| update.old.is_zero() || !odb.exists(update.old.into());
     let (lost, manual): (Vec<_>, Vec<_>) = updates.iter().partition(|update| is_lost(update));
-    let names = |updates: &[&RefUpdate]| updates.iter().map(|u| u.name.clone()).collect();
-    let moved = RepairedRefs { lost: names(&lost), manual: names(&manual) };
-    write_refs::commit_refs(repository, transaction, &updates, &crate::server_author())?;
-    write_refs::sync_deletions(repository, &updates)?;
-    Ok(moved)
+    let names = |updates: &[&RefUpdate]| updates.iter().map(|update| update.name.clone()).collect();
+    let repaired = RepairedRefs { lost: names(&lost), manual: names(&manual) };
+    restore::write_updates(repository, &updates)?;
+    Ok(repaired)
 }

@@ -30,8 +30,8 @@ pub fn haves_and_missing(
     let missing = subcluster.read(|repository| {
         let odb = repository.odb()?;
         odb.refresh()?;
-        let lacks = |id: &Id| !odb.exists((*id).into());
-        Ok(refs.iter().map(|(_, id)| *id).filter(lacks).collect())
+        let is_missing = |id: &Id| !odb.exists((*id).into());
+        Ok(refs.iter().map(|(_, id)| *id).filter(is_missing).collect())
     })?;
     Ok((haves, missing))
 }
@@ -79,9 +79,7 @@ pub fn restore(
         writer.discard_early_change();
         subcluster.read(|repository| {
             let updates = differences(&published_refs_on_disk(subcluster, repository)?, refs);
-            let transaction = write_refs::lock_and_compare(repository, &updates)?;
-            write_refs::commit_refs(repository, transaction, &updates, &server_author())?;
-            write_refs::sync_deletions(repository, &updates)
+            write_updates(repository, &updates)
         })?;
     }
     subcluster.writer().change_overrides(|current| *current = overrides.clone())?;
@@ -123,4 +121,57 @@ pub(super) fn differences(current: &[Ref], target: &[Ref]) -> Vec<RefUpdate> {
         new: value(target, name),
     };
     names.into_iter().map(update).filter(|update| update.old != update.new).collect()
+}
+
+/// Writes the updates of a repair. Deletions get their own transaction and go first, because libgit2 cannot lock `a`
+/// while `a/b` exists, or vice versa.
+pub(super) fn write_updates(
+    repository: &git2::Repository,
+    updates: &[RefUpdate],
+) -> Result<(), Error> {
+    let (deletions, others): (Vec<_>, Vec<_>) =
+        updates.iter().cloned().partition(|update| update.new.is_zero());
+    for batch in [deletions, others] {
+        let transaction = write_refs::lock_and_compare(repository, &batch)?;
+        write_refs::commit_refs(repository, transaction, &batch, &server_author())?;
+        write_refs::sync_deletions(repository, &batch)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::repair::{bring_online, take_offline};
+
+    /// Repairs one repository to each name in turn, so that a ref replaces a directory and a directory replaces a ref.
+    fn replace_conflicting_refs(repair: fn(&Store, &[Ref])) {
+        let dir = tempfile::tempdir().unwrap();
+        let repository = git2::Repository::init_bare(dir.path().join("west")).unwrap();
+        let tree = repository.treebuilder(None).unwrap().write().unwrap();
+        let tree = repository.find_tree(tree).unwrap();
+        let ident = git2::Signature::now("admin", "admin@example.com").unwrap();
+        let commit: Id = repository.commit(None, &ident, &ident, "", &tree, &[]).unwrap().into();
+        let store = Store::open(dir.path().to_owned()).unwrap();
+        for name in ["refs/heads/a/b", "refs/heads/a", "refs/heads/a/b"] {
+            let refs = [(name.to_owned(), commit)];
+            repair(&store, &refs);
+            assert_eq!(Vec::from_iter(store.get("west").unwrap().refs_on_disk()), refs);
+        }
+    }
+
+    #[test]
+    fn restore_handles_directory_file_conflicts() {
+        replace_conflicting_refs(|store, refs| {
+            restore(store, "west", refs, &Overrides::default()).unwrap();
+        });
+    }
+
+    #[test]
+    fn offline_repair_handles_directory_file_conflicts() {
+        replace_conflicting_refs(|store, refs| {
+            take_offline(store, "west").unwrap();
+            bring_online(store, "west", refs, &Overrides::default()).unwrap();
+        });
+    }
 }
