@@ -96,7 +96,7 @@ impl ChangeProposal {
             Err(PolicyRejection::ProposalMoved { proposal })
         } else if self.proposed_by.is_empty() {
             Err(PolicyRejection::UnknownProposer { proposal })
-        } else if self.proposed_by.iter().any(|it| it == account)
+        } else if self.proposed_by.iter().any(|proposer| proposer == account)
             || author.eq_ignore_ascii_case(account)
         {
             Err(PolicyRejection::OwnProposal { proposal, account: account.to_owned() })

@@ -76,7 +76,7 @@ impl ConfigChange<'_> {
         match self.source {
             // The rules may be newer than the proposal.
             ChangeSource::Approved(proposal) => {
-                proposal.proposed_by.iter().try_for_each(|it| check_writer(it))?
+                proposal.proposed_by.iter().try_for_each(|proposer| check_writer(proposer))?
             }
             ChangeSource::Push | ChangeSource::Server => check_writer(self.account)?,
         }

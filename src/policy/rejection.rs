@@ -13,7 +13,10 @@ pub enum PolicyRejection {
     /// `pushed` is the pushed commit, or `None` if the server created the commit.
     #[error("changes to {} require approval\nhint: to propose them, {}", .path.escape_debug(), how_to_propose(.pushed))]
     NeedsApproval { path: String, pushed: Option<Id> },
-    #[error("{account} is not allowed to change {} ({SETTINGS_FILE} restricts {pattern} to {})", .path.escape_debug(), .writers.join(", "))]
+    #[error(
+        "{account} is not allowed to change {} ({SETTINGS_FILE} restricts {} to {})",
+        .path.escape_debug(), .pattern.escape_debug(), .writers.join(", ").escape_debug()
+    )]
     NotAWriter { account: String, path: String, pattern: String, writers: Vec<String> },
     #[error(
         "commit {:.7} must be signed with an SSH key\n\
@@ -62,8 +65,9 @@ pub enum PolicyRejection {
     OutsideOwnDirectory { node: String, path: String },
     #[error(
         "the key of node {node} is valid only for subclusters {own} and {GLOBAL}\n\
-         hint: if the node has moved to {wanted}, run `eccfg register` on it as an administrator\n\
-         hint: to use your own account instead, pass --username"
+ hint: if the node has moved to {}, run `eccfg register` on it as an administrator\n\
+ hint: to use your own account instead, pass --username",
+.wanted.escape_debug()
     )]
     OtherSubcluster { node: String, own: String, wanted: String },
     #[error(
@@ -107,5 +111,29 @@ fn how_to_propose(pushed: &Option<Id>) -> String {
             format!("run `git push origin {commit:.12}:refs/heads/proposals/{commit:.7}`")
         }
         None => "run `eccfg commit` or push to the branch proposals/NAME".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_cannot_add_lines_to_a_rejection() {
+        use PolicyRejection::{NeedsApproval, NotAWriter, OtherSubcluster, OutsideOwnDirectory};
+        let forged = || "x\nhint: forged".to_owned();
+        for rejection in [
+            NeedsApproval { path: forged(), pushed: None },
+            NotAWriter {
+                account: "editor".into(),
+                path: forged(),
+                pattern: forged(),
+                writers: vec![forged()],
+            },
+            OutsideOwnDirectory { node: "mta1".into(), path: forged() },
+            OtherSubcluster { node: "mta1".into(), own: "west".into(), wanted: forged() },
+        ] {
+            assert!(!rejection.to_string().contains("\nhint: forged"), "{rejection}");
+        }
     }
 }

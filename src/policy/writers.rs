@@ -24,7 +24,7 @@ pub fn check(
             .iter()
             .rfind(|(pattern, _)| rule_matches(covers, pattern, subcluster, path));
         if let Some((pattern, rule)) =
-            last.filter(|(_, rule)| !rule.accounts.iter().any(|it| it == account))
+            last.filter(|(_, rule)| !rule.accounts.iter().any(|name| name == account))
         {
             return Err(PolicyRejection::NotAWriter {
                 account: account.to_owned(),
@@ -39,8 +39,10 @@ pub fn check(
 
 /// Whether any path in the subcluster could be off limits to the account.
 pub(crate) fn restrict(settings: &Settings, subcluster: &str, account: &str) -> bool {
-    let mut excluding =
-        settings.writers.iter().filter(|(_, rule)| !rule.accounts.iter().any(|it| it == account));
+    let mut excluding = settings
+        .writers
+        .iter()
+        .filter(|(_, rule)| !rule.accounts.iter().any(|name| name == account));
     excluding.any(|(pattern, _)| can_match(pattern, subcluster))
 }
 

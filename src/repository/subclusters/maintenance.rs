@@ -115,7 +115,7 @@ fn run_maintenance(store: &Store, subcluster: &Subcluster, is_quiet: bool, spool
         Ok(RepackOutcome::Later) => store.maintenance.schedule_when_quiet(name.clone()),
         // Readers and writers hit the same error and report it in more detail.
         Err(error) => {
-            tracing::debug!(subcluster = %name, "cannot repack: {error}")
+            tracing::debug!(subcluster = %name, "background maintenance failed: {error}")
         }
     }
 }

@@ -161,8 +161,7 @@ impl Store {
         self.slots().values().filter_map(Slot::last_opened).collect()
     }
 
-    /// Completes when a subcluster has been added, removed, or has become readable or unreadable
-    /// since this call.
+    /// Completes the next time that a subcluster is added or removed, or becomes readable or unreadable.
     pub fn changed(&self) -> OwnedNotified {
         self.listed.clone().notified_owned()
     }
@@ -294,7 +293,7 @@ impl Store {
         tracing::error!(
             message_id = events::REPOSITORY_UNREADABLE,
             subcluster = %name,
-            "{error}{cause} (other subclusters are not affected); {advice}",
+            "{error}{cause} (other subclusters are still served); {advice}",
         );
     }
 }

@@ -96,7 +96,8 @@ impl Subcluster {
         // The subcluster is not shared yet, so its handle cannot be stale.
         self.read(|repository| self.writer().publish_refs_on_disk(repository))?;
         newest_intact::log_restored_refs(self, &restored_refs);
-        *self.restored_refs.lock() = restored_refs.into_iter().map(|it| it.name).collect();
+        *self.restored_refs.lock() =
+            restored_refs.into_iter().map(|restored| restored.name).collect();
         Ok(())
     }
 
@@ -152,14 +153,15 @@ impl Subcluster {
         let snapshot = self.snapshot();
         let value = |name: &str| snapshot.get(name).map_or(Id::ZERO, |reference| reference.target);
         self.read(|repository| {
-            let is_descendant = |one: Id, other: Id| -> Result<bool, Error> {
-                let are_commits = [one, other].map(|id| repository.find_commit(id.into()).is_ok());
-                let both = are_commits == [true, true];
-                Ok(both && repository.graph_descendant_of(one.into(), other.into())?)
+            let is_descendant = |commit: Id, ancestor: Id| -> Result<bool, Error> {
+                let both_exist =
+                    [commit, ancestor].iter().all(|&id| repository.find_commit(id.into()).is_ok());
+                Ok(both_exist && repository.graph_descendant_of(commit.into(), ancestor.into())?)
             };
             for RefUpdate { name, old, new } in updates {
-                let now = value(name);
-                if now != *new && !(is_descendant(now, *new)? && is_descendant(*new, *old)?) {
+                let current = value(name);
+                if current != *new && !(is_descendant(current, *new)? && is_descendant(*new, *old)?)
+                {
                     return Ok(false);
                 }
             }
@@ -230,7 +232,7 @@ impl Subcluster {
         self.path.join("objects")
     }
 
-    /// Waits until no other thread changes this repository.
+    /// Acquires the write lock.
     pub(crate) fn writer(&self) -> SubclusterWriter<'_> {
         SubclusterWriter { subcluster: self, _lock: self.writer.lock() }
     }
