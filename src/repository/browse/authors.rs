@@ -43,7 +43,7 @@ pub fn logged_pushers(subcluster: &Subcluster, count: usize) -> Result<Vec<(Id, 
             let who = line.committer();
             let (account, address) = (who.name().unwrap_or(""), who.email().unwrap_or(""));
             // Manual updates and repairs also write to the reflog.
-            let is_push = address.strip_prefix(account).is_some_and(|it| it.starts_with('@'))
+            let is_push = address.strip_prefix(account).is_some_and(|rest| rest.starts_with('@'))
                 && line.message().ok().flatten() == Some(PUSH)
                 && account != Author::SERVER;
             let range = subcluster

@@ -43,7 +43,7 @@ pub fn facts(subcluster: &Subcluster, number: u64) -> Result<RevisionInfo, Error
         let commit = repository.find_commit(id)?;
         let label = commit.header_field_bytes("encoding").ok();
         let encoding = label
-            .and_then(|it| encoding_rs::Encoding::for_label(&it))
+            .and_then(|label| encoding_rs::Encoding::for_label(&label))
             .unwrap_or(encoding_rs::UTF_8);
         let message = commit.message_bytes();
         let message =

@@ -56,7 +56,9 @@ fn entries(repository: &Repository, path: &str, id: Oid) -> Result<Vec<(String, 
     let (tree, slash) = (repository.find_tree(id)?, if path.is_empty() { "" } else { "/" });
     let entries = tree.iter().rev().filter(|entry| entry.kind() != Some(ObjectType::Commit));
     Ok(entries
-        .map(|it| (format!("{path}{slash}{}", String::from_utf8_lossy(it.name_bytes())), it.id()))
+        .map(|entry| {
+            (format!("{path}{slash}{}", String::from_utf8_lossy(entry.name_bytes())), entry.id())
+        })
         .collect())
 }
 

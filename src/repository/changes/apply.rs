@@ -130,8 +130,8 @@ impl SubclusterWriter<'_> {
         let reserve =
             several.then(|| DiskReserve::allocate(self.path(), updates.len())).transpose()?;
         if several {
-            let entry = IntentRecord { change: change.clone(), author: author.clone() };
-            intent_record::write(self.path(), &entry)?;
+            let record = IntentRecord { change: change.clone(), author: author.clone() };
+            intent_record::write(self.path(), &record)?;
         }
         let result = commit_refs(repository, transaction, updates, author);
         if result.is_err() {
@@ -152,7 +152,8 @@ impl SubclusterWriter<'_> {
     fn roll_back(&self, repository: &Repository, updates: &[RefUpdate], author: &Author) -> bool {
         let mut all_restored = true;
         for update in updates.iter().map(RefUpdate::reversed) {
-            let written = ref_on_disk(repository, &update.name).is_ok_and(|now| now == update.old);
+            let written =
+                ref_on_disk(repository, &update.name).is_ok_and(|current| current == update.old);
             if !written || update.old == update.new {
                 continue;
             }
@@ -179,7 +180,7 @@ impl SubclusterWriter<'_> {
 const BYTES_PER_REFERENCE: u64 = 4 * 4096;
 
 /// Reserved disk space, which is released on drop or when the process exits.
-struct DiskReserve(#[expect(dead_code, reason = "held, not used")] File);
+struct DiskReserve(#[expect(dead_code, reason = "only held to reserve the space")] File);
 
 impl DiskReserve {
     /// Reserves space for this many ref updates.

@@ -25,8 +25,8 @@ pub(crate) struct IntentRecord {
 }
 
 /// Writes the record durably.
-pub(crate) fn write(repository: &Path, entry: &IntentRecord) -> Result<(), Error> {
-    let content = serde_json::to_vec(entry).expect("an intent record always serializes");
+pub(crate) fn write(repository: &Path, record: &IntentRecord) -> Result<(), Error> {
+    let content = serde_json::to_vec(record).expect("an intent record always serializes");
     Ok(files::replace(&repository.join(FILE), &content, FILE_MODE, None)?)
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn complete_interrupted(
     };
     // Skip the refs that were already written.
     change.updates.retain(|update| {
-        ref_on_disk(repository, &update.name).map_or(true, |now| now != update.new)
+        ref_on_disk(repository, &update.name).map_or(true, |current| current != update.new)
     });
     if !change.updates.is_empty() {
         complete(subcluster, repository, &change.updates, &author)?;

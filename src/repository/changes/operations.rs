@@ -77,7 +77,7 @@ impl Store {
         for entry in fs::read_dir(subcluster.objects().join("pack"))? {
             let name = entry?.file_name();
             if let Some(pack) =
-                name.to_str().and_then(|it| it.strip_prefix("pack-")?.strip_suffix(".pack"))
+                name.to_str().and_then(|name| name.strip_prefix("pack-")?.strip_suffix(".pack"))
             {
                 unsynced.note_pack(pack);
             }

@@ -48,7 +48,7 @@ impl Subcluster {
 impl SubclusterWriter<'_> {
     /// Publishes the pack of a change, unless it is already published.
     pub(super) fn publish_pack(&self, quarantine: Option<&Quarantine>) -> Result<(), Error> {
-        let Some((quarantine, name)) = quarantine.and_then(|it| Some((it, it.pack()?))) else {
+        let Some((quarantine, name)) = quarantine.zip(quarantine.and_then(Quarantine::pack)) else {
             return Ok(());
         };
         if self.batched_packs.names().remove(name) {

@@ -52,7 +52,7 @@ impl LiveChange<'_> {
                 .repository
                 .find_tree(tree)?
                 .get_name(SETTINGS_NAME)
-                .map(|it| (it.id(), it.filemode())))
+                .map(|entry| (entry.id(), entry.filemode())))
         };
         if file(self.old)? == file(self.new)?
             && settings_at(self.repository, self.old)?.fallback() == fallback
@@ -99,9 +99,9 @@ impl LiveChange<'_> {
         let tree = new.tree.map(|tree| self.repository.find_tree(tree)).transpose()?;
         let exists = |path: &str| tree.as_ref().is_some_and(|t| t.get_path(path.as_ref()).is_ok());
         let paths = changed_paths(self.repository, old.tree, new.tree)?;
-        let concerns =
+        let is_relevant =
             |path: &String| Format::of(&format!("{dir}{path}")).is_some() || !exists(path);
-        Ok(paths.iter().any(concerns))
+        Ok(paths.iter().any(is_relevant))
     }
 
     fn check_subcluster(
@@ -136,14 +136,14 @@ impl LiveChange<'_> {
         if paths.len() > MAX_ISOLATED_FILES {
             return Ok(None);
         }
-        let analysis = &self.store.checks.examined_files;
-        let [before, after] = [old, new].map(|own| SiteFiles::only(own, &paths, analysis));
+        let cache = &self.store.checks.examined_files;
+        let [before, after] = [old, new].map(|own| SiteFiles::only(own, &paths, cache));
         let (Some(before), Some(after)) = (before?, after?) else { return Ok(None) };
         for path in &paths {
             let Some(format) = Format::of(path) else { return Ok(None) };
-            let [was, is] = [&before, &after].map(|files| files.analysis(path, format));
-            let (was, is) = (was?, is?);
-            if !is.has_same_interface(&was) || may_need_restart(&was, &is) {
+            let [old, new] = [&before, &after].map(|files| files.analysis(path, format));
+            let (old, new) = (old?, new?);
+            if !new.has_same_interface(&old) || may_need_restart(&old, &new) {
                 return Ok(None);
             }
         }
@@ -157,8 +157,8 @@ impl LiveChange<'_> {
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
     ) -> Result<Findings, Error> {
-        let analysis = &self.store.checks.examined_files;
-        let site = |global| SiteFiles::list(None, Some(global), analysis);
+        let cache = &self.store.checks.examined_files;
+        let site = |global| SiteFiles::list(None, Some(global), cache);
         let (before, after) = (site(old)?, site(new)?);
         let policy = self.settings.validation.of(GLOBAL);
         let mut findings = Findings::new(&compare(&before, &after, policy)?, &after);
@@ -171,7 +171,7 @@ impl LiveChange<'_> {
             let policy = self.settings.validation.of(name.as_str());
             subcluster.read(|repository| {
                 let own = RevisionTree::of(repository, head.commit)?;
-                let site = |global| SiteFiles::list(Some(own), Some(global), analysis);
+                let site = |global| SiteFiles::list(Some(own), Some(global), cache);
                 let (before, after) = (site(old)?, site(new)?);
                 let mut report = compare(&before, &after, policy)?;
                 report.diagnostics.retain(|found| !found.file.starts_with("global/"));

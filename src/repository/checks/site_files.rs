@@ -44,7 +44,9 @@ pub(super) fn with_global<T>(
     work: impl FnOnce(Option<RevisionTree<'_>>) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let global = store.get_if_open(GLOBAL).and_then(Result::ok);
-    let Some((global, head)) = global.and_then(|it| Some((it.clone(), it.snapshot().head?))) else {
+    let Some((global, head)) =
+        global.and_then(|global| Some((global.clone(), global.snapshot().head?)))
+    else {
         return work(None);
     };
     global.read(|repository| work(Some(RevisionTree::of(repository, head.commit)?)))
@@ -53,7 +55,7 @@ pub(super) fn with_global<T>(
 /// The files by their paths in the working copy.
 pub(super) struct SiteFiles<'a> {
     files: BTreeMap<String, File<'a>>,
-    analysis: &'a ExaminedFiles,
+    cache: &'a ExaminedFiles,
     /// The total size of the results requested so far, in bytes.
     size: Cell<usize>,
 }
@@ -72,9 +74,9 @@ impl<'a> SiteFiles<'a> {
     pub(super) fn list(
         own: Option<RevisionTree<'a>>,
         global: Option<RevisionTree<'a>>,
-        analysis: &'a ExaminedFiles,
+        cache: &'a ExaminedFiles,
     ) -> Result<Self, Error> {
-        let mut site = Self { files: BTreeMap::new(), analysis, size: Cell::default() };
+        let mut site = Self { files: BTreeMap::new(), cache, size: Cell::default() };
         for (part, dir) in [(own, String::new()), (global, format!("{GLOBAL}/"))] {
             if let Some(RevisionTree { repository, tree: Some(tree) }) = part {
                 site.add(repository, &repository.find_tree(tree)?, &dir, MAX_DEPTH)?;
@@ -87,9 +89,9 @@ impl<'a> SiteFiles<'a> {
     pub(super) fn only(
         RevisionTree { repository, tree }: RevisionTree<'a>,
         paths: &[String],
-        analysis: &'a ExaminedFiles,
+        cache: &'a ExaminedFiles,
     ) -> Result<Option<Self>, Error> {
-        let mut site = Self { files: BTreeMap::new(), analysis, size: Cell::default() };
+        let mut site = Self { files: BTreeMap::new(), cache, size: Cell::default() };
         let Some(tree) = tree else { return Ok(None) };
         let tree = repository.find_tree(tree)?;
         for path in paths {
@@ -151,7 +153,7 @@ impl Files for SiteFiles<'_> {
     fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {
         match self.files.get(path) {
             Some(File { repository, blob: Some(blob) }) => {
-                let analysis = self.analysis.get(format, repository, *blob);
+                let analysis = self.cache.get(format, repository, *blob);
                 let analysis = analysis.map_err(io::Error::other)?;
                 self.size.update(|size| size + analysis.size());
                 Ok(analysis)

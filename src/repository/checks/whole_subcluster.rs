@@ -46,11 +46,11 @@ impl SubclusterReport {
         };
         let own = open(name.as_str())?;
         let global = open(GLOBAL).ok();
-        let active = global.as_ref().map(|it| settings_at(it, ref_on_disk(it, BOOT)?));
+        let active = global.as_ref().map(|global| settings_at(global, ref_on_disk(global, BOOT)?));
         let active = active.transpose()?.unwrap_or_default();
         let own = (name.as_str() != GLOBAL).then(|| live(&own)).transpose()?;
-        let analysis = ExaminedFiles::default();
-        let files = SiteFiles::list(own, global.as_ref().map(live).transpose()?, &analysis)?;
+        let cache = ExaminedFiles::default();
+        let files = SiteFiles::list(own, global.as_ref().map(live).transpose()?, &cache)?;
         let report =
             validate_all(&Site::read(&files)?, active.settings.validation.of(name.as_str()));
         let paths = report.diagnostics.iter().map(|found| found.file.clone());
