@@ -52,8 +52,10 @@ pub fn pack_objects(mut data: &[u8]) {
         let odb = git2::Odb::new().expect("cannot create an object database");
         if let Some((in_memory, _)) = memory_index::index(&pack, &odb) {
             assert!(merge(&[in_memory.indexed(), in_memory.indexed()]).is_some());
-            if let Ok(Some(of_libgit2)) = received.and_then(|it| InlinePack::of(&it)) {
-                assert!(in_memory == of_libgit2);
+            if let Ok(Some(from_libgit2)) =
+                received.and_then(|quarantine| InlinePack::of(&quarantine))
+            {
+                assert!(in_memory == from_libgit2);
             }
         }
     }

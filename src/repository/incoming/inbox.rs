@@ -30,7 +30,7 @@ impl Inbox {
     /// Opens the inbox in the `repositories` directory, creating it if necessary.
     ///
     /// # Errors
-    /// If the directory cannot be created or cleaned up.
+    /// If the directory cannot be created.
     pub fn open(repositories: &Path) -> io::Result<Self> {
         let dir = repositories.join(DIR);
         match fs::create_dir(&dir) {

@@ -31,7 +31,8 @@ impl InlinePack {
         objects: u32,
         length: u64,
     ) -> Option<Self> {
-        Some(Self { objects, length, pack, index }).filter(|it| it.bytes() as u64 <= MAX_BYTES)
+        Some(Self { objects, length, pack, index })
+            .filter(|inline| inline.bytes() as u64 <= MAX_BYTES)
     }
 
     /// Loads a quarantined pack, if it is small enough.
