@@ -190,8 +190,8 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
             distance = (distance.saturating_add(1)).saturating_mul(128) | u64::from(byte & 0x7f);
         }
         let base = start.checked_sub(distance);
-        let found =
-            base.and_then(|base| self.objects.binary_search_by_key(&base, |it| it.start).ok());
+        let found = base
+            .and_then(|base| self.objects.binary_search_by_key(&base, |entry| entry.start).ok());
         found.ok_or_else(|| corrupt("invalid delta base offset"))
     }
 

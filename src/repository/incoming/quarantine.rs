@@ -131,7 +131,7 @@ impl Quarantine {
         if (length as u64) < limit
             && has_free_space(&subcluster.objects())
             && let Some((pack, objects)) =
-                subcluster.read(|it| Ok(memory_index::index(&head, &it.odb()?)))?
+                subcluster.read(|repository| Ok(memory_index::index(&head, &repository.odb()?)))?
         {
             return Ok(Self { _packs: Some(packs), ..Self::in_memory(pack, objects) });
         }
@@ -192,7 +192,9 @@ impl Quarantine {
         // Write these before adding the disk backends, or libgit2 would first look for each of them on disk.
         if let Location::Memory(_, objects) = &self.location {
             odb.add_new_mempack_backend(MEMORY_PRIORITY)?;
-            objects.iter().try_for_each(|it| odb.write(it.kind, &it.content).map(drop))?;
+            objects
+                .iter()
+                .try_for_each(|object| odb.write(object.kind, &object.content).map(drop))?;
         }
         add_objects(&odb, &subcluster.objects())?;
         if let Location::Incoming(dir) = &self.location {

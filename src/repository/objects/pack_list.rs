@@ -56,12 +56,14 @@ impl PackFile {
 
     /// The open pack, and the content of its index.
     pub(super) fn open(&self) -> io::Result<(fs::File, Vec<u8>)> {
-        let [pack, index] = ["pack", "idx"].map(|it| self.stem.with_added_extension(it));
+        let [pack, index] =
+            ["pack", "idx"].map(|extension| self.stem.with_added_extension(extension));
         Ok((fs::File::open(pack)?, fs::read(index)?))
     }
 
     pub(super) fn read(&self) -> io::Result<IndexedPack> {
-        let [pack, index] = ["pack", "idx"].map(|it| fs::read(self.stem.with_added_extension(it)));
+        let [pack, index] =
+            ["pack", "idx"].map(|extension| fs::read(self.stem.with_added_extension(extension)));
         Ok(IndexedPack { pack: pack?.into(), index: index?.into() })
     }
 

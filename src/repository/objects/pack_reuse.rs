@@ -43,7 +43,9 @@ impl StoredEntries {
         packs.sort_by_key(|pack| Reverse(pack.objects));
         let (mut found, mut left) = (Self::default(), wanted.clone());
         packs.iter().take(MAX_PACKS).try_for_each(|pack| found.add(pack, &mut left))?;
-        found.entries.retain(|_, it| it.header.base.is_none_or(|base| wanted.contains(&base)));
+        found
+            .entries
+            .retain(|_, entry| entry.header.base.is_none_or(|base| wanted.contains(&base)));
         Ok(found)
     }
 

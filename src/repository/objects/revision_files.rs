@@ -82,7 +82,7 @@ impl Subcluster {
         let full = format!("refs/heads/{branch}");
         let snapshot = self.snapshot();
         let tip = snapshot.get(&full).ok_or_else(|| {
-            Error::NotFound(format!("subcluster {} has no branch \"{branch}\"", self.name()))
+            Error::NotFound(format!("subcluster {} has no branch {branch:?}", self.name()))
         })?;
         let tip = Oid::from(tip.target);
         self.read(|repository| {
