@@ -61,7 +61,11 @@ impl Snapshot {
         }
         let records = self.below(format!("{APPROVALS}{name}/"));
         records
-            .map(|(_, it)| RefCommand { name: it.name.clone(), old: it.target, new: Id::ZERO })
+            .map(|(_, record)| RefCommand {
+                name: record.name.clone(),
+                old: record.target,
+                new: Id::ZERO,
+            })
             .collect()
     }
 
@@ -77,8 +81,9 @@ impl Snapshot {
 
     /// The refs whose names start with `prefix`, each with the rest of its name.
     fn below(&self, prefix: String) -> impl Iterator<Item = (&str, &RefValue)> {
-        let rest = &self.refs()[self.refs().partition_point(|it| it.name < prefix)..];
-        rest.iter().map_while(move |it| Some((it.name.strip_prefix(&prefix)?, it)))
+        let rest = &self.refs()[self.refs().partition_point(|reference| reference.name < prefix)..];
+        rest.iter()
+            .map_while(move |reference| Some((reference.name.strip_prefix(&prefix)?, reference)))
     }
 }
 

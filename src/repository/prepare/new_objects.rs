@@ -47,5 +47,5 @@ pub(super) fn quarantine(
 /// Converts the raw mode of a tree entry for a file or symlink.
 pub(super) fn blob_mode(raw: i32) -> FileMode {
     let special = [FileMode::BlobExecutable, FileMode::Link];
-    special.into_iter().find(|it| i32::from(*it) == raw).unwrap_or(FileMode::Blob)
+    special.into_iter().find(|mode| i32::from(*mode) == raw).unwrap_or(FileMode::Blob)
 }

@@ -77,8 +77,9 @@ fn without_node_files<'r>(
     tree: &Tree<'r>,
     files: &[Arc<SavedFile>],
 ) -> Result<Tree<'r>, Error> {
-    let is_file =
-        |name: &str| tree.get_name(name).is_some_and(|it| it.kind() == Some(ObjectType::Blob));
+    let is_file = |name: &str| {
+        tree.get_name(name).is_some_and(|entry| entry.kind() == Some(ObjectType::Blob))
+    };
     if !files.iter().any(|file| is_file(&file.node)) {
         return Ok(tree.clone());
     }

@@ -77,9 +77,9 @@ impl PushedContent<'_> {
         };
         let tips: Vec<Oid> = commands
             .iter()
-            .filter(|it| !it.new.is_zero())
+            .filter(|command| !command.new.is_zero())
             .flat_map(tip)
-            .map(|it| it.id())
+            .map(|commit| commit.id())
             .collect();
         self.check_all(&tips).map(|()| tips.into_iter().collect()).unwrap_or_default()
     }

@@ -86,23 +86,23 @@ mod tests {
     use super::*;
 
     const TREE: &str = "tree 3ff7250869fac28ecaab0b03b0210a3a75d21c15\n";
-    const JANE: &str = "Jane <jane@example.com> 1700000000 +0000";
+    const JANE: &str = "Editor <editor@example.com> 1700000000 +0000";
 
     /// Idents that `git fsck` reports as errors.
     const BAD: [&str; 14] = [
-        "Jane 1700000000 +0000",
-        "<jane@example.com> 1700000000 +0000",
-        "Jane<jane@example.com> 1700000000 +0000",
-        "Jane <jane@<example.com> 1700000000 +0000",
-        "Ja>ne <jane@example.com> 1700000000 +0000",
-        "Jane <jane@example.com>1700000000 +0000",
-        "Jane <jane@example.com> 01700000000 +0000",
-        "Jane <jane@example.com> 99999999999999999999 +0000",
-        "Jane <jane@example.com> +1 +0000",
-        "Jane <jane@example.com> yesterday +0000",
-        "Jane <jane@example.com> 1700000000",
-        "Jane <jane@example.com> 1700000000 UTC",
-        "Jane <jane@example.com> 1700000000 +00:00",
+        "Editor 1700000000 +0000",
+        "<editor@example.com> 1700000000 +0000",
+        "Editor<editor@example.com> 1700000000 +0000",
+        "Editor <editor@<example.com> 1700000000 +0000",
+        "Edi>tor <editor@example.com> 1700000000 +0000",
+        "Editor <editor@example.com>1700000000 +0000",
+        "Editor <editor@example.com> 01700000000 +0000",
+        "Editor <editor@example.com> 99999999999999999999 +0000",
+        "Editor <editor@example.com> +1 +0000",
+        "Editor <editor@example.com> yesterday +0000",
+        "Editor <editor@example.com> 1700000000",
+        "Editor <editor@example.com> 1700000000 UTC",
+        "Editor <editor@example.com> 1700000000 +00:00",
         "",
     ];
 

@@ -168,7 +168,8 @@ impl PushValidator<'_> {
         }
         if name.strip_prefix(PROPOSALS).is_some_and(|name| !is_proposal_name(name)) {
             return reject(
-                "invalid proposal name\nhint: use only letters, digits, '.', '-' and '_'",
+                "invalid proposal name\n\
+                 hint: use at most 100 letters, digits, '.', '-' and '_', starting with a letter or digit",
             );
         }
         if [APPROVALS, PROPOSALS].iter().any(|prefix| prefix.strip_suffix('/') == Some(name)) {
