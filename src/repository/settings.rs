@@ -34,7 +34,8 @@ pub fn active_settings(store: &Store) -> Result<Arc<ActiveSettings>, Error> {
         return Ok(active.clone());
     }
     let active = Arc::new(global.read(|repository| settings_at(repository, head))?);
-    let before = cache.replace((head, active.clone())).and_then(|(_, it)| it.problem.clone());
+    let before =
+        cache.replace((head, active.clone())).and_then(|(_, previous)| previous.problem.clone());
     match &active.problem {
         problem if *problem == before => {}
         Some(problem) => tracing::error!(subcluster = GLOBAL, "{problem}"),

@@ -75,12 +75,18 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
                 .walk(state, &tips, self.common)
                 .map(|(segments, _)| SegmentPlan { segments });
         }
-        let plans = state.bases.iter().rev().filter_map(|base| self.on(state, &tips, base));
+        let plans =
+            state.bases.iter().rev().filter_map(|base| self.plan_from_base(state, &tips, base));
         plans.min_by_key(|plan| plan.segments.len())
     }
 
     /// The plan that starts with this base, unless the base contains unwanted commits.
-    fn on(&self, state: &SegmentState, tips: &[Oid], base: &Arc<Segment>) -> Option<SegmentPlan> {
+    fn plan_from_base(
+        &self,
+        state: &SegmentState,
+        tips: &[Oid],
+        base: &Arc<Segment>,
+    ) -> Option<SegmentPlan> {
         let (mut segments, reached) = self.walk(state, tips, &base.tips)?;
         let newest = self.newest(tips);
         let is_wanted = |id: &Oid| {

@@ -11,7 +11,7 @@ fn repository(commits: usize) -> (TempDir, Repository, Vec<Oid>) {
     let dir = tempfile::tempdir().unwrap();
     let repository = Repository::init_bare(dir.path()).unwrap();
     let mut history: Vec<Oid> = Vec::new();
-    let who = Signature::new("Jane", "jane@example.com", &Time::new(0, 0)).unwrap();
+    let who = Signature::new("Editor", "editor@example.com", &Time::new(0, 0)).unwrap();
     for number in 0..commits {
         let mut tree = repository.treebuilder(None).unwrap();
         let content = repository.blob(number.to_string().as_bytes()).unwrap();
