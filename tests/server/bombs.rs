@@ -17,13 +17,13 @@ fn node_pushes_are_limited_by_unpacked_size() {
     let server = Server::start();
     let blob = vec![b'b'; BASE];
     let id = Oid::hash_object(ObjectType::Blob, &blob).unwrap();
-    let of_base = |times: usize, last: u8| {
+    let repeat_base = |times: usize, last: u8| {
         let instructions = [&vec![COPY; times][..], &[1, last]].concat();
         delta(BASE, BASE * times + 1, &instructions)
     };
     let many = |count: u8, times: usize| {
         let pack = Pack::new().object(BLOB, &blob);
-        (0..count).fold(pack, |pack, last| pack.ref_delta(id, &of_base(times, last))).bytes()
+        (0..count).fold(pack, |pack, last| pack.ref_delta(id, &repeat_base(times, last))).bytes()
     };
     let zeros = vec![0; 33 << 20];
     for (case, pack, expected) in [
@@ -41,7 +41,7 @@ fn node_pushes_are_limited_by_unpacked_size() {
     }
     // Administrators may push entire histories.
     let output = push(&server, "admin", &many(5, 1800)).text();
-    assert!(!output.contains("(limit ") && !output.contains("corrupt pack"), "{output}");
+    assert!(!output.contains("limit") && !output.contains("corrupt pack"), "{output}");
 }
 
 #[test]
@@ -59,13 +59,13 @@ fn deltas_that_produce_the_same_object_are_rejected() {
     clone.push_file("other", other);
     let id_of = |text: &str| Oid::hash_object(ObjectType::Blob, text.as_bytes()).unwrap();
     let to_other = delta(17, 26, &[&[0x90, 17, 9][..], b"and more\n"].concat());
-    let of_other = delta(26, 9, &[0x91, 17, 9]);
+    let from_other = delta(26, 9, &[0x91, 17, 9]);
     for (case, pack) in [
         ("one delta twice", pack().ref_delta(id, &twice).ref_delta(id, &twice)),
         ("an object and a delta", pack().ref_delta(id, &same)),
         (
             "an external base and a delta",
-            Pack::new().ref_delta(id_of(other), &of_other).ref_delta(id_of(one), &to_other),
+            Pack::new().ref_delta(id_of(other), &from_other).ref_delta(id_of(one), &to_other),
         ),
     ] {
         for account in ["ecuser", "admin"] {
@@ -93,14 +93,14 @@ fn expensive_pushes_do_not_block_administrators_and_stop_on_disconnect() {
     let clients: Vec<Raw> = (0..40)
         .map(|_| {
             let mut raw = Raw::connect(&server);
-            raw.send(head(&server, "ecuser", &pack));
+            raw.send(raw_request(&server, "ecuser", &pack));
             raw
         })
         .collect();
     let start = Instant::now();
     assert_eq!(server.curl("/subclusters/meanwhile").method("PUT").status, 201);
-    let took = start.elapsed();
-    assert!(took < Duration::from_secs(10), "an administrator waited for {took:?}");
+    let elapsed = start.elapsed();
+    assert!(elapsed < Duration::from_secs(10), "an administrator waited for {elapsed:?}");
     drop(clients);
     eventually("all pushes have ended", || {
         let objects = server.repository("default").join("objects");
@@ -120,9 +120,9 @@ fn chain(length: usize) -> Vec<u8> {
         let last = (number as u32).to_be_bytes();
         let keep = SIZE - 4;
         let copy = [0xf0, keep as u8, (keep >> 8) as u8, (keep >> 16) as u8];
-        let made = delta(SIZE, SIZE, &[&copy[..], &[4], &last].concat());
+        let next = delta(SIZE, SIZE, &[&copy[..], &[4], &last].concat());
         let entry = pack.length();
-        pack = pack.large_ofs_delta(before, &made);
+        pack = pack.large_ofs_delta(before, &next);
         before = pack.length() - entry;
     }
     pack.bytes()
@@ -152,7 +152,7 @@ fn body(pack: &[u8]) -> Vec<u8> {
 }
 
 /// The same push as a raw HTTP request.
-fn head(server: &Server, account: &str, pack: &[u8]) -> Vec<u8> {
+fn raw_request(server: &Server, account: &str, pack: &[u8]) -> Vec<u8> {
     let body = body(pack);
     let head = format!(
         "POST /config/default/git-receive-pack HTTP/1.1\r\nHost: x\r\n{}Content-Type: {}\r\n\

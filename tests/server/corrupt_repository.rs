@@ -148,7 +148,7 @@ fn subversion_repository_is_reported_and_left_untouched() {
     fs::write(repository.join("format"), "5\n").unwrap();
     let mut server = server.start_again(Options::default());
     assert_broken(&server, "Subversion");
-    let expected = "contains a Subversion repository from the original ecconfigd (other subclusters are not affected); \
+    let expected = "contains a Subversion repository from the original ecconfigd (other subclusters are still served); \
          move it away and run `systemctl restart ecconfigd`, which recreates global and default";
     assert!(server.log().contains(expected), "{}", server.log());
     assert!(repository.join("format").exists() && !repository.join("objects").exists());

@@ -142,7 +142,7 @@ fn subclusters_and_branches_are_listed() {
         "push",
         "--quiet",
         "origin",
-        "HEAD:refs/heads/topic/jane/mx",
+        "HEAD:refs/heads/topic/editor/mx",
         "HEAD~1:refs/heads/running",
     ]));
     succeeds(clone.git(&["push", "--quiet", "origin", "HEAD:refs/tags/v1"]));
@@ -151,7 +151,7 @@ fn subclusters_and_branches_are_listed() {
     assert_eq!(listed, json!([directory("default"), directory("global")]));
 
     let reply = json_of(&server, "/config/default/");
-    assert_eq!(names(&reply), ["boot", "running", "topic/jane/mx"]);
+    assert_eq!(names(&reply), ["boot", "running", "topic/editor/mx"]);
     let ids: Vec<Value> =
         parse(&reply).as_array().unwrap().iter().map(|line| line["id"].clone()).collect();
     let (tip, first) = (clone.rev("HEAD"), clone.rev("HEAD~1"));
@@ -159,7 +159,7 @@ fn subclusters_and_branches_are_listed() {
 
     for (path, links) in [
         ("/config/", &["default/", "global/"][..]),
-        ("/config/default/", &["boot/", "running/", "topic/jane/mx/"]),
+        ("/config/default/", &["boot/", "running/", "topic/editor/mx/"]),
     ] {
         for link in links {
             assert!(

@@ -99,7 +99,7 @@ fn malformed_objects_are_rejected_without_leftovers() {
     let before = state(&server);
     let valid_tree = tree(&[("100644", "a", blob(HELLO))]);
     let cases: Vec<(&str, Objects)> = vec![
-        ("a commit of nonsense", vec![(COMMIT, b"nonsense".to_vec())]),
+        ("a garbled commit", vec![(COMMIT, b"nonsense".to_vec())]),
         ("an empty commit", vec![(COMMIT, Vec::new())]),
         ("a commit of a file", vec![(BLOB, HELLO.into()), (COMMIT, commit(blob(HELLO)))]),
         ("a commit without its tree", vec![(COMMIT, commit(blob(b"elsewhere")))]),
@@ -187,13 +187,14 @@ fn unsatisfiable_fetches_get_an_err_line() {
     let server = Server::start();
     let head = head(&server);
     let file = server.git().clone_of("default").rev("HEAD:default/ecelerity.conf");
-    let asking = |argument: String| fetch_v2([format!("want {head}"), argument, "done".into()]);
+    let with_argument =
+        |argument: String| fetch_v2([format!("want {head}"), argument, "done".into()]);
     for (body, expected) in [
         (fetch_v2(["want 1111111111111111111111111111111111111111", "done"]), "not our ref"),
-        (asking("deepen-not nowhere".into()), "deepen-not is not a ref"),
-        (asking("deepen-since 99999999999".into()), "no commits selected"),
-        (asking("filter sparse:oid=x".into()), "not supported"),
-        (asking(format!("filter {}", "\u{1}".repeat(65_000))), "invalid filter-spec"),
+        (with_argument("deepen-not nowhere".into()), "deepen-not is not a ref"),
+        (with_argument("deepen-since 99999999999".into()), "no commits selected"),
+        (with_argument("filter sparse:oid=x".into()), "not supported"),
+        (with_argument(format!("filter {}", "\u{1}".repeat(65_000))), "invalid filter-spec"),
         (lines(["command=object-info"], "0000"), "is not supported"),
     ] {
         let reply = fetch(&server, "2", &body);
@@ -205,7 +206,7 @@ fn unsatisfiable_fetches_get_an_err_line() {
     // A blob cannot be shallow, so this line is ignored.
     let odd = fetch_v2([format!("want {head}"), format!("shallow {file}"), "done".into()]);
     assert!(fetch(&server, "2", &odd).text().contains("packfile"));
-    let odd = asking(format!("shallow {file}"));
+    let odd = with_argument(format!("shallow {file}"));
     let unshallow = [&odd[..odd.len() - 4], &lines(["deepen 2147483647"], "0000")].concat();
     assert!(fetch(&server, "2", &unshallow).text().contains("packfile"));
     assert_healthy(&server);
@@ -278,7 +279,7 @@ fn clients_cannot_forge_log_entries() {
     let server = Server::start();
     let (_, commit) = valid_pack();
     let forged = "2026-01-01T00:00:00Z  INFO admin committed revision 9 of default";
-    push_of_name(&server, commit, &format!("refs/heads/x\n{forged}"));
+    push_to(&server, commit, &format!("refs/heads/x\n{forged}"), &Pack::new().bytes());
     server.curl(&format!("/config/default/boot/x%0a{}", forged.replace(' ', "%20"))).send();
     server.curl(&format!("/config/x%0a{}", forged.replace(' ', "%20"))).send();
     let user = format!("x\n{forged}:y");
@@ -343,7 +344,7 @@ fn decompression_bombs_do_not_exhaust_memory() {
         let reply = post(curl, &request_type("receive-pack"), gzip(&body));
         assert!(reply.text().contains("bad signature"), "{reply:?}");
     });
-    assert!(peak < 100 << 20, "the server took {} MiB", peak >> 20);
+    assert!(peak < 100 << 20, "the server used {} MiB", peak >> 20);
     assert_eq!(state(&server), before);
     assert_healthy(&server);
 }
@@ -455,12 +456,12 @@ fn tree(entries: &[(&str, &str, Oid)]) -> Vec<u8> {
 }
 
 fn commit(tree: Oid) -> Vec<u8> {
-    let who = "Jane <jane@example.com> 1700000000 +0000";
+    let who = "Editor <editor@example.com> 1700000000 +0000";
     format!("tree {tree}\nauthor {who}\ncommitter {who}\n\nMessage\n").into_bytes()
 }
 
 fn tag(target: Oid, kind: &str) -> Vec<u8> {
-    let who = "Jane <jane@example.com> 1700000000 +0000";
+    let who = "Editor <editor@example.com> 1700000000 +0000";
     format!("object {target}\ntype {kind}\ntag x\ntagger {who}\n\nMessage\n").into_bytes()
 }
 

@@ -52,9 +52,9 @@ fn manual_commit_is_served_after_a_reload() {
         &server,
         &[
             "-c",
-            "user.name=Jane",
+            "user.name=Editor",
             "-c",
-            "user.email=jane@example.com",
+            "user.email=editor@example.com",
             "commit-tree",
             tree.trim(),
             "-p",
@@ -120,7 +120,7 @@ fn no_reflog_is_created_when_reflogs_are_disabled() {
 /// Commits to `boot` in the bare repository without notifying the server.
 fn commit_manually(server: &Server) -> String {
     let tree = succeeds(run_git(server, &["rev-parse", "boot^{tree}"]));
-    let who = ["-c", "user.name=Jane", "-c", "user.email=jane@example.com"];
+    let who = ["-c", "user.name=Editor", "-c", "user.email=editor@example.com"];
     let commit = ["commit-tree", tree.trim(), "-p", "boot", "-m", "Manual commit"];
     let commit = succeeds(run_git(server, &[&who[..], &commit].concat()));
     succeeds(run_git(server, &["update-ref", "refs/heads/boot", commit.trim()]));
@@ -161,7 +161,7 @@ fn stale_intent_record_is_discarded() {
     let (one, two) = ("1".repeat(40), "2".repeat(40));
     let update = format!(r#"{{"name":"refs/heads/boot","old":"{one}","new":"{two}"}}"#);
     let entry = format!(
-        r#"{{"subcluster":"default","updates":[{update}],"pack":null,"who":"jane","from":"::1","when":0}}"#
+        r#"{{"subcluster":"default","updates":[{update}],"pack":null,"who":"editor","from":"::1","when":0}}"#
     );
     std::fs::write(&record, entry).unwrap();
     let server = server.start_again(Options::default());
