@@ -60,7 +60,7 @@ finish() {
 # The first lines of each failure and each panic in a log, or else the end of the log. The patterns are those of Rust's test
 # harness, Python's unittest, tests/system and tests/history.
 failures() { # LOG
-    awk '/^(---- .* stdout ----|FAIL: |ERROR: |FAILED |WRONG: )/ { left = 50; found = 1 }
+    awk '/^(---- .* stdout ----|FAIL: |ERROR: |FAILED )/ { left = 50; found = 1 }
          / panicked at / { left = 50 }
          /^(failures:|test result: |== |ok )/ { left = 0 }
          left-- > 0 { print }

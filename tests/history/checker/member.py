@@ -217,8 +217,8 @@ class Member:
 
     def is_catching_up(self):
         """Whether the server's log says that it is still waiting for missing entries."""
-        log_size = [line for line in self.log.read_text(errors="replace").splitlines() if _LOG_STATE.search(line)]
-        return bool(log_size) and _LOG_COMPLETE not in log_size[-1]
+        entries = [line for line in self.log.read_text(errors="replace").splitlines() if _LOG_STATE.search(line)]
+        return bool(entries) and _LOG_COMPLETE not in entries[-1]
 
     def was_admitted(self):
         """Whether another member admitted this one to the cluster."""

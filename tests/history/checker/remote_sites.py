@@ -26,7 +26,7 @@ def run(args):
     until("a read replica lists all nodes", lambda: _has(cluster, "/nodes", *(node.name for node in fleet.nodes)))
     remote = fleet.nodes[REMOTE[0]]
     remote.file.write_text("remote edit")
-    remote.admin("commit", "--message", "From afar")
+    remote.admin("commit", "--message", "Edit at a remote site")
     until("all nodes have it", lambda: all(node.file.read_text() == "remote edit" for node in fleet.nodes))
 
     _set_links(cluster, CUT)
