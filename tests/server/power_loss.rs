@@ -23,12 +23,12 @@ fn loses_power(branch: &str, lost: &[Lost]) -> bool {
     };
     push(&server, "before");
     server = server.restart();
-    let (repository, journal) = (server.repository("default"), server.state("cluster/journal-1"));
-    let packs =
-        || fs::read_dir(repository.join("objects/pack")).unwrap().map(|it| it.unwrap().path());
+    let (repository, wal) = (server.repository("default"), server.state("cluster/journal-1"));
+    let packs = || {
+        fs::read_dir(repository.join("objects/pack")).unwrap().map(|entry| entry.unwrap().path())
+    };
     let row = format!("default/refs/heads/{branch}");
-    let checkpoints =
-        || String::from_utf8_lossy(&fs::read(&journal).unwrap()).matches(&row).count();
+    let checkpoints = || String::from_utf8_lossy(&fs::read(&wal).unwrap()).matches(&row).count();
     let (packs_before, checkpoints_before) = (Vec::from_iter(packs()), checkpoints());
     assert!(checkpoints_before > 0);
     let commit = push(&server, "after");
@@ -36,8 +36,8 @@ fn loses_power(branch: &str, lost: &[Lost]) -> bool {
     if checkpoints() > checkpoints_before {
         return false;
     }
-    let batch =
-        ["pack", "idx"].map(|it| repository.join(format!("objects/pack/pack-{commit}.{it}")));
+    let batch = ["pack", "idx"]
+        .map(|extension| repository.join(format!("objects/pack/pack-{commit}.{extension}")));
     let files = lost.iter().flat_map(|lost| match lost {
         Lost::Ref => vec![repository.join("refs/heads").join(branch)],
         Lost::Pack => packs().filter(|file| !packs_before.contains(file)).collect(),

@@ -18,7 +18,7 @@ fn used_server() -> Server {
     let mut server = Server::start_with_checks();
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
-    succeeds(server.ecconfigd(&["passwd", "--create", "--force", "jane"], "secret\n"));
+    succeeds(server.ecconfigd(&["passwd", "--create", "--force", "editor"], "secret\n"));
     assert!(server.stop().success());
     server
 }

@@ -46,7 +46,10 @@ fn rebases_only_on_request_and_without_overlapping_files() {
             "{path}: {output}"
         );
     }
-    assert!(push(&server, &clones[4], REBASE).contains("fetch first"), "it is not committed twice");
+    assert!(
+        push(&server, &clones[4], REBASE).contains("fetch first"),
+        "the commit was applied twice"
+    );
     assert_eq!(
         server.bare("default", &["show", "--name-status", "--format=%s"]),
         "Late\n\nD\tdefault/common.conf\nA\tn1/b\n"
@@ -55,7 +58,10 @@ fn rebases_only_on_request_and_without_overlapping_files() {
     for command in [&["pull"][..], &["revert", "--no-edit", "@"], &["push"]] {
         succeeds(clones[0].git(command));
     }
-    assert!(push(&server, &clones[4], REBASE).contains("fetch first"), "not even after a revert");
+    assert!(
+        push(&server, &clones[4], REBASE).contains("fetch first"),
+        "the commit was applied again after its revert"
+    );
     server.fsck("default");
 }
 

@@ -216,7 +216,7 @@ fn commit(branch: &str, day: u64, parents: &str) -> String {
 }
 
 fn who(day: u64) -> String {
-    format!("Jane <jane@example.com> {} +0000\n", FIRST_DAY + day * DAY)
+    format!("Editor <editor@example.com> {} +0000\n", FIRST_DAY + day * DAY)
 }
 
 fn since(day: u64) -> String {
