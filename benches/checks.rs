@@ -1,5 +1,5 @@
-//! Judges a push to the live configuration of 2,000 files, and the same push to another branch, whose files are not
-//! checked.
+//! Validates a push to a live configuration of 2,000 files. The baseline is the same push to another branch, where
+//! files are not validated.
 
 use std::hint::black_box;
 use std::path::Path;
@@ -14,8 +14,8 @@ use git2::{Oid, Repository, Signature};
 const DIRECTORIES: usize = 100;
 const FILES: usize = 20;
 
-/// A file of the mail server with 40 lines. Another number renames its stanzas, so that all other files must be
-/// looked at. With warnings, what is found in all files is more than the server keeps.
+/// A mail server configuration file of 40 lines. Changing `number` renames its stanzas, which forces a check of all
+/// other files. With warnings, the findings of all files exceed what the server caches.
 fn content(number: usize, has_warnings: bool) -> String {
     let last = match has_warnings {
         true => "Relay_Hosts = ( \"192.0.2.0/24\" \"198.51.100.0/24\" )",
@@ -28,7 +28,7 @@ fn content(number: usize, has_warnings: bool) -> String {
     format!("# Customer {number}\n{}", stanza.repeat(8))
 }
 
-/// Makes a revision, and one after it that changes so many files.
+/// Creates a revision, and a second one that changes `changed` files.
 fn make(dir: &Path, changed: usize, has_warnings: bool) -> Result<[Oid; 2], git2::Error> {
     let repository = Repository::init_bare(dir.join("default"))?;
     let who = Signature::now("bench", "bench@localhost")?;
@@ -60,12 +60,11 @@ fn checks(c: &mut Criterion) {
     let mut group = c.benchmark_group("checks");
     for (changed, has_warnings) in [(1, false), (20, false), (20, true)] {
         let files = if has_warnings { "files with 16,000 warnings" } else { "files" };
-        let dir = tempfile::tempdir().expect("there is a place for temporary files");
-        let [old, new] =
-            make(dir.path(), changed, has_warnings).expect("a repository can be made there");
-        let open = || Store::open(dir.path().to_owned()).expect("the repository can be read");
+        let dir = tempfile::tempdir().expect("create a temporary directory");
+        let [old, new] = make(dir.path(), changed, has_warnings).expect("create the repository");
+        let open = || Store::open(dir.path().to_owned()).expect("open the repository");
         let push = |store: &Store, name: &str| {
-            let subcluster = store.get("default").expect("it is there");
+            let subcluster = store.get("default").expect("find the subcluster");
             let old = if name == BOOT { old.into() } else { Id::ZERO };
             let command = RefCommand { old, new: new.into(), name: name.to_owned() };
             let pusher = Pusher {
@@ -75,16 +74,16 @@ fn checks(c: &mut Criterion) {
                 source: ChangeSource::Push,
             };
             validate_push(store, &subcluster, None, &[command], pusher, &|| true)
-                .expect("it can be judged")
+                .expect("validate the push")
         };
         let store = open();
         assert!(!push(&store, BOOT).findings.has_errors);
-        for (name, branch) in [("checked", BOOT), ("not checked", "refs/heads/other")] {
+        for (name, branch) in [("validated", BOOT), ("not validated", "refs/heads/other")] {
             group.bench_function(format!("{changed} of 2,000 {files}, {name}"), |b| {
                 b.iter(|| push(black_box(&store), branch));
             });
         }
-        group.bench_function(format!("{changed} of 2,000 {files}, after a start"), |b| {
+        group.bench_function(format!("{changed} of 2,000 {files}, cold cache"), |b| {
             b.iter_batched(open, |store| push(&store, BOOT), BatchSize::PerIteration);
         });
     }

@@ -1,4 +1,4 @@
-"""Runs the comparison. `benches/compare` has installed and built what it takes."""
+"""Runs the benchmarks. `benches/compare` has already installed and built everything."""
 
 import argparse
 import resource
@@ -22,11 +22,11 @@ def main():
     parser.add_argument("--result", type=Path, required=True)
     parser.add_argument("--against", nargs="+", type=Path, default=[], metavar="DIR")
     parser.add_argument("--short", action="store_true")
-    parser.add_argument("--only", nargs="+", choices=WORKS, default=list(WORKS), metavar="WORK")
+    parser.add_argument("--only", nargs="+", choices=WORKS, default=list(WORKS), metavar="BENCHMARK")
     args = parser.parse_args()
-    # No server outlives an interrupted comparison.
+    # Stop the servers if the run is interrupted.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    # Thousands of connections at both ends.
+    # Both clients and servers open thousands of connections.
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     described = machine.describe(args.programs)
@@ -48,7 +48,7 @@ def main():
 
 
 def _lines(name, bench):
-    """What fails keeps nothing else from being measured."""
+    """A failed benchmark becomes a row, so that the others still run."""
     try:
         return WORKS[name](bench)
     except Exception as error:

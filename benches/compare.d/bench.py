@@ -1,4 +1,4 @@
-"""All servers and clients of one comparison."""
+"""The servers and clients that all benchmarks share."""
 
 import shutil
 import tempfile
@@ -13,14 +13,14 @@ from peers.nginx import Nginx
 
 
 class Bench:
-    """Servers keep their files on the disk; clients keep theirs in memory where that can be had, for
-    a disk that has to make many thousands of files measures nothing but itself."""
+    """Servers store their files on disk. Clients use a tmpfs if there is one, because creating thousands of
+    files would otherwise measure only the disk."""
 
     def __init__(self, scale, programs, load, others=()):
         self.scale = scale
         self.programs = programs
         self.others = others
-        """The programs of other versions."""
+        """Directories with the programs of other versions."""
         self.load = Load(load)
         self.place = Path(tempfile.mkdtemp(prefix="compare-"))
         self.place.chmod(0o755)
@@ -57,7 +57,7 @@ class Bench:
         self.ours.process.rest()
 
     def add(self, server):
-        """To be stopped at the end."""
+        """Registers a server to be stopped at the end."""
         self.servers.append(server)
         return server
 
@@ -66,12 +66,12 @@ class Bench:
         server.process.stop()
 
     def new_place(self):
-        """A client's directory that does not exist yet."""
+        """An unused path for a client's directory."""
         self._count += 1
         return self.client_place / f"client{self._count}"
 
     def bare_clone(self, server):
-        """Something to commit from."""
+        """A clone to commit from."""
         clone = self.new_place()
         self.clients.git("clone", "--quiet", "--bare", server.clone_url(), clone)
         return clone

@@ -1,4 +1,4 @@
-"""Real clients, with nothing configured but the server's certificate."""
+"""Real client programs, configured only to trust the server's certificate."""
 
 import os
 import subprocess
@@ -12,7 +12,7 @@ class Clients:
         self.environment = {
             **os.environ, "HOME": str(home), "LC_ALL": "C", "GIT_SSL_CAINFO": str(certificate),
             "GIT_CONFIG_NOSYSTEM": "1", "GIT_TERMINAL_PROMPT": "0", "ETCDCTL_API": "3",
-            # Or it would read the system's hundreds of certificates too, for each connection.
+            # Otherwise git would also load hundreds of system certificates for each connection.
             "GIT_SSL_CAPATH": str(no_others),
         }
         for name in ["CURL_CA_BUNDLE", "SSL_CERT_FILE"]:
@@ -21,7 +21,7 @@ class Clients:
             self.git("config", "--global", *setting.split("="))
 
     def run(self, *command, **options):
-        """Returns how many seconds it took."""
+        """Returns the elapsed seconds, and stores the command's output in `stdout`."""
         began = time.monotonic()
         done = subprocess.run([str(word) for word in command], env=self.environment,
                               stdin=subprocess.DEVNULL, capture_output=True, text=True, **options)
@@ -35,13 +35,13 @@ class Clients:
         return self.run("git", *(["-C", within] if within else []), *words)
 
     def push(self, server, body):
-        """By curl: a request that was prepared. Its environment names no certificate for curl."""
+        """Sends a prepared push with curl."""
         took = self.run(
             "curl", "--silent", "--show-error", "--fail", "--cacert", server.certificates / "server.crt",
             "--header", "Content-Type: application/x-git-receive-pack-request",
             "--data-binary", f"@{body}", f"{server.clone_url()}/git-receive-pack")
         if "ok refs/heads/boot" not in self.said:
-            raise RuntimeError(f"{body} was refused: {self.said}")
+            raise RuntimeError(f"{body} was rejected: {self.said}")
         return took
 
     def svn(self, *words):

@@ -1,14 +1,14 @@
-"""The configuration that every server is loaded with: the same from each run, as from one seed."""
+"""The configuration that every server is loaded with. It is the same in every run."""
 
 import random
 
 BIG = "default/big.conf"
-"""A file of exactly 2 kB, which nobody changes."""
+"""A file of exactly 2 kB that never changes."""
 
 
 def revisions(scale, seed=1):
-    """Yields the changes of each revision, as {path: content}. The first one has all files, the last
-    one changes one."""
+    """Yields the changes of each revision as {path: content}. The first revision adds all files, and the last
+    changes exactly one."""
     chance = random.Random(seed)
     files = {BIG: _big(chance)}
     for number in range(scale.directories * scale.subdirectories * scale.files):

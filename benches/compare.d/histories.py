@@ -1,4 +1,4 @@
-"""The content as a history of git and of Subversion."""
+"""Builds git and Subversion repositories with the same history."""
 
 import shutil
 import subprocess
@@ -11,7 +11,7 @@ BEGIN = 1_700_000_000
 
 
 def git(repository, scale, branch="boot"):
-    """Makes a bare repository of it, packed as `git gc` packs."""
+    """Creates a bare repository and packs it with `git gc`."""
     subprocess.run(["git", "init", "--quiet", "--bare", f"--initial-branch={branch}", repository], check=True)
     stream = b"".join(_git_stream(scale, branch))
     subprocess.run(["git", "-C", repository, "fast-import", "--quiet"], input=stream, check=True)
@@ -29,8 +29,8 @@ def _git_stream(scale, branch):
 
 
 def svn(repository, scale, scratch, branch="boot"):
-    """Makes a repository of it, with a revision for each of git's. First in `scratch`, which should
-    be in memory: each revision waits for a disk many times."""
+    """Creates a Subversion repository with one revision per git commit. It is built in `scratch`, which should
+    be a tmpfs, because Subversion syncs many times per revision."""
     made = Path(scratch, "svn")
     subprocess.run(["svnadmin", "create", made], check=True)
     stream = b"".join(_svn_dump(scale, branch))

@@ -1,9 +1,9 @@
-"""Our own client for what is many at once: benches/load."""
+"""Runs the load generator in benches/load."""
 
 import json
 import subprocess
 
-NOT_THERE = "not there"
+NOT_THERE = "unsupported"
 
 
 class Load:
@@ -23,7 +23,7 @@ class Load:
         return json.loads(done.stdout.splitlines()[-1])
 
     def waiting(self, server, count):
-        """Nodes that wait as long as the block lasts; yields False if the server knows no waiting."""
+        """Keeps `count` nodes long polling during a `with` block. Yields False if the server does not support it."""
         return _Waiting(self.command(server, count, "wait"))
 
 
@@ -39,4 +39,4 @@ class _Waiting:
     def __exit__(self, *exception):
         self.client.stdin.close()
         if self.client.wait() and exception == (None, None, None):
-            raise RuntimeError("the waiting nodes met with an error")
+            raise RuntimeError("the long-polling nodes failed")

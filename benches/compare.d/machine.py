@@ -1,4 +1,4 @@
-"""What it was measured on and with."""
+"""Describes the machine and the software versions."""
 
 import os
 import platform

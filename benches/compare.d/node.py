@@ -1,4 +1,4 @@
-"""A node with a working copy of its own, and the real eccfg."""
+"""A node with its own working copy and the real eccfg."""
 
 import os
 import resource
@@ -14,11 +14,11 @@ class Node:
         fingerprint = "SHA256:" + bench.clients.said.partition("=")[2]
         self.run("--username", "admin", "bootstrap", "--fingerprint", fingerprint, f"127.0.0.1:{server.port}",
                  env={**os.environ, "ECCFG_PASSWORD": server.passwords["admin"]})
-        # It pulls as the account of the nodes, which has no terminal to ask for a password.
+        # Pulls use the nodes' account, and have no terminal to prompt for its password.
         self.run("store-password", input=server.passwords["ecuser"])
 
     def run(self, *words, **options):
-        """Returns how many milliseconds of processor time it took."""
+        """Returns the CPU time in milliseconds."""
         before = _children_cpu()
         done = subprocess.run([*self.program, "--quiet", *words], capture_output=True, text=True, **options)
         if done.returncode:
@@ -26,10 +26,10 @@ class Node:
         return (_children_cpu() - before) * 1e3
 
     def pull(self, expected):
-        """As the timer does it. The files must have this content afterwards."""
+        """Pulls as the timer does, and checks that the files have the expected content."""
         took = self.run("pull", "--auto")
         if any((self.conf / path).read_bytes() != data for path, data in expected.items()):
-            raise RuntimeError("a pull has not brought the new files")
+            raise RuntimeError("the pull did not install the new files")
         return took
 
 

@@ -1,4 +1,4 @@
-"""A server for one measurement, and somebody who commits to it."""
+"""A server for a single benchmark, with a client that commits to it."""
 
 import shutil
 import subprocess
@@ -12,7 +12,7 @@ from peers.ecconfigd import Ecconfigd
 
 
 class OwnServer:
-    """Begins with the content of a scale, in so many subclusters. Its files go when the block ends."""
+    """Starts with the content for `scale` in each subcluster. Its files are deleted when the `with` block ends."""
 
     def __init__(self, bench, scale, subclusters=1):
         self.bench = bench
@@ -27,7 +27,7 @@ class OwnServer:
                 shutil.copytree(self.source, copy, ignore=shutil.ignore_patterns("hooks"))
             self.server.start()
         self.clients = Clients(bench.new_place(), self.server.certificates / "server.crt")
-        # The password is hashed at its first use, which is no part of any measurement.
+        # Keep the slow first password check out of the measurements.
         self.get("/config/")
         self.rest()
 
@@ -43,7 +43,7 @@ class OwnServer:
         self.server.process.rest(seconds=0.2, patience=20)
 
     def get(self, path):
-        """Milliseconds from the request to the end of the answer."""
+        """Milliseconds from sending the request to the end of the response."""
         server = self.server
         self.clients.run("curl", "--silent", "--show-error", "--fail", "--cacert", server.certificates / "server.crt",
                          "--user", server.account, "--output", "/dev/null", "--write-out",
@@ -52,13 +52,13 @@ class OwnServer:
         return (answered - asked) * 1e3
 
     def edited(self, paths):
-        """These files with one more line, as {path: content}."""
+        """Appends a line to each file and returns {path: content}."""
         for path in paths:
             self.files[path] += b"# changed\n"
         return {path: self.files[path] for path in paths}
 
     def push(self, files):
-        """Commits {path: content}. Returns the milliseconds of `git push`."""
+        """Commits {path: content}. Returns the duration of `git push` in milliseconds."""
         stream = [b"commit refs/heads/boot\ncommitter bench <bench@localhost> now\ndata 6\nChange\nfrom refs/heads/boot^0\n"]
         stream += [b"M 100644 inline %s\ndata %d\n%s\n" % (path.encode(), len(data), data) for path, data in files.items()]
         subprocess.run(["git", "-C", self.source, "fast-import", "--quiet", "--date-format=now"],
@@ -66,5 +66,5 @@ class OwnServer:
         return self.clients.git("push", "--quiet", self.server.clone_url(), "boot", within=self.source) * 1e3
 
     def clone(self, place):
-        """Milliseconds of `git clone --bare`."""
+        """Returns the duration of `git clone --bare` in milliseconds."""
         return self.clients.git("clone", "--quiet", "--bare", self.server.clone_url(), place) * 1e3

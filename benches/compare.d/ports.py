@@ -1,4 +1,4 @@
-"""Ports of this machine."""
+"""Local TCP ports."""
 
 import socket
 import time
@@ -10,7 +10,7 @@ def free_port():
 
 
 def wait_for(port, process, patience=20):
-    """Until something listens there."""
+    """Waits until the port accepts connections."""
     end = time.monotonic() + patience
     while time.monotonic() < end:
         process.check()
@@ -19,4 +19,4 @@ def wait_for(port, process, patience=20):
             return
         except OSError:
             time.sleep(0.05)
-    raise RuntimeError(f"nothing listens on port {port} after {patience} s")
+    raise RuntimeError(f"nothing is listening on port {port} after {patience} s")

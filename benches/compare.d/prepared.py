@@ -1,10 +1,10 @@
-"""Pushes made beforehand, so that sending one is all that is left to do."""
+"""Pushes that are prepared in advance, so that only sending them is measured."""
 
 import subprocess
 
 
 def pushes(clients, url, place, count):
-    """Files with the bodies of requests, each of which changes one file of what the one before left."""
+    """Writes request bodies to files. Each push changes one file on top of the previous push."""
     clients.git("clone", "--quiet", url, place / "clone")
     return [_push(clients, place, number) for number in range(count)]
 

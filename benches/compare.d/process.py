@@ -1,4 +1,4 @@
-"""A server's processes: started, watched, and ended by their ids."""
+"""Starts, measures and stops a server's processes."""
 
 import os
 import signal
@@ -10,10 +10,10 @@ TICK = 1 / os.sysconf("SC_CLK_TCK")
 
 
 class Process:
-    """A server in the foreground, with all that it starts."""
+    """A server that runs in the foreground, and its descendants."""
 
     def __init__(self, command, log, waits_for_children=True, **options):
-        """A server that does not wait for its children has no part of their processor time."""
+        """A process's CPU time includes that of its children only if it waits for them."""
         self.log = log
         self.waits_for_children = waits_for_children
         with open(log, "ab") as out:
@@ -21,7 +21,7 @@ class Process:
                 [str(word) for word in command], stdin=subprocess.DEVNULL, stdout=out, stderr=out, **options)
 
     def tree(self):
-        """The ids of all its processes."""
+        """The PIDs of the server and its descendants."""
         parents = {}
         for entry in os.listdir("/proc"):
             if entry.isdigit() and (fields := _stat(entry)):
@@ -32,28 +32,27 @@ class Process:
         return found
 
     def cpu(self):
-        """Seconds of processor time that its processes have had so far, the ended ones included."""
+        """Total CPU seconds so far, including processes that have exited."""
         stats = filter(None, map(_stat, self.tree()))
         return sum(sum(map(int, fields[11:15])) for fields in stats) * TICK
 
     def cpu_since(self, before, count=1):
-        """Milliseconds for each of so many; None if they cannot be known."""
+        """CPU milliseconds per operation, or None if they cannot be measured."""
         return (self.cpu() - before) * 1e3 / count if self.waits_for_children else None
 
     def memory(self, kind="VmRSS"):
-        """Bytes resident, of all its processes; with VmHWM, the most since `forget_peak`."""
+        """Resident bytes of all its processes. VmHWM gives the peak since `reset_peak`."""
         return sum(_number(pid, "status", kind) * 1024 for pid in self.tree())
 
     def written(self):
-        """Bytes that its processes have had written to the disk so far."""
+        """Bytes that its processes have written to disk so far."""
         return sum(_number(pid, "io", "write_bytes") for pid in self.tree())
 
     def forget_peak(self):
         Path(f"/proc/{self.child.pid}/clear_refs").write_text("5")
 
     def rest(self, seconds=0.5, patience=60):
-        """Waits until it has nothing to do: what it does in the background is no part of the next
-        measurement."""
+        """Waits until the server is idle, so that background work does not affect the next measurement."""
         end = time.monotonic() + patience
         while time.monotonic() < end:
             before = self.cpu()
@@ -64,7 +63,7 @@ class Process:
     def check(self):
         if self.child.poll() is not None:
             text = Path(self.log).read_text(errors="replace")[-2000:]
-            raise RuntimeError(f"{self.child.args[0]} has ended: {text}")
+            raise RuntimeError(f"{self.child.args[0]} exited: {text}")
 
     def stop(self):
         if self.child.poll() is None:
@@ -77,7 +76,7 @@ class Process:
 
 
 def _stat(pid):
-    """The fields of proc_pid_stat(5) from the third one."""
+    """The fields of proc_pid_stat(5), starting with the third."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:
@@ -85,7 +84,7 @@ def _stat(pid):
 
 
 def _number(pid, file, name):
-    """What stands behind `name:` in a file of proc(5), or 0 if the process has ended."""
+    """The value of `name:` in a proc(5) file, or 0 if the process has exited."""
     try:
         lines = Path(f"/proc/{pid}/{file}").read_text().splitlines()
     except OSError:

@@ -1,4 +1,4 @@
-"""Where servers spend their processor time, if PROFILES names a directory. `benches/profile` sets it."""
+"""Records CPU profiles of the servers if PROFILES names a directory. `benches/profile` sets it."""
 
 import collections
 import contextlib
@@ -10,39 +10,39 @@ from pathlib import Path
 
 HERTZ = 1999
 PARTS = {
-    "consolidation of packs": "objects::repack",
+    "repack": "objects::repack",
     "segments": "run_maintenance",
     "checkpoint": "checkpoint|StateStore.*save|unsynced.*sync",
     "quarantine and index": "Quarantine.*receive|drop_in_place.*Quarantine",
-    "judge and checks": "push_rules::validate",
-    "encoding of entries": "serde|base64",
+    "validation": "push_rules::validate",
+    "entry encoding": "serde|base64",
     "redb": "redb",
-    "journal": "^journal;|log::journal",
+    "write-ahead log": "^wal;|log::wal",
     "apply": "state_machine::|repository::changes",
     "network": "tcp_|sock_",
     "TLS": "rustls|aws_lc",
-    "switching threads": "futex|epoll|eventfd",
+    "context switches": "futex|epoll|eventfd",
     "openraft": "openraft",
     "HTTP": "hyper|h2::",
     "other": "",
 }
-"""A stack counts for the first part whose pattern it has."""
+"""Each stack is attributed to the first part whose pattern it matches."""
 
 FLAMEGRAPH = "/usr/share/perl5/Devel/NYTProf/flamegraph.pl"
 RUNTIME = re.compile(r"<?(std|core|alloc|tokio::runtime)::|start_thread|\[unknown\]|entry_SYSCALL|do_syscall|x64_sys_call")
-"""Frames that are in every stack, and say nothing."""
+"""Frames that appear in every stack and add no information."""
 
 
 @contextlib.contextmanager
 def recorded(name, servers, commits):
-    """Writes NAME.md, a table of the time for each commit, the stacks as NAME.folded, and their flame graph NAME.svg."""
+    """Writes CPU time per commit to NAME.md, the stacks to NAME.folded and a flame graph to NAME.svg."""
     if "PROFILES" not in os.environ:
         yield
         return
     data = Path(os.environ["PROFILES"]) / f"{name}.data"
     pids = ",".join(str(server.process.child.pid) for server in servers)
     command = ["perf", "record", "--quiet", "-N", "-g", "-e", "cpu-clock", "-F", str(HERTZ), "-p", pids, "-o", data]
-    # perf starts its command when it records.
+    # perf runs its command once it is recording.
     with subprocess.Popen([*command, "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as perf:
         perf.stdout.readline()
         yield
@@ -50,14 +50,14 @@ def recorded(name, servers, commits):
     data.with_suffix(".folded").write_text("".join(f"{stack} {count}\n" for stack, count in stacks.items()))
     for stack, count in stacks.items():
         parts[next(part for part, pattern in PARTS.items() if re.search(pattern, stack))] += count
-    rows = [*((part, parts[part]) for part in PARTS), ("all", parts.total())]
+    rows = [*((part, parts[part]) for part in PARTS), ("total", parts.total())]
     text = "".join(f"| {part} | {count / HERTZ / commits * 1e6:,.0f} |\n" for part, count in rows)
     data.with_suffix(".md").write_text(f"| {name} | µs |\n|---|---|\n{text}")
     draw(data.with_suffix(".folded"))
 
 
 def draw(folded):
-    """Draws the stacks down to their system calls."""
+    """Draws a flame graph, cutting the stacks off at system calls."""
     lines = []
     for line in folded.read_text().splitlines():
         stack, count = line.rsplit(" ", 1)

@@ -1,4 +1,4 @@
-"""How much of everything: the figures to be told, or just enough to see that the scripts work."""
+"""Benchmark sizes: FULL for published results, and SHORT to check that the scripts work."""
 
 from dataclasses import dataclass
 
@@ -8,31 +8,31 @@ class Scale:
     directories: int = 20
     subdirectories: int = 10
     files: int = 10
-    """In each subdirectory."""
+    """Per subdirectory."""
     revisions: int = 1000
     rounds: int = 3
     seconds: int = 3
-    """How long wrk asks in each turn."""
+    """Duration of each wrk run."""
     connections: int = 32
     clones: int = 10
-    """By the real client, in each turn, for the clock of processor time ticks in 10 ms; a quarter of it by svn."""
+    """Per round, with git; svn does a quarter as many. Several are needed because CPU time has 10 ms resolution."""
     nodes: int = 200
-    """That fetch at once."""
+    """Nodes that fetch concurrently."""
     commits: int = 15
-    """By the real client, in each turn."""
+    """Per round, with the real client."""
     pushes: int = 300
     waiting: tuple = (1000, 10000)
     changes: int = 5
-    """That the waiting are told of, in each turn."""
+    """Commits per round while nodes are long polling."""
     working_copies: int = 200
     fleet: int = 3000
     """Nodes with keys."""
     wide: int = 50000
     """Files in one directory."""
     branches: int = 1000
-    """In each of five pushes."""
+    """Per push; there are five pushes."""
     sites: int = 20
-    """Servers that only follow."""
+    """Read replicas."""
     site_nodes: int = 5000
     committers: int = 50
     swaps: int = 3

@@ -1,4 +1,4 @@
-"""What was measured, as one table for people and one file for programs."""
+"""Writes the results as a Markdown table and as JSON."""
 
 import json
 from dataclasses import asdict, dataclass, field
@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass, field
 
 @dataclass
 class Line:
-    """One work against one opponent, or against a limit."""
+    """One measurement, compared with another server or with a limit."""
 
     work: str
     unit: str
@@ -14,9 +14,9 @@ class Line:
     against: str = ""
     theirs: float | None = None
     at_least: float | None = None
-    """How many times better than theirs."""
+    """The minimum ratio: how many times better than theirs."""
     at_most: float | None = None
-    """In the unit."""
+    """The maximum value, in `unit`."""
     more_is_better: bool = False
     note: str = ""
     """Why it was not measured."""
@@ -25,7 +25,7 @@ class Line:
 
     @property
     def ratio(self):
-        """None too where one of them is less than the clock can tell."""
+        """None if a value is missing or below the clock's resolution."""
         if self.ours is None or self.theirs is None or min(self.ours, self.theirs) <= 0:
             return None
         return self.ours / self.theirs if self.more_is_better else self.theirs / self.ours
@@ -55,11 +55,11 @@ class Line:
         return [self.work, ours, theirs or "-", ratio, ", ".join(goals) or "-", verdict]
 
 
-HEAD = ["work", "ours", "theirs", "ratio", "goal", "reached"]
+HEAD = ["benchmark", "ours", "theirs", "ratio", "goal", "met"]
 
 
 def text(lines):
-    """As Markdown, which is readable as it is."""
+    """Formats the rows as an aligned Markdown table."""
     rows = [HEAD, *(line.cells() for line in lines)]
     widths = [max(len(row[column]) for row in rows) for column in range(len(HEAD))]
     padded = ["| " + " | ".join(f"{cell:{width}}" for cell, width in zip(row, widths)) + " |" for row in rows]

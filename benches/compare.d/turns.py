@@ -1,10 +1,10 @@
-"""The same work in turns, A B A B, so that what disturbs the machine for a while disturbs all."""
+"""Interleaves measurements (A B A B), so that temporary noise on the machine affects all of them."""
 
 import statistics
 
 
 def in_turns(rounds, works):
-    """Runs each of `works` ({name: function}) once a round. Returns {name: [result of each round]}."""
+    """Runs each of `workloads` ({name: function}) once per round. Returns {name: [result of each round]}."""
     results = {name: [] for name in works}
     for _ in range(rounds):
         for name, work in works.items():
@@ -17,6 +17,6 @@ def median(results, key):
 
 
 def percentile(values, percent):
-    """The smallest of the values that so many percent of them do not exceed."""
+    """The nearest-rank percentile."""
     ordered = sorted(values)
     return ordered[max(0, -(-len(ordered) * percent // 100) - 1)]

@@ -1,4 +1,4 @@
-"""Nodes that wait as `eccfg watch` does. They have a server of their own, for their keys and reports stay in it."""
+"""Nodes that long poll like `eccfg watch`. They get a dedicated server, because their keys and reports persist."""
 
 import json
 import subprocess
@@ -9,7 +9,7 @@ from own_server import OwnServer
 
 @contextmanager
 def watchers(bench, count):
-    """Yields the server, and a function that commits and returns the times when all wait again."""
+    """Yields the server, and a function that commits and returns the latencies once all nodes are polling again."""
     with OwnServer(bench, bench.scale) as own:
         command = bench.load.command(own.server, count, "watchers", own.source)
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as nodes:
@@ -18,6 +18,6 @@ def watchers(bench, count):
                 return json.loads(nodes.stdout.readline())
 
             if not nodes.stdout.readline():
-                raise RuntimeError("the watchers met with an error")
+                raise RuntimeError("the watchers failed")
             yield own.server, commit
             nodes.communicate()

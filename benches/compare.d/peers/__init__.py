@@ -1,1 +1,1 @@
-"""The servers, each loaded with the same content, and started on a port of its own."""
+"""The servers under test. Each has the same content and its own port."""

@@ -1,5 +1,4 @@
-"""Apache, for Subversion and for git's own server program. Nobody has to log in, which is in its
-favour."""
+"""Apache with Subversion or git http-backend. It requires no login, which works in its favor."""
 
 import os
 import shutil
@@ -43,8 +42,8 @@ PidFile {self.root}/apache.pid
 ErrorLog {self.root}/apache.log
 User {user}
 Group {group}
-# Room for all nodes at once in either process: one whose threads are all busy closes the connections
-# that are kept. And no processes that come and go.
+# Either process must be able to serve all nodes, because one whose threads are all busy closes its
+# keep-alive connections. The number of processes is fixed.
 StartServers 2
 ServerLimit 2
 ThreadLimit 256
@@ -61,7 +60,7 @@ SSLCertificateKeyFile {self.certificates}/server.key
 
 
 class Svn(Apache):
-    """mod_dav_svn, with caches that hold all of the repository."""
+    """mod_dav_svn, with caches large enough for the entire repository."""
 
     name = "mod_dav_svn"
 
@@ -84,9 +83,8 @@ SVNInMemoryCacheSize 65536
 
 
 class HttpBackend(Apache):
-    """git http-backend, which makes pushes durable before it answers. Through mod_cgid, which is
-    quicker than mod_cgi but does not wait for its children: where their processor time is asked for
-    (`is_measured`), it has to be mod_cgi."""
+    """git http-backend, configured to sync pushes before it responds. mod_cgid is faster than mod_cgi but does
+    not wait for its children, so measuring their CPU time (`measures_cpu`) requires mod_cgi."""
 
     name = "git http-backend"
 

@@ -1,4 +1,4 @@
-"""Our own servers, several of them that replicate to each other."""
+"""A cluster of ecconfigd servers."""
 
 import json
 import os
@@ -12,7 +12,7 @@ PATIENCE_S = 60
 
 
 class Cluster:
-    """The first one has a repository before the others join."""
+    """The first member has the repository before the others join."""
 
     def __init__(self, bench, place, count, programs=None):
         self.bench, self.programs = bench, programs or bench.programs
@@ -26,7 +26,6 @@ class Cluster:
             self.wait_for_votes(count)
 
     def add_followers(self, place, count):
-        """Servers that never vote."""
         new = [self.bench.add(self._member(place / f"f{n}", len(self.members) + n)) for n in range(count)]
         self.members += new
         self._list()
@@ -36,7 +35,7 @@ class Cluster:
         end = time.monotonic() + PATIENCE_S + 10 * count
         while sum(member.get("behind") == 0 for member in self.listed(self.members[0])) < len(self.members):
             if time.monotonic() > end:
-                raise RuntimeError(f"{count} servers never followed")
+                raise RuntimeError(f"{count} read replicas did not catch up")
             time.sleep(0.5)
 
     def _member(self, place, number):
@@ -47,11 +46,11 @@ class Cluster:
         return Ecconfigd(place, self.programs, None if number else self.bench.history)
 
     def clients_of(self, server):
-        """Those that trust its certificate."""
+        """Clients that trust the server's certificate."""
         return Clients(self.bench.new_place(), server.certificates / "server.crt")
 
     def bare_clone(self, server):
-        """Something to commit from."""
+        """A clone to commit from."""
         clone = self.bench.new_place()
         self.clients_of(server).git("clone", "--quiet", "--bare", server.clone_url(), clone)
         return clone
@@ -83,7 +82,7 @@ class Cluster:
         member.account = first.account
 
     def listed(self, member):
-        """What this member says of all."""
+        """The member list as this member sees it."""
         done = subprocess.run(
             ["curl", "--silent", "--cacert", member.certificates / "server.crt", "--user", member.account,
              f"https://localhost:{member.port}/members"], capture_output=True, text=True)
@@ -93,7 +92,7 @@ class Cluster:
         end = time.monotonic() + PATIENCE_S
         while sum(member["role"] in ("leader", "follower") for member in self.listed(self.members[0])) < count:
             if time.monotonic() > end:
-                raise RuntimeError(f"{count} members never voted")
+                raise RuntimeError(f"the cluster did not reach {count} voters")
             time.sleep(0.1)
 
     def leader(self):

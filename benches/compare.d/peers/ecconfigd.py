@@ -1,4 +1,4 @@
-"""Our own server, loaded before its first start, which keeps a repository that is there already."""
+"""ecconfigd. The repository is copied into place before the first start."""
 
 import shutil
 
@@ -11,7 +11,7 @@ class Ecconfigd:
     arguments = ()
 
     def __init__(self, place, programs, history=None):
-        """`history` is a bare repository to begin with."""
+        """`history` is the initial bare repository."""
         self.place = place
         self.programs = programs
         self.root = place / "ecconfigd"

@@ -1,4 +1,4 @@
-"""etcd, alone or with others, with its log on the same disk."""
+"""etcd, standalone or in a cluster, with its log on the same disk as ecconfigd's."""
 
 import json
 
@@ -10,7 +10,7 @@ class Etcd:
     name = "etcd"
 
     def __init__(self, place, certificates, name="bench", peer=None, cluster=None):
-        """One of several knows the address of each, {name: address}."""
+        """`cluster` maps the name of each member to its peer address."""
         place = place / f"etcd-{name}"
         place.mkdir(mode=0o700)
         self.port = free_port()
@@ -29,7 +29,7 @@ class Etcd:
             self.wait()
 
     def put(self, clients, value):
-        """By its own client. Returns how many seconds it took."""
+        """Writes a value with etcdctl. Returns the elapsed seconds."""
         return clients.run("etcdctl", "--endpoints", self.url, "--cacert", self.certificates / "server.crt",
                            "put", "/config/default", value)
 
@@ -41,12 +41,12 @@ class Etcd:
         return status["leader"] == status["header"]["member_id"]
 
     def wait(self):
-        """One of several is there when most of the others are."""
+        """A cluster member only becomes available once a majority is running."""
         wait_for(self.port, self.process)
 
 
 def etcds(place, certificates, count):
-    """Several that replicate to each other."""
+    """Starts an etcd cluster."""
     cluster = {f"e{number}": f"https://127.0.0.1:{free_port()}" for number in range(count)}
     members = [Etcd(place, certificates, name, peer, cluster) for name, peer in cluster.items()]
     for member in members:

@@ -1,4 +1,4 @@
-"""nginx with static files: what can be had at all for a small file over TLS."""
+"""nginx with static files: the upper bound for serving a small file over TLS."""
 
 import os
 

@@ -1,28 +1,28 @@
-"""What is measured, by name. Each returns the lines of the table."""
+"""The benchmarks by name. Each returns rows for the table."""
 
 from . import (
-    alone, at_once, big, branches, checked_push, clones, commits, console, contention, files, fleet, git_client,
-    memory, parallel, pulls, pushes, question, replication, saves, sites, start, told, update, versions, watch)
+    big, branches, clones, commits, concurrent_fetches, console, contention, files, fleet, git_client, memory, notify,
+    parallel, poll, pulls, pushes, replication, saves, sites, standalone, start, update, validated_push, versions, watch)
 
 WORKS = {
-    "question": question.measure,
+    "poll": poll.measure,
     "files": files.measure,
     "update": update.measure,
     "clones": clones.measure,
-    "at-once": at_once.measure,
+    "concurrent": concurrent_fetches.measure,
     "commits": commits.measure,
     "git-client": git_client.measure,
-    "checked-push": checked_push.measure,
-    "told": told.measure,
+    "validated-push": validated_push.measure,
+    "notify": notify.measure,
     "watch": watch.measure,
     "pulls": pulls.measure,
     "memory": memory.measure,
-    "alone": alone.measure,
+    "standalone": standalone.measure,
     "start": start.measure,
     "pushes": pushes.measure,
     "branches": branches.measure,
     "branches-client": branches.client,
-    "branches-beside": branches.beside,
+    "branches-interference": branches.interference,
     "parallel": parallel.measure,
     "big-tree": big.files,
     "big-history": big.revisions,
@@ -34,6 +34,6 @@ WORKS = {
     "sites": sites.measure,
     "console": console.measure,
     "replication": replication.measure,
-    "versions-alone": versions.alone,
+    "versions-standalone": versions.standalone,
     "versions-cluster": versions.cluster,
 }

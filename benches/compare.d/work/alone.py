@@ -1,4 +1,4 @@
-"""What one server needs that stands alone: memory, and what it writes to the disk for a commit."""
+"""A standalone server's memory use and disk writes per commit."""
 
 from peers.ecconfigd import Ecconfigd
 from table import Line
@@ -7,11 +7,11 @@ GOAL_MB = 25
 
 
 def measure(bench):
-    place = bench.place / "alone"
+    place = bench.place / "standalone"
     place.mkdir()
     server = bench.add(Ecconfigd(place, bench.programs, bench.history))
     server.process.rest()
-    # Memory that the first start has used once stays.
+    # Restart, because the process keeps the memory that the first start allocated.
     server.process.stop()
     server.start()
     server.process.rest()
@@ -26,13 +26,13 @@ def measure(bench):
     written = (server.process.written() - before) / rest
     bench.stop(server)
     return [
-        Line("memory of one server after its start", "MB", at_start / 1e6, at_most=GOAL_MB),
-        Line(f"memory of one server after {some} commits", "MB", after_some / 1e6),
-        Line("written to the disk for each commit", "kB", written / 1e3, details={"commits": rest}),
+        Line("standalone server, memory after startup", "MB", at_start / 1e6, at_most=GOAL_MB),
+        Line(f"standalone server, memory after {some} commits", "MB", after_some / 1e6),
+        Line("disk writes per commit", "kB", written / 1e3, details={"commits": rest}),
     ]
 
 
 def _commit(bench, server, clone, count):
-    """Until the server has also done what it does in the background."""
+    """Also waits for the server's background work."""
     bench.load.run(server, count, "commits", clone)
     server.process.rest(seconds=2)

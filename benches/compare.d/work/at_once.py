@@ -1,4 +1,4 @@
-"""A fleet that wants the same at the same moment, and a server that has not been asked for it yet."""
+"""Many nodes fetch the same revision simultaneously, before the server has cached it."""
 
 from table import Line
 from turns import in_turns, median
@@ -7,8 +7,8 @@ MB = 1e6
 
 
 def measure(bench):
-    return _fetches(bench, "nodes fetch a new revision at once", 20, knows_the_last=True) + _fetches(
-        bench, "fresh clones at once", 5, knows_the_last=False)
+    return _fetches(bench, "concurrent fetches of a new revision", 20, knows_the_last=True) + _fetches(
+        bench, "concurrent clones", 5, knows_the_last=False)
 
 
 def _fetches(bench, work, at_least, knows_the_last):
@@ -25,7 +25,7 @@ def _fetches(bench, work, at_least, knows_the_last):
             before = server.process.cpu()
             done = bench.load.run(server, count, "fetch", new["commit"], *have)
             return {
-                "last_ms": done["micros"][-1] / 1e3, "middle_ms": done["micros"][count // 2] / 1e3,
+                "last_ms": done["micros"][-1] / 1e3, "median_ms": done["micros"][count // 2] / 1e3,
                 "bytes": done["bytes"], "objects": done["objects"],
                 "cpu_ms": server.process.cpu_since(before, count),
                 "peak_mb": server.process.memory("VmHWM") / MB,

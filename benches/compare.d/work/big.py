@@ -1,4 +1,4 @@
-"""Much of one thing, beside a fifth as much: a ratio of 1 is flat, 0.2 is linear, and less is worse than linear."""
+"""Scaling: each case runs at full size and at one fifth. A ratio of 1 is constant, 0.2 is linear, and less is worse."""
 
 import random
 import shutil
@@ -13,7 +13,7 @@ FACTOR = 5
 
 
 def files(bench):
-    """All in one directory, whose tree is written anew with each change."""
+    """All files are in one directory, so every change rewrites a huge tree."""
     return _at_two_sizes(bench.scale.wide, "files", lambda count: _daily_work(
         bench, _content(bench, files=count), "/config/default/boot/node00/part0/"))
 
@@ -45,18 +45,18 @@ def _at_two_sizes(size, what, measure):
 def _daily_work(bench, scale, listing, subclusters=1):
     with OwnServer(bench, scale, subclusters) as own:
         clone, paths, process = bench.new_place(), sorted(own.files), own.server.process
-        yield "server's memory at rest", "MB", process.memory() / 1e6
+        yield "idle server memory", "MB", process.memory() / 1e6
         yield "listing", "ms", statistics.median(own.get(listing) for _ in range(scale.rounds))
         yield "first clone", "ms", own.clone(clone)
         node = Node(bench, own.server)
         yield "eccfg check, CPU", "ms", node.run("check")
         rounds = [_one_file(own, node, clone, paths[-1]) for _ in range(scale.rounds)]
-        for work, times in zip(["push of one file", "fetch of it", "pull of it, CPU"], zip(*rounds)):
+        for work, times in zip(["push of one file", "fetch of one file", "pull of one file, CPU"], zip(*rounds)):
             yield work, "ms", statistics.median(times)
         edited = own.edited(paths)
         yield "push of all files", "ms", own.push(edited)
         yield "pull of all files, CPU", "ms", node.pull(edited)
-        yield "server's most memory", "MB", process.memory("VmHWM") / 1e6
+        yield "peak server memory", "MB", process.memory("VmHWM") / 1e6
     shutil.rmtree(clone)
     shutil.rmtree(node.root)
 
@@ -67,18 +67,18 @@ def _one_file(own, node, clone, path):
 
 
 def _big_push(bench, megabytes):
-    """Files of a megabyte that cannot be compressed."""
+    """Pushes incompressible files of 1 MB."""
     chance, clone = random.Random(1), bench.new_place()
     with OwnServer(bench, _content(bench)) as own:
         process = own.server.process
-        # Or most of the time would be that of the client, which looks for deltas and compresses.
+        # Otherwise the client's delta search and compression would dominate.
         own.clients.git("config", "core.bigFileThreshold", "100k", within=own.source)
         own.clients.git("config", "core.compression", "0", within=own.source)
         process.forget_peak()
         yield "push", "ms", own.push({f"data/{number}.bin": chance.randbytes(10**6) for number in range(megabytes)})
-        yield "server's most memory at the push", "MB", process.memory("VmHWM") / 1e6
+        yield "peak server memory during the push", "MB", process.memory("VmHWM") / 1e6
         process.forget_peak()
-        yield "clone right after it", "ms", own.clone(clone)
-        yield "server's most memory at the clone", "MB", process.memory("VmHWM") / 1e6
-        yield "server's memory afterwards, without mapped files", "MB", process.memory("RssAnon") / 1e6
+        yield "clone right after the push", "ms", own.clone(clone)
+        yield "peak server memory during the clone", "MB", process.memory("VmHWM") / 1e6
+        yield "server memory afterward, excluding mapped files", "MB", process.memory("RssAnon") / 1e6
     shutil.rmtree(clone)

@@ -1,4 +1,4 @@
-"""Thousands of branches of one commit each, pushed by the thousand and then cloned."""
+"""Pushes thousands of single-commit branches in batches, then clones them."""
 
 import statistics
 import subprocess
@@ -26,22 +26,22 @@ def measure(bench):
     works = [(f"first push of {count:,} branches", 2), (f"fifth push of {count:,} branches", 2),
              (f"first clone of {PUSHES * count:,} branches", 1), (f"second clone of {PUSHES * count:,} branches", 1)]
     lines = [Line(work, "s", one, backend.name, other, at_least=goal) for (work, goal), one, other in zip(works, ours, theirs)]
-    return [*lines, Line("processor of the server for each of these pushes", "s", cpu), Line("most memory for these branches", "MB", memory)]
+    return [*lines, Line("server CPU per push of branches", "s", cpu), Line("peak server memory with these branches", "MB", memory)]
 
 
 def client(bench):
-    """How much of such a push is the git client's: the same in one entry of the log, without a server, and without effect."""
+    """Isolates git's share of such a push by repeating it as an atomic push, as a dry run and without a server."""
     count, clone, lines = bench.scale.branches, _with_branches(bench), []
-    for way, options in {"as usual": [], "as one entry": ["--atomic"], "as a dry run": ["--dry-run"]}.items():
+    for way, options in {"with default options": [], "with --atomic": ["--atomic"], "as a dry run": ["--dry-run"]}.items():
         with OwnServer(bench, bench.scale) as own:
             lines.append(Line(f"push of {count:,} branches {way}", "s", _push(own.clients, clone, own.server.clone_url(), 0, *options)))
     local = bench.new_place()
     bench.clients.git("clone", "--quiet", "--bare", bench.history, local)
-    return [*lines, Line(f"push of {count:,} branches to a directory in memory", "s", _push(bench.clients, clone, local, 0))]
+    return [*lines, Line(f"push of {count:,} branches to a local repository on tmpfs", "s", _push(bench.clients, clone, local, 0))]
 
 
-def beside(bench):
-    """Commits to one subcluster while thousands of branches are pushed to another one, a thousand in each entry."""
+def interference(bench):
+    """Commits to one subcluster while large atomic pushes of branches go to another."""
     clone, own_clone, times = _with_branches(bench), bench.new_place(), []
     with OwnServer(bench, bench.scale, subclusters=2) as own, ThreadPoolExecutor(1) as pool:
         own.clone(own_clone)
@@ -50,12 +50,12 @@ def beside(bench):
         while not times or not pushes.done():
             times += [one["micros"] / 1e3 for one in bench.load.run(own.server, bench.scale.pushes, "commits", own_clone)]
         pushes.result()
-    work = f"commit beside pushes of {bench.scale.branches:,} branches to another subcluster"
-    return [Line(work, "ms", statistics.median(times)), Line("the slowest of these commits", "ms", max(times))]
+    work = f"commit during pushes of {bench.scale.branches:,} branches to another subcluster"
+    return [Line(work, "ms", statistics.median(times)), Line("slowest commit during these pushes", "ms", max(times))]
 
 
 def _with_branches(bench):
-    """A bare clone that has them."""
+    """A bare clone with all the branches."""
     clone, count = bench.new_place(), bench.scale.branches
     bench.clients.git("clone", "--quiet", "--bare", bench.history, clone)
     stream = "".join(_branch(number, count) for number in range(PUSHES * count))
@@ -68,13 +68,13 @@ def _push(clients, clone, url, number, *options):
 
 
 def _branch(number, count):
-    """On one of the last ten revisions."""
+    """A branch off one of the last ten revisions."""
     return (f"commit refs/heads/topic{number // count}/{number}\ncommitter bench <bench@localhost> {1_800_000_000 + number} +0000\n"
             f"data 0\nfrom refs/heads/boot~{number % 10}\nM 100644 inline default/topic.conf\ndata <<END\n# {number}\nEND\n\n")
 
 
 def _times(bench, clients, clone, server):
-    """The seconds of the pushes and clones that are told, and those of processor time that the server has for a push."""
+    """Returns the seconds for the first and last push and for two clones, and the server's CPU seconds per push."""
     url, before = server.clone_url(), server.process.cpu()
     pushes = [_push(clients, clone, url, n) for n in range(PUSHES)]
     cpu = (server.process.cpu() - before) / PUSHES

@@ -1,4 +1,4 @@
-"""What the checks add to a git push that changes a value in one file of the mail server."""
+"""The overhead of validation for a git push that changes one value in one configuration file."""
 
 import statistics
 
@@ -24,7 +24,7 @@ def measure(bench):
     for server in servers:
         bench.stop(server)
     checked, unchecked = map(statistics.median, zip(*times))
-    return [Line(f"push of one file of {count:,}, checked", "ms", checked, "not checked", unchecked, at_least=0.87)]
+    return [Line(f"push of one file of {count:,}, validated", "ms", checked, "not validated", unchecked, at_least=0.87)]
 
 
 def _push(git, place, files, value):

@@ -1,4 +1,4 @@
-"""The first check-out of a node, by real clients."""
+"""A node's first checkout, with real clients."""
 
 import shutil
 
@@ -44,5 +44,5 @@ def measure(bench):
     return [
         line("git clone, server CPU", "cpu_ms", backend, "measured", 5),
         line("git clone, server CPU", "cpu_ms", svn, svn.name, 50),
-        line("git clone, wall", "wall_ms", backend, backend.name, 1.2),
+        line("git clone, wall time", "wall_ms", backend, backend.name, 1.2),
     ]

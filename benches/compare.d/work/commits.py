@@ -1,4 +1,4 @@
-"""Somebody commits a change of one file, by a real client, until it is acknowledged."""
+"""Commit latency for a one-file change, with real clients."""
 
 import statistics
 
@@ -16,7 +16,7 @@ def measure(bench):
         return statistics.median(time for turn in results[name] for time in turn["ms"])
 
     return [
-        Line("commit of one file by git push", "ms", middle(ours.name), against.name, middle(against.name),
+        Line("commit of one file with git push", "ms", middle(ours.name), against.name, middle(against.name),
              at_least=2.5 if against is bench.backend else 2, details={"ours": results[ours.name], "theirs": results[against.name]})
         for against in (backend, svn)
     ]

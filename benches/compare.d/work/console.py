@@ -1,4 +1,4 @@
-"""The console of a large site: many subclusters with long histories, thousands of nodes, a huge directory."""
+"""The console at a large site: many subclusters with long histories, thousands of nodes and a huge directory."""
 
 import shutil
 import subprocess
@@ -25,13 +25,13 @@ def measure(bench):
     bench.add(server)
     with nodes_at(bench, server) as nodes:
         order(nodes, "connect")
-        order(nodes, "ask")
+        order(nodes, "poll")
     file, directory = _first_file(server.repository), _first_file(wide).rpartition("/")[0]
     pages = [
-        (f"first screen, {scale.fleet:,} nodes, {scale.subclusters} subclusters", "/", 10),
-        ("/metrics of these", "/metrics", None),
+        (f"overview, {scale.fleet:,} nodes, {scale.subclusters} subclusters", "/", 10),
+        ("/metrics at the same size", "/metrics", None),
         (f"history of a file in {scale.long_history:,} revisions", f"/console/history?s=default&path={file}", None),
-        ("blame of it", f"/console/blame?s=default&path={file}", None),
+        ("blame of the same file", f"/console/blame?s=default&path={file}", None),
         (f"directory of {scale.wide:,} files", f"/console/files?s=wide&path={directory}", None),
     ]
     lines = [Line(f"{what}, CPU", "ms", _cpu(server, path, 10 * scale.rounds), at_most=goal) for what, path, goal in pages]
