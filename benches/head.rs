@@ -1,4 +1,4 @@
-//! Looks up the newest revision of one of many subclusters, which is what every node asks for.
+//! Looks up the newest revision of one of many subclusters, as every poll does.
 
 use std::hint::black_box;
 use std::path::Path;
@@ -20,10 +20,10 @@ fn make(dir: &Path) -> Result<(), git2::Error> {
 }
 
 fn head(c: &mut Criterion) {
-    let dir = tempfile::tempdir().expect("there is a place for temporary files");
-    make(dir.path()).expect("repositories can be made there");
-    let store = Store::open(dir.path().to_owned()).expect("they can be read");
-    let subcluster = store.get("subcluster7").expect("it is one of them");
+    let dir = tempfile::tempdir().expect("create a temporary directory");
+    make(dir.path()).expect("create the repositories");
+    let store = Store::open(dir.path().to_owned()).expect("open the repositories");
+    let subcluster = store.get("subcluster7").expect("find the subcluster");
     assert_eq!(subcluster.snapshot().head.map(|head| head.revision), Some(1));
     let mut group = c.benchmark_group("head");
     group.bench_function("by name", |b| {
@@ -32,7 +32,7 @@ fn head(c: &mut Criterion) {
             subcluster.snapshot().head
         });
     });
-    group.bench_function("of one at hand", |b| b.iter(|| black_box(&subcluster).snapshot().head));
+    group.bench_function("without lookup", |b| b.iter(|| black_box(&subcluster).snapshot().head));
     group.finish();
 }
 

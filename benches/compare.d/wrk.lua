@@ -1,4 +1,4 @@
--- Sends the request that the environment describes, and prints the figures as JSON.
+-- Sends the request that the environment describes, and prints the results as JSON.
 wrk.method = os.getenv("METHOD")
 wrk.headers["Authorization"] = os.getenv("AUTHORIZATION")
 for name, value in os.getenv("HEADERS"):gmatch("([^:\n]+): ([^\n]+)") do

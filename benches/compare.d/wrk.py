@@ -1,4 +1,4 @@
-"""The same request again and again, on kept connections, by wrk."""
+"""Repeats one request on persistent connections, using wrk."""
 
 import base64
 import json
@@ -23,7 +23,7 @@ class Request:
         return {**(login if self.account else {}), **self.headers}
 
     def ask(self):
-        """Sends it once. Returns status, headers and body."""
+        """Sends the request once. Returns the status, headers and body."""
         tls = ssl.create_default_context()
         tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
         request = urllib.request.Request(
@@ -35,7 +35,7 @@ class Request:
             return error.code, error.headers, error.read()
 
     def check(self, status, part=b""):
-        """It must be answered as it is meant to be, or the figures would be of something else."""
+        """Verifies the response, so that the benchmark does not measure an error path."""
         answered, headers, body = self.ask()
         if answered != status or part not in body:
             raise RuntimeError(f"{self.method} {self.url}: {answered} {body[:300]!r}")
@@ -43,7 +43,7 @@ class Request:
 
 
 def requests_per_second(request, scale, place, server):
-    """Also the server's processor time for each of them."""
+    """Also measures the server's CPU time per request."""
     body = Path(place, "wrk.body")
     body.write_bytes(request.body)
     headers = "".join(f"{name}: {value}\n" for name, value in request.all_headers().items())
@@ -56,9 +56,9 @@ def requests_per_second(request, scale, place, server):
     out = subprocess.run(command, env=environment, check=True, capture_output=True, text=True).stdout
     result = json.loads(out.rpartition("RESULT ")[2])
     cpu_ms = server.process.cpu_since(before, result["requests"])
-    # Apache closes a kept connection now and then.
+    # Apache occasionally closes a persistent connection.
     if result["errors"] * 1000 > result["requests"] + 1000:
-        raise RuntimeError(f"wrk met {result['errors']} errors at {request.url}:\n{out}")
+        raise RuntimeError(f"wrk reported {result['errors']} errors at {request.url}:\n{out}")
     return {
         "per_second": result["requests"] / result["micros"] * 1e6,
         "cpu_ms": cpu_ms,

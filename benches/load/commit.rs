@@ -1,4 +1,4 @@
-//! Somebody who commits by push, without the time that a client process takes.
+//! Commits by pushing directly, without the overhead of a client process.
 
 use std::path::Path;
 use std::time::Instant;
@@ -16,29 +16,29 @@ use crate::peer::{Connection, Failure, Peer};
 
 pub const BOOT: &str = "refs/heads/boot";
 
-/// Changes one file after the other.
+/// Commits one-file changes to `boot`.
 pub struct Committer {
     source: Source,
     connection: Connection,
 }
 
-/// A clone in which commits are made.
+/// The clone in which commits are created.
 pub struct Source {
     pub repository: Repository,
     paths: Vec<String>,
 }
 
-/// A commit that was acknowledged.
+/// An acknowledged commit.
 pub struct Acknowledged {
     pub commit: Oid,
     pub parent: Oid,
-    /// The length of the push.
+    /// The size of the push request.
     pub bytes: usize,
     pub sent: Instant,
     pub acknowledged: Instant,
 }
 
-/// `count` commits, each sent when the one before has been acknowledged.
+/// Sends `count` commits, each after the previous one has been acknowledged.
 pub async fn one_by_one(peer: Peer, clone: &Path, count: usize) -> Result<Value, Failure> {
     let mut committer = Committer::new(&peer, clone).await?;
     let mut commits = Vec::with_capacity(count);
@@ -59,7 +59,6 @@ impl Committer {
         Ok(Self { source: Source::open(clone)?, connection: log_in(peer).await? })
     }
 
-    /// Commits a change of one file.
     pub async fn commit(&mut self) -> Result<Acknowledged, Failure> {
         let parent = self.source.repository.refname_to_id(BOOT)?;
         let (commit, push) = self.source.push(BOOT, parent, parent)?;
@@ -77,9 +76,9 @@ impl Source {
         Ok(Self { paths: files(&repository)?, repository })
     }
 
-    /// A commit that changes one file, and the push that moves a reference to it from `old`.
+    /// Creates a commit that changes one file, and the push request that updates the ref `name` from `old` to it.
     pub fn push(&self, name: &str, old: Oid, parent: Oid) -> Result<(Oid, Bytes), Failure> {
-        // Far from the last one, as the changes of people are.
+        // Spread the changes over the tree, as real ones are.
         let turn = parent.as_bytes()[..8].iter().fold(0, |n, &b| n << 8 | usize::from(b));
         let path = Path::new(&self.paths[turn % self.paths.len()]);
         let commit = self.make(parent, path, name)?;
@@ -118,7 +117,7 @@ impl Source {
     }
 }
 
-/// The first request of an account checks its password, which is slow by intent.
+/// Connects and sends one request, because an account's first password check is deliberately slow.
 pub async fn log_in(peer: &Peer) -> Result<Connection, Failure> {
     let mut connection = peer.connect().await?;
     let refs = connection.path("info/refs?service=git-receive-pack");
@@ -127,7 +126,7 @@ pub async fn log_in(peer: &Peer) -> Result<Connection, Failure> {
     Ok(connection)
 }
 
-/// Sends a push, which must be accepted.
+/// Sends a push, and fails if it is rejected.
 pub async fn send(connection: &mut Connection, push: Bytes) -> Result<(), Failure> {
     let request = connection
         .request(&connection.path("git-receive-pack"))

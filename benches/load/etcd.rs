@@ -1,5 +1,5 @@
-//! As much of etcd's protocol as it takes to watch a key and to put a value there: gRPC over HTTP/2,
-//! as its own clients speak it. Message and field numbers are those of etcd's `rpc.proto`.
+//! Just enough of etcd's gRPC protocol to watch a key and put a value. Message and field numbers are from etcd's
+//! `rpc.proto`.
 
 use std::time::Instant;
 
@@ -21,17 +21,17 @@ const KEY: &[u8] = b"/config/default";
 const CREATED: u64 = 3;
 const EVENTS: u64 = 11;
 
-/// A watch of the key on a connection of its own.
+/// Watches the key on its own connection.
 pub struct Watcher {
     body: Incoming,
     messages: Messages,
-    /// Dropping it would end the watch.
+    /// Dropping this would cancel the watch.
     _asking: PiecesSender<Bytes>,
     _connection: SendRequest<Pieces>,
 }
 
 impl Watcher {
-    /// Begins to watch. Returns when etcd has said that it does.
+    /// Returns once etcd has confirmed the watch.
     pub async fn new(peer: &Peer) -> Result<Self, Failure> {
         let mut connection = peer.connect_http2().await?;
         let create = field(1, &field(1, KEY));
@@ -43,7 +43,7 @@ impl Watcher {
         Ok(watcher)
     }
 
-    /// Says when each event came.
+    /// Sends the arrival time of each event to the channel.
     pub async fn keep_watching(mut self, told: Sender<Result<Instant, Failure>>) {
         loop {
             let event = self.next(EVENTS).await.map(|()| Instant::now());
@@ -54,7 +54,7 @@ impl Watcher {
         }
     }
 
-    /// Reads on to a message that has this field.
+    /// Skips messages until one has the field `wanted`.
     async fn next(&mut self, wanted: u64) -> Result<(), Failure> {
         loop {
             while let Some(message) = self.messages.next() {
@@ -62,7 +62,7 @@ impl Watcher {
                     return Ok(());
                 }
             }
-            let frame = self.body.frame().await.ok_or("etcd has ended the watch")??;
+            let frame = self.body.frame().await.ok_or("etcd closed the watch")??;
             if let Ok(data) = frame.into_data() {
                 self.messages.bytes.extend_from_slice(&data);
             }
@@ -70,7 +70,7 @@ impl Watcher {
     }
 }
 
-/// `count` values of this size, each put when the one before has been acknowledged.
+/// Puts `count` values of `bytes` bytes, each after the previous one has been acknowledged.
 pub async fn one_by_one(peer: &Peer, count: usize, bytes: usize) -> Result<Value, Failure> {
     let connection = peer.connect_http2().await?;
     let mut puts = Vec::with_capacity(count);
@@ -83,7 +83,7 @@ pub async fn one_by_one(peer: &Peer, count: usize, bytes: usize) -> Result<Value
     Ok(json!(puts))
 }
 
-/// Puts a value of the size of a commit's id, and returns when it is durable.
+/// Puts a value the size of a commit ID, and returns once it is durable.
 pub async fn put(
     peer: &Peer,
     connection: &SendRequest<Pieces>,
@@ -106,7 +106,7 @@ pub async fn put_value(
     let status = body.trailers().and_then(|trailers| trailers.get("grpc-status"));
     match status.is_some_and(|status| status == "0") {
         true => Ok(()),
-        false => Err(format!("etcd refused a put: {:?}", body.trailers()).into()),
+        false => Err(format!("etcd rejected a put: {:?}", body.trailers()).into()),
     }
 }
 
@@ -125,7 +125,7 @@ async fn call(
     Ok((request.body(body)?, asking))
 }
 
-/// Messages that come in pieces: a byte, four of length, the content.
+/// Reassembles gRPC messages: a flag byte, a four-byte length and the content.
 #[derive(Default)]
 struct Messages {
     bytes: Vec<u8>,
@@ -141,7 +141,7 @@ impl Messages {
     }
 }
 
-/// A field of bytes.
+/// Encodes a length-delimited protobuf field.
 fn field(number: u8, content: &[u8]) -> Vec<u8> {
     let mut field = vec![number << 3 | 2];
     let mut length = content.len();
@@ -162,9 +162,11 @@ fn has_field(mut message: &[u8], wanted: u64) -> Result<bool, Failure> {
             0 => _ = varint(&mut message)?,
             2 => {
                 let length = varint(&mut message)? as usize;
-                message = message.get(length..).ok_or("a message of etcd is cut off")?;
+                message = message.get(length..).ok_or("truncated message from etcd")?;
             }
-            kind => return Err(format!("a message of etcd has a field of kind {kind}").into()),
+            kind => {
+                return Err(format!("unexpected wire type {kind} in a message from etcd").into());
+            }
         }
     }
     Ok(false)
@@ -173,12 +175,12 @@ fn has_field(mut message: &[u8], wanted: u64) -> Result<bool, Failure> {
 fn varint(message: &mut &[u8]) -> Result<u64, Failure> {
     let mut value = 0;
     for shift in (0..64).step_by(7) {
-        let (&byte, rest) = message.split_first().ok_or("a message of etcd is cut off")?;
+        let (&byte, rest) = message.split_first().ok_or("truncated message from etcd")?;
         *message = rest;
         value |= u64::from(byte & 0x7f) << shift;
         if byte < 0x80 {
             return Ok(value);
         }
     }
-    Err("a number of etcd's has no end".into())
+    Err("overlong varint in a message from etcd".into())
 }

@@ -1,4 +1,4 @@
-//! Nodes that fetch the same at once.
+//! Nodes that fetch the same commit concurrently.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,24 +16,24 @@ use tokio::task::JoinSet;
 use crate::clock::{micros, sorted};
 use crate::peer::{Connection, Failure, Peer};
 
-/// Bytes at the beginning of an answer in which the head of its pack must be.
+/// The pack header must be within this many bytes of the start of the response.
 const BEGINNING: usize = 16 << 10;
 
-/// What one node got.
+/// The result of one node's fetch.
 struct Fetched {
     done: Instant,
     bytes: usize,
     objects: u32,
 }
 
-/// All of them have connected and logged in before the first one fetches.
+/// All nodes connect and log in before the first one fetches.
 pub async fn at_once(
     peer: &Peer,
     want: &str,
     have: Option<&str>,
     count: usize,
 ) -> Result<Value, Failure> {
-    let id = |hex: &str| Id::from_hex(hex.as_bytes()).ok_or("this is no commit");
+    let id = |hex: &str| Id::from_hex(hex.as_bytes()).ok_or("invalid commit ID");
     let haves: Vec<Id> = have.map(id).transpose()?.into_iter().collect();
     let body = Bytes::from(encode_fetch(&[id(want)?], &haves));
     let start = Arc::new(Barrier::new(count + 1));
@@ -48,7 +48,7 @@ pub async fn at_once(
     while let Some(fetched) = nodes.join_next().await {
         all.push(fetched??);
     }
-    let first = all.first().ok_or("nobody fetched")?;
+    let first = all.first().ok_or("--count must be at least 1")?;
     let (bytes, objects) = (first.bytes, first.objects);
     let times = all.iter().map(|fetched| micros(began, fetched.done)).collect();
     Ok(json!({ "bytes": bytes, "objects": objects, "micros": sorted(times) }))
@@ -78,7 +78,7 @@ async fn node(
     take_in(connection.send(request).await?).await
 }
 
-/// Keeps the beginning and the end, to see that it is a pack and all of it.
+/// Keeps only the first and last bytes, to verify that the response is a complete pack.
 async fn take_in(answer: Response<Incoming>) -> Result<Fetched, Failure> {
     let status = answer.status();
     let mut body = answer.into_body();
@@ -88,7 +88,7 @@ async fn take_in(answer: Response<Incoming>) -> Result<Fetched, Failure> {
         let room = BEGINNING.saturating_sub(beginning.len()).min(data.len());
         beginning.extend_from_slice(&data[..room]);
         bytes += data.len();
-        // The last packet may come in two frames.
+        // The final packet may span two frames.
         end.extend_from_slice(&data[data.len().saturating_sub(4)..]);
         end.drain(..end.len().saturating_sub(4));
     }
@@ -100,7 +100,7 @@ async fn take_in(answer: Response<Incoming>) -> Result<Fetched, Failure> {
     }
 }
 
-/// The number of objects that the head of the pack tells.
+/// The object count in the pack header.
 fn objects(beginning: &[u8]) -> Option<u32> {
     let head = beginning.windows(12).find(|window| window.starts_with(b"PACK\0\0\0\x02"))?;
     head.last_chunk().map(|count| u32::from_be_bytes(*count))

@@ -1,10 +1,12 @@
-//! Nodes that speak as `eccfg watch` does, without files and mail servers.
+//! Simulated nodes that speak the protocol of `eccfg watch`, without files or mail servers.
 //!
-//! | order | answer |
+//! | command | output |
 //! |---|---|
-//! | `connect` | all nodes connect anew: how many microseconds each took until its first answer |
-//! | `ask` | the same on the connections that they have, as when their waiting time is over |
-//! | `follow` | for half of them, when they were told of the next revision; and how long after one of these has reported a failure each was told to go back |
+//! | `connect` | all nodes reconnect; microseconds until each node's first response |
+//! | `poll` | the same on existing connections, as after a long poll times out |
+//! | `follow` | microseconds until half of the nodes learn of a new revision, and until they must revert it |
+//!
+//! For `follow`, the last of those nodes reports a failure, and the second set of times starts there.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -20,23 +22,23 @@ use crate::clock::{micros, sorted};
 use crate::peer::{Connection, Failure, Peer};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// No order takes longer.
+/// The time limit for each command.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// How often a node tries to connect: the server lets only so many in at once.
+/// Nodes must retry, because the server limits concurrent handshakes.
 const MAX_ATTEMPTS: usize = 50;
 
-/// One node and what it knows.
+/// A simulated node.
 pub struct Node {
     name: String,
     peer: Peer,
     connection: Option<Connection>,
-    /// Those of `default` and `global`.
+    /// The commits of `default` and `global`.
     commits: [String; 2],
     etag: String,
 }
 
 impl Node {
-    /// A node that has not asked yet.
+    /// Registers a key if `has_key` is set, but does not poll yet.
     pub async fn new(peer: &Peer, number: usize, has_key: bool) -> Result<Self, Failure> {
         let name = format!("mta{number}");
         let peer = if has_key { peer.with_key(&name).await? } else { peer.clone() };
@@ -44,7 +46,7 @@ impl Node {
         Ok(Self { name, peer, connection: None, commits, etag })
     }
 
-    /// Reports, and takes what is due. Returns whether that is another revision of `default`.
+    /// Reports and adopts the assigned commits. Returns whether the revision of `default` changed.
     pub async fn ask(&mut self, more: &str) -> Result<bool, Failure> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
@@ -67,7 +69,7 @@ impl Node {
         Ok(std::mem::replace(&mut self.commits, due)[0] != self.commits[0])
     }
 
-    /// Connects again, as real nodes do, if the server has not let it in or has closed its connection.
+    /// Reconnects, as real nodes do, if the server rejects or closes the connection.
     async fn ask_until_answered(&mut self, more: &str) -> Result<bool, Failure> {
         for _ in 1..MAX_ATTEMPTS {
             match self.ask(more).await {
@@ -84,7 +86,7 @@ impl Node {
     }
 }
 
-/// Makes so many nodes, and carries out orders until the standard input ends or one is `follow`.
+/// Creates `count` nodes and runs commands from standard input until it ends or the command is `follow`.
 pub async fn obey(peer: Peer, count: usize, has_keys: bool) -> Result<Value, Failure> {
     let mut nodes = Vec::new();
     for number in 0..count {
@@ -98,7 +100,7 @@ pub async fn obey(peer: Peer, count: usize, has_keys: bool) -> Result<Value, Fai
         }
         println!("{}", timeout(PATIENCE, ask_all(&mut nodes)).await??);
     }
-    // Nobody reads a result any more.
+    // The caller has closed the pipes, so do not print a result.
     std::process::exit(0)
 }
 
@@ -124,7 +126,7 @@ async fn follow(nodes: Vec<Node>) -> Result<Value, Failure> {
     }
     let (mut times, mut going_back) = (Vec::new(), JoinSet::new());
     let mut failing = loop {
-        let (when, mut node) = told.recv().await.ok_or("nobody waits any more")??;
+        let (when, mut node) = told.recv().await.ok_or("all nodes have stopped polling")??;
         times.push(micros(begun, when));
         if times.len() == half {
             break node;
@@ -134,5 +136,7 @@ async fn follow(nodes: Vec<Node>) -> Result<Value, Failure> {
     let failed = Instant::now();
     failing.ask_until_answered("reload=failed").await?;
     let back = going_back.join_all().await.into_iter().map(|when| Ok(micros(failed, when?)));
-    Ok(json!({ "told": sorted(times), "back": sorted(back.collect::<Result<_, Failure>>()?) }))
+    Ok(
+        json!({ "notified": sorted(times), "reverted": sorted(back.collect::<Result<_, Failure>>()?) }),
+    )
 }

@@ -1,5 +1,5 @@
-//! The clients of `benches/compare` that have to be many at once, or quicker than a script: nodes that
-//! fetch, nodes that wait, and somebody who commits. Prints what it measured as one line of JSON.
+//! The load generator for `benches/compare`. It simulates clients that must be more numerous or faster than a script
+//! allows, and prints its measurements as one line of JSON.
 
 mod clock;
 mod commit;
@@ -17,19 +17,19 @@ use std::path::PathBuf;
 use clap::{Parser, Subcommand};
 use peer::{Failure, Peer};
 
-/// Asks a server on this machine for more than a script could.
+/// Generate load against a server on this machine.
 #[derive(Parser)]
 struct Args {
-    /// The directory of the server's certificate, `server.crt`.
+    /// Directory that contains the server's certificate, `server.crt`.
     #[arg(long)]
     certificates: PathBuf,
-    /// Who asks, as NAME:PASSWORD.
+    /// Credentials, as NAME:PASSWORD.
     #[arg(long)]
     account: Option<String>,
-    /// The repository, or etcd itself.
+    /// URL of the repository or of etcd.
     #[arg(long)]
     url: hyper::Uri,
-    /// How many at once, or one after the other.
+    /// Number of concurrent clients or sequential operations.
     #[arg(long, default_value_t = 1)]
     count: usize,
     #[command(subcommand)]
@@ -39,37 +39,35 @@ struct Args {
 /// What to measure.
 #[derive(Subcommand)]
 enum Work {
-    /// Commits one after the other: the time from sending each to its acknowledgment.
+    /// Commit sequentially, and time each commit until it is acknowledged.
     Commits {
-        /// A bare clone to commit from; its `boot` moves along.
+        /// Bare clone to commit from. Its `boot` branch is updated.
         clone: PathBuf,
     },
-    /// Pushers at once, each of so many commits to a branch of its own: the time until all are acknowledged.
+    /// Push EACH commits to each of several branches concurrently, and time the entire run.
     Parallel { clone: PathBuf, each: usize },
-    /// The same of clients that put so many bytes in etcd.
+    /// Like `parallel`, with puts of BYTES bytes to etcd.
     ParallelToEtcd { each: usize, bytes: usize },
-    /// Nodes that fetch the same at once, on connections that are open already.
+    /// Fetch the same commit concurrently on open connections.
     Fetch {
         want: String,
-        /// What each of them has; without it each is a fresh clone.
+        /// Commit that the nodes already have (default: none, as in a clone).
         have: Option<String>,
     },
-    /// Nodes that wait for a change of the subcluster: how long after the acknowledgment of a commit
-    /// each is told.
-    Told { clone: PathBuf, changes: usize },
-    /// Puts of so many bytes in etcd, one after the other: the same as of commits.
+    /// Long poll, and time each notification from the commit's acknowledgment.
+    Notify { clone: PathBuf, changes: usize },
+    /// Like `commits`, with puts of BYTES bytes to etcd.
     PutsToEtcd { bytes: usize },
-    /// The same of watchers and puts in etcd.
-    ToldByEtcd { changes: usize },
-    /// Nodes that wait until the standard input ends. Says when all of them do.
+    /// Like `notify`, with watches and puts in etcd.
+    NotifyEtcd { changes: usize },
+    /// Long poll until standard input ends. Prints a line once all nodes are polling.
     Wait,
-    /// Nodes with keys that wait as `eccfg watch` does. Says when all of them do. Each line of the standard input has
-    /// a commit made: how long after its acknowledgment each is told.
+    /// Like `notify`, with node keys and reports as in `eccfg watch`. Prints a line once all nodes are polling, then
+    /// commits once for each line of standard input.
     Watchers { clone: PathBuf },
-    /// Nodes that report what they have and take what is due, as `eccfg watch` does. Each line of the standard input
-    /// is an order: see `fleet.rs`.
+    /// Simulate nodes that report and follow rollouts. Reads commands from standard input; see `fleet.rs`.
     Fleet {
-        /// Each registers a key of its own, in place of the account's password.
+        /// Register a key for each node instead of using the account's password.
         #[arg(long)]
         keys: bool,
     },
@@ -78,7 +76,7 @@ enum Work {
 fn main() -> Result<(), Failure> {
     let args = Args::parse();
     let peer = Peer::new(&args.certificates, &args.url, args.account.as_deref())?;
-    // One thread leaves the other processor to the server, and gives all a common order of events.
+    // A single thread leaves the other core to the server, and gives all events a total order.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let measured = runtime.block_on(async {
         match args.work {
@@ -93,10 +91,10 @@ fn main() -> Result<(), Failure> {
             Work::Fetch { want, have } => {
                 fetch::at_once(&peer, &want, have.as_deref(), args.count).await
             }
-            Work::Told { clone, changes } => {
+            Work::Notify { clone, changes } => {
                 told::by_server(peer, &clone, args.count, changes).await
             }
-            Work::ToldByEtcd { changes } => told::by_etcd(peer, args.count, changes).await,
+            Work::NotifyEtcd { changes } => told::by_etcd(peer, args.count, changes).await,
             Work::Fleet { keys } => fleet::obey(peer, args.count, keys).await,
             Work::Watchers { clone } => watchers::obey(peer, &clone, args.count).await,
             Work::Wait => wait::until_told_to_stop(peer, args.count).await,

@@ -1,4 +1,4 @@
-//! Many who commit at once, each as soon as its last commit has been acknowledged.
+//! Concurrent clients that each commit as soon as their previous commit is acknowledged.
 
 use std::path::Path;
 use std::time::Instant;
@@ -13,7 +13,7 @@ use crate::commit::{self, BOOT, Source};
 use crate::etcd;
 use crate::peer::{Failure, Peer};
 
-/// Each of `count` pushers makes a branch of its own, and `each` commits on it. All pushes are prepared before.
+/// Each of `count` clients pushes `each` commits to its own branch. All pushes are prepared in advance.
 pub async fn to_branches(
     peer: &Peer,
     clone: &Path,
@@ -37,7 +37,7 @@ pub async fn to_branches(
     Ok(json!({ "micros": together(pushers).await?, "bytes": bytes / (count * each) }))
 }
 
-/// The same with puts to etcd, each client with a key of its own.
+/// Like [`to_branches`], with each client putting to its own key in etcd.
 pub async fn to_etcd(
     peer: &Peer,
     count: usize,
@@ -68,7 +68,7 @@ fn prepare(source: &Source, name: &str, count: usize) -> Result<Vec<Bytes>, Fail
     (0..count).map(next).collect()
 }
 
-/// Microseconds until the last one has finished.
+/// Runs the clients concurrently, and returns the microseconds until all have finished.
 async fn together(
     clients: Vec<impl Future<Output = Result<(), Failure>> + Send + 'static>,
 ) -> Result<i64, Failure> {

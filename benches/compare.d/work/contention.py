@@ -1,4 +1,4 @@
-"""Many commit other files of one subcluster at once, each with the real eccfg, through three members."""
+"""Many real eccfg processes commit different files to one subcluster concurrently, through three members."""
 
 import os
 import statistics
@@ -26,11 +26,11 @@ def measure(bench):
     cpu = sum(member.process.cpu() for member in cluster.members) - before
     for member in cluster.members:
         bench.stop(member)
-    return [Line(f"{count} eccfg commit to one branch", "/s", len(done) / took, "goal", 200, at_least=1, more_is_better=True),
-            Line("the slowest of them, to the median", "x", max(done) / statistics.median(done), at_most=3),
-            Line("those that gave up", "", len(times) - len(done), at_most=0),
-            Line("processor of three servers for each", "ms", cpu / len(done) * 1e3),
-            Line("processor of the client for each", "ms", of_clients / len(done) * 1e3)]
+    return [Line(f"{count} concurrent eccfg commits to one branch", "/s", len(done) / took, "goal", 200, at_least=1, more_is_better=True),
+            Line("slowest commit relative to the median", "x", max(done) / statistics.median(done), at_most=3),
+            Line("commits that ran out of retries", "", len(times) - len(done), at_most=0),
+            Line("CPU of three servers per commit", "ms", cpu / len(done) * 1e3),
+            Line("client CPU per commit", "ms", of_clients / len(done) * 1e3)]
 
 
 def _curl(cluster, server, *words):
@@ -49,7 +49,7 @@ class _Node:
                          "--fingerprint", "SHA256:" + self.clients.said.partition("=")[2], f"localhost:{server.port}")
 
     def commits(self, count):
-        """The seconds of each; None for one that gave up."""
+        """The seconds for each commit, or None if it ran out of retries."""
         return [self._commit(number) for number in range(count)]
 
     def _commit(self, number):

@@ -1,4 +1,4 @@
-"""A small file, as it is and as it was already."""
+"""Plain and conditional GET requests for a small file."""
 
 from content import BIG
 from wrk import Request

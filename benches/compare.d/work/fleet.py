@@ -1,4 +1,4 @@
-"""Thousands of nodes with keys, all at one of three members: what they cost, and how soon a rollout stops."""
+"""Thousands of nodes with keys on one of three members: their cost, and how quickly a rollout stops."""
 
 import json
 import statistics
@@ -9,7 +9,7 @@ from table import Line
 
 MEMBERS = 3
 ROUNDS = 20
-"""How often each node asks, for the clock of processor time ticks in 10 ms."""
+"""Polls per node. Many are needed because CPU time has 10 ms resolution."""
 
 
 def measure(bench):
@@ -36,14 +36,14 @@ def measure(bench):
     for member in cluster.members:
         bench.stop(member)
     return [
-        Line("idle node with a key, CPU of a question", "us", by_key, "with a password", by_password, at_least=0.77),
-        Line(f"{count:,} nodes with keys connect after a restart", "s", handshakes, at_most=5),
-        Line(f"GET /nodes of {count:,}, at the slowest member", "ms", listed, at_most=100),
-        Line("memory of the member that has them all", "MB", resident, at_most=150),
-        Line(f"{count // 2:,} nodes told in waves", "s", times["told"][-1] / 1e6),
-        Line("a node fails -> these are told to go back, p99", "s",
-             times["back"][len(times["back"]) * 99 // 100] / 1e6, at_most=2),
-        Line("most memory of a member meanwhile", "MB", memory, at_most=150),
+        Line("idle node with a key, CPU per poll", "us", by_key, "with a password", by_password, at_least=0.77),
+        Line(f"{count:,} nodes with keys reconnect after a restart", "s", handshakes, at_most=5),
+        Line(f"GET /nodes with {count:,} nodes, slowest member", "ms", listed, at_most=100),
+        Line("memory of the member that serves all nodes", "MB", resident, at_most=150),
+        Line(f"{count // 2:,} nodes notified in waves", "s", times["notified"][-1] / 1e6),
+        Line("node failure -> updated nodes notified to revert, p99", "s",
+             times["reverted"][len(times["reverted"]) * 99 // 100] / 1e6, at_most=2),
+        Line("peak member memory during the rollout", "MB", memory, at_most=150),
     ]
 
 
@@ -62,7 +62,7 @@ def _idle_cost(server, nodes, count):
     server.process.rest(patience=5)
     before = server.process.cpu()
     for _ in range(ROUNDS):
-        order(nodes, "ask")
+        order(nodes, "poll")
     return server.process.cpu_since(before, ROUNDS * count) * 1e3
 
 

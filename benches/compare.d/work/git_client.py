@@ -1,4 +1,4 @@
-"""How much of a push and a clone is the git client's: the same with less to do on the way, and with nothing."""
+"""Isolates the git client's share of a push and a clone by removing parts of the work."""
 
 import base64
 import shutil
@@ -13,7 +13,7 @@ def measure(bench):
     clients.git("clone", "--quiet", url, place)
     clients.git("bundle", "create", "--quiet", bundle, "--all", within=place)
     login = "http.extraHeader=Authorization: Basic " + base64.b64encode(bench.ours.account.encode()).decode()
-    ways = {"as usual": [], "over HTTP/1.1": ["-c", "http.version=HTTP/1.1"], "without the first 401": ["-c", login]}
+    ways = {"with default options": [], "over HTTP/1.1": ["-c", "http.version=HTTP/1.1"], "without the first 401": ["-c", login]}
 
     def push(*settings):
         with open(next(place.glob("node*/*/*.conf")), "a") as file:
@@ -30,6 +30,6 @@ def measure(bench):
     clones = {f"git clone {way}": lambda settings=settings: clone(url, *settings) for way, settings in ways.items()}
     clones["git clone of a bundle, without a server"] = lambda: clone(bundle)
     pushes = {f"git push {way}": lambda settings=settings: push(*settings) for way, settings in ways.items()}
-    pushes["git push of nothing"] = lambda: clients.git("push", "--quiet", within=place)
+    pushes["git push with no changes"] = lambda: clients.git("push", "--quiet", within=place)
     results = in_turns(bench.scale.commits, clones) | in_turns(3 * bench.scale.commits, pushes)
     return [Line(work, "ms", statistics.median(times) * 1e3) for work, times in results.items()]

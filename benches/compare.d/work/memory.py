@@ -1,4 +1,4 @@
-"""What waiting nodes cost while nothing happens."""
+"""The cost of idle long-polling nodes."""
 
 import time
 
@@ -16,18 +16,18 @@ def measure(bench):
 
 
 def _of_watchers(bench, count, goal):
-    """When they wait again after a commit, so that all buffers have been used."""
+    """Measured after a commit, so that all buffers have been used."""
     with watchers(bench, count) as (server, commit):
         commit()
         return Line(f"memory for {count:,} watchers with keys and reports", "MB", server.process.memory() / 1e6, at_most=goal)
 
 
 def _line(bench, count, goal):
-    """Each with a server that has just been started, for memory that was used once stays."""
+    """Restarts the server first, because it does not return freed memory."""
     server = bench.ours
     server.process.stop()
     server.start()
-    line = Line(f"memory for {count:,} waiting nodes", "MB", at_most=goal)
+    line = Line(f"memory for {count:,} long-polling nodes", "MB", at_most=goal)
     with bench.load.waiting(server, count) as is_there:
         if not is_there:
             line.note = NOT_THERE

@@ -1,4 +1,4 @@
-"""Many push at once, each to a branch of its own, through the leader of three servers."""
+"""Concurrent pushes to separate branches, through the leader of three servers."""
 
 import statistics
 import time
@@ -10,7 +10,7 @@ from table import Line
 
 MEMBERS = 3
 QUIET_S = 6
-"""After five seconds without a change, a server searches deltas among the new packs."""
+"""A server starts searching new packs for deltas after five seconds without a change."""
 
 
 def measure(bench):
@@ -27,25 +27,25 @@ def measure(bench):
     for server in servers:
         bench.stop(server)
     rates = [statistics.median(rate(bench, turn) for turn in turns) for turns in (ours, theirs)]
-    return [Line(f"{count} pushers to {count} branches, three servers", "/s", rates[0], "etcd of three", rates[1],
+    return [Line(f"{count} pushers to {count} branches, three servers", "/s", rates[0], "three etcd members", rates[1],
                  at_least=0.25, more_is_better=True, details={"ours": ours, "theirs": theirs}),
-            Line("processor of three servers for each of these pushes", "ms", statistics.median(turn["cpu"] for turn in ours)),
-            Line("most memory of their leader", "MB", memory)]
+            Line("CPU of three servers per push", "ms", statistics.median(turn["cpu"] for turn in ours)),
+            Line("peak memory of the leader", "MB", memory)]
 
 
 def pushes(bench, cluster, leader, clone):
-    """One turn, with the milliseconds of processor time that all members had for each push."""
+    """Runs one round. The result includes the CPU milliseconds of all members per push."""
     count, each = bench.scale.committers, _each(bench)
     before = _cpu_at_rest(cluster.members)
     with profiles.recorded("parallel", cluster.members, count * each):
         turn = bench.load.run(leader, count, "parallel", clone, each)
-        # That work is part of this turn, and would otherwise take the processors from the next one.
+        # Count the repack in this round, so that it does not slow down the next one.
         time.sleep(QUIET_S if bench.scale.rounds > 1 else 0)
         return {**turn, "cpu": (_cpu_at_rest(cluster.members) - before) * 1e3 / (count * each)}
 
 
 def rate(bench, turn):
-    """Commits in a second."""
+    """Commits per second."""
     return bench.scale.committers * _each(bench) / turn["micros"] * 1e6
 
 

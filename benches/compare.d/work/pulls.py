@@ -1,4 +1,4 @@
-"""What a node pays for a revision: the processor time of `eccfg pull`, from its start to its exit."""
+"""A node's cost per revision: the total CPU time of `eccfg pull`."""
 
 import statistics
 
@@ -16,7 +16,7 @@ def measure(bench):
         changes = [
             ("nothing", [], None),
             ("1 file", paths[:1], None),
-            (f"{count} neighbouring files", paths[:count], 10),
+            (f"{count} adjacent files", paths[:count], 10),
             (f"{count} scattered files", paths[::len(paths) // count][:count], 10),
         ]
         return [_line(own, node, f"pull of {what} in {len(paths):,}, CPU", changed, goal) for what, changed, goal in changes]

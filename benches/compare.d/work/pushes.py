@@ -1,4 +1,4 @@
-"""Pushes one after the other: the last ones must be as quick as the first."""
+"""Sequential pushes. The last must be as fast as the first."""
 
 import statistics
 
@@ -6,18 +6,18 @@ from peers.ecconfigd import Ecconfigd
 from table import Line
 
 SOME = 20
-"""So many pushes are the first ones, and the last."""
+"""Number of pushes to compare at each end."""
 
 
 def measure(bench):
     turns = [_turn(bench, number) for number in range(bench.scale.rounds)]
     first, last, ratio = (statistics.median(turn[key] for turn in turns) for key in ("first", "last", "ratio"))
-    return [Line(f"{bench.scale.pushes} pushes in a row, last to first", "x", ratio, at_most=1.2,
+    return [Line(f"{bench.scale.pushes} sequential pushes, last relative to first", "x", ratio, at_most=1.2,
                  details={"first_ms": first, "last_ms": last, "turns": turns})]
 
 
 def _turn(bench, number):
-    """On a server of its own, whose repository has seen no push."""
+    """Uses a fresh server whose repository has never received a push."""
     place = bench.place / f"pushes{number}"
     place.mkdir()
     server = bench.add(Ecconfigd(place, bench.programs, bench.history))

@@ -1,4 +1,4 @@
-"""Is there anything new? There is not."""
+"""Polls for changes when there are none."""
 
 from wrk import Request
 
@@ -18,4 +18,4 @@ def measure(bench):
                        + pkt("ref-prefix refs/heads/boot") + b"0000")
     refs.check(200, bench.head.encode())
     requests = {ours: question, svn: report, backend: refs}
-    return compare(bench, "nothing new?", requests, {svn: 2, backend: 40})
+    return compare(bench, "poll with no changes", requests, {svn: 2, backend: 40})

@@ -1,4 +1,4 @@
-"""Three servers that replicate to each other: what a commit takes, what losing the leader costs."""
+"""A cluster of three servers: commit latency and failover time."""
 
 import statistics
 import time
@@ -14,7 +14,7 @@ from turns import in_turns
 
 MEMBERS = 3
 BYTES = 2000
-"""About what the push of a commit of one file has."""
+"""The approximate size of a push that changes one file."""
 GOAL_MB = 60
 
 
@@ -45,17 +45,17 @@ def measure(bench):
     for server in servers:
         bench.stop(server)
     return [
-        _beside("commit, one server", took["one"], "one etcd", took["one etcd"], details, 0.9),
-        _beside("commit, three servers", took["three"], "etcd of three", took["etcd"], details, 0.7),
-        _beside("commit by curl, one server", took["curl to one"], "etcdctl put, three", took["etcdctl"], details),
-        _beside("commit by curl, three servers", took["curl to three"], "etcdctl put, three", took["etcdctl"], details),
-        Line("leader lost -> next commit acknowledged", "s", lost, at_most=3),
-        Line("memory of a member that has nothing to do", "MB", memory, at_most=GOAL_MB),
+        _beside("commit, one server", took["one"], "one etcd member", took["one etcd"], details, 0.9),
+        _beside("commit, three servers", took["three"], "three etcd members", took["etcd"], details, 0.7),
+        _beside("commit with curl, one server", took["curl to one"], "etcdctl put, three", took["etcdctl"], details),
+        _beside("commit with curl, three servers", took["curl to three"], "etcdctl put, three", took["etcdctl"], details),
+        Line("leader killed -> next commit acknowledged", "s", lost, at_most=3),
+        Line("memory of an idle member", "MB", memory, at_most=GOAL_MB),
     ]
 
 
 def _at_rest(servers, work):
-    """What others do in the background after their turn is no part of it."""
+    """Waits until all servers are idle, so that background work from the previous run is not measured."""
     def begin():
         with ThreadPoolExecutor(len(servers)) as pool:
             list(pool.map(lambda server: server.process.rest(), servers))
@@ -96,7 +96,7 @@ def _median(times):
 
 
 def _lost_leader(bench, cluster, leader):
-    """From the kill until a commit that was begun right after it is acknowledged by another member."""
+    """Seconds from killing the leader until another member acknowledges a new commit."""
     survivor = next(member for member in cluster.members if member is not leader)
     clone = cluster.bare_clone(survivor)
     leader.process.child.kill()

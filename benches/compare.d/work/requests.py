@@ -1,4 +1,4 @@
-"""Requests that are asked again and again, and how they become lines of the table."""
+"""Throughput of repeated requests, and the table rows for it."""
 
 from table import Line
 from turns import in_turns, median
@@ -17,7 +17,7 @@ def upload_pack(server, body):
 
 
 def update_report(svn, begin, target):
-    """Subversion's question for an update of the whole directory, with everything in the answer."""
+    """Subversion's request to update the entire directory, with all content inline in the response."""
     body = f"""<S:update-report send-all="true" xmlns:S="svn:"><S:src-path>{svn.url}/boot</S:src-path>
 <S:target-revision>{target}</S:target-revision><S:depth>unknown</S:depth>
 <S:entry rev="{begin}" depth="infinity"></S:entry></S:update-report>"""
@@ -26,7 +26,7 @@ def update_report(svn, begin, target):
 
 
 def compare(bench, work, requests, goals):
-    """`requests` is {server: request}, ours first; `goals` is {server: times}."""
+    """`requests` is {server: request}, with ours first. `goals` is {server: minimum ratio}."""
     def turn(server, request):
         return lambda: requests_per_second(request, bench.scale, bench.place, server)
 

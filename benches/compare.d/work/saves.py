@@ -1,5 +1,5 @@
-"""Nodes save their running configurations as `eccfg put running` does: a new connection, a question, and the file
-if it differs."""
+"""Nodes save their running configuration like `eccfg put running`: a new connection, a conditional HEAD request,
+and an upload if the file differs."""
 
 import base64
 import hashlib
@@ -25,7 +25,7 @@ def measure(bench):
     login = {"Authorization": "Basic " + base64.b64encode(f"ecuser:{cluster.members[0].passwords['ecuser']}".encode()).decode()}
 
     def turn(nodes, version, at_once, pause=0):
-        """Seconds, and the percent of a processor that the server needs if all nodes do so in five minutes."""
+        """Returns the seconds, and the server's CPU load in percent if every node saves once in five minutes."""
         server.process.rest()
         began, before = time.monotonic(), server.process.cpu()
         with profiles.recorded(f"saves-{version}", [server], nodes), ThreadPoolExecutor(at_once) as pool:
@@ -36,8 +36,8 @@ def measure(bench):
     at_once, _ = turn(some, 2, some)
     turn(count, 0, 200)
     lines = [Line(f"{count:,} put running in five minutes, unchanged", "%", turn(count, 0, 1)[1], at_most=2),
-             Line("the same if all have changed, ten in a second", "%", turn(2 * some, 1, 100, 0.1)[1], at_most=2),
-             Line(f"{some} put running at once, all in at the first try", "s", at_once, at_most=2)]
+             Line("the same with all files changed, ten per second", "%", turn(2 * some, 1, 100, 0.1)[1], at_most=2),
+             Line(f"{some} concurrent put running, without retries", "s", at_once, at_most=2)]
     for member in cluster.members:
         bench.stop(member)
     return lines
@@ -55,5 +55,5 @@ def _save(port, tls, login, node, version):
             return answer.status
 
     if ask("HEAD", None, {"If-None-Match": f'"{tag}"'}) != 304 and (status := ask("PUT", content, {})) != 200:
-        raise RuntimeError(f"{path} is answered with {status}")
+        raise RuntimeError(f"{path} returned {status}")
     connection.close()

@@ -1,4 +1,4 @@
-"""Many sites: what servers that only follow cost their leader, and what the nodes of a site cost their server."""
+"""Many sites: the cost of read replicas for the leader, and of a site's nodes for its read replica."""
 
 import time
 
@@ -15,7 +15,7 @@ def measure(bench):
     lines = _leader(bench, cluster, "leader of three")
     cluster.add_followers(place, scale.sites)
     lines += _leader(bench, cluster, f"leader with {scale.sites} sites")
-    # The other sites have processors of their own.
+    # In a real deployment, the other sites would not share this site's CPUs.
     *others, site = cluster.members[3:]
     for other in others:
         bench.stop(other)
@@ -33,8 +33,8 @@ def _leader(bench, cluster, what):
     time.sleep(bench.scale.seconds)
     idle, before = (process.cpu() - before) / bench.scale.seconds, process.cpu()
     bench.load.run(leader, count, "commits", clone)
-    return [Line(f"{what}, processor while idle", "%", idle * 100),
-            Line(f"{what}, processor for a commit", "ms", process.cpu_since(before, count)),
+    return [Line(f"{what}, idle CPU", "%", idle * 100),
+            Line(f"{what}, CPU per commit", "ms", process.cpu_since(before, count)),
             Line(f"{what}, memory", "MB", process.memory() / 1e6)]
 
 
@@ -42,8 +42,8 @@ def _site(bench, cluster, site):
     count = bench.scale.site_nodes
     cluster.clients_of(site).run("curl", "--silent", "--fail", "--cacert", site.certificates / "server.crt",
                                  f"{site.clone_url()}/boot/?consistent")
-    told = bench.load.run(site, count, "told", cluster.bare_clone(site), bench.scale.changes)
+    told = bench.load.run(site, count, "notify", cluster.bare_clone(site), bench.scale.changes)
     with bench.load.waiting(site, count):
         memory = site.process.memory() / 1e6
-    return [Line(f"commit -> {count:,} nodes of a site told, p99", "ms", percentile(told, 99) / 1e3),
-            Line("memory of their server", "MB", memory)]
+    return [Line(f"commit -> {count:,} nodes of one site notified, p99", "ms", percentile(told, 99) / 1e3),
+            Line("memory of that site's read replica", "MB", memory)]

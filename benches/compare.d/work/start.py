@@ -1,4 +1,4 @@
-"""From exec to the moment when the server says that it serves (sd_notify(3))."""
+"""Startup time, from exec until the server reports readiness with sd_notify(3)."""
 
 import os
 import shutil
@@ -37,7 +37,7 @@ def prepare(bench, place, programs):
 
 
 def until_ready(server):
-    """In milliseconds. It is stopped when it has nothing to do any more."""
+    """Returns the startup time in milliseconds. Stops the server once it is idle."""
     path = server.place / "notify"
     path.unlink(missing_ok=True)
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:

@@ -1,4 +1,4 @@
-"""A commit has been acknowledged: how soon do those who wait for it know?"""
+"""Latency from a commit's acknowledgment until long-polling nodes are notified."""
 
 from load import NOT_THERE
 from peers.etcd import Etcd
@@ -12,11 +12,11 @@ def measure(bench):
     etcd = bench.add(Etcd(bench.place, bench.ours.certificates))
     clone = bench.bare_clone(bench.ours)
     results = in_turns(bench.scale.rounds, {
-        "ours": lambda: bench.load.run(bench.ours, count, "told", clone, changes),
-        "etcd": lambda: bench.load.run(etcd, count, "told-by-etcd", changes),
+        "ours": lambda: bench.load.run(bench.ours, count, "notify", clone, changes),
+        "etcd": lambda: bench.load.run(etcd, count, "notify-etcd", changes),
     })
     bench.stop(etcd)
-    work = f"commit -> {count:,} waiting nodes told, p99"
+    work = f"commit -> {count:,} long-polling nodes notified, p99"
     theirs = _percentiles(results["etcd"])
     line = Line(work, "ms", None, etcd.name, theirs["p99"], at_least=1, at_most=100, details={"theirs": theirs})
     if NOT_THERE in results["ours"]:
@@ -30,11 +30,11 @@ def measure(bench):
 def _of_watchers(bench, count):
     with watchers(bench, count) as (_, commit):
         commits = [commit() for _ in range(bench.scale.rounds * bench.scale.changes)]
-    told = _percentiles(one["told"] for one in commits)
-    # An acknowledgment that waits behind the watchers would make them look quick.
-    since_sent = _percentiles([one["commit"] + micros for micros in one["told"]] for one in commits)
-    return [Line(f"commit -> {count:,} watchers with keys and reports told, p99", "ms", told["p99"], at_most=20, details=told),
-            Line("the same from when the commit was sent", "ms", since_sent["p99"], details=since_sent)]
+    told = _percentiles(one["notified"] for one in commits)
+    # A delayed acknowledgment would make the notifications look fast.
+    since_sent = _percentiles([one["commit"] + micros for micros in one["notified"]] for one in commits)
+    return [Line(f"commit -> {count:,} watchers with keys and reports notified, p99", "ms", told["p99"], at_most=20, details=told),
+            Line("the same, measured from sending the commit", "ms", since_sent["p99"], details=since_sent)]
 
 
 def _percentiles(turns):

@@ -1,4 +1,4 @@
-"""A node takes a revision in which one file changed."""
+"""A node fetches a revision that changes one file."""
 
 from .requests import compare, pkt, update_report, upload_pack
 
@@ -16,4 +16,4 @@ def measure(bench):
     requests[ours].check(200, b"PACK")
     requests[svn].check(200, b"<S:txdelta")
     requests[backend].check(200, b"PACK")
-    return compare(bench, "update by a 1-file revision", requests, {svn: 1.3, backend: 40})
+    return compare(bench, "fetch of a one-file revision", requests, {svn: 1.3, backend: 40})

@@ -1,4 +1,4 @@
-"""This version beside those that `--against` names, in turns: what has a change brought?"""
+"""Compares this version with those given by `--against`, in interleaved rounds."""
 
 import statistics
 import tempfile
@@ -15,11 +15,11 @@ MEMBERS = 3
 
 
 def alone(bench):
-    """Memory, commits and the start of a server that stands alone."""
+    """Memory, commits and startup of a standalone server."""
     return _beside_each(bench, _Alone, {
-        "memory of one server after its start": ("MB", _Alone.memory),
+        "standalone server, memory after startup": ("MB", _Alone.memory),
         "commit, one server": ("ms", _Alone.commit),
-        "written to the disk for each commit": ("kB", _Alone.written),
+        "disk writes per commit": ("kB", _Alone.written),
         "exec to READY=1": ("ms", _Alone.ready),
     })
 
@@ -53,7 +53,7 @@ def _place(bench):
 
 
 def _commits(bench, server, clone):
-    """The median of their milliseconds."""
+    """The median commit latency in milliseconds."""
     return statistics.median(one["micros"] for one in bench.load.run(server, bench.scale.pushes, "commits", clone)) / 1e3
 
 

@@ -1,4 +1,4 @@
-"""A commit, and working copies in which `eccfg watch` brings it: how soon is it in each of them?"""
+"""Latency from a commit until `eccfg watch` has installed it in each working copy."""
 
 import os
 import subprocess
@@ -16,13 +16,13 @@ PATIENCE_S = 60
 
 def measure(bench):
     count = bench.scale.working_copies
-    line = Line(f"commit -> {count} working copies swapped by eccfg watch, p99", "s", against="cron: each 60 s", at_most=2)
+    line = Line(f"commit -> {count} working copies updated by eccfg watch, p99", "s", against="cron: every 60 s", at_most=2)
     if subprocess.run([bench.programs / "eccfg", "watch", "--help"], capture_output=True).returncode:
         line.note = NOT_THERE
         return [line]
     nodes = [_Node(bench) for _ in range(count)]
     try:
-        # Until all have asked.
+        # Wait until all nodes are long polling.
         time.sleep(3)
         clone = bench.bare_clone(bench.ours)
         times = [took for _ in range(bench.scale.swaps) for took in _swap(bench, nodes, clone)]
@@ -35,7 +35,7 @@ def measure(bench):
 
 
 class _Node(Node):
-    """A node and the program that watches."""
+    """A node that runs `eccfg watch`."""
 
     def __init__(self, bench):
         super().__init__(bench, bench.ours)
@@ -43,7 +43,7 @@ class _Node(Node):
 
 
 def _swap(bench, nodes, clone):
-    """Seconds until each has the new file, from before the commit was sent."""
+    """Seconds from sending the commit until each node has the new file."""
     began = time.monotonic()
     new = bench.load.run(bench.ours, 1, "commits", clone)[0]
     bench.clients.git("diff", "--name-only", new["parent"], new["commit"], within=clone)
@@ -56,7 +56,7 @@ def _swap(bench, nodes, clone):
         for node in nodes:
             node.process.check()
         if now > PATIENCE_S:
-            raise RuntimeError(f"{len(waiting)} working copies have not got {path} in {PATIENCE_S} s")
+            raise RuntimeError(f"{len(waiting)} working copies did not receive {path} within {PATIENCE_S} s")
         left = [file for file in waiting if _size(file) != size]
         times += [now] * (len(waiting) - len(left))
         waiting = left
