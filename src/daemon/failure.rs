@@ -119,7 +119,7 @@ impl Failure {
             | ErrorKind::ReadOnlyFilesystem
             | ErrorKind::PermissionDenied => Self::cannot_write(dir, error),
             _ => Self::system(format!(
-                "cannot open the write-ahead log in {}: {error}",
+                "cannot open the replication log in {}: {error}",
                 dir.display()
             )),
         }

@@ -150,7 +150,7 @@ async fn is_complete(local: &Member) -> bool {
 async fn has_caught_up_with_leader(local: &Member) -> bool {
     match local.read_index().await {
         Some(index) if !local.is_leader() => {
-            crate::proposal::submit::applied(local, index, CATCH_UP_TIMEOUT).await
+            crate::proposal::submit::wait_applied_within(local, index, CATCH_UP_TIMEOUT).await
         }
         _ => false,
     }

@@ -190,8 +190,12 @@ impl Member {
             loop {
                 match self.read_index().await {
                     Some(index) => {
-                        return crate::proposal::submit::applied(self, index, CATCH_UP_TIMEOUT)
-                            .await;
+                        return crate::proposal::submit::wait_applied_within(
+                            self,
+                            index,
+                            CATCH_UP_TIMEOUT,
+                        )
+                        .await;
                     }
                     None => sleep(RETRY_INTERVAL).await,
                 }

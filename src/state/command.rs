@@ -33,7 +33,7 @@ pub enum Command {
     },
     /// Creates, changes or removes an account if it still has its old value, so that a retry cannot undo a later change.
     ChangeAccount(AccountChange),
-    /// Registers or revokes the key of a node, or creates a join token.
+    /// Registers or revokes a node's key, or creates a join token.
     ChangeNodeKeys(NodeKeyChange),
     /// Adds an audit record for a change that has no command of its own, or whose command names no author.
     RecordAudit {

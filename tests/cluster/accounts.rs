@@ -10,13 +10,15 @@ fn password_set_on_one_member_works_on_all() {
     let machines = Machines::cluster(3);
     let server = machines.all[1].running();
     succeeds(
-        server
-            .ecconfigd(&["passwd", "--create", "--force", "--role", "reader", "jane"], "secret\n"),
+        server.ecconfigd(
+            &["passwd", "--create", "--force", "--role", "reader", "editor"],
+            "secret\n",
+        ),
     );
     for number in 0..3 {
         let server = machines.all[number].running();
         eventually("the password is known", || {
-            let curl = server.curl_anonymous("/config/").args(["--user", "jane:secret"]);
+            let curl = server.curl_anonymous("/config/").args(["--user", "editor:secret"]);
             curl.send().status == 200
         });
     }
@@ -30,12 +32,12 @@ fn password_set_on_a_stopped_member_is_replicated_when_it_starts() {
     command
         .arg("--root")
         .arg(machines.all[2].root())
-        .args(["passwd", "--create", "--force", "jane"]);
+        .args(["passwd", "--create", "--force", "editor"]);
     succeeds(run_with_input(&mut command, "secret\n"));
     machines.start(2);
     let server = machines.all[0].running();
     eventually("the password is known", || {
-        server.curl_anonymous("/config/").args(["--user", "jane:secret"]).send().status == 200
+        server.curl_anonymous("/config/").args(["--user", "editor:secret"]).send().status == 200
     });
 }
 
@@ -61,13 +63,13 @@ fn account_deleted_on_one_member_is_deleted_on_all() {
     let machines = Machines::cluster(3);
     let knows = |number: usize| {
         let curl = machines.all[number].running().curl_anonymous("/config/");
-        curl.args(["--user", "jane:secret"]).send().status == 200
+        curl.args(["--user", "editor:secret"]).send().status == 200
     };
     let second = machines.all[1].running();
-    succeeds(second.ecconfigd(&["passwd", "--create", "--force", "jane"], "secret\n"));
+    succeeds(second.ecconfigd(&["passwd", "--create", "--force", "editor"], "secret\n"));
     (0..3).for_each(|number| eventually("the account is known", || knows(number)));
     let third = machines.all[2].running();
-    succeeds(third.ecconfigd(&["users", "--delete", "jane"], ""));
+    succeeds(third.ecconfigd(&["users", "--delete", "editor"], ""));
     (0..3).for_each(|number| eventually("the account is deleted", || !knows(number)));
 }
 

@@ -74,11 +74,11 @@ fn old_copy_of_the_file_restores_no_old_password() {
     let mut machines = Machines::cluster_with(2, Options::real_accounts);
     let passwd = |machines: &Machines, password: &str| {
         let server = machines.all[0].running();
-        succeeds(server.ecconfigd(&["passwd", "--create", "--force", "jane"], password));
+        succeeds(server.ecconfigd(&["passwd", "--create", "--force", "editor"], password));
     };
     let accepts_login = |machines: &Machines, number: usize, password: &str| {
         let server = machines.all[number].running();
-        let user = format!("jane:{password}");
+        let user = format!("editor:{password}");
         server.curl_anonymous("/config/").args(["--user", &user]).send().status == 200
     };
     passwd(&machines, "first");
@@ -121,7 +121,7 @@ fn passwd_on_a_stopped_member_with_a_damaged_file_fails_with_advice() {
     command
         .arg("--root")
         .arg(machines.all[1].root())
-        .args(["passwd", "--create", "--force", "jane"]);
+        .args(["passwd", "--create", "--force", "editor"]);
     let rejected = run_with_input(&mut command, "secret\n");
     assert_eq!(rejected.status.code(), Some(78), "{rejected:?}");
     let output = String::from_utf8_lossy(&rejected.stderr).into_owned();
@@ -140,14 +140,16 @@ fn first_committed_password_wins() {
     command
         .arg("--root")
         .arg(machines.all[2].root())
-        .args(["passwd", "--create", "--force", "jane"]);
+        .args(["passwd", "--create", "--force", "editor"]);
     succeeds(run_with_input(&mut command, "late\n"));
     succeeds(
-        machines.all[0].running().ecconfigd(&["passwd", "--create", "--force", "jane"], "first\n"),
+        machines.all[0]
+            .running()
+            .ecconfigd(&["passwd", "--create", "--force", "editor"], "first\n"),
     );
     let accepts_login = |machines: &Machines, number: usize| {
         let server = machines.all[number].running();
-        server.curl_anonymous("/config/").args(["--user", "jane:first"]).send().status == 200
+        server.curl_anonymous("/config/").args(["--user", "editor:first"]).send().status == 200
     };
     eventually("the password works on member 1", || accepts_login(&machines, 1));
     machines.start(2);
@@ -183,29 +185,32 @@ fn accepts_login(machines: &Machines, number: usize, user: &str) -> bool {
 #[test]
 fn htdigest_accounts_are_accepted_only_if_they_predate_the_cluster() {
     let mut machines = Machines::standalone(2);
-    let old = |machines: &Machines, number: usize| {
+    let htdigest = |machines: &Machines, number: usize| {
         machines.all[number].root().join("var/ecconfigd/repo/svn-auth.htdigest")
     };
-    fs::write(old(&machines, 0), old_line("jane", "old") + &old_line("joe", "old")).unwrap();
+    fs::write(htdigest(&machines, 0), old_line("editor", "old") + &old_line("auditor", "old"))
+        .unwrap();
     machines.list(&[0, 1]);
     machines.join(1);
     machines.wait_for_members(0..2);
-    assert!(accepts_login(&machines, 0, "jane:old"), "an existing htdigest account can log in");
-    eventually("the account is replicated", || accepts_login(&machines, 1, "jane:old"));
+    assert!(accepts_login(&machines, 0, "editor:old"), "an existing htdigest account can log in");
+    eventually("the account is replicated", || accepts_login(&machines, 1, "editor:old"));
 
     // A deleted account does not return, and names added to the file later are ignored.
-    succeeds(machines.all[1].running().ecconfigd(&["users", "--delete", "jane"], ""));
-    eventually("the account is deleted", || !accepts_login(&machines, 0, "jane:old"));
-    fs::write(old(&machines, 1), old_line("eve", "new") + &old_line("admin", "new")).unwrap();
-    let lines = old_line("eve", "new") + &old_line("jane", "old") + &old_line("joe", "old");
-    fs::write(old(&machines, 0), lines).unwrap();
+    succeeds(machines.all[1].running().ecconfigd(&["users", "--delete", "editor"], ""));
+    eventually("the account is deleted", || !accepts_login(&machines, 0, "editor:old"));
+    fs::write(htdigest(&machines, 1), old_line("intruder", "new") + &old_line("admin", "new"))
+        .unwrap();
+    let lines =
+        old_line("intruder", "new") + &old_line("editor", "old") + &old_line("auditor", "old");
+    fs::write(htdigest(&machines, 0), lines).unwrap();
     for number in 0..2 {
         machines.stop(number);
         machines.start(number);
-        for user in ["eve:new", "jane:old", "admin:new"] {
+        for user in ["intruder:new", "editor:old", "admin:new"] {
             assert!(!accepts_login(&machines, number, user), "{user} at {number}");
         }
     }
-    assert!(accepts_login(&machines, 0, "joe:old"));
+    assert!(accepts_login(&machines, 0, "auditor:old"));
     assert_all_accept_login(&machines, "at the end");
 }

@@ -17,9 +17,9 @@ fn cluster_survives_losing_its_leader_which_later_catches_up() {
     machines.kill(lost);
     let survivor = machines.follower();
     let survivor = if survivor == lost { 3 - lost - machines.leader() } else { survivor };
-    succeeds(machines.push(survivor, "default", "some.conf", "without it\n"));
+    succeeds(machines.push(survivor, "default", "some.conf", "without the leader\n"));
     machines.start(lost);
-    assert_eq!(machines.read(lost, "default/boot/some.conf"), "without it\n");
+    assert_eq!(machines.read(lost, "default/boot/some.conf"), "without the leader\n");
     machines.assert_same("default");
 }
 
@@ -28,8 +28,8 @@ fn commit_does_not_wait_for_an_unresponsive_leader() {
     let machines = Machines::cluster(3);
     let follower = machines.follower();
     let clone = machines.git(follower).clone_of("default");
-    clone.write("some.conf", "without it\n");
-    clone.commit("without it");
+    clone.write("some.conf", "without the leader\n");
+    clone.commit("without the leader");
     let silent = machines.all[machines.leader()].running();
     silent.signal(Signal::SIGSTOP);
     let pushed = clone.git(&["push"]);

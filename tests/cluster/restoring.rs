@@ -80,7 +80,7 @@ fn backup_of_one_member_cannot_be_restored_as_another() {
     let file = backup(&machines, 1);
     lose(&mut machines, 2);
     let output = fails(machines.ecconfigd(2, &["restore", "--member", &file]));
-    assert!(output.contains("this backup is of m1, and this server is m2"), "{output}");
+    assert!(output.contains("this backup is from m1, but this server is m2"), "{output}");
     let names = fs::read_dir(state(&machines, 2)).unwrap().map(|entry| entry.unwrap().file_name());
     assert_eq!(names.collect::<Vec<_>>(), ["lock"]);
 }

@@ -19,12 +19,12 @@ fn stuck_leader_does_not_block_the_cluster() {
     let other = machines.follower();
     succeeds(machines.push(other, "default", "some.conf", "committed\n"));
     eventually("another member is the leader", || machines.leader() != stuck);
-    succeeds(machines.push(other, "default", "some.conf", "committed without it\n"));
+    succeeds(machines.push(other, "default", "some.conf", "committed by the others\n"));
 
     fs::remove_file(lock).unwrap();
     eventually("the member has caught up", || {
         let reply = machines.curl(stuck, "/config/default/boot/some.conf").send();
-        reply.text() == "committed without it\n"
+        reply.text() == "committed by the others\n"
     });
     machines.assert_same("default");
 }

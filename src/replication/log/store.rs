@@ -197,8 +197,8 @@ impl RaftLogStorage<Types> for LogStore {
                 return Ok(());
             }
             // The same pack may have been pushed again.
-            let state: Vec<Entry<Types>> = this.database.entries(..)?;
-            let named = packs(&state);
+            let remaining: Vec<Entry<Types>> = this.database.entries(..)?;
+            let named = packs(&remaining);
             let unnamed: HashSet<&str> = packs(&purged).difference(&named).copied().collect();
             // A leftover pack only wastes space.
             let _ = this.inbox.remove_unreferenced(|pack| unnamed.contains(pack));

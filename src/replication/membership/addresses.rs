@@ -26,7 +26,7 @@ pub struct Addresses {
 struct KnownAddresses {
     /// From `msgc_server.conf`.
     listed: Option<String>,
-    /// From `ecconfigd members --at`. Not replicated.
+    /// From `ecconfigd members --address`. Not replicated.
     by_administrator: Option<String>,
     /// The source address of its last connection, with the port that it advertised.
     announced: Option<String>,
@@ -109,12 +109,12 @@ mod tests {
         addresses.worked("key", "log");
         addresses.worked("key", "log");
         addresses.set_listed([("key".into(), "listed".into())].into());
-        addresses.set_by_administrator("key", "told".into());
+        addresses.set_by_administrator("key", "manual".into());
         addresses.announced("key", "2001:db8::1".parse().unwrap(), 2027);
         let announced = "[2001:db8::1]:2027";
-        assert_eq!(addresses.of(&member("log")), ["log", "listed", "told", announced, "first"]);
+        assert_eq!(addresses.of(&member("log")), ["log", "listed", "manual", announced, "first"]);
         addresses.set_listed(BTreeMap::new());
         assert_eq!(addresses.listed("key"), None);
-        assert_eq!(addresses.of(&member("log")), ["log", "told", announced, "first"]);
+        assert_eq!(addresses.of(&member("log")), ["log", "manual", announced, "first"]);
     }
 }

@@ -22,7 +22,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 pub async fn reconcile_loop(local: Arc<Member>) {
     let mut logged = String::new();
     let mut checks = AddressChecks::default();
-    let mut responses = ReadReplicaTracker::default();
+    let mut replicas = ReadReplicaTracker::default();
     loop {
         sleep(INTERVAL).await;
         let store = local.machine.store.clone();
@@ -34,7 +34,7 @@ pub async fn reconcile_loop(local: Arc<Member>) {
             continue;
         }
         let done = match peers {
-            Ok(peers) => reconcile_once(&local, &peers, &mut checks, &mut responses).await,
+            Ok(peers) => reconcile_once(&local, &peers, &mut checks, &mut replicas).await,
             Err(reason) => Err(reason),
         };
         match done {
@@ -67,10 +67,10 @@ async fn reconcile_once(
     local: &Member,
     listed: &[Peer],
     checks: &mut AddressChecks,
-    responses: &mut ReadReplicaTracker,
+    replicas: &mut ReadReplicaTracker,
 ) -> Result<(), String> {
     let mut view = MembershipView::of(&local.raft.metrics().borrow(), local.id);
-    responses.add_to(&mut view, local).await;
+    replicas.add_to(&mut view, local).await;
     let wanted = wanted_members(&local.machine.state.now().admissions, listed);
     let wanted = checks.confirm(&local.machine.peers, wanted, &view.members).await;
     match next_step(&wanted, &view) {
@@ -91,7 +91,8 @@ async fn require_quorum(local: &Member, voters: &BTreeSet<u64>) -> Result<(), St
             is_own || link.call(STATUS, Vec::new(), REQUEST_TIMEOUT).await.is_ok()
         });
     }
-    let responses = requests.join_all().await.into_iter().filter(|responses| *responses).count();
+    let responses =
+        requests.join_all().await.into_iter().filter(|is_reachable| *is_reachable).count();
     match 2 * responses > voters.len() {
         true => Ok(()),
         false => Err(format!(

@@ -94,7 +94,7 @@ async fn forward(
     };
     let (result, index): (CommandResult, u64) =
         serde_json::from_slice(&response).map_err(io::Error::other)?;
-    applied(local, index, APPLY_TIMEOUT).await;
+    wait_applied_within(local, index, APPLY_TIMEOUT).await;
     result.into_result()
 }
 
@@ -146,7 +146,7 @@ async fn commit(local: &Member, proposal: Proposal) -> Result<(CommandResult, u6
         METRICS.proposals_failed.inc();
         no_quorum(is_sent)
     })?;
-    applied(local, index, APPLY_TIMEOUT).await;
+    wait_applied_within(local, index, APPLY_TIMEOUT).await;
     Ok((outcome, index))
 }
 
@@ -171,7 +171,7 @@ async fn submit_once(local: &Member, proposal: &Proposal) -> Option<(CommandResu
         }
     };
     match response {
-        Proposed::Decided { outcome, index } => Some((outcome, index)),
+        Proposed::Committed { outcome, index } => Some((outcome, index)),
         Proposed::NotLeader(_) => None,
     }
 }
@@ -193,7 +193,9 @@ pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Propose
         () = local.leadership.cannot_apply_and_follows(&local.machine.state) => return Ok(Proposed::NotLeader(None)),
     };
     match applied {
-        Ok(applied) => Ok(Proposed::Decided { outcome: applied.data, index: applied.log_id.index }),
+        Ok(applied) => {
+            Ok(Proposed::Committed { outcome: applied.data, index: applied.log_id.index })
+        }
         Err(ClientWriteError::ForwardToLeader(to)) => Ok(Proposed::NotLeader(to.leader_id)),
         Err(error) => Err(closed(&error)),
     }
@@ -221,7 +223,7 @@ pub(crate) async fn call_leader(
 }
 
 /// Waits until this member has applied the log up to `index`. Returns false on timeout.
-pub(crate) async fn applied(local: &Member, index: u64, limit: Duration) -> bool {
+pub(crate) async fn wait_applied_within(local: &Member, index: u64, limit: Duration) -> bool {
     timeout(limit, wait_applied_to(local, index)).await.unwrap_or(false)
 }
 

@@ -198,7 +198,7 @@ impl StateMachine {
             }
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::error!(
-                    "cannot apply a committed entry on this host; retrying, later entries wait: {error}",
+                    "cannot apply a committed entry on this host, which blocks all later entries; retrying: {error}",
                 );
             }
             tokio::select! {

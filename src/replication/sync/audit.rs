@@ -19,7 +19,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn record(local: &Member, record: AuditRecord) {
     if let Err(error) = submit_record(local, record).await {
         tracing::warn!(
-            "cannot replicate the audit record of the previous change, so `ecconfigd audit` may not list it: {error}",
+            "cannot replicate the audit record of a change, so `ecconfigd audit` may not list it: {error}",
         );
     }
 }

@@ -88,7 +88,8 @@ pub struct SnapshotSent {
 #[derive(Serialize, Deserialize)]
 pub enum Proposed {
     /// The entry at this index was committed and applied.
-    Decided { outcome: CommandResult, index: u64 },
+    #[serde(rename = "Decided")]
+    Committed { outcome: CommandResult, index: u64 },
     /// The member is not the leader. Contains the leader's ID, if known.
     NotLeader(Option<u64>),
 }

@@ -58,7 +58,7 @@ impl Pusher {
         while !self.shared.is_stopped() {
             self.content += &format!("{}\n", self.commits.len());
             let push = commit(&repository, &self.content).unwrap();
-            let acknowledged = self.acknowledged(&push);
+            let acknowledged = self.push_until_acknowledged(&push);
             self.commits.push(acknowledged);
             self.shared.commits.fetch_add(1, Ordering::SeqCst);
             self.go_home();
@@ -67,7 +67,7 @@ impl Pusher {
     }
 
     /// Pushes the same commit until a member acknowledges it.
-    fn acknowledged(&mut self, push: &Push) -> Commit {
+    fn push_until_acknowledged(&mut self, push: &Push) -> Commit {
         let started = Instant::now();
         loop {
             match self.push(push) {

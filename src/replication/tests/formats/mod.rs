@@ -1,7 +1,8 @@
 //! The formats of entries, rows, snapshots and member messages, as released versions write them.
 //!
 //! Never change a line of these files to make a test pass: servers have such data on disk, and the next version must
-/// placeholder
+//! read it. Add lines for what is new, and a file with a higher number for a new format.
+
 use std::collections::{BTreeSet, HashSet};
 use std::mem::discriminant;
 

@@ -1,4 +1,4 @@
-//! A snapshot that arrives after this member has moved on must not roll readers back.
+//! A snapshot that arrives after this member's log has advanced must not roll readers back.
 
 use std::fs;
 use std::sync::Arc;
