@@ -1,4 +1,4 @@
-//! What counting adds to each request.
+//! The overhead of metrics per request.
 
 use std::hint::black_box;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Decodes requests of clients: the packet lines alone, and complete requests.
+//! Decodes client requests: only the packet lines, and complete requests.
 
 use std::hint::black_box;
 
@@ -11,7 +11,7 @@ use ecconfigd_git::protocol::{
 const OLD: Id = Id::from_bytes([1; 20]);
 const NEW: Id = Id::from_bytes([2; 20]);
 
-/// The request of a node whose history has many ends.
+/// A fetch request from a node with many refs.
 fn many_haves() -> Vec<u8> {
     let haves: Vec<Id> = (0..=255).map(|byte| Id::from_bytes([byte; 20])).collect();
     encode_fetch(&[NEW], &haves)

@@ -1,5 +1,4 @@
-//! Builds the answer to a node that is some revisions behind: the joined segments of these
-//! revisions.
+//! Builds the fetch response for a node that is several revisions behind, by joining their segments.
 
 use std::hint::black_box;
 use std::path::Path;
@@ -12,7 +11,7 @@ use git2::{Oid, Repository, Signature};
 
 const REVISIONS: usize = 129;
 
-/// Creates a repository in which each revision changes another file.
+/// Creates a repository in which each revision changes a different file.
 fn make(dir: &Path) -> Result<Vec<Oid>, git2::Error> {
     let repository = Repository::init_bare(dir.join("default"))?;
     let who = Signature::now("bench", "bench@localhost")?;
@@ -30,27 +29,27 @@ fn make(dir: &Path) -> Result<Vec<Oid>, git2::Error> {
 }
 
 fn open(dir: &Path) -> Arc<Subcluster> {
-    let store = Store::open(dir.to_owned()).expect("the repositories can be read");
-    store.get("default").expect("it is one of them")
+    let store = Store::open(dir.to_owned()).expect("open the repositories");
+    store.get("default").expect("find the subcluster")
 }
 
 fn update(known: Oid, newest: Oid) -> FetchRequest {
     let body = encode_fetch(&[newest.into()], &[known.into()]);
     match parse_v2(&body[..]) {
         Ok(Some(V2Command::Fetch(request))) => request,
-        _ => panic!("this is no fetch"),
+        _ => panic!("not a fetch request"),
     }
 }
 
 fn segments(c: &mut Criterion) {
-    let dir = tempfile::tempdir().expect("there is a place for temporary files");
+    let dir = tempfile::tempdir().expect("create a temporary directory");
     let (repositories, spool) = (dir.path().join("repo"), dir.path().to_owned());
-    let commits = make(&repositories).expect("a repository can be made there");
+    let commits = make(&repositories).expect("create the repository");
     let fetch = |subcluster: &Subcluster, request: &FetchRequest| {
-        let answer = subcluster.fetch(request, None, &spool, &|| true).expect("it can be answered");
-        answer.pack.expect("there is something newer").len()
+        let answer = subcluster.fetch(request, None, &spool, &|| true).expect("build the response");
+        answer.pack.expect("the response has a pack").len()
     };
-    // Each of these requests builds the segment of one revision, which is kept.
+    // Each of these requests builds and stores the segment of one revision.
     let subcluster = open(&repositories);
     for pair in commits.windows(2) {
         fetch(&subcluster, &update(pair[0], pair[1]));
@@ -60,12 +59,12 @@ fn segments(c: &mut Criterion) {
         let newest = commits.len() - 1;
         let request = update(commits[newest - revisions], commits[newest]);
         let id = BenchmarkId::new("joined", revisions);
-        // A newly opened subcluster has no cached answers.
+        // A newly opened subcluster has no cached responses.
         group.bench_function(id, |b| {
             let fetch = |subcluster: Arc<Subcluster>| fetch(&subcluster, black_box(&request));
             b.iter_batched(|| open(&repositories), fetch, BatchSize::PerIteration);
         });
-        let id = BenchmarkId::new("given before", revisions);
+        let id = BenchmarkId::new("cached", revisions);
         group.bench_function(id, |b| b.iter(|| fetch(&subcluster, black_box(&request))));
     }
     group.finish();

@@ -1,4 +1,4 @@
-//! A commit in a cluster of one, with ever more branches and accounts beside what it changes.
+//! Measures a commit in a single-member cluster as the number of unrelated branches and accounts grows.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -14,13 +14,13 @@ use ecconfigd_tls::{Names, ServerTls, ensure};
 use git2::{Oid, Repository, Signature};
 use tokio::runtime::Runtime;
 
-/// The hash of a password that nobody uses.
+/// The hash of an unused password.
 const HASH: &str =
     "$argon2id$v=19$m=19456,t=2,p=1$c2FsdHNhbHRzYWx0$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
-/// The key of a server that never comes.
+/// The key of a server that never joins.
 const OTHER_KEY: &str = "sha256//AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
-/// Makes a repository with two commits, the first of which is the head, and so many branches.
+/// Creates a repository with two commits and `branches` branches. The first commit is the head.
 fn make(repository: &Path, branches: usize) -> Result<[Oid; 2], git2::Error> {
     let repository = Repository::init_bare(repository)?;
     repository.set_head(BOOT)?;
@@ -40,13 +40,14 @@ fn accounts(count: usize) -> StoredAccounts {
     (0..count).map(|number| (format!("account{number}"), record.clone())).collect()
 }
 
-/// A server that has let another one in, and so has a log.
+/// Starts a server that has admitted another one, and therefore has a replication log.
 fn start(layout: &Layout, runtime: &Runtime) -> Log {
-    let names = Names::of_machine("m0.example.com").expect("it is a name");
-    let (pair, _) = ensure(&layout.certificates(), &names, SystemTime::now()).expect("it is made");
-    let tls = ServerTls::new(pair).expect("it is a certificate");
-    let key = OTHER_KEY.parse().expect("it is a key");
-    let store = Store::open(layout.repositories()).expect("the repositories can be read");
+    let names = Names::of_machine("m0.example.com").expect("parse the host name");
+    let (pair, _) =
+        ensure(&layout.certificates(), &names, SystemTime::now()).expect("create the certificate");
+    let tls = ServerTls::new(pair).expect("load the certificate");
+    let key = OTHER_KEY.parse().expect("parse the key");
+    let store = Store::open(layout.repositories()).expect("open the repositories");
     let setting = LogConfig {
         layout: layout.clone(),
         store: store.into(),
@@ -57,8 +58,8 @@ fn start(layout: &Layout, runtime: &Runtime) -> Log {
         has_lost_log: false,
         port: Default::default(),
     };
-    let log = Log::start(setting, "m0".into()).expect("it can be started");
-    log.admit("m1", key).expect("a cluster begins");
+    let log = Log::start(setting, "m0".into()).expect("start the log");
+    log.admit("m1", key).expect("admit a member");
     log
 }
 
@@ -72,22 +73,22 @@ fn move_boot(old: Oid, new: Oid) -> SubclusterChange {
 }
 
 fn state(c: &mut Criterion) {
-    let runtime = Runtime::new().expect("threads can be started");
+    let runtime = Runtime::new().expect("start the runtime");
     let mut group = c.benchmark_group("state");
     for count in [10, 1_000, 10_000] {
-        let dir = tempfile::tempdir().expect("there is a place for temporary files");
+        let dir = tempfile::tempdir().expect("create a temporary directory");
         let layout = Layout::new(dir.path());
         let repositories = layout.repositories();
-        make(&repositories.join("other"), count).expect("a repository can be made there");
+        make(&repositories.join("other"), count).expect("create the repository");
         let [mut now, mut next] =
-            make(&repositories.join("default"), 0).expect("a repository can be made there");
+            make(&repositories.join("default"), 0).expect("create the repository");
         let file = accounts::AccountsFile::of(&layout);
         let written = file.lock().and_then(|file| file.write(&accounts(count)));
-        written.expect("accounts can be written");
+        written.expect("write the accounts");
         let log = start(&layout, &runtime);
-        group.bench_function(BenchmarkId::new("commit beside", count), |b| {
+        group.bench_function(BenchmarkId::new("commit", count), |b| {
             b.iter(|| {
-                log.propose(&move_boot(now, next), None).expect("it is accepted");
+                log.propose(&move_boot(now, next), None).expect("commit the change");
                 std::mem::swap(&mut now, &mut next);
             });
         });

@@ -1,4 +1,4 @@
-//! A server, and connections to it.
+//! Connections to the server under test.
 
 use std::error::Error;
 use std::net::SocketAddr;
@@ -20,12 +20,12 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Whatever goes wrong ends the measurement.
+/// Any error aborts the measurement.
 pub type Failure = Box<dyn Error + Send + Sync>;
-/// What etcd is asked, piece by piece.
+/// The streamed body of a request to etcd.
 pub type Pieces = http_body_util::channel::Channel<Bytes>;
 
-/// A server that speaks TLS on a port of this machine.
+/// A TLS server on a local port.
 #[derive(Clone)]
 pub struct Peer {
     tls: ClientConfig,
@@ -36,7 +36,7 @@ pub struct Peer {
     authorization: Option<String>,
 }
 
-/// A kept connection.
+/// A persistent HTTP/1.1 connection.
 pub struct Connection {
     peer: Peer,
     sender: http1::SendRequest<Full<Bytes>>,
@@ -44,8 +44,8 @@ pub struct Connection {
 
 impl Peer {
     pub fn new(certificates: &Path, url: &Uri, account: Option<&str>) -> Result<Self, Failure> {
-        let port = url.port_u16().ok_or("the address has no port")?;
-        let authority = url.authority().ok_or("the address has no host")?.to_string();
+        let port = url.port_u16().ok_or("the URL has no port")?;
+        let authority = url.authority().ok_or("the URL has no host")?.to_string();
         Ok(Self {
             tls: tls::trust_only(tls::fingerprint(certificates)?)?,
             address: SocketAddr::from(([127, 0, 0, 1], port)),
@@ -55,10 +55,10 @@ impl Peer {
         })
     }
 
-    /// The same server for a node that has registered a new key with the password of this one.
+    /// Registers a new key for `node` using this peer's password, and returns a peer that authenticates with it.
     pub async fn with_key(&self, node: &str) -> Result<Self, Failure> {
         let mut peer = self.clone();
-        // Nodes share no sessions.
+        // Real nodes do not share TLS sessions.
         peer.tls.resumption = rustls::client::Resumption::disabled();
         tls::NodePrivateKey::generate()?.configure_client(&mut peer.tls)?;
         let mut connection = peer.connect().await?;
@@ -67,7 +67,7 @@ impl Peer {
         Ok(Self { authorization: None, ..peer })
     }
 
-    /// Connects for HTTP/1.1, as nodes do.
+    /// Connects with HTTP/1.1, as nodes do.
     pub async fn connect(&self) -> Result<Connection, Failure> {
         let stream = TokioIo::new(self.stream(&self.tls.alpn_protocols).await?);
         let (sender, connection) = http1::handshake(stream).await?;
@@ -75,7 +75,7 @@ impl Peer {
         Ok(Connection { peer: self.clone(), sender })
     }
 
-    /// Connects for HTTP/2, as clients of etcd do.
+    /// Connects with HTTP/2, as etcd's clients do.
     pub async fn connect_http2(&self) -> Result<http2::SendRequest<Pieces>, Failure> {
         let stream = TokioIo::new(self.stream(&[b"h2".to_vec()]).await?);
         let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
@@ -99,7 +99,6 @@ impl Peer {
         }
     }
 
-    /// A request over HTTP/2.
     pub fn request_http2(&self, path: &str) -> request::Builder {
         Request::builder().uri(format!("https://{}{path}", self.authority))
     }
@@ -110,12 +109,12 @@ impl Connection {
         self.peer.request(path)
     }
 
-    /// The path of something in the repository.
+    /// Appends `relative` to the repository's path.
     pub fn path(&self, below: &str) -> String {
         format!("{}/{below}", self.peer.path)
     }
 
-    /// Sends a request; the answer's body is still to come.
+    /// Sends a request, and returns before the response body has arrived.
     pub async fn send(
         &mut self,
         request: Request<Full<Bytes>>,
@@ -124,7 +123,7 @@ impl Connection {
         Ok(self.sender.send_request(request).await?)
     }
 
-    /// Sends a request and takes in the whole answer, which must be a success or 304.
+    /// Sends a request and reads the entire response. Fails unless the status is a success or 304.
     pub async fn ask(&mut self, request: Request<Full<Bytes>>) -> Result<Response<Bytes>, Failure> {
         let (head, body) = self.send(request).await?.into_parts();
         let body = body.collect().await?.to_bytes();

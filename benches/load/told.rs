@@ -1,4 +1,4 @@
-//! How long after the acknowledgment of a commit those who wait are told.
+//! Measures the time from a commit's acknowledgment until long-polling nodes are notified.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -13,14 +13,14 @@ use crate::etcd;
 use crate::peer::{Failure, Peer};
 use crate::wait::{self, NOT_THERE, Node};
 
-/// After this time all wait again.
+/// Enough time for all nodes to start their next long poll.
 const REST: Duration = Duration::from_secs(1);
-/// Nobody is told later than this.
+/// The time limit for each notification.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 type Told = Receiver<Result<Instant, Failure>>;
 
-/// Nodes that wait at ecconfigd for commits.
+/// Nodes that long poll ecconfigd for commits.
 pub async fn by_server(
     peer: Peer,
     clone: &Path,
@@ -44,7 +44,7 @@ pub async fn by_server(
     Ok(sorted(times))
 }
 
-/// Watchers of a key of etcd, and puts.
+/// Clients that watch a key in etcd for puts.
 pub async fn by_etcd(peer: Peer, count: usize, changes: usize) -> Result<Value, Failure> {
     let (sender, mut told) = channel(count);
     for _ in 0..count {
@@ -68,7 +68,7 @@ async fn all(
     times: &mut Vec<i64>,
 ) -> Result<(), Failure> {
     for _ in 0..count {
-        let one = timeout(PATIENCE, told.recv()).await?.ok_or("nobody waits any more")?;
+        let one = timeout(PATIENCE, told.recv()).await?.ok_or("all nodes have stopped polling")?;
         times.push(micros(acknowledged, one?));
     }
     Ok(())

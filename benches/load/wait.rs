@@ -1,4 +1,4 @@
-//! Nodes that wait for something new.
+//! Nodes that long poll for changes.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -12,14 +12,14 @@ use tokio::sync::mpsc::Sender;
 
 use crate::peer::{Connection, Failure, Peer};
 
-/// Seconds that a node is willing to wait: as many as the server lets it.
+/// The longest long poll that the server allows, in seconds.
 const PATIENCE: u64 = 300;
-/// A server that knows no waiting answers well within this time.
+/// A server without long polling responds well within this time.
 const AT_ONCE: Duration = Duration::from_secs(1);
-/// Printed where the server does not keep nodes waiting.
-pub const NOT_THERE: &str = "not there";
+/// The output if the server does not support long polling.
+pub const NOT_THERE: &str = "unsupported";
 
-/// One node and what it knows.
+/// A node that long polls one subcluster.
 pub struct Node {
     connection: Connection,
     question: String,
@@ -27,7 +27,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Connects and asks where the subcluster stands.
+    /// Connects and fetches the subcluster's current ETag.
     pub async fn new(peer: &Peer) -> Result<Self, Failure> {
         let name = peer.path.rsplit('/').next().unwrap_or_default();
         let question = format!("/subclusters?name={name}");
@@ -37,7 +37,7 @@ impl Node {
         Ok(Self { connection, question, known })
     }
 
-    /// Asks for what is newer, and gets an answer when there is something.
+    /// Long polls until the subcluster changes, and returns the time of the response.
     pub async fn wait(&mut self) -> Result<Instant, Failure> {
         let question = format!("{}&wait={PATIENCE}", self.question);
         let request = self.connection.request(&question).header(IF_NONE_MATCH, &self.known);
@@ -50,7 +50,7 @@ impl Node {
         Ok(told)
     }
 
-    /// Waits again and again, and says when it was told.
+    /// Long polls repeatedly, and sends the time of each response to the channel.
     pub async fn keep_waiting(mut self, told: Sender<Result<Instant, Failure>>) {
         loop {
             let answer = self.wait().await;
@@ -63,17 +63,17 @@ impl Node {
 }
 
 fn etag(answer: &Response<Bytes>) -> Result<String, Failure> {
-    let etag = answer.headers().get(ETAG).ok_or("the answer has no ETag")?;
+    let etag = answer.headers().get(ETAG).ok_or("the response has no ETag")?;
     Ok(etag.to_str()?.to_owned())
 }
 
-/// Whether the server keeps a node waiting.
+/// Whether the server supports long polling.
 pub async fn is_there(peer: &Peer) -> Result<bool, Failure> {
     let mut node = Node::new(peer).await?;
     Ok(tokio::time::timeout(AT_ONCE, node.wait()).await.is_err())
 }
 
-/// Lets `count` nodes wait until the standard input ends.
+/// Keeps `count` nodes long polling until standard input ends.
 pub async fn until_told_to_stop(peer: Peer, count: usize) -> Result<Value, Failure> {
     if !is_there(&peer).await? {
         return Ok(json!(NOT_THERE));
@@ -82,13 +82,13 @@ pub async fn until_told_to_stop(peer: Peer, count: usize) -> Result<Value, Failu
     for _ in 0..count {
         tokio::spawn(Node::new(&peer).await?.keep_waiting(sender.clone()));
     }
-    // The last ones' questions are on their way.
+    // The last nodes' requests are still in flight.
     tokio::time::sleep(AT_ONCE).await;
     println!("{}", json!("waiting"));
     tokio::task::spawn_blocking(|| io::read_to_string(io::stdin())).await??;
     match told.try_recv() {
         Ok(Err(failure)) => Err(failure),
-        Ok(Ok(_)) => Err("a node was told of a change that nobody made".into()),
+        Ok(Ok(_)) => Err("a node was notified although nothing changed".into()),
         Err(_) => Ok(json!(count)),
     }
 }

@@ -1,4 +1,4 @@
-//! Nodes that wait with the question of `eccfg watch`: each has a key, reports what it has, and names two subclusters.
+//! Nodes that long poll exactly like `eccfg watch`: with a key, a status report and two subclusters.
 
 use std::io;
 use std::path::Path;
@@ -14,14 +14,14 @@ use crate::commit::Committer;
 use crate::fleet::Node;
 use crate::peer::{Failure, Peer};
 
-/// After this time all wait again.
+/// Enough time for all nodes to start their next long poll.
 const REST: Duration = Duration::from_secs(1);
 
 type Waiting = JoinHandle<Result<(Node, Instant), Failure>>;
 
-/// Lets so many nodes wait, and commits for each line of the standard input.
+/// Keeps `count` nodes long polling, and commits once for each line of standard input.
 pub async fn obey(peer: Peer, clone: &Path, count: usize) -> Result<Value, Failure> {
-    // On one thread with the nodes, the acknowledgment would be seen only after many of their answers.
+    // If the committer shared the nodes' thread, it would see its acknowledgment only after many of their responses.
     let nodes = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let done = commit_when_told(nodes.handle(), &peer, clone, count).await;
     nodes.shutdown_background();
@@ -35,7 +35,7 @@ async fn commit_when_told(
     count: usize,
 ) -> Result<(), Failure> {
     let (mut registered, mut waiting) = (Vec::new(), Vec::new());
-    // Before any of them waits, for each new key has all that wait look at their own.
+    // Register all keys first, because each new key makes every open long poll recheck its own.
     for number in 0..count {
         registered.push(Node::new(peer, number, true).await?);
     }
@@ -50,11 +50,11 @@ async fn commit_when_told(
         let commit = committer.commit().await?;
         let told = nodes.spawn(all(waiting)).await??;
         let times = told.iter().map(|&(_, when)| micros(commit.acknowledged, when)).collect();
-        // Only now: a real node updates its files first, and takes no processor from the others.
+        // Poll again only now. A real node would update its files first, and would not compete with the others for CPU.
         waiting = told.into_iter().map(|(node, _)| nodes.spawn(wait(node))).collect();
         sleep(REST).await;
         let commit = micros(commit.sent, commit.acknowledged);
-        println!("{}", json!({ "commit": commit, "told": sorted(times) }));
+        println!("{}", json!({ "commit": commit, "notified": sorted(times) }));
     }
     Ok(())
 }
