@@ -42,9 +42,9 @@ pub struct Log {
     pub(super) member: Arc<Member>,
     started: Instant,
     /// Held while a standalone server becomes a cluster.
-    opening: Mutex<()>,
+    converting: Mutex<()>,
     /// Notified afterwards.
-    opened: Notify,
+    converted: Notify,
 }
 
 struct SharedState(Arc<AppliedState>);
@@ -91,8 +91,8 @@ impl Log {
             config,
             member,
             started: Instant::now(),
-            opening: Mutex::default(),
-            opened: Notify::new(),
+            converting: Mutex::default(),
+            converted: Notify::new(),
         })
     }
 
@@ -199,12 +199,12 @@ impl Log {
     /// If another server has that name, or without a quorum.
     pub fn admit(&self, name: &str, key: KeyId) -> Result<Introduction, Error> {
         {
-            let _guard = self.opening.lock();
+            let _guard = self.converting.lock();
             if self.member.is_standalone() {
                 self.config.store_htdigest_names(&self.member.machine.state)?;
                 self.config.runtime.block_on(bootstrap::convert_to_cluster(&self.member))?;
                 self.member.spawn_loops();
-                self.opened.notify_waiters();
+                self.converted.notify_waiters();
             }
         }
         let admitted = admit::add(&self.member, name.to_ascii_lowercase(), key.to_string());
@@ -245,11 +245,11 @@ impl Log {
     /// Waits until this server is in a cluster, then returns a receiver that is notified when its accounts change.
     pub async fn watch_accounts(&self) -> watch::Receiver<()> {
         loop {
-            let opened = self.opened.notified();
+            let converted = self.converted.notified();
             if let Some(cluster) = self.cluster() {
                 return cluster.machine.state.watch_accounts();
             }
-            opened.await;
+            converted.await;
         }
     }
 

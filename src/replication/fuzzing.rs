@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::raft::{MemberInfo, Types};
 use super::transport::wire::{
     ANNOUNCE, APPEND, FORWARD, LOG_POSITION, LogPosition, MissingObjects, OBJECTS, PROPOSE,
-    Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
+    Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SnapshotRequest, TRY_ADDRESS, VOTE,
 };
 
 /// Parses a message between members: the request path on the first line, then the JSON of a request or response.
@@ -24,7 +24,7 @@ pub fn member_message(data: &[u8]) {
             read::<VoteRequest<u64>>(json);
             read::<VoteResponse<u64>>(json);
         }
-        SNAPSHOT => read::<SnapshotSent>(json),
+        SNAPSHOT => read::<SnapshotRequest>(json),
         PROPOSE => {
             read::<Propose>(json);
             read::<Proposed>(json);

@@ -23,7 +23,7 @@ pub(super) struct SelfObservation {
     /// A commit index reported by the leader, and when. It is replaced only once it has been applied.
     committed: Mutex<Option<(u64, Instant)>>,
     /// When the leader last made contact.
-    heard: Mutex<Option<Instant>>,
+    last_contact: Mutex<Option<Instant>>,
 }
 
 impl SelfObservation {
@@ -33,7 +33,7 @@ impl SelfObservation {
 
     /// Records the commit index from a leader's append request.
     pub(super) fn record_leader_commit(&self, committed: u64, applied: u64) {
-        *self.heard.lock() = Some(Instant::now());
+        *self.last_contact.lock() = Some(Instant::now());
         let mut pending = self.committed.lock();
         if pending.is_none_or(|(index, _)| index <= applied) {
             *pending = Some((committed, Instant::now()));
@@ -41,7 +41,7 @@ impl SelfObservation {
     }
 
     pub(super) fn has_lost_leader_contact(&self) -> bool {
-        self.heard.lock().is_none_or(|at| at.elapsed() > BEHIND_AFTER)
+        self.last_contact.lock().is_none_or(|at| at.elapsed() > BEHIND_AFTER)
     }
 
     /// When this member was last known to be up to date; `None` if no leader has contacted it since it started.

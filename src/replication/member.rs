@@ -152,7 +152,7 @@ impl Member {
 
     /// Whether no other server has ever been admitted.
     pub(super) fn is_standalone(&self) -> bool {
-        !self.membership.is_open() && self.machine.state.now().admissions.is_empty()
+        !self.membership.is_clustered() && self.machine.state.now().admissions.is_empty()
     }
 
     /// The leader's ID and address, as far as this member knows.

@@ -36,8 +36,8 @@ impl Log {
         let local = &self.member;
         let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
         let requests: Vec<_> = others
-            .map(|(_, (member, votes))| {
-                let limit = if votes && !local.leadership.is_read_replica {
+            .map(|(_, (member, is_voter))| {
+                let limit = if is_voter && !local.leadership.is_read_replica {
                     REQUEST_TIMEOUT
                 } else {
                     REMOTE_REQUEST_TIMEOUT

@@ -48,11 +48,11 @@ impl StaleLog {
     /// # Errors
     /// If the file or the database cannot be read.
     pub(super) fn check(database: Arc<Database>) -> io::Result<Self> {
-        let here = FileIdentity::of(database.path())?;
+        let actual = FileIdentity::of(database.path())?;
         let is_copy = match database.get::<FileIdentity>(FILE_IDENTITY)? {
-            Some(written) => written != here,
+            Some(written) => written != actual,
             None => {
-                database.put(&[metadata_row(FILE_IDENTITY, &here)?]);
+                database.put(&[metadata_row(FILE_IDENTITY, &actual)?]);
                 false
             }
         };
@@ -73,9 +73,9 @@ impl StaleLog {
 
     /// Records that the log is complete. Blocks.
     fn clear(&self) -> io::Result<()> {
-        let here = FileIdentity::of(self.database.path())?;
+        let actual = FileIdentity::of(self.database.path())?;
         self.database
-            .put(&[metadata_row(FILE_IDENTITY, &here)?, metadata_row(LOST, &None::<LogId>)?]);
+            .put(&[metadata_row(FILE_IDENTITY, &actual)?, metadata_row(LOST, &None::<LogId>)?]);
         self.is_suspect.store(false, Ordering::Relaxed);
         Ok(())
     }
@@ -104,7 +104,7 @@ pub(super) async fn verify_log_loop(local: Arc<Member>) {
         }
         Err(_) => {}
     }
-    local.leadership.log_is_complete();
+    local.leadership.mark_log_complete();
 }
 
 /// Whether this server may vote for a candidate, which must have every entry that may be missing here.
@@ -129,10 +129,10 @@ pub(super) async fn may_follow(local: &Member, vote: &Vote<u64>) -> bool {
     }
     let positions = voter_positions(local).await;
     let needed = (positions.len().div_ceil(2) + 1).min(positions.len());
-    let knows_no_later = |position: &&Option<LogPosition>| {
+    let has_no_later_vote = |position: &&Option<LogPosition>| {
         position.as_ref().is_some_and(|position| position.vote <= *vote)
     };
-    if positions.iter().filter(knows_no_later).count() < needed {
+    if positions.iter().filter(has_no_later_vote).count() < needed {
         return false;
     }
     *followed() = Some(*vote);
@@ -144,7 +144,7 @@ async fn is_complete(local: &Member) -> bool {
         let own = own_position(local).await;
         return own.is_ok_and(|own| local.stale_log.is_covered_by(own.last));
     }
-    has_caught_up_with_leader(local).await || has_newest_of_voters(local).await
+    has_caught_up_with_leader(local).await || has_newest_log(local).await
 }
 
 async fn has_caught_up_with_leader(local: &Member) -> bool {
@@ -156,7 +156,7 @@ async fn has_caught_up_with_leader(local: &Member) -> bool {
     }
 }
 
-async fn has_newest_of_voters(local: &Member) -> bool {
+async fn has_newest_log(local: &Member) -> bool {
     let newest = newest_voter_log(local).await;
     let own = own_position(local).await.map(|own| own.last);
     newest.zip(own.ok()).is_some_and(|(newest, own)| newest <= own)
@@ -187,7 +187,7 @@ fn possible_voters(local: &Member) -> Vec<MemberInfo> {
         let known = local.machine.state.members();
         return local.machine.peers.others(&known).cloned().collect();
     }
-    let voters = members.into_iter().filter(|(id, (_, votes))| *votes && *id != local.id);
+    let voters = members.into_iter().filter(|(id, (_, is_voter))| *is_voter && *id != local.id);
     voters.map(|(_, (member, _))| member).collect()
 }
 

@@ -86,9 +86,9 @@ impl LogConfig {
         fs::create_dir_all(self.layout.cluster())?;
         let key = self.tls.key().map_err(io::Error::other)?.to_string();
         let introduction = self.introduction()?;
-        let is_open = self.layout.introduction().exists();
+        let is_clustered = self.layout.introduction().exists();
         let mut database = Arc::new(self.database(&introduction, &key)?);
-        if !is_open && StaleLog::check(database.clone())?.is_copy {
+        if !is_clustered && StaleLog::check(database.clone())?.is_copy {
             // In a copy of a standalone server, the log and the repositories may be from different moments.
             drop(database);
             discard(&self.layout.cluster_log())?;
@@ -98,14 +98,14 @@ impl LogConfig {
             "" => name,
             name => name,
         };
-        let (identity, known) = identity(&database, name, is_open)?;
+        let (identity, known) = identity(&database, name, is_clustered)?;
         let state = Arc::new(StateStore::open(
             database.clone(),
             identity.id,
             introduction.members.clone(),
         )?);
         match known.as_ref().map(|known| known.log_format) {
-            Some(None) if is_open || !state.now().admissions.is_empty() => {
+            Some(None) if is_clustered || !state.now().admissions.is_empty() => {
                 return Err(io::Error::other(LogFormatError::OldCluster));
             }
             Some(Some(format)) if format > LOG_FORMAT => {
@@ -122,7 +122,7 @@ impl LogConfig {
         if !stale_log.is_suspect() {
             remove_orphaned_packs(&inbox, &database)?;
         }
-        if is_open {
+        if is_clustered {
             self.store_htdigest_names(&state)?;
         }
         let peers = Arc::new(Peers::new(
@@ -134,7 +134,7 @@ impl LogConfig {
         let access = Arc::new(KeyRights::new(key.clone(), state.clone()));
         let tls = self.tls.for_members(access.clone()).map_err(io::Error::other)?;
         let introductions = [self.layout.introduction(), self.layout.cluster_members()];
-        let membership = LocalMembership::new(access, tls.into(), introductions, is_open);
+        let membership = LocalMembership::new(access, tls.into(), introductions, is_clustered);
         let log = LogStore::new(identity.id, database, inbox)?;
         let parts = MemberParts {
             id: identity.id,
@@ -201,15 +201,15 @@ impl LogConfig {
     }
 }
 
-/// The current and the stored identity. In a cluster (`is_open`), the stored name is kept: other members use it.
+/// The current and the stored identity. In a cluster (`is_clustered`), the stored name is kept: other members use it.
 fn identity(
     database: &Database,
     name: &str,
-    is_open: bool,
+    is_clustered: bool,
 ) -> io::Result<(Identity, Option<Identity>)> {
     let known: Option<Identity> = database.get(IDENTITY)?;
     let (id, name) = match &known {
-        Some(known) => (known.id, if is_open { &known.name } else { name }),
+        Some(known) => (known.id, if is_clustered { &known.name } else { name }),
         None => (getrandom::u64().map_err(io::Error::other)?, name),
     };
     Ok((Identity { id, name: name.to_owned(), log_format: Some(LOG_FORMAT) }, known))
@@ -218,8 +218,8 @@ fn identity(
 /// Removes packs that no entry refers to.
 fn remove_orphaned_packs(inbox: &Inbox, database: &Database) -> io::Result<()> {
     let entries: Vec<Entry<Types>> = database.entries(..)?;
-    let named = packs(&entries);
-    inbox.remove_expired(|pack| named.contains(pack))
+    let referenced = packs(&entries);
+    inbox.remove_expired(|pack| referenced.contains(pack))
 }
 
 /// This server's host name in the cluster and the names of all members, as saved on disk; `None` if standalone.

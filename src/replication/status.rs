@@ -36,8 +36,8 @@ impl Member {
         let mut known = self.members();
         // A removed server is not in the membership.
         known.entry(self.id).or_insert_with(|| (self.unlisted_info(), false));
-        for (id, (member, votes)) in known {
-            let role = match votes {
+        for (id, (member, is_voter)) in known {
+            let role = match is_voter {
                 _ if Some(id) == leader => MemberRole::Leader,
                 true => MemberRole::Follower,
                 false => MemberRole::Learner,

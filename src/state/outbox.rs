@@ -90,10 +90,11 @@ impl Outbox {
             }
             OutboxChange::Notice(..) => {}
             OutboxChange::Attempt { key, failure, is_finished } => {
-                if let Some(tried) =
+                if let Some(pending) =
                     self.notifications.get(&key).filter(|it| !it.is_finished).cloned()
                 {
-                    self.notifications.insert(key, Notification { failure, is_finished, ..tried });
+                    self.notifications
+                        .insert(key, Notification { failure, is_finished, ..pending });
                 }
             }
         }

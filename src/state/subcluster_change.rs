@@ -191,11 +191,11 @@ mod tests {
     fn rollout_update_is_applied_only_if_its_serial_is_higher() {
         let mut overrides = Overrides::default();
         let of = |serial| Rollouts { serial, ..Rollouts::default() };
-        for (serial, kept) in [(1, 1), (4, 4), (4, 4), (2, 4), (5, 5)] {
+        for (serial, expected) in [(1, 1), (4, 4), (4, 4), (2, 4), (5, 5)] {
             let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
             let change = Operation::UpdateRollouts(of(serial));
             overrides.apply(&SubclusterChange { subcluster: "default".into(), change, author });
-            assert_eq!(overrides.rollouts, Some(of(kept)));
+            assert_eq!(overrides.rollouts, Some(of(expected)));
         }
     }
 }

@@ -159,10 +159,10 @@ proptest! {
         let (mut leader, mut follower) = (State::default(), State::default());
         let mut disk = BTreeMap::<String, BTreeMap<String, Vec<u8>>>::new();
         for ((index, command), restarts) in log.iter().zip(restarts) {
-            let here = apply(&leader, *index, command);
-            let there = apply(&follower, *index, &round_trip(command));
-            prop_assert_eq!(&here, &there);
-            (leader, follower) = (here.0, there.0);
+            let on_leader = apply(&leader, *index, command);
+            let on_follower = apply(&follower, *index, &round_trip(command));
+            prop_assert_eq!(&on_leader, &on_follower);
+            (leader, follower) = (on_leader.0, on_follower.0);
             for StateRow { table, key, value } in follower.take_changed_rows().unwrap() {
                 let table = disk.entry(table).or_default();
                 match value {

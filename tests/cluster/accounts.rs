@@ -61,16 +61,16 @@ fn role_changed_on_one_member_applies_on_all() {
 #[test]
 fn account_deleted_on_one_member_is_deleted_on_all() {
     let machines = Machines::cluster(3);
-    let knows = |number: usize| {
+    let accepts_login = |number: usize| {
         let curl = machines.all[number].running().curl_anonymous("/config/");
         curl.args(["--user", "editor:secret"]).send().status == 200
     };
     let second = machines.all[1].running();
     succeeds(second.ecconfigd(&["passwd", "--create", "--force", "editor"], "secret\n"));
-    (0..3).for_each(|number| eventually("the account is known", || knows(number)));
+    (0..3).for_each(|number| eventually("the account is known", || accepts_login(number)));
     let third = machines.all[2].running();
     succeeds(third.ecconfigd(&["users", "--delete", "editor"], ""));
-    (0..3).for_each(|number| eventually("the account is deleted", || !knows(number)));
+    (0..3).for_each(|number| eventually("the account is deleted", || !accepts_login(number)));
 }
 
 /// The member sees both files that `passwd` writes at the same time, so it is notified only once.

@@ -83,18 +83,18 @@ fn member_is_found_at_its_previous_address() {
     let mut machines = Machines::cluster(3);
     let old = machines.addresses(&[0, 1, 2]);
     let mut addresses = old.clone();
-    let moves = machines.follower();
-    addresses[moves].1 = machines.new_port();
-    let through = (moves + 1) % 3;
+    let moved = machines.follower();
+    addresses[moved].1 = machines.new_port();
+    let through = (moved + 1) % 3;
     succeeds(machines.try_list(through, &addresses));
-    machines.kill(moves);
-    machines.move_to(moves, addresses[moves].1);
-    machines.start(moves);
+    machines.kill(moved);
+    machines.move_to(moved, addresses[moved].1);
+    machines.start(moved);
     eventually("the new address is in use", || ports(&machines, through) == listed(&addresses));
 
-    machines.kill(moves);
-    machines.move_to(moves, old[moves].1);
-    machines.start(moves);
+    machines.kill(moved);
+    machines.move_to(moved, old[moved].1);
+    machines.start(moved);
     eventually("all members respond", || {
         machines.curl(through, "/members").send().json()["members"]
             .as_array()
@@ -108,16 +108,16 @@ fn member_is_found_at_its_previous_address() {
 #[test]
 fn member_that_moves_before_it_is_listed_is_found_at_its_source_address() {
     let mut machines = Machines::cluster(3);
-    let moves = machines.leader();
-    machines.kill(moves);
+    let moved = machines.leader();
+    machines.kill(moved);
     let port = machines.new_port();
-    machines.move_to(moves, port);
-    machines.start(moves);
-    let (one, other) = ((moves + 1) % 3, (moves + 2) % 3);
-    let body = format!(r#"{{"node":"{}"}}"#, machines.all[moves].name);
+    machines.move_to(moved, port);
+    machines.start(moved);
+    let (one, other) = ((moved + 1) % 3, (moved + 2) % 3);
+    let body = format!(r#"{{"node":"{}"}}"#, machines.all[moved].name);
     eventually("the moved member is the leader", || {
         machines.curl(one, "/subclusters/default/override").json("DELETE", &body);
-        machines.leader() == moves
+        machines.leader() == moved
     });
     machines.kill(other);
     assert_accepts_commits(&machines, one);

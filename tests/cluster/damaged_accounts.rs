@@ -170,7 +170,7 @@ fn recovered_server_has_the_accounts_of_the_cluster() {
 }
 
 /// `MD5(USER:ecconfigd repo:PASSWORD)`, as htdigest(1) writes it.
-fn old_line(name: &str, password: &str) -> String {
+fn htdigest_line(name: &str, password: &str) -> String {
     use md5::{Digest, Md5};
     let digest = Md5::digest(format!("{name}:ecconfigd repo:{password}"));
     let digest: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -188,8 +188,11 @@ fn htdigest_accounts_are_accepted_only_if_they_predate_the_cluster() {
     let htdigest = |machines: &Machines, number: usize| {
         machines.all[number].root().join("var/ecconfigd/repo/svn-auth.htdigest")
     };
-    fs::write(htdigest(&machines, 0), old_line("editor", "old") + &old_line("auditor", "old"))
-        .unwrap();
+    fs::write(
+        htdigest(&machines, 0),
+        htdigest_line("editor", "old") + &htdigest_line("auditor", "old"),
+    )
+    .unwrap();
     machines.list(&[0, 1]);
     machines.join(1);
     machines.wait_for_members(0..2);
@@ -199,10 +202,14 @@ fn htdigest_accounts_are_accepted_only_if_they_predate_the_cluster() {
     // A deleted account does not return, and names added to the file later are ignored.
     succeeds(machines.all[1].running().ecconfigd(&["users", "--delete", "editor"], ""));
     eventually("the account is deleted", || !accepts_login(&machines, 0, "editor:old"));
-    fs::write(htdigest(&machines, 1), old_line("intruder", "new") + &old_line("admin", "new"))
-        .unwrap();
-    let lines =
-        old_line("intruder", "new") + &old_line("editor", "old") + &old_line("auditor", "old");
+    fs::write(
+        htdigest(&machines, 1),
+        htdigest_line("intruder", "new") + &htdigest_line("admin", "new"),
+    )
+    .unwrap();
+    let lines = htdigest_line("intruder", "new")
+        + &htdigest_line("editor", "old")
+        + &htdigest_line("auditor", "old");
     fs::write(htdigest(&machines, 0), lines).unwrap();
     for number in 0..2 {
         machines.stop(number);

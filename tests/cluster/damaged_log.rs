@@ -120,10 +120,10 @@ fn member_that_lost_its_log_and_wal_rejoins_as_a_new_member() {
 
 #[test]
 fn damaged_log_is_restored_in_a_cluster_of_two() {
-    for leads in [false, true] {
+    for is_leader in [false, true] {
         let mut machines = Machines::cluster(2);
         succeeds(machines.push(0, "default", "some.conf", "acknowledged\n"));
-        let member = if leads { machines.leader() } else { machines.follower() };
+        let member = if is_leader { machines.leader() } else { machines.follower() };
         machines.kill(member);
         zero_the_first_page(&file(&machines, member, "log"));
         machines.start(member);

@@ -65,10 +65,10 @@ fn repository(machines: &Machines, number: usize) -> PathBuf {
     machines.all[number].root().join("var/ecconfigd/repo/default")
 }
 
-fn newest(repository: &Path, ending: &str) -> PathBuf {
+fn newest(repository: &Path, extension: &str) -> PathBuf {
     let files = fs::read_dir(repository.join("objects/pack")).unwrap();
     let files = files.map(|entry| entry.unwrap().path());
-    let files = files.filter(|path| path.extension().is_some_and(|found| found == ending));
+    let files = files.filter(|path| path.extension().is_some_and(|found| found == extension));
     files.max_by_key(|path| fs::metadata(path).and_then(|data| data.modified()).ok()).unwrap()
 }
 
@@ -81,9 +81,9 @@ fn flip(file: &Path) {
 
 /// Atomic, because a running server may be writing there.
 fn remove(dir: &Path) {
-    let away = dir.with_added_extension("away");
-    fs::rename(dir, &away).unwrap();
-    fs::remove_dir_all(away).unwrap();
+    let renamed = dir.with_added_extension("away");
+    fs::rename(dir, &renamed).unwrap();
+    fs::remove_dir_all(renamed).unwrap();
 }
 
 /// Replaces the file instead of modifying it, because it may have other hard links.

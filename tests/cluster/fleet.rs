@@ -52,19 +52,21 @@ impl Node {
                 .unwrap(),
         );
         let etc = node.etc();
-        let (conf, runs) = (etc.join("conf/a.conf"), node.runs());
+        let (conf, loaded_config) = (etc.join("conf/a.conf"), node.loaded_config());
         let reload = format!(
             "grep -q invalid {0} && echo Reconfigure failed || cp {0} {1}",
             conf.display(),
-            runs.display()
+            loaded_config.display()
         );
-        let health =
-            format!("grep -q hangs {0} && sleep 60; ! grep -q unhealthy {0}", runs.display());
+        let health = format!(
+            "grep -q hangs {0} && sleep 60; ! grep -q unhealthy {0}",
+            loaded_config.display()
+        );
         let quoted = |text: &str| shlex::try_quote(text).unwrap().into_owned();
         let settings =
             format!("ECCFG_RELOAD={}\nECCFG_HEALTH={}\n", quoted(&reload), quoted(&health));
         fs::write(etc.join("environment"), settings).unwrap();
-        fs::copy(conf, runs).unwrap();
+        fs::copy(conf, loaded_config).unwrap();
         node
     }
 
@@ -73,7 +75,7 @@ impl Node {
     }
 
     /// The configuration that its mail server has loaded.
-    fn runs(&self) -> PathBuf {
+    fn loaded_config(&self) -> PathBuf {
         self.dir.path().join("loaded")
     }
 
@@ -102,7 +104,7 @@ impl Node {
     /// Whether the files and the mail server have this content.
     fn is_at(&self, content: &str) -> bool {
         let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
-        read(&self.etc().join("conf/a.conf")) == content && read(&self.runs()) == content
+        read(&self.etc().join("conf/a.conf")) == content && read(&self.loaded_config()) == content
     }
 
     fn log(&self) -> String {
@@ -140,8 +142,8 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
         eventually("all nodes have the good revision", || all_at(&nodes, &good));
         push(&machines, number, &bad);
         let have_reverted = |nodes: &[Node]| {
-            let refusals = |node: &Node| node.log().matches("reverted to revision").count();
-            nodes.iter().all(|node| refusals(node) > number)
+            let reverts = |node: &Node| node.log().matches("reverted to revision").count();
+            nodes.iter().all(|node| reverts(node) > number)
         };
         eventually("all nodes have reverted", || have_reverted(&nodes));
         assert!(all_at(&nodes, &good), "{sabotage}");

@@ -330,8 +330,8 @@ fn free_port() -> u16 {
     loop {
         let port = 10_000 + (getrandom::u32().unwrap() % 22_000) as u16;
         // A stopped member's port looks free too.
-        static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-        if GIVEN.lock().unwrap().insert(port)
+        static ALLOCATED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+        if ALLOCATED.lock().unwrap().insert(port)
             && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
         {
             return port;

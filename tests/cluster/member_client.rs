@@ -30,8 +30,8 @@ impl MemberClient {
     pub fn connect(root: &Path, address: SocketAddr, other_root: &Path) -> Result<Self, String> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let pair = Pair::load(&Layout::new(root).certificates()).unwrap();
-        let theirs = key_of(&Layout::new(other_root).certificates()).unwrap();
-        let config = ServerTls::new(pair).unwrap().to_member(theirs).unwrap();
+        let server_key = key_of(&Layout::new(other_root).certificates()).unwrap();
+        let config = ServerTls::new(pair).unwrap().to_member(server_key).unwrap();
         let connected = async {
             let stream = TcpStream::connect(address).await.map_err(|e| e.to_string())?;
             let name = ServerName::try_from("member").unwrap();

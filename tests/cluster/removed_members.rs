@@ -181,10 +181,10 @@ fn rejoining_with_a_new_key_revokes_the_old_key() {
     machines.stop(2);
     let certificates = root(&machines, 2).join("var/ecconfigd/apache");
     let stolen = tempfile::tempdir().unwrap();
-    let theirs = stolen.path().join("var/ecconfigd/apache");
-    std::fs::create_dir_all(&theirs).unwrap();
+    let stolen_certificates = stolen.path().join("var/ecconfigd/apache");
+    std::fs::create_dir_all(&stolen_certificates).unwrap();
     for file in ["server.key", "server.crt"] {
-        std::fs::rename(certificates.join(file), theirs.join(file)).unwrap();
+        std::fs::rename(certificates.join(file), stolen_certificates.join(file)).unwrap();
     }
     machines.start(2);
     machines.join(2);

@@ -17,7 +17,7 @@ fn backup(machines: &Machines, number: usize) -> String {
 }
 
 /// Replaces its disk with an empty one.
-fn lose(machines: &mut Machines, number: usize) {
+fn lose_disk(machines: &mut Machines, number: usize) {
     machines.kill(number);
     fs::remove_dir_all(state(machines, number)).unwrap();
 }
@@ -31,7 +31,7 @@ fn restored_member_rejoins_and_catches_up() {
     machines.read(lost, "default/boot/some.conf");
     let file = backup(&machines, lost);
     succeeds(machines.push(other, "default", "some.conf", "after\n"));
-    lose(&mut machines, lost);
+    lose_disk(&mut machines, lost);
     let output = fails(machines.ecconfigd(lost, &["restore", &file]));
     assert!(output.contains("if other members are still running, add `--member`"), "{output}");
     let output =
@@ -68,7 +68,7 @@ fn restored_member_gets_a_new_log() {
     let listing = succeeds(listing.unwrap());
     assert!(listing.contains("ecconfigd/cluster/introduction\n"), "{listing}");
     assert!(!listing.contains("cluster/log"), "{listing}");
-    lose(&mut machines, lost);
+    lose_disk(&mut machines, lost);
     succeeds(machines.ecconfigd(lost, &["restore", "--member", &file]));
     assert!(!state(&machines, lost).join("cluster/log").exists());
     assert!(!state(&machines, lost).join("repo").exists());
@@ -78,7 +78,7 @@ fn restored_member_gets_a_new_log() {
 fn backup_of_one_member_cannot_be_restored_as_another() {
     let mut machines = Machines::cluster(3);
     let file = backup(&machines, 1);
-    lose(&mut machines, 2);
+    lose_disk(&mut machines, 2);
     let output = fails(machines.ecconfigd(2, &["restore", "--member", &file]));
     assert!(output.contains("this backup is from m1, but this server is m2"), "{output}");
     let names = fs::read_dir(state(&machines, 2)).unwrap().map(|entry| entry.unwrap().file_name());
@@ -91,7 +91,7 @@ fn lost_cluster_is_rebuilt_from_a_backup() {
     succeeds(machines.push(0, "default", "some.conf", "kept\n"));
     machines.read(1, "default/boot/some.conf");
     let file = backup(&machines, 1);
-    (0..3).for_each(|number| lose(&mut machines, number));
+    (0..3).for_each(|number| lose_disk(&mut machines, number));
     succeeds(machines.ecconfigd(0, &["restore", "--force-new-cluster", &file]));
     (0..3).for_each(|number| machines.start(number));
     assert_eq!(machines.read(0, "default/boot/some.conf"), "kept\n");

@@ -12,29 +12,29 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 
 #[test]
 fn rolling_restart_of_three_members_under_load() {
-    restart_all_of(3);
+    rolling_restart(3);
 }
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
 fn rolling_restart_of_five_members_under_load() {
-    restart_all_of(5);
+    rolling_restart(5);
 }
 
-fn restart_all_of(count: usize) {
+fn rolling_restart(count: usize) {
     let mut machines = Machines::cluster(count);
     for name in &SUBCLUSTERS[1..] {
         assert_eq!(machines.curl(0, &format!("/subclusters/{name}")).method("PUT").status, 201);
     }
-    let mut left: Vec<usize> = (0..count).collect();
-    let load = Load::through(&machines, &left, &SUBCLUSTERS);
+    let mut remaining: Vec<usize> = (0..count).collect();
+    let load = Load::through(&machines, &remaining, &SUBCLUSTERS);
     let commits_between = scaled(12, 40);
     let mut restarts = Vec::new();
-    while !left.is_empty() {
+    while !remaining.is_empty() {
         load.wait_for_commits(commits_between);
         let leader = machines.leader();
-        let next = left.iter().position(|number| *number == leader).unwrap_or_default();
-        restarts.push(Restart::of(&mut machines, &load, left.remove(next), leader));
+        let next = remaining.iter().position(|number| *number == leader).unwrap_or_default();
+        restarts.push(Restart::of(&mut machines, &load, remaining.remove(next), leader));
     }
     load.wait_for_commits(commits_between);
     let report = load.end();
@@ -48,7 +48,7 @@ fn restart_all_of(count: usize) {
 /// The timing of one member's restart.
 struct Restart {
     number: usize,
-    led: bool,
+    was_leader: bool,
     from: Instant,
     stopped: Instant,
     to: Instant,
@@ -70,23 +70,23 @@ impl Restart {
             machines.ecconfigd(other, &["members"]).status.success()
         });
         let to = Instant::now();
-        let led = number == leader;
-        let leads = match led {
+        let was_leader = number == leader;
+        let expected_leader = match was_leader {
             true => last_successor(&machines.all[number].log()),
             false => machines.all[leader].name.clone(),
         };
-        assert_eq!(machines.all[machines.leader()].name, leads);
-        Self { number, led, from, stopped, to }
+        assert_eq!(machines.all[machines.leader()].name, expected_leader);
+        Self { number, was_leader, from, stopped, to }
     }
 
     #[track_caller]
     fn report(&self, report: &LoadReport) {
-        let Self { number, led, from, stopped, to } = *self;
+        let Self { number, was_leader, from, stopped, to } = *self;
         let pause = report.longest_pause((from, to), |through| through != number);
         println!(
             "member {number} ({}): stopped in {:?}, back after {:?}, {} commits meanwhile, longest pause \
              through the others {pause:?}",
-            if led { "leader" } else { "follower" },
+            if was_leader { "leader" } else { "follower" },
             stopped - from,
             to - from,
             report.between(from, to),

@@ -31,7 +31,7 @@ impl Node {
 }
 
 /// Three members with a rollout policy, and nodes on the current revision.
-fn site(rollout: &str) -> (Machines, Vec<Node>) {
+fn start_cluster(rollout: &str) -> (Machines, Vec<Node>) {
     let machines = Machines::cluster(3);
     let settings = format!(
         "rollout {{ waves = ( \"canary\" \"50%\" ) {rollout} }}\ngroup \"canary\" {{ nodes = ( \"mta0\" ) }}\n"
@@ -47,7 +47,7 @@ fn site(rollout: &str) -> (Machines, Vec<Node>) {
 
 #[test]
 fn rollout_continues_after_losing_the_leader() {
-    let (mut machines, mut nodes) = site("bake = 0 at_once = 1");
+    let (mut machines, mut nodes) = start_cluster("bake = 0 at_once = 1");
     succeeds(machines.push(0, "default", "default/a.conf", "# a\n"));
     let new = machines.git(0).clone_of("default").rev("HEAD");
     let count = |nodes: &[Node]| nodes.iter().filter(|node| node.current == new).count();
@@ -75,15 +75,15 @@ fn rollout_continues_after_losing_the_leader() {
         poll(&mut nodes, &machines, &others);
         state()["state"] == "complete"
     });
-    let is_one_more = |pair: &[usize]| pair[0] <= pair[1] && pair[1] <= pair[0] + 1;
-    assert!(counts.windows(2).all(is_one_more), "{counts:?}");
+    let grows_by_at_most_one = |pair: &[usize]| pair[0] <= pair[1] && pair[1] <= pair[0] + 1;
+    assert!(counts.windows(2).all(grows_by_at_most_one), "{counts:?}");
     machines.start(leader);
     machines.assert_same("default");
 }
 
 #[test]
 fn wave_does_not_complete_while_node_reports_are_unreachable() {
-    let (mut machines, mut nodes) = site("bake = 3600");
+    let (mut machines, mut nodes) = start_cluster("bake = 3600");
     let member = machines.follower();
     succeeds(machines.push(member, "default", "default/a.conf", "# a\n"));
     let new = machines.git(member).clone_of("default").rev("HEAD");
@@ -107,7 +107,7 @@ fn wave_does_not_complete_while_node_reports_are_unreachable() {
 
 #[test]
 fn no_member_offers_a_failed_revision_to_a_node() {
-    let (machines, mut nodes) = site("bake = 0");
+    let (machines, mut nodes) = start_cluster("bake = 0");
     let old = nodes[0].current.clone();
     succeeds(machines.push(1, "default", "default/a.conf", "# a\n"));
     let new = machines.git(1).clone_of("default").rev("HEAD");

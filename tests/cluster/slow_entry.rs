@@ -62,7 +62,7 @@ fn commit(machines: &Machines, member: usize, subcluster: &str, content: &str) {
 }
 
 /// The file as a member currently serves it, without a linearizable read.
-fn seen(machines: &Machines, member: usize, subcluster: &str) -> Option<String> {
+fn served(machines: &Machines, member: usize, subcluster: &str) -> Option<String> {
     let reply = machines.curl(member, &format!("/config/{subcluster}/boot/quick.conf")).send();
     assert!(matches!(reply.status, 200 | 404), "{reply:?}");
     (reply.status == 200).then(|| reply.text())
@@ -78,7 +78,7 @@ fn slow_entry_is_applied_after_a_kill() {
     machines.kill(0);
     assert!(!slow.end());
     machines.start(0);
-    assert_eq!(seen(&machines, 0, "west").unwrap(), "# one\n");
+    assert_eq!(served(&machines, 0, "west").unwrap(), "# one\n");
     assert_eq!(machines.read(0, "default/boot/slow.conf"), "# slow\n");
     commit(&machines, 0, "west", "# two\n");
     assert!(!machines.all[0].log().contains("manually"), "{}", machines.all[0].log());
@@ -102,7 +102,7 @@ fn slow_entry_delays_later_commits_only_on_that_member() {
         };
         log(follower) == log(leader)
     });
-    let all = || ["default", "global", "west"].map(|name| seen(&machines, follower, name));
+    let all = || ["default", "global", "west"].map(|name| served(&machines, follower, name));
     assert_eq!(all(), [None, None, None]);
 
     assert!(slow.end());
@@ -121,7 +121,7 @@ fn repository_check_does_not_revert_a_slow_entry() {
     server.wait_for_log("reloaded accounts, certificate and repositories");
     assert!(slow.end());
     ["default", "west"].iter().for_each(|name| machines.assert_same(name));
-    assert_eq!(seen(&machines, follower, "default").unwrap(), "# one\n");
+    assert_eq!(served(&machines, follower, "default").unwrap(), "# one\n");
     assert!(!server.log().contains("modified outside the cluster"), "{}", server.log());
 }
 
@@ -141,5 +141,5 @@ fn applied_commit_survives_a_restart_and_reload_without_a_quorum() {
     let server = machines.all[follower].running();
     server.signal(Signal::SIGHUP);
     server.wait_for_log("reloaded accounts, certificate and repositories");
-    assert_eq!(seen(&machines, follower, "west").as_deref(), Some("# one\n"), "{}", server.log());
+    assert_eq!(served(&machines, follower, "west").as_deref(), Some("# one\n"), "{}", server.log());
 }

@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 use crate::fixture::{eventually, fails, succeeds, text};
 use crate::machines::{Machines, column};
 
-fn ready(machines: &Machines, number: usize) -> (u16, String) {
+fn readyz(machines: &Machines, number: usize) -> (u16, String) {
     let reply = machines.curl(number, "/readyz").send();
     (reply.status, reply.text())
 }
@@ -21,17 +21,17 @@ fn metric(machines: &Machines, number: usize, name: &str) -> Vec<f64> {
 }
 
 #[track_caller]
-fn becomes_ready(machines: &Machines, number: usize) {
-    eventually("the member is ready", || ready(machines, number) == (200, "ok\n".into()));
+fn wait_until_ready(machines: &Machines, number: usize) {
+    eventually("the member is ready", || readyz(machines, number) == (200, "ok\n".into()));
     eventually("the metrics agree", || {
         ["ready", "has_leader"].iter().all(|name| metric(machines, number, name) == [1.0])
     });
 }
 
 #[track_caller]
-fn becomes_unready(machines: &Machines, number: usize, word: &str) {
+fn wait_until_not_ready(machines: &Machines, number: usize, word: &str) {
     eventually(word, || {
-        let (status, text) = ready(machines, number);
+        let (status, text) = readyz(machines, number);
         status == 503 && text.starts_with(&format!("{word}: "))
     });
 }
@@ -39,9 +39,9 @@ fn becomes_unready(machines: &Machines, number: usize, word: &str) {
 #[test]
 fn removed_member_reports_it_and_serves_nothing_until_it_is_listed_again() {
     let mut machines = Machines::cluster(3);
-    becomes_ready(&machines, 2);
+    wait_until_ready(&machines, 2);
     machines.list(&[0, 1]);
-    becomes_unready(&machines, 2, "removed");
+    wait_until_not_ready(&machines, 2, "removed");
     machines.all[2].server.as_mut().unwrap().wait_for("REMOVED from the cluster");
     let reply = machines.curl(2, "/config/default/boot/").send();
     assert_eq!(reply.status, 503, "{reply:?}");
@@ -52,10 +52,10 @@ fn removed_member_reports_it_and_serves_nothing_until_it_is_listed_again() {
 
     machines.stop(2);
     machines.start(2);
-    becomes_unready(&machines, 2, "removed");
+    wait_until_not_ready(&machines, 2, "removed");
     machines.list(&[0, 1, 2]);
     machines.wait_for_members(0..3);
-    becomes_ready(&machines, 2);
+    wait_until_ready(&machines, 2);
     succeeds(machines.push(2, "default", "some.conf", "back\n"));
 }
 
@@ -66,7 +66,7 @@ fn member_without_a_leader_reports_it_and_fails_commits_quickly() {
     let others: Vec<usize> = (0..3).filter(|number| *number != isolated).collect();
     let signal = |signal| others.iter().for_each(|&n| machines.all[n].running().signal(signal));
     signal(Signal::SIGSTOP);
-    becomes_unready(&machines, isolated, "no-leader");
+    wait_until_not_ready(&machines, isolated, "no-leader");
     for name in ["ready", "has_leader", "is_leader"] {
         assert_eq!(metric(&machines, isolated, name), [0.0], "{name}");
     }
@@ -75,7 +75,7 @@ fn member_without_a_leader_reports_it_and_fails_commits_quickly() {
     assert!(output.contains("so nothing was changed"), "{output}");
     assert!(started.elapsed().as_secs() < 15, "{:?}", started.elapsed());
     signal(Signal::SIGCONT);
-    (0..3).for_each(|number| becomes_ready(&machines, number));
+    (0..3).for_each(|number| wait_until_ready(&machines, number));
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn learner_and_member_with_a_copied_log_report_no_leader() {
     let learner = &members.iter().find(|member| member["role"] == "learner").unwrap()["name"];
     let learner = machines.all.iter().position(|machine| *learner == machine.name).unwrap();
     let copied = (0..4).find(|number| ![learner, machines.leader()].contains(number)).unwrap();
-    becomes_ready(&machines, learner);
+    wait_until_ready(&machines, learner);
     machines.stop(copied);
     (0..4).filter(|number| ![learner, copied].contains(number)).for_each(|it| machines.kill(it));
 
@@ -132,21 +132,21 @@ fn learner_and_member_with_a_copied_log_report_no_leader() {
     std::fs::rename(log.with_extension("copy"), &log).unwrap();
     machines.start(copied);
     machines.all[copied].running().wait_for_log("is a copy and may be out of date");
-    becomes_unready(&machines, copied, "no-leader");
-    becomes_unready(&machines, learner, "no-leader");
+    wait_until_not_ready(&machines, copied, "no-leader");
+    wait_until_not_ready(&machines, learner, "no-leader");
 }
 
 /// The restored disk has the member's old log, but the others know the member by the ID of its new log.
 #[test]
 fn member_restored_to_its_previous_log_rejoins_automatically() {
     let mut machines = Machines::cluster(3);
-    let back = machines.follower();
-    let state = machines.all[back].root().join("var/ecconfigd");
-    let old = machines.all[back].root().join("old");
+    let restored = machines.follower();
+    let state = machines.all[restored].root().join("var/ecconfigd");
+    let old = machines.all[restored].root().join("old");
     let copy = |from: &std::path::Path, to: &std::path::Path| {
         succeeds(Command::new("cp").arg("-a").args([from, to]).output().unwrap());
     };
-    machines.stop(back);
+    machines.stop(restored);
     copy(&state, &old);
     std::fs::remove_file(state.join("cluster/log")).unwrap();
     for entry in std::fs::read_dir(state.join("cluster")).unwrap() {
@@ -155,19 +155,19 @@ fn member_restored_to_its_previous_log_rejoins_automatically() {
             std::fs::remove_file(path).unwrap();
         }
     }
-    machines.start(back);
+    machines.start(restored);
     machines.wait_for_members(0..3);
-    becomes_ready(&machines, back);
-    succeeds(machines.push(back, "default", "some.conf", "with the new log\n"));
+    wait_until_ready(&machines, restored);
+    succeeds(machines.push(restored, "default", "some.conf", "with the new log\n"));
     eventually("the old log ID is removed", || machines.members().len() == 3);
 
-    machines.stop(back);
+    machines.stop(restored);
     std::fs::remove_dir_all(&state).unwrap();
     copy(&old, &state);
-    machines.start(back);
-    becomes_ready(&machines, back);
-    assert_eq!(machines.read(back, "default/boot/some.conf"), "with the new log\n");
-    succeeds(machines.push(back, "default", "some.conf", "with the old one\n"));
+    machines.start(restored);
+    wait_until_ready(&machines, restored);
+    assert_eq!(machines.read(restored, "default/boot/some.conf"), "with the new log\n");
+    succeeds(machines.push(restored, "default", "some.conf", "with the old one\n"));
     machines.assert_same("default");
 }
 

@@ -74,7 +74,7 @@ impl Leadership {
     }
 
     /// Allows this member to be elected, now that its log is known to be complete.
-    pub fn log_is_complete(&self) {
+    pub fn mark_log_complete(&self) {
         self.candidacy.update(|obstacles| obstacles.has_stale_log = false);
     }
 
@@ -110,7 +110,7 @@ impl Leadership {
 
     /// Returns when this member is stuck and no longer the leader. The new leader then knows the outcome of the
     /// proposals that were made here.
-    pub async fn cannot_apply_and_follows(&self, state: &StateStore) {
+    pub async fn wait_until_stuck_follower(&self, state: &StateStore) {
         while self.is_leader() || !state.is_stuck() {
             sleep(CHECK_INTERVAL).await;
         }

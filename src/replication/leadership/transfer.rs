@@ -103,15 +103,16 @@ impl Leadership {
 
     /// Waits until one of these members has the entire log, and returns its ID.
     async fn caught_up_voter(&self, next: &BTreeMap<u64, MemberInfo>) -> Option<u64> {
-        let has_all = |id: &&u64, now: &RaftMetrics<u64, MemberInfo>| {
-            let there = now.replication.as_ref().and_then(|all| *all.get(*id)?);
-            there.map(|there| there.index) == now.last_log_index
+        let is_caught_up = |id: &&u64, latest: &RaftMetrics<u64, MemberInfo>| {
+            let matched = latest.replication.as_ref().and_then(|all| *all.get(*id)?);
+            matched.map(|matched| matched.index) == latest.last_log_index
         };
-        let one =
-            |now: &RaftMetrics<u64, MemberInfo>| next.keys().find(|id| has_all(id, now)).copied();
+        let find_caught_up = |latest: &RaftMetrics<u64, MemberInfo>| {
+            next.keys().find(|id| is_caught_up(id, latest)).copied()
+        };
         let mut metrics = self.newest_metrics().await?;
-        let now = metrics.wait_for(|now| one(now).is_some()).await.ok()?;
-        one(&now)
+        let latest = metrics.wait_for(|latest| find_caught_up(latest).is_some()).await.ok()?;
+        find_caught_up(&latest)
     }
 
     /// Waits until openraft's metrics, which lag slightly, include every entry appended so far.
@@ -130,7 +131,7 @@ impl Leadership {
     async fn other_leader(&self) -> Option<MemberInfo> {
         let mut metrics = self.raft.metrics();
         let is_other = |id: u64| id != self.id;
-        metrics.wait_for(|now| now.current_leader.is_some_and(is_other)).await.ok()?;
+        metrics.wait_for(|latest| latest.current_leader.is_some_and(is_other)).await.ok()?;
         self.leader().map(|(_, leader)| leader)
     }
 }

@@ -61,34 +61,34 @@ mod tests {
         indexes.into_iter().map(entry).collect()
     }
 
-    fn get(recent: &EntryCache, range: impl RangeBounds<u64>) -> Option<Vec<u64>> {
-        let found = recent.get(&range)?;
+    fn get(cache: &EntryCache, range: impl RangeBounds<u64>) -> Option<Vec<u64>> {
+        let found = cache.get(&range)?;
         Some(found.iter().map(|entry| entry.log_id.index).collect())
     }
 
     #[test]
     fn only_fully_cached_ranges_are_returned() {
-        let mut recent = EntryCache::default();
-        assert_eq!(get(&recent, 0..), None);
-        recent.append(entries(10..13));
-        recent.append(entries([13]));
-        assert_eq!(get(&recent, 9..11), None);
-        assert_eq!(get(&recent, ..11), None);
-        assert_eq!(get(&recent, 10..12), Some(vec![10, 11]));
-        assert_eq!(get(&recent, 12..), Some(vec![12, 13]));
-        assert_eq!(get(&recent, 14..), Some(vec![]));
-        recent.truncate(12);
-        assert_eq!(get(&recent, 10..), Some(vec![10, 11]));
-        recent.purge(10);
-        assert_eq!(get(&recent, 10..), None);
-        assert_eq!(get(&recent, 11..=11), Some(vec![11]));
+        let mut cache = EntryCache::default();
+        assert_eq!(get(&cache, 0..), None);
+        cache.append(entries(10..13));
+        cache.append(entries([13]));
+        assert_eq!(get(&cache, 9..11), None);
+        assert_eq!(get(&cache, ..11), None);
+        assert_eq!(get(&cache, 10..12), Some(vec![10, 11]));
+        assert_eq!(get(&cache, 12..), Some(vec![12, 13]));
+        assert_eq!(get(&cache, 14..), Some(vec![]));
+        cache.truncate(12);
+        assert_eq!(get(&cache, 10..), Some(vec![10, 11]));
+        cache.purge(10);
+        assert_eq!(get(&cache, 10..), None);
+        assert_eq!(get(&cache, 11..=11), Some(vec![11]));
     }
 
     #[test]
     fn cache_size_is_limited() {
-        let mut recent = EntryCache::default();
-        recent.append(entries(1..=1000));
-        assert_eq!(recent.entries.len(), MAX_CACHED_ENTRIES);
-        assert_eq!(get(&recent, 999..), Some(vec![999, 1000]));
+        let mut cache = EntryCache::default();
+        cache.append(entries(1..=1000));
+        assert_eq!(cache.entries.len(), MAX_CACHED_ENTRIES);
+        assert_eq!(get(&cache, 999..), Some(vec![999, 1000]));
     }
 }

@@ -166,15 +166,15 @@ mod tests {
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let leader_append = LeaderAppend::start(database.clone()).unwrap();
         let slow = database.block_writes();
-        let most = MAX_QUEUED_ENTRIES as u64;
-        leader_append.write(entries(0..most)).await.unwrap();
-        let more = leader_append.write(entries(most..most + 1));
+        let limit = MAX_QUEUED_ENTRIES as u64;
+        leader_append.write(entries(0..limit)).await.unwrap();
+        let more = leader_append.write(entries(limit..limit + 1));
         tokio::pin!(more);
         assert!(timeout(Duration::ZERO, &mut more).await.is_err());
         drop(slow);
         more.await.unwrap();
         leader_append.wait_all().await;
-        assert_eq!(database.entries::<u64>(..).unwrap(), (0..=most).collect::<Vec<_>>());
+        assert_eq!(database.entries::<u64>(..).unwrap(), (0..=limit).collect::<Vec<_>>());
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -336,10 +336,10 @@ mod tests {
     fn open_waits_for_an_exiting_process_to_release_the_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
-        let ending = tables::open(&path).unwrap();
+        let exiting = tables::open(&path).unwrap();
         let end = thread::spawn(move || {
             thread::sleep(Duration::from_millis(300));
-            drop(ending);
+            drop(exiting);
         });
         assert!(open(&path).is_ok());
         end.join().unwrap();

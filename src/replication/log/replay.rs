@@ -82,19 +82,19 @@ pub(super) fn record_loss(
     last: Option<LogId>,
 ) -> io::Result<()> {
     let (_, _, mut member_metadata) = newest.parts();
-    let here = tables::row(database, METADATA, VOTE).map_err(io::Error::other)?;
-    member_metadata.retain(|(name, value)| name != VOTE || is_later(value, here.as_deref()));
-    let of_member = |(name, value): NamedValue| Row {
+    let stored = tables::row(database, METADATA, VOTE).map_err(io::Error::other)?;
+    member_metadata.retain(|(name, value)| name != VOTE || is_later(value, stored.as_deref()));
+    let to_row = |(name, value): NamedValue| Row {
         table: METADATA.to_owned(),
         key: name,
         value: Some(value),
     };
-    let mut rows: Vec<Row> = member_metadata.into_iter().map(of_member).collect();
+    let mut rows: Vec<Row> = member_metadata.into_iter().map(to_row).collect();
     rows.push(metadata_row(LOST, &last)?);
     tables::write(database, LogChange::None, &rows).map_err(io::Error::other)
 }
 
-fn is_later(vote: &[u8], here: Option<&[u8]>) -> bool {
+fn is_later(vote: &[u8], stored: Option<&[u8]>) -> bool {
     let vote_of = |value: &[u8]| serde_json::from_slice::<Vote<u64>>(value).ok();
-    vote_of(vote) > here.and_then(vote_of)
+    vote_of(vote) > stored.and_then(vote_of)
 }

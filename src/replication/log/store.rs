@@ -99,11 +99,15 @@ impl RaftLogReader<Types> for LogStore {
     ) -> Result<Vec<Entry<Types>>, StorageError> {
         let mut entries = self.try_get_log_entries(start..end).await?;
         let mut bytes = 0;
-        let fits = |entry: &Entry<Types>| {
+        let is_within_limit = |entry: &Entry<Types>| {
             bytes += inline_pack_bytes(entry);
             bytes <= MAX_SENT_PACK_BYTES
         };
-        let sent = entries.iter().map(fits).take_while(|fits| *fits).count();
+        let sent = entries
+            .iter()
+            .map(is_within_limit)
+            .take_while(|is_within_limit| *is_within_limit)
+            .count();
         entries.truncate(sent.max(1));
         Ok(entries)
     }
@@ -198,10 +202,11 @@ impl RaftLogStorage<Types> for LogStore {
             }
             // The same pack may have been pushed again.
             let remaining: Vec<Entry<Types>> = this.database.entries(..)?;
-            let named = packs(&remaining);
-            let unnamed: HashSet<&str> = packs(&purged).difference(&named).copied().collect();
+            let referenced = packs(&remaining);
+            let unreferenced: HashSet<&str> =
+                packs(&purged).difference(&referenced).copied().collect();
             // A leftover pack only wastes space.
-            let _ = this.inbox.remove_unreferenced(|pack| unnamed.contains(pack));
+            let _ = this.inbox.remove_unreferenced(|pack| unreferenced.contains(pack));
             Ok(())
         })
         .await
@@ -259,7 +264,7 @@ mod tests {
     use crate::transport::NetworkFactory;
 
     /// Long enough for any operation that is not blocked.
-    const SOON: Duration = Duration::from_millis(100);
+    const SHORT_TIMEOUT: Duration = Duration::from_millis(100);
     const PACK: &str = "0123456789abcdef0123456789abcdef01234567";
 
     fn log_id(index: u64) -> LogId {
@@ -275,11 +280,11 @@ mod tests {
     #[tokio::test]
     async fn restarted_leader_does_not_resume_its_term() {
         let (_dir, mut log, _machine) = Builder.build().await.unwrap();
-        for (id, stays) in [(log.id, false), (log.id + 1, true)] {
+        for (id, expected) in [(log.id, false), (log.id + 1, true)] {
             log.save_vote(&Vote::new_committed(7, id)).await.unwrap();
             let read = log.read_vote().await.unwrap().unwrap();
             assert_eq!((read.leader_id().term, read.leader_id().node_id), (7, id));
-            assert_eq!(read.is_committed(), stays);
+            assert_eq!(read.is_committed(), expected);
         }
     }
 
@@ -301,7 +306,7 @@ mod tests {
         let slow = database.block_writes();
         log.blocking_append([push_entry(1), push_entry(2)]).await.unwrap();
         assert_eq!(log.try_get_log_entries(1..).await.unwrap().len(), 2);
-        assert!(timeout(SOON, log.leader_append.written(2)).await.is_err());
+        assert!(timeout(SHORT_TIMEOUT, log.leader_append.written(2)).await.is_err());
         drop(slow);
         log.leader_append.written(2).await;
         assert_eq!(last_log_id(&log.database).unwrap(), Some(log_id(2)));
@@ -318,7 +323,7 @@ mod tests {
         let state = machine.state.clone();
         let applying = machine.apply([entry]);
         tokio::pin!(applying);
-        assert!(timeout(SOON, &mut applying).await.is_err());
+        assert!(timeout(SHORT_TIMEOUT, &mut applying).await.is_err());
         assert_eq!(state.now().applied, None);
         drop(slow);
         applying.await.unwrap();
@@ -354,8 +359,8 @@ mod tests {
         result.unwrap_err();
         let result = to_other.append_entries(request(Some(log_id(1))), option());
         tokio::pin!(result);
-        assert!(timeout(SOON, &mut result).await.is_err());
-        assert!(timeout(SOON, listener.accept()).await.is_err());
+        assert!(timeout(SHORT_TIMEOUT, &mut result).await.is_err());
+        assert!(timeout(SHORT_TIMEOUT, listener.accept()).await.is_err());
         drop(slow);
         let (result, ()) = tokio::join!(result, hung_up());
         result.unwrap_err();
@@ -364,14 +369,14 @@ mod tests {
     #[tokio::test]
     async fn append_request_size_is_limited() {
         let (_dir, mut log, _machine) = Builder.build().await.unwrap();
-        let fat = |index| {
+        let large = |index| {
             let mut entry = push_entry(index);
             if let EntryPayload::Normal(proposal) = &mut entry.payload {
                 proposal.packs.insert(PACK.into(), InlinePack::of_bytes(MAX_SENT_PACK_BYTES / 2));
             }
             entry
         };
-        log.blocking_append((1..=3).map(fat).chain((4..=9).map(push_entry))).await.unwrap();
+        log.blocking_append((1..=3).map(large).chain((4..=9).map(push_entry))).await.unwrap();
         let mut sent = Vec::new();
         for start in [1, 3, 4] {
             sent.push(log.limited_get_log_entries(start, 10).await.unwrap().len());
@@ -383,8 +388,8 @@ mod tests {
     async fn pack_is_retained_until_its_last_entry_is_purged() {
         let (dir, mut log, machine) = Builder.build().await.unwrap();
         let inbox = dir.path().join("repo/.inbox");
-        for ending in ["idx", "pack"] {
-            std::fs::write(inbox.join(format!("{PACK}-1-100.{ending}")), "").unwrap();
+        for extension in ["idx", "pack"] {
+            std::fs::write(inbox.join(format!("{PACK}-1-100.{extension}")), "").unwrap();
         }
         log.blocking_append([push_entry(1), push_entry(2)]).await.unwrap();
         log.purge(log_id(1)).await.unwrap();

@@ -188,59 +188,59 @@ mod tests {
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let introduced = introduced.iter().map(|number| member(*number)).collect();
         let state = Arc::new(StateStore::open(database, 1, introduced).unwrap());
-        let known = KeyRights::new(key(1).to_string(), state.clone());
-        (dir, state, known)
+        let rights = KeyRights::new(key(1).to_string(), state.clone());
+        (dir, state, rights)
     }
 
     #[test]
     fn introduced_members_are_trusted_until_this_server_has_joined() {
-        let (_dir, state, known) = at_m1(&[2, 3]);
-        assert_eq!(known.right(&key(1)), KeyRight::Command);
-        assert_eq!(known.right(&key(2)), KeyRight::Member);
+        let (_dir, state, rights) = at_m1(&[2, 3]);
+        assert_eq!(rights.right(&key(1)), KeyRight::Command);
+        assert_eq!(rights.right(&key(2)), KeyRight::Member);
         state.put(state_at(5, &[4])).unwrap();
-        assert_eq!(known.right(&key(2)), KeyRight::Member, "m1 has not joined yet");
-        assert_eq!(known.right(&key(4)), KeyRight::Member);
+        assert_eq!(rights.right(&key(2)), KeyRight::Member, "m1 has not joined yet");
+        assert_eq!(rights.right(&key(4)), KeyRight::Member);
         state.put(state_at(6, &[1, 3, 4])).unwrap();
-        assert_eq!(known.right(&key(1)), KeyRight::Member);
-        assert_eq!(known.right(&key(2)), KeyRight::Nothing);
-        assert_eq!(known.right(&key(3)), KeyRight::Member);
+        assert_eq!(rights.right(&key(1)), KeyRight::Member);
+        assert_eq!(rights.right(&key(2)), KeyRight::Nothing);
+        assert_eq!(rights.right(&key(3)), KeyRight::Member);
     }
 
     #[test]
     fn learned_members_are_trusted_until_a_membership_change_or_expiry() {
-        let (_dir, state, known) = at_m1(&[]);
+        let (_dir, state, rights) = at_m1(&[]);
         state.put(state_at(5, &[1, 2])).unwrap();
         let soon = Instant::now() + Duration::from_secs(600);
         state.learn_members_until(soon, Some(log_id(5)), vec![member(3)]);
-        assert_eq!(known.right(&key(3)), KeyRight::Member);
+        assert_eq!(rights.right(&key(3)), KeyRight::Member);
         state.put(state_at(6, &[1, 2, 4])).unwrap();
-        assert_eq!(known.right(&key(3)), KeyRight::Nothing);
+        assert_eq!(rights.right(&key(3)), KeyRight::Nothing);
         state.learn_members_until(Instant::now(), Some(log_id(6)), vec![member(3)]);
-        assert_eq!(known.right(&key(3)), KeyRight::Nothing);
+        assert_eq!(rights.right(&key(3)), KeyRight::Nothing);
     }
 
     #[test]
     fn admitted_server_may_announce_itself_until_it_is_removed() {
-        let (_dir, state, known) = at_m1(&[]);
+        let (_dir, state, rights) = at_m1(&[]);
         let mut now = state_at(5, &[1]);
         now.state.admissions.admit("m2".into(), key(2).to_string());
         state.put(now.clone()).unwrap();
-        assert_eq!(known.right(&key(2)), KeyRight::Announce);
+        assert_eq!(rights.right(&key(2)), KeyRight::Announce);
         now.state.admissions.admit("m2".into(), String::new());
         state.put(now.clone()).unwrap();
-        assert_eq!(known.right(&key(2)), KeyRight::Nothing);
+        assert_eq!(rights.right(&key(2)), KeyRight::Nothing);
         assert_eq!(now.admissions.admitted().count(), 0);
     }
 
     #[test]
     fn revoked_or_replaced_key_is_rejected_before_the_membership_changes() {
-        let (_dir, state, known) = at_m1(&[]);
+        let (_dir, state, rights) = at_m1(&[]);
         let mut now = state_at(5, &[1, 2, 3]);
         now.state.admissions.admit("m2".into(), String::new());
         now.state.admissions.admit("m3".into(), key(9).to_string());
         state.put(now).unwrap();
-        assert_eq!(known.right(&key(2)), KeyRight::Nothing);
-        assert_eq!(known.right(&key(3)), KeyRight::Nothing);
-        assert_eq!(known.right(&key(9)), KeyRight::Announce);
+        assert_eq!(rights.right(&key(2)), KeyRight::Nothing);
+        assert_eq!(rights.right(&key(3)), KeyRight::Nothing);
+        assert_eq!(rights.right(&key(9)), KeyRight::Announce);
     }
 }

@@ -76,13 +76,13 @@ pub async fn try_address(local: &Member, name: &str, address: &str) -> Result<()
             "{name} is not a member of this cluster\nhint: to list the members, run `ecconfigd members`"
         ));
     };
-    let there = MemberInfo { address: address.clone(), ..member };
-    if !local.machine.peers.responds(&there).await {
+    let candidate = MemberInfo { address: address.clone(), ..member };
+    if !local.machine.peers.responds(&candidate).await {
         return Err(format!(
             "cannot reach {name} at {address}\nthe address does not respond, or the server there has a different key"
         ));
     }
-    local.machine.peers.addresses.set_by_administrator(&there.key, address);
+    local.machine.peers.addresses.set_by_administrator(&candidate.key, address);
     Ok(())
 }
 

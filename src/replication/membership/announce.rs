@@ -58,13 +58,13 @@ pub async fn announce_loop(local: Arc<Member>) {
         let mut responses = announce_to_all(&local).await;
         // Members that do not recognize this server's key return an empty list.
         responses.retain(|members| !members.is_empty());
-        let is_heard = !responses.is_empty();
+        let has_response = !responses.is_empty();
         let members = majority_view(responses);
         if !members.is_empty() {
             state.learn_members(members);
         }
         if started.elapsed() >= USUAL_JOIN_TIME && !std::mem::replace(&mut is_logged, true) {
-            match is_heard {
+            match has_response {
                 true => tracing::warn!(
                     "waiting to join the cluster; check that global/msgc_server.conf lists {} with a \
                      reachable address",
@@ -113,8 +113,8 @@ pub async fn detect_removal_loop(local: Arc<Member>) {
 async fn query_removal(local: &Arc<Member>) -> Option<bool> {
     let others = local.machine.peers.others(&local.machine.state.members()).count();
     let responses = announce_to_all(local).await;
-    let names_this = |members: &Vec<MemberInfo>| members.iter().any(|m| m.key == local.key);
-    if responses.iter().any(names_this) {
+    let lists_this_server = |members: &Vec<MemberInfo>| members.iter().any(|m| m.key == local.key);
+    if responses.iter().any(lists_this_server) {
         return Some(false);
     }
     (!responses.is_empty() && 2 * responses.len() >= others).then_some(true)
@@ -198,8 +198,8 @@ fn majority_view(responses: Vec<Vec<MemberInfo>>) -> Vec<MemberInfo> {
     for member in responses.into_iter().flatten() {
         named.entry(member.key.clone()).or_insert((0, member)).0 += 1;
     }
-    let most = named.into_values().filter(|(times, _)| 2 * times > count);
-    most.map(|(_, member)| member).collect()
+    let majority = named.into_values().filter(|(times, _)| 2 * times > count);
+    majority.map(|(_, member)| member).collect()
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ pub async fn convert_to_cluster(local: &Member) -> Result<(), Error> {
         submit(local, change).await?;
     }
     purge_bootstrap_entries(local).await?;
-    local.membership.set_open();
+    local.membership.set_clustered();
     Ok(())
 }
 

@@ -62,7 +62,7 @@ impl<'a> ClusterMembers<'a> {
             return None;
         }
         let mut members: Vec<_> = cluster.members().into_values().collect();
-        members.sort_by_key(|(_, votes)| !votes);
+        members.sort_by_key(|(_, is_voter)| !is_voter);
         Some(member_list(members.iter().map(|(it, _)| (it.key.as_str(), it.address.as_str()))))
     }
 

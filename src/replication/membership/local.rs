@@ -23,7 +23,7 @@ pub struct LocalMembership {
     pub(super) introduction: IntroductionFile,
     pub(super) announcements: AnnouncementLimit,
     is_removed: AtomicBool,
-    is_open: AtomicBool,
+    is_clustered: AtomicBool,
 }
 
 impl LocalMembership {
@@ -32,21 +32,21 @@ impl LocalMembership {
         access: Arc<KeyRights>,
         tls: Arc<ServerConfig>,
         introduction: [PathBuf; 2],
-        is_open: bool,
+        is_clustered: bool,
     ) -> Self {
         let introduction = IntroductionFile::new(introduction);
-        let is_open = is_open.into();
+        let is_clustered = is_clustered.into();
         let (announcements, is_removed) = Default::default();
-        Self { access, tls, introduction, announcements, is_removed, is_open }
+        Self { access, tls, introduction, announcements, is_removed, is_clustered }
     }
 
     /// Whether this server has ever admitted another server or been admitted itself.
-    pub fn is_open(&self) -> bool {
-        self.is_open.load(Ordering::Relaxed)
+    pub fn is_clustered(&self) -> bool {
+        self.is_clustered.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set_open(&self) {
-        self.is_open.store(true, Ordering::Relaxed);
+    pub(super) fn set_clustered(&self) {
+        self.is_clustered.store(true, Ordering::Relaxed);
     }
 
     /// Whether the other members report that this server was removed.

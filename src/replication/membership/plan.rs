@@ -145,8 +145,8 @@ mod tests {
     #[test]
     fn new_member_is_a_learner_until_it_has_caught_up() {
         let wanted = members([1, 2]);
-        let alone = view(&[1], &[1]);
-        assert_eq!(next_step(&wanted, &alone), Some(MembershipStep::AddLearner(2, member(2))));
+        let single = view(&[1], &[1]);
+        assert_eq!(next_step(&wanted, &single), Some(MembershipStep::AddLearner(2, member(2))));
         let mut learning = view(&[1, 2], &[1]);
         learning.current.remove(&2);
         assert_eq!(next_step(&wanted, &learning), None);
@@ -159,9 +159,13 @@ mod tests {
     fn voter_count_is_odd_and_at_most_seven() {
         for (count, voters) in [(1, 1), (2, 2), (3, 3), (4, 3), (5, 5), (6, 5), (7, 7), (9, 7)] {
             let ids: Vec<u64> = (1..=count).collect();
-            let then: BTreeSet<u64> = (1..=voters).collect();
+            let expected: BTreeSet<u64> = (1..=voters).collect();
             let step = next_step(&members(ids.clone()), &view(&ids, &[1]));
-            assert_eq!(step, (voters != 1).then_some(MembershipStep::SetVoters(then)), "{count}");
+            assert_eq!(
+                step,
+                (voters != 1).then_some(MembershipStep::SetVoters(expected)),
+                "{count}"
+            );
         }
     }
 

@@ -59,8 +59,9 @@ impl Proposal {
 
     /// The packs that the command refers to but the entry does not contain.
     pub(crate) fn large_packs(&self) -> impl Iterator<Item = &str> {
-        let named = self.command.subcluster_changes().iter().filter_map(SubclusterChange::pack);
-        named.filter(|pack| !self.packs.contains_key(*pack))
+        let referenced =
+            self.command.subcluster_changes().iter().filter_map(SubclusterChange::pack);
+        referenced.filter(|pack| !self.packs.contains_key(*pack))
     }
 }
 

@@ -190,7 +190,7 @@ pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Propose
         biased;
         applied = appended => applied.map_err(|e| closed(&e))?.map_err(|e| closed(&e))?,
         // The next leader returns the outcome when the change is proposed there.
-        () = local.leadership.cannot_apply_and_follows(&local.machine.state) => return Ok(Proposed::NotLeader(None)),
+        () = local.leadership.wait_until_stuck_follower(&local.machine.state) => return Ok(Proposed::NotLeader(None)),
     };
     match applied {
         Ok(applied) => {
@@ -237,9 +237,9 @@ pub(crate) async fn wait_applied_to(local: &Member, index: u64) -> bool {
 /// Sends the pack to the other members. Returns when a quorum has it on disk.
 async fn send_pack(local: &Member, pack: &str) -> Result<(), Error> {
     let members = local.members();
-    let voters = members.values().filter(|(_, votes)| *votes).count();
+    let voters = members.values().filter(|(_, is_voter)| *is_voter).count();
     let mut storing = JoinSet::new();
-    for (member, votes) in members.into_values() {
+    for (member, is_voter) in members.into_values() {
         let (peers, inbox) = (local.machine.peers.clone(), local.machine.inbox.clone());
         let (pack, is_own) = (pack.to_owned(), member.key == local.key);
         storing.spawn(async move {
@@ -247,14 +247,14 @@ async fn send_pack(local: &Member, pack: &str) -> Result<(), Error> {
                 true => peers.sync_own_inbox(inbox).await,
                 false => peers.send_pack(&member, &inbox, &pack).await,
             };
-            (votes, stored)
+            (is_voter, stored)
         });
     }
     let mut have = 0;
     while 2 * have <= voters {
         match storing.join_next().await {
             None => return Err(no_quorum(false)),
-            Some(Ok((votes, Ok(())))) => have += votes as usize,
+            Some(Ok((is_voter, Ok(())))) => have += is_voter as usize,
             Some(Ok((_, Err(error)))) => log_failure(&error),
             Some(Err(_)) => {}
         }

@@ -120,8 +120,9 @@ impl Repairer {
 
     async fn repair_diverged(&self) {
         for name in self.names() {
-            let (machine, worker) = (self.machine.clone(), name.clone());
-            let has_diverged = task::spawn_blocking(move || machine.has_diverged(&worker)).await;
+            let (machine, owned_name) = (self.machine.clone(), name.clone());
+            let has_diverged =
+                task::spawn_blocking(move || machine.has_diverged(&owned_name)).await;
             if has_diverged.unwrap_or(true) {
                 let _lock = self.machine.apply_lock.lock().await;
                 self.log_failure(&name, self.machine.repair(&name).await);
@@ -139,15 +140,16 @@ impl Repairer {
     }
 
     async fn check_and_repair(&self, name: &str) -> Result<(), Error> {
-        let (machine, worker) = (self.machine.clone(), name.to_owned());
+        let (machine, owned_name) = (self.machine.clone(), name.to_owned());
         // Entries can still be applied during this first check.
-        let is_consistent = task::spawn_blocking(move || machine.is_consistent(&worker)).await;
+        let is_consistent = task::spawn_blocking(move || machine.is_consistent(&owned_name)).await;
         if is_consistent.unwrap_or(false) {
             return Ok(());
         }
         let _lock = self.machine.apply_lock.lock().await;
-        let (machine, worker) = (self.machine.clone(), name.to_owned());
-        let is_ahead = move || machine.differs_from_log(&worker) && !machine.has_diverged(&worker);
+        let (machine, owned_name) = (self.machine.clone(), name.to_owned());
+        let is_ahead =
+            move || machine.differs_from_log(&owned_name) && !machine.has_diverged(&owned_name);
         // This happens after a restart, until a leader is elected. A repair would undo what readers have seen.
         if task::spawn_blocking(is_ahead).await.unwrap_or(false) {
             return Ok(());
@@ -200,16 +202,16 @@ impl StateMachine {
         };
         let snapshot = subcluster.snapshot();
         let mut state = self.state.now().state.clone();
-        let is_here = |state: &State| {
-            let here = snapshot.refs().iter().map(|r| (r.name.clone(), r.target));
-            state.refs_of(name) == Some(here.collect())
+        let matches_disk = |state: &State| {
+            let on_disk = snapshot.refs().iter().map(|r| (r.name.clone(), r.target));
+            state.refs_of(name) == Some(on_disk.collect())
                 && state.overrides_of(name) == snapshot.overrides
         };
         for entry in later {
             if let EntryPayload::Normal(proposal) = entry.payload {
                 state = ecconfigd_state::apply(&state, entry.log_id.index, &proposal.command).0;
             }
-            if is_here(&state) {
+            if matches_disk(&state) {
                 return false;
             }
         }

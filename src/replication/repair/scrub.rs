@@ -42,15 +42,15 @@ impl Repairer {
 
     /// Checks a repository without repairing it: it has no other copy, and manual changes to it are allowed.
     async fn check_only(&self, name: &str) -> bool {
-        let (store, worker) = (self.machine.store.clone(), name.to_owned());
-        let checked = task::spawn_blocking(move || check_all_of(&store, &worker)).await;
+        let (store, owned_name) = (self.machine.store.clone(), name.to_owned());
+        let checked = task::spawn_blocking(move || check_repository(&store, &owned_name)).await;
         let checked = checked.map_err(io::Error::other).map_err(Into::into).flatten();
         self.log_failure(name, checked)
     }
 }
 
 /// Reads an entire repository. Blocks.
-fn check_all_of(store: &Store, name: &str) -> Result<(), Error> {
+fn check_repository(store: &Store, name: &str) -> Result<(), Error> {
     let subcluster = store.get(name)?;
     let snapshot = subcluster.snapshot();
     let refs: Vec<Ref> = snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();

@@ -46,7 +46,7 @@ impl StateMachine {
         let mut attempt = Attempt {
             ticket: proposal.ticket,
             is_replay,
-            may_abort: !is_replay && self.is_alone(),
+            may_abort: !is_replay && self.is_only_member(),
             is_only_effect: effects.len() == 1,
         };
         if outcome != Outcome::Applied {
@@ -88,7 +88,7 @@ impl StateMachine {
         match outcome {
             Outcome::Applied | Outcome::AlreadyApplied(Rejection::StaleRollouts(_)) => {}
             // A single server never loses a response, so another client made the same change.
-            Outcome::AlreadyApplied(rejection) if self.is_alone() => {
+            Outcome::AlreadyApplied(rejection) if self.is_only_member() => {
                 return Ok(CommandResult::Rejected(rejection));
             }
             Outcome::AlreadyApplied(_) => {}
@@ -164,7 +164,7 @@ impl StateMachine {
             let mut error = match done {
                 Ok(Ok(done)) => break Ok(done),
                 // The repository was removed and no other member has a copy. Do not block the other subclusters.
-                Ok(Err(Error::NoSubcluster(name))) if self.is_alone() => {
+                Ok(Err(Error::NoSubcluster(name))) if self.is_only_member() => {
                     break Err(CommandResult::Rejected(Rejection::NoSubcluster(name)));
                 }
                 Ok(Err(error)) if attempt.may_abort => {
@@ -176,14 +176,14 @@ impl StateMachine {
             };
             self.state.set_stuck(true);
             if let Some(name) = subcluster.filter(|_| !is_disk_full && retries.is_due()) {
-                if let Some((_, change)) = needs_pack.filter(|_| !self.is_alone()) {
+                if let Some((_, change)) = needs_pack.filter(|_| !self.is_only_member()) {
                     self.discard_damaged_pack(change).await;
                 }
                 match self.repair(name).await {
                     Ok(()) if retries.is_first() => continue,
                     Ok(()) => {}
                     // An administrator must restore it. Do not block the other subclusters meanwhile.
-                    Err(other) if self.is_alone() && other.is_broken() => {
+                    Err(other) if self.is_only_member() && other.is_broken() => {
                         tracing::error!(
                             subcluster = name,
                             "cannot replay the latest changes of subcluster {name} from the replication log \
@@ -212,7 +212,7 @@ impl StateMachine {
     }
 
     /// Whether this server is the only member, so that no other can supply missing data.
-    fn is_alone(&self) -> bool {
+    fn is_only_member(&self) -> bool {
         self.peers.others(&self.state.members()).next().is_none()
     }
 
@@ -228,7 +228,7 @@ impl StateMachine {
             // Later entries may have been applied here already.
             self.store.set_overrides(name, &self.state.now().overrides_of(name))?;
             // Cluster members check all packs at startup. On a single server, this error triggers the repair.
-            if self.store.prepare_replay(name, &transaction.updates)? && self.is_alone() {
+            if self.store.prepare_replay(name, &transaction.updates)? && self.is_only_member() {
                 return Err(Error::Corrupt("a pack is incomplete".into()));
             }
         }
@@ -250,7 +250,7 @@ impl StateMachine {
         };
         // An error here occurs again below. A standalone server responds only once its repository has the change,
         // because administrators inspect that repository directly.
-        if !self.is_alone()
+        if !self.is_only_member()
             && let Ok(Some(applied)) = self.store.publish_early(change, quarantine)
         {
             respond(applied);

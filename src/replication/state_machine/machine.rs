@@ -155,7 +155,7 @@ impl RaftStateMachine<Types> for StateMachine {
             state.applied = Some(log_id);
             // Earlier entries cannot be replayed without the repository, and a replayed deletion must not hit a later
             // subcluster of the same name. So a deletion gets a checkpoint before and after it.
-            let mut removes = false;
+            let mut is_deletion = false;
             let mut result = CommandResult::Applied(Vec::new());
             match payload {
                 EntryPayload::Blank => {}
@@ -163,8 +163,8 @@ impl RaftStateMachine<Types> for StateMachine {
                     state.membership = StoredMembership::new(Some(log_id), membership);
                 }
                 EntryPayload::Normal(proposal) => {
-                    removes = matches!(proposal.command, Command::DeleteSubcluster { .. });
-                    if removes {
+                    is_deletion = matches!(proposal.command, Command::DeleteSubcluster { .. });
+                    if is_deletion {
                         self.checkpoint().await.map_err(write_error)?;
                     }
                     let (is_replay, next) = (self.state.may_be_applied(&log_id), &mut state.state);
@@ -178,7 +178,7 @@ impl RaftStateMachine<Types> for StateMachine {
             let has_failed = result == CommandResult::Failed;
             let changes_accounts = self.state.advance(state).map_err(write_error)?;
             self.committed.note_applied(log_id.index);
-            let is_due = changes_accounts || has_failed || removes;
+            let is_due = changes_accounts || has_failed || is_deletion;
             if is_due || self.state.unsaved_entries() >= MAX_UNSAVED {
                 self.checkpoint().await.map_err(write_error)?;
             }

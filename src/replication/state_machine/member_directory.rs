@@ -49,11 +49,11 @@ impl StateStore {
     /// Looks up a key in the received member list, if that is still valid for the local membership `newest`.
     pub(crate) fn learned_member(&self, key: &str, newest: &Membership) -> Option<MemberInfo> {
         let announced = self.announced.load();
-        let counts = match announced.until {
+        let is_valid = match announced.until {
             None => !self.is_member(),
             Some((end, at)) => at == *newest.log_id() && Instant::now() < end,
         };
-        announced.members.iter().find(|member| counts && member.key == key).cloned()
+        announced.members.iter().find(|member| is_valid && member.key == key).cloned()
     }
 
     /// Whether this server is in the applied membership.

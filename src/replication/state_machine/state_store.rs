@@ -292,7 +292,7 @@ mod tests {
     use super::*;
     use crate::tests::idempotency::command;
 
-    fn of_subcluster(change: Operation) -> Command {
+    fn change_default(change: Operation) -> Command {
         command("default", change)
     }
 
@@ -312,19 +312,19 @@ mod tests {
     fn commands() -> Vec<Command> {
         let admitted = |key: &str| Command::AdmitMember { name: "m2".into(), key: key.into() };
         vec![
-            of_subcluster(Operation::Create(moves("refs/heads/boot", 0, 1))),
-            of_subcluster(Operation::Move(moves("refs/heads/boot", 1, 2))),
-            of_subcluster(Operation::Move(RefTransaction {
+            change_default(Operation::Create(moves("refs/heads/boot", 0, 1))),
+            change_default(Operation::Move(moves("refs/heads/boot", 1, 2))),
+            change_default(Operation::Move(RefTransaction {
                 origin: Some(Origin::Pushed(vec![Id::from_bytes([4; 20])])),
                 ..moves("refs/heads/boot", 2, 4)
             })),
-            of_subcluster(Operation::Move(moves("refs/heads/other", 0, 3))),
-            of_subcluster(Operation::Move(moves("refs/heads/other", 3, 0))),
+            change_default(Operation::Move(moves("refs/heads/other", 0, 3))),
+            change_default(Operation::Move(moves("refs/heads/other", 3, 0))),
             account("editor", true),
-            of_subcluster(Operation::BeginConflict),
+            change_default(Operation::BeginConflict),
             admitted("key"),
             Command::AnnounceMember { key: "key".into(), id: 7 },
-            of_subcluster(Operation::Pin { node: "m1".into() }),
+            change_default(Operation::Pin { node: "m1".into() }),
             account("auditor", true),
             Command::ChangeNodeKeys(NodeKeyChange::AddToken {
                 hash: "abcd".into(),
@@ -346,9 +346,9 @@ mod tests {
                 token: Some("abcd".into()),
             }),
             Command::ChangeNodeKeys(NodeKeyChange::Revoke { node: "mta7".into(), when: 1 }),
-            of_subcluster(Operation::EndConflict),
+            change_default(Operation::EndConflict),
             account("editor", false),
-            of_subcluster(Operation::Resume { node: "m1".into() }),
+            change_default(Operation::Resume { node: "m1".into() }),
         ]
     }
 
@@ -422,7 +422,7 @@ mod tests {
         let before = store.now();
         let mut state = (*before).clone();
         state.state =
-            apply(&state, 0, &of_subcluster(Operation::Move(moves("refs/heads/boot", 4, 5)))).0;
+            apply(&state, 0, &change_default(Operation::Move(moves("refs/heads/boot", 4, 5)))).0;
         let rows = state.take_changed(&before).unwrap();
         let written: Vec<_> = rows.iter().map(|row| (&*row.table, &*row.key)).collect();
         assert_eq!(written, [("state", "applied"), ("refs", "default/refs/heads/boot")]);

@@ -29,8 +29,8 @@ pub(crate) fn cluster_accounts(local: &Member) -> Option<ClusterAccounts> {
 
 /// Keeps the accounts file up to date, and replicates pending local changes.
 pub(crate) async fn sync_loop(local: Arc<Member>) {
-    let mut moved = local.machine.state.watch_accounts();
-    let mut changed_here = local.accounts_changed.subscribe();
+    let mut changed_in_cluster = local.machine.state.watch_accounts();
+    let mut changed_locally = local.accounts_changed.subscribe();
     let mut has_failed = false;
     // A newly admitted server still has its own accounts file.
     let mut copied = match local.machine.state.now().applied {
@@ -48,8 +48,8 @@ pub(crate) async fn sync_loop(local: Arc<Member>) {
         match has_failed {
             true => sleep(RETRY_INTERVAL).await,
             false => tokio::select! {
-                _ = changed_here.changed() => {}
-                _ = moved.changed() => {}
+                _ = changed_locally.changed() => {}
+                _ = changed_in_cluster.changed() => {}
             },
         }
     }
@@ -129,18 +129,18 @@ fn write_copy(
     let locked = file.lock()?;
     let pending = file.pending_changes()?;
     let now = with_local_changes(state, &pending);
-    let here = file.read();
-    if here.as_ref().ok() != Some(&now) {
+    let on_disk = file.read();
+    if on_disk.as_ref().ok() != Some(&now) {
         // Expected: the file is unchanged, or was changed only by `passwd`, while the log advanced.
-        let is_expected = |here: &StoredAccounts| {
+        let is_expected = |on_disk: &StoredAccounts| {
             let Some(mut expected) = before else { return false };
-            let is_unchanged = *here == expected;
+            let is_unchanged = *on_disk == expected;
             pending.iter().for_each(|pending| pending.apply(&mut expected));
-            is_unchanged || *here == expected
+            is_unchanged || *on_disk == expected
         };
         let path = file.path().display();
-        match &here {
-            Ok(here) if is_expected(here) => {}
+        match &on_disk {
+            Ok(on_disk) if is_expected(on_disk) => {}
             Ok(_) => tracing::warn!(
                 "{path} was damaged, edited or replaced by an old copy; rewriting it with the cluster's \
                  accounts; to change an account, run `ecconfigd passwd NAME`",

@@ -118,12 +118,12 @@ async fn check_adopted(local: &Member, change: &Command) {
 pub(crate) async fn copy_accounts(local: &Member) -> Result<(), Error> {
     let file = local.machine.accounts.clone();
     let read = task::spawn_blocking(move || file.read()).await.map_err(io::Error::other)?;
-    let here = read.map_err(io::Error::other)?;
+    let on_disk = read.map_err(io::Error::other)?;
     let state = local.machine.state.now();
     let known = state.accounts.iter().map(|(name, _)| name);
-    let names: BTreeSet<&String> = here.keys().chain(known).collect();
+    let names: BTreeSet<&String> = on_disk.keys().chain(known).collect();
     for name in names {
-        let (from, account) = (state.accounts.get(name), here.get(name));
+        let (from, account) = (state.accounts.get(name), on_disk.get(name));
         if from != account {
             let (name, from, account) = (name.clone(), from.cloned(), account.cloned());
             let change = AccountChange { name, from, account };
@@ -135,10 +135,10 @@ pub(crate) async fn copy_accounts(local: &Member) -> Result<(), Error> {
 
 /// Runs [`copy_accounts`] whenever the file changes, until this server is no longer standalone.
 pub(crate) async fn copy_accounts_loop(local: Arc<Member>) {
-    let mut changed_here = local.accounts_changed.subscribe();
+    let mut changed_locally = local.accounts_changed.subscribe();
     while local.is_standalone() {
         match copy_accounts(&local).await {
-            Ok(()) => _ = changed_here.changed().await,
+            Ok(()) => _ = changed_locally.changed().await,
             Err(error) => {
                 tracing::debug!("cannot copy the accounts into the replication log: {error}");
                 sleep(RETRY_INTERVAL).await;

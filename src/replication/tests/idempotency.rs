@@ -99,8 +99,8 @@ async fn resubmitted_change_does_not_undo_later_commits() {
     let log = [moves(Id::ZERO, first), mine.clone(), moves(second, third), mine, fork];
     let outcomes = outcomes(&mut machine, &log).await;
     assert_eq!(outcomes[4], stale());
-    let here = machine.store.get("default").unwrap().snapshot();
-    assert_eq!(here.get(BOOT).map(|reference| reference.target), Some(third));
+    let snapshot = machine.store.get("default").unwrap().snapshot();
+    assert_eq!(snapshot.get(BOOT).map(|reference| reference.target), Some(third));
 }
 
 #[tokio::test]
@@ -115,8 +115,8 @@ async fn second_of_two_concurrent_rollout_updates_is_rejected() {
     let outcomes = outcomes(&mut machine, &log).await;
     assert_eq!(outcomes[2], CommandResult::Rejected(Rejection::StaleRollouts("default".into())));
     assert!(matches!(outcomes[3], CommandResult::Applied(_)), "a retry succeeds");
-    let here = machine.store.get("default").unwrap().snapshot();
-    assert_eq!(here.overrides.rollouts.as_ref().unwrap().stable.unwrap().revision, 1);
+    let snapshot = machine.store.get("default").unwrap().snapshot();
+    assert_eq!(snapshot.overrides.rollouts.as_ref().unwrap().stable.unwrap().revision, 1);
 }
 
 #[tokio::test]
@@ -167,9 +167,9 @@ async fn apply_and_replay(
     let mut results = Vec::new();
     for _ in 0..2 {
         let outcomes = outcomes(machine, &changes[known..]).await;
-        let here = machine.store.get("default").unwrap().snapshot();
-        let target = here.get(BOOT).map(|reference| reference.target);
-        results.push((outcomes, target, here.overrides.clone()));
+        let snapshot = machine.store.get("default").unwrap().snapshot();
+        let target = snapshot.get(BOOT).map(|reference| reference.target);
+        results.push((outcomes, target, snapshot.overrides.clone()));
         machine.state = machine.state.restarted(state.clone(), u64::MAX).into();
     }
     results.try_into().unwrap()

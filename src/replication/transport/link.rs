@@ -55,7 +55,7 @@ struct SharedLink {
     tls: Arc<ServerTls>,
     connection: Mutex<Option<SendRequest<MemberBody>>>,
     /// When the member last responded.
-    last_heard: parking_lot::Mutex<Instant>,
+    last_response: parking_lot::Mutex<Instant>,
 }
 
 impl PeerLink {
@@ -65,7 +65,7 @@ impl PeerLink {
             addresses,
             tls,
             connection: Mutex::default(),
-            last_heard: Instant::now().into(),
+            last_response: Instant::now().into(),
         }))
     }
 
@@ -118,7 +118,7 @@ impl PeerLink {
             .expect("member request paths are valid URIs");
         let response = connection.send_request(request).await;
         let response = response.map_err(|e| link.unreachable(io::Error::other(e)))?;
-        link.note_heard();
+        link.record_response();
         let status = response.status();
         if status.is_success() {
             return Ok(response);
@@ -163,7 +163,7 @@ impl SharedLink {
         let result = timeout(CONNECT_TIMEOUT, self.connect()).await;
         let timed_out = |_| io::Error::from(io::ErrorKind::TimedOut);
         let connection = result.map_err(timed_out).flatten().map_err(|e| self.unreachable(e))?;
-        self.note_heard();
+        self.record_response();
         Ok(current.insert(connection).clone())
     }
 
@@ -211,12 +211,12 @@ impl SharedLink {
         Err(failed)
     }
 
-    fn note_heard(&self) {
-        *self.last_heard.lock() = Instant::now();
+    fn record_response(&self) {
+        *self.last_response.lock() = Instant::now();
     }
 
     fn is_silent(&self) -> bool {
-        self.last_heard.lock().elapsed() >= SUSPECT_AFTER
+        self.last_response.lock().elapsed() >= SUSPECT_AFTER
     }
 
     fn unreachable(&self, error: io::Error) -> PeerError {

@@ -165,9 +165,9 @@ impl Peers {
         wanted: &SubclusterState,
     ) -> io::Result<()> {
         let (worker, state) = (store.clone(), wanted.clone());
-        let lacks = move || repair::haves_and_missing(&worker, &state.name, &state.refs);
-        let lacks = task::spawn_blocking(lacks).await?;
-        let (haves, wants) = lacks.map_err(io::Error::other)?;
+        let difference = move || repair::haves_and_missing(&worker, &state.name, &state.refs);
+        let difference = task::spawn_blocking(difference).await?;
+        let (haves, wants) = difference.map_err(io::Error::other)?;
         if wants.is_empty() {
             return Ok(());
         }

@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 
 use super::link::PeerError;
 use super::peers::{LinkPurpose, Peers};
-use super::wire::{APPEND, SNAPSHOT, SnapshotSent, VOTE};
+use super::wire::{APPEND, SNAPSHOT, SnapshotRequest, VOTE};
 use crate::log::LeaderAppend;
 use crate::raft::{MemberInfo, SNAPSHOT_TIMEOUT_MILLIS, Types};
 use crate::raft_runtime::RPC_TIMEOUT;
@@ -117,7 +117,7 @@ impl RaftNetwork<Types> for PeerNetwork {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>> {
         let Snapshot { meta, snapshot } = snapshot;
-        let sent = SnapshotSent { vote, meta, manifest: *snapshot };
+        let sent = SnapshotRequest { vote, meta, manifest: *snapshot };
         let request = serde_json::to_vec(&sent)
             .map_err(|e| StreamingError::Network(NetworkError::new(&e)))?;
         // The member responds only after fetching all objects. Heartbeats use another connection.

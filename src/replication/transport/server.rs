@@ -22,7 +22,7 @@ use super::authorize::AuthorizedRequest;
 use super::wire::{
     ADMITTED, ANNOUNCE, APPEND, AUDIT, COMPARE, FORWARD, IMPORT, LEAD, LOG_POSITION, MEMBERS,
     MemberBody, NODE_KEY, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE, Propose, READ, REMOVE_NODE,
-    REVOKE, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRANSFER_LEADERSHIP, TRY_ADDRESS, VOTE,
+    REVOKE, ReadIndex, SNAPSHOT, STATUS, SnapshotRequest, TRANSFER_LEADERSHIP, TRY_ADDRESS, VOTE,
 };
 use super::{body, transfer};
 use crate::member::Member;
@@ -102,7 +102,7 @@ async fn respond(
             json(&stale_log::own_position(local).await.map_err(unavailable)?)
         }
         (Method::POST, SNAPSHOT) => {
-            let sent: SnapshotSent = authorized.json(request).await?;
+            let sent: SnapshotRequest = authorized.json(request).await?;
             require_complete_log(stale_log::may_follow(local, &sent.vote).await)?;
             json(&snapshot::receive_snapshot(local, sent).await)
         }

@@ -4,7 +4,7 @@ use ecconfigd_repository::Error;
 use ecconfigd_state::SubclusterState;
 use openraft::{Snapshot, Vote};
 
-use super::wire::SnapshotSent;
+use super::wire::SnapshotRequest;
 use crate::member::Member;
 use crate::raft::MemberInfo;
 use crate::state_machine::state::SNAPSHOT_VERSION;
@@ -16,9 +16,9 @@ use crate::state_machine::state::SNAPSHOT_VERSION;
 /// leader may have been deposed during the fetch.
 pub(super) async fn receive_snapshot(
     local: &Member,
-    sent: SnapshotSent,
+    sent: SnapshotRequest,
 ) -> Result<Vote<u64>, String> {
-    let SnapshotSent { vote, meta, manifest } = sent;
+    let SnapshotRequest { vote, meta, manifest } = sent;
     if manifest.version > SNAPSHOT_VERSION {
         let text = "cannot read the leader's snapshot because the leader runs a newer ecconfigd; upgrade this server";
         tracing::error!("{text}");

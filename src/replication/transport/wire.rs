@@ -78,7 +78,7 @@ pub type MemberBody = UnsyncBoxBody<Bytes, io::Error>;
 
 /// A snapshot, and the vote of the leader that sends it.
 #[derive(Serialize, Deserialize)]
-pub struct SnapshotSent {
+pub struct SnapshotRequest {
     pub vote: Vote<u64>,
     pub meta: SnapshotMeta<u64, MemberInfo>,
     pub manifest: SnapshotManifest,

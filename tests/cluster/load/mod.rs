@@ -65,8 +65,8 @@ impl Load {
     /// Waits until `count` more commits have been acknowledged.
     #[track_caller]
     pub fn wait_for_commits(&self, count: usize) {
-        let enough = self.shared.commits.load(Ordering::SeqCst) + count;
-        eventually("commits continue", || self.shared.commits.load(Ordering::SeqCst) >= enough);
+        let target = self.shared.commits.load(Ordering::SeqCst) + count;
+        eventually("commits continue", || self.shared.commits.load(Ordering::SeqCst) >= target);
     }
 
     /// Runs `work`, during which clients tolerate this member being down.

@@ -23,7 +23,7 @@ pub(super) struct Pusher {
     clone: Clone,
     pub(super) subcluster: String,
     home: usize,
-    at: usize,
+    current: usize,
     connection: Connection,
     pub(super) content: String,
     pub(super) commits: Vec<Commit>,
@@ -45,7 +45,7 @@ impl Pusher {
             clone,
             subcluster: subcluster.into(),
             home,
-            at: home,
+            current: home,
             connection: Connection::default(),
             content: String::new(),
             commits: Vec::new(),
@@ -61,7 +61,7 @@ impl Pusher {
             let acknowledged = self.push_until_acknowledged(&push);
             self.commits.push(acknowledged);
             self.shared.commits.fetch_add(1, Ordering::SeqCst);
-            self.go_home();
+            self.return_home();
         }
         self
     }
@@ -71,12 +71,12 @@ impl Pusher {
         let started = Instant::now();
         loop {
             match self.push(push) {
-                Ok(()) => return Commit { when: Instant::now(), through: self.at },
-                Err(error) => self.failures.push(format!("member {}: {error}", self.at)),
+                Ok(()) => return Commit { when: Instant::now(), through: self.current },
+                Err(error) => self.failures.push(format!("member {}: {error}", self.current)),
             }
             let failures = &self.failures;
             assert!(started.elapsed() < TIMEOUT, "no member accepts the commit: {failures:?}");
-            self.go_to((self.at + 1) % self.shared.endpoints.len());
+            self.switch_to((self.current + 1) % self.shared.endpoints.len());
             sleep(RETRY_INTERVAL);
         }
     }
@@ -84,7 +84,7 @@ impl Pusher {
     fn push(&mut self, Push { old, new, pack }: &Push) -> Result<(), String> {
         let line = format!("POST /config/{}/git-receive-pack", self.subcluster);
         let body = push_body(old, new, BOOT, pack);
-        let endpoint = &self.shared.endpoints[self.at];
+        let endpoint = &self.shared.endpoints[self.current];
         let reply = self.connection.request(endpoint, &line, &body).map_err(|e| e.to_string())?;
         let text = reply.text();
         match text.contains(&format!("ok {BOOT}")) {
@@ -93,14 +93,14 @@ impl Pusher {
         }
     }
 
-    fn go_home(&mut self) {
-        if self.at != self.home && self.shared.endpoints[self.home].is_up() {
-            self.go_to(self.home);
+    fn return_home(&mut self) {
+        if self.current != self.home && self.shared.endpoints[self.home].is_up() {
+            self.switch_to(self.home);
         }
     }
 
-    fn go_to(&mut self, member: usize) {
-        self.at = member;
+    fn switch_to(&mut self, member: usize) {
+        self.current = member;
         self.connection = Connection::default();
     }
 }

@@ -44,8 +44,8 @@ impl LoadReport {
         assert!(self.errors.is_empty(), "{:#?}", self.errors);
         for (subcluster, content) in &self.contents {
             for number in 0..machines.all.len() {
-                let there = machines.read(number, &format!("{subcluster}/boot/{FILE}"));
-                assert_eq!(&there, content, "{subcluster} at {number}");
+                let actual = machines.read(number, &format!("{subcluster}/boot/{FILE}"));
+                assert_eq!(&actual, content, "{subcluster} at {number}");
             }
             machines.assert_same(subcluster);
         }

@@ -115,7 +115,7 @@ fn member_messages_round_trip() {
             (APPEND, "response") => rewritten::<Raft<AppendEntriesResponse<u64>>>,
             (VOTE, "request") => rewritten::<VoteRequest<u64>>,
             (VOTE, "response") => rewritten::<Raft<VoteResponse<u64>>>,
-            (SNAPSHOT, "request") => rewritten::<SnapshotSent>,
+            (SNAPSHOT, "request") => rewritten::<SnapshotRequest>,
             (SNAPSHOT, "response") => rewritten::<Result<Vote<u64>, String>>,
             (PROPOSE | FORWARD, "request") => rewritten::<Propose>,
             (PROPOSE, "response") => rewritten::<Proposed>,

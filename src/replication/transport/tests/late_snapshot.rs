@@ -20,7 +20,7 @@ use crate::membership::bootstrap;
 use crate::tests::idempotency::commits;
 use crate::tests::openraft_suite::Builder;
 use crate::transport::snapshot;
-use crate::transport::wire::SnapshotSent;
+use crate::transport::wire::SnapshotRequest;
 
 /// Creates the subcluster `default` without any references.
 fn create_default(store: &Store) {
@@ -73,9 +73,11 @@ fn snapshot_from_a_deposed_leader_is_rejected_before_fetching() {
         set_boot(&store, second);
         repair::take_offline(&store, "default").unwrap();
         let vote = Vote::new_committed(0, member.id);
-        let response =
-            snapshot::receive_snapshot(&member, SnapshotSent { vote, meta, manifest: *snapshot })
-                .await;
+        let response = snapshot::receive_snapshot(
+            &member,
+            SnapshotRequest { vote, meta, manifest: *snapshot },
+        )
+        .await;
         assert!(response.unwrap() > vote);
         assert_eq!(boot(&store), second);
         member.stop().await;

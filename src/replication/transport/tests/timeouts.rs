@@ -25,7 +25,7 @@ const SHORT: Duration = Duration::from_millis(10);
 const LONG: Duration = Duration::from_secs(60);
 
 /// A link to a member that counts its connections.
-struct Other {
+struct FakeMember {
     link: PeerLink,
     connections: Arc<AtomicUsize>,
     _dir: TempDir,
@@ -40,7 +40,7 @@ impl KnownKeys for AnyKey {
     }
 }
 
-impl Other {
+impl FakeMember {
     async fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let names = Names::of_machine("mgr.example.com").unwrap();
@@ -85,7 +85,7 @@ async fn respond(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, In
 
 #[tokio::test]
 async fn connection_survives_a_single_timeout() {
-    let other = Other::start().await;
+    let other = FakeMember::start().await;
     other.request("/soon", LONG).await.unwrap();
     assert!(matches!(other.request("/never", SHORT).await, Err(PeerError::Timeout(_))));
     other.request("/soon", LONG).await.unwrap();
@@ -94,7 +94,7 @@ async fn connection_survives_a_single_timeout() {
 
 #[tokio::test]
 async fn silent_connection_is_replaced() {
-    let other = Other::start().await;
+    let other = FakeMember::start().await;
     other.request("/soon", LONG).await.unwrap();
     assert!(matches!(
         other.request("/never", SUSPECT_AFTER + SHORT).await,
