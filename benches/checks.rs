@@ -29,9 +29,13 @@ fn content(number: usize, has_warnings: bool) -> String {
 }
 
 /// Creates a revision, and a second one that changes `changed` files.
-fn make(dir: &Path, changed: usize, has_warnings: bool) -> Result<[Oid; 2], git2::Error> {
+fn create_repository(
+    dir: &Path,
+    changed: usize,
+    has_warnings: bool,
+) -> Result<[Oid; 2], git2::Error> {
     let repository = Repository::init_bare(dir.join("default"))?;
-    let who = Signature::now("bench", "bench@localhost")?;
+    let signature = Signature::now("bench", "bench@localhost")?;
     let commit = |first: usize, parent: Option<Oid>| {
         let mut root = repository.treebuilder(None)?;
         for directory in 0..DIRECTORIES {
@@ -47,7 +51,7 @@ fn make(dir: &Path, changed: usize, has_warnings: bool) -> Result<[Oid; 2], git2
         }
         let tree = repository.find_tree(root.write()?)?;
         let parent = parent.map(|id| repository.find_commit(id)).transpose()?;
-        repository.commit(None, &who, &who, "Change", &tree, &Vec::from_iter(&parent))
+        repository.commit(None, &signature, &signature, "Change", &tree, &Vec::from_iter(&parent))
     };
     let old = commit(0, None)?;
     let new = commit(changed, Some(old))?;
@@ -61,7 +65,8 @@ fn checks(c: &mut Criterion) {
     for (changed, has_warnings) in [(1, false), (20, false), (20, true)] {
         let files = if has_warnings { "files with 16,000 warnings" } else { "files" };
         let dir = tempfile::tempdir().expect("create a temporary directory");
-        let [old, new] = make(dir.path(), changed, has_warnings).expect("create the repository");
+        let [old, new] =
+            create_repository(dir.path(), changed, has_warnings).expect("create the repository");
         let open = || Store::open(dir.path().to_owned()).expect("open the repository");
         let push = |store: &Store, name: &str| {
             let subcluster = store.get("default").expect("find the subcluster");

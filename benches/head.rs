@@ -9,19 +9,19 @@ use git2::{Repository, Signature};
 
 const SUBCLUSTERS: usize = 20;
 
-fn make(dir: &Path) -> Result<(), git2::Error> {
+fn create_repositories(dir: &Path) -> Result<(), git2::Error> {
     for number in 0..SUBCLUSTERS {
         let repository = Repository::init_bare(dir.join(format!("subcluster{number}")))?;
         let tree = repository.find_tree(repository.treebuilder(None)?.write()?)?;
-        let who = Signature::now("bench", "bench@localhost")?;
-        repository.commit(Some(BOOT), &who, &who, "First", &tree, &[])?;
+        let signature = Signature::now("bench", "bench@localhost")?;
+        repository.commit(Some(BOOT), &signature, &signature, "First", &tree, &[])?;
     }
     Ok(())
 }
 
 fn head(c: &mut Criterion) {
     let dir = tempfile::tempdir().expect("create a temporary directory");
-    make(dir.path()).expect("create the repositories");
+    create_repositories(dir.path()).expect("create the repositories");
     let store = Store::open(dir.path().to_owned()).expect("open the repositories");
     let subcluster = store.get("subcluster7").expect("find the subcluster");
     assert_eq!(subcluster.snapshot().head.map(|head| head.revision), Some(1));

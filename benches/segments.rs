@@ -12,9 +12,9 @@ use git2::{Oid, Repository, Signature};
 const REVISIONS: usize = 129;
 
 /// Creates a repository in which each revision changes a different file.
-fn make(dir: &Path) -> Result<Vec<Oid>, git2::Error> {
+fn create_repository(dir: &Path) -> Result<Vec<Oid>, git2::Error> {
     let repository = Repository::init_bare(dir.join("default"))?;
-    let who = Signature::now("bench", "bench@localhost")?;
+    let signature = Signature::now("bench", "bench@localhost")?;
     let mut commits: Vec<Oid> = Vec::new();
     let mut tree = repository.treebuilder(None)?;
     for number in 0..REVISIONS {
@@ -23,7 +23,14 @@ fn make(dir: &Path) -> Result<Vec<Oid>, git2::Error> {
         let parent = commits.last().map(|&id| repository.find_commit(id)).transpose()?;
         let parents: Vec<_> = parent.iter().collect();
         let files = repository.find_tree(tree.write()?)?;
-        commits.push(repository.commit(Some(BOOT), &who, &who, "Change", &files, &parents)?);
+        commits.push(repository.commit(
+            Some(BOOT),
+            &signature,
+            &signature,
+            "Change",
+            &files,
+            &parents,
+        )?);
     }
     Ok(commits)
 }
@@ -44,10 +51,11 @@ fn update(known: Oid, newest: Oid) -> FetchRequest {
 fn segments(c: &mut Criterion) {
     let dir = tempfile::tempdir().expect("create a temporary directory");
     let (repositories, spool) = (dir.path().join("repo"), dir.path().to_owned());
-    let commits = make(&repositories).expect("create the repository");
+    let commits = create_repository(&repositories).expect("create the repository");
     let fetch = |subcluster: &Subcluster, request: &FetchRequest| {
-        let answer = subcluster.fetch(request, None, &spool, &|| true).expect("build the response");
-        answer.pack.expect("the response has a pack").len()
+        let response =
+            subcluster.fetch(request, None, &spool, &|| true).expect("build the response");
+        response.pack.expect("the response has a pack").len()
     };
     // Each of these requests builds and stores the segment of one revision.
     let subcluster = open(&repositories);

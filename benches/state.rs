@@ -21,14 +21,14 @@ const HASH: &str =
 const OTHER_KEY: &str = "sha256//AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
 /// Creates a repository with two commits and `branches` branches. The first commit is the head.
-fn make(repository: &Path, branches: usize) -> Result<[Oid; 2], git2::Error> {
+fn create_repository(repository: &Path, branches: usize) -> Result<[Oid; 2], git2::Error> {
     let repository = Repository::init_bare(repository)?;
     repository.set_head(BOOT)?;
-    let who = Signature::now("bench", "bench@localhost")?;
+    let signature = Signature::now("bench", "bench@localhost")?;
     let tree = repository.find_tree(repository.treebuilder(None)?.write()?)?;
-    let first = repository.commit(Some(BOOT), &who, &who, "First", &tree, &[])?;
+    let first = repository.commit(Some(BOOT), &signature, &signature, "First", &tree, &[])?;
     let parent = repository.find_commit(first)?;
-    let second = repository.commit(None, &who, &who, "Second", &tree, &[&parent])?;
+    let second = repository.commit(None, &signature, &signature, "Second", &tree, &[&parent])?;
     for number in 0..branches {
         repository.reference(&format!("refs/heads/branch{number}"), first, true, "")?;
     }
@@ -48,7 +48,7 @@ fn start(layout: &Layout, runtime: &Runtime) -> Log {
     let tls = ServerTls::new(pair).expect("load the certificate");
     let key = OTHER_KEY.parse().expect("parse the key");
     let store = Store::open(layout.repositories()).expect("open the repositories");
-    let setting = LogConfig {
+    let config = LogConfig {
         layout: layout.clone(),
         store: store.into(),
         tls: tls.into(),
@@ -58,7 +58,7 @@ fn start(layout: &Layout, runtime: &Runtime) -> Log {
         has_lost_log: false,
         port: Default::default(),
     };
-    let log = Log::start(setting, "m0".into()).expect("start the log");
+    let log = Log::start(config, "m0".into()).expect("start the log");
     log.admit("m1", key).expect("admit a member");
     log
 }
@@ -68,7 +68,7 @@ fn move_boot(old: Oid, new: Oid) -> SubclusterChange {
     SubclusterChange {
         subcluster: "default".into(),
         change: Operation::Move(RefTransaction { updates: vec![update], ..Default::default() }),
-        author: Author { who: "admin".into(), from: "localhost".into(), when: 0 },
+        author: Author { signature: "admin".into(), from: "localhost".into(), when: 0 },
     }
 }
 
@@ -79,9 +79,9 @@ fn state(c: &mut Criterion) {
         let dir = tempfile::tempdir().expect("create a temporary directory");
         let layout = Layout::new(dir.path());
         let repositories = layout.repositories();
-        make(&repositories.join("other"), count).expect("create the repository");
+        create_repository(&repositories.join("other"), count).expect("create the repository");
         let [mut now, mut next] =
-            make(&repositories.join("default"), 0).expect("create the repository");
+            create_repository(&repositories.join("default"), 0).expect("create the repository");
         let file = accounts::AccountsFile::of(&layout);
         let written = file.lock().and_then(|file| file.write(&accounts(count)));
         written.expect("write the accounts");

@@ -39,7 +39,7 @@ pub struct Acknowledged {
 }
 
 /// Sends `count` commits, each after the previous one has been acknowledged.
-pub async fn one_by_one(peer: Peer, clone: &Path, count: usize) -> Result<Value, Failure> {
+pub async fn sequential(peer: Peer, clone: &Path, count: usize) -> Result<Value, Failure> {
     let mut committer = Committer::new(&peer, clone).await?;
     let mut commits = Vec::with_capacity(count);
     for _ in 0..count {
@@ -79,16 +79,16 @@ impl Source {
     /// Creates a commit that changes one file, and the push request that updates the ref `name` from `old` to it.
     pub fn push(&self, name: &str, old: Oid, parent: Oid) -> Result<(Oid, Bytes), Failure> {
         // Spread the changes over the tree, as real ones are.
-        let turn = parent.as_bytes()[..8].iter().fold(0, |n, &b| n << 8 | usize::from(b));
-        let path = Path::new(&self.paths[turn % self.paths.len()]);
-        let commit = self.make(parent, path, name)?;
+        let hash = parent.as_bytes()[..8].iter().fold(0, |n, &b| n << 8 | usize::from(b));
+        let path = Path::new(&self.paths[hash % self.paths.len()]);
+        let commit = self.create_commit(parent, path, name)?;
         let [old, new] = [old, commit].map(Id::from);
         let mut body = encode_push_head(&RefCommand { old, new, name: name.into() }, &[]);
         body.extend_from_slice(&self.pack(commit, path)?);
         Ok((commit, body.into()))
     }
 
-    fn make(&self, parent: Oid, path: &Path, name: &str) -> Result<Oid, Failure> {
+    fn create_commit(&self, parent: Oid, path: &Path, name: &str) -> Result<Oid, Failure> {
         let repository = &self.repository;
         let parent = repository.find_commit(parent)?;
         let tree = parent.tree()?;
@@ -99,8 +99,8 @@ impl Source {
             .upsert(path, blob, FileMode::Blob)
             .create_updated(repository, &tree)?;
         let tree = repository.find_tree(tree)?;
-        let who = Signature::now("bench", "bench@localhost")?;
-        Ok(repository.commit(None, &who, &who, "Change a file", &tree, &[&parent])?)
+        let signature = Signature::now("bench", "bench@localhost")?;
+        Ok(repository.commit(None, &signature, &signature, "Change a file", &tree, &[&parent])?)
     }
 
     fn pack(&self, commit: Oid, path: &Path) -> Result<git2::Buf, Failure> {
@@ -122,7 +122,7 @@ pub async fn log_in(peer: &Peer) -> Result<Connection, Failure> {
     let mut connection = peer.connect().await?;
     let refs = connection.path("info/refs?service=git-receive-pack");
     let request = connection.request(&refs).body(Full::default())?;
-    connection.ask(request).await?;
+    connection.call(request).await?;
     Ok(connection)
 }
 
@@ -133,10 +133,10 @@ pub async fn send(connection: &mut Connection, push: Bytes) -> Result<(), Failur
         .method("POST")
         .header(CONTENT_TYPE, "application/x-git-receive-pack-request")
         .body(Full::new(push))?;
-    must_be_accepted(connection.ask(request).await?.body())
+    check_accepted(connection.call(request).await?.body())
 }
 
-fn must_be_accepted(body: &[u8]) -> Result<(), Failure> {
+fn check_accepted(body: &[u8]) -> Result<(), Failure> {
     let mut bands = SidebandReader::new(body);
     let mut report = Vec::new();
     while let Some((band, content)) = bands.packet()? {

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use http_body_util::channel::Sender as PiecesSender;
+use http_body_util::channel::Sender as StreamSender;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::SendRequest;
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc::Sender;
 
 use crate::clock::micros;
-use crate::peer::{Failure, Peer, Pieces};
+use crate::peer::{Failure, Peer, StreamBody};
 
 const KEY: &[u8] = b"/config/default";
 /// `WatchResponse.created` and `WatchResponse.events`.
@@ -26,8 +26,8 @@ pub struct Watcher {
     body: Incoming,
     messages: Messages,
     /// Dropping this would cancel the watch.
-    _asking: PiecesSender<Bytes>,
-    _connection: SendRequest<Pieces>,
+    _request_stream: StreamSender<Bytes>,
+    _connection: SendRequest<StreamBody>,
 }
 
 impl Watcher {
@@ -35,20 +35,21 @@ impl Watcher {
     pub async fn new(peer: &Peer) -> Result<Self, Failure> {
         let mut connection = peer.connect_http2().await?;
         let create = field(1, &field(1, KEY));
-        let (request, asking) = call(peer, "/etcdserverpb.Watch/Watch", &create).await?;
+        let (request, request_stream) = call(peer, "/etcdserverpb.Watch/Watch", &create).await?;
         let body = connection.send_request(request).await?.into_body();
         let messages = Messages::default();
-        let mut watcher = Self { body, messages, _asking: asking, _connection: connection };
+        let mut watcher =
+            Self { body, messages, _request_stream: request_stream, _connection: connection };
         watcher.next(CREATED).await?;
         Ok(watcher)
     }
 
     /// Sends the arrival time of each event to the channel.
-    pub async fn keep_watching(mut self, told: Sender<Result<Instant, Failure>>) {
+    pub async fn keep_watching(mut self, notifications: Sender<Result<Instant, Failure>>) {
         loop {
             let event = self.next(EVENTS).await.map(|()| Instant::now());
-            let is_over = event.is_err();
-            if told.send(event).await.is_err() || is_over {
+            let has_failed = event.is_err();
+            if notifications.send(event).await.is_err() || has_failed {
                 return;
             }
         }
@@ -71,7 +72,7 @@ impl Watcher {
 }
 
 /// Puts `count` values of `bytes` bytes, each after the previous one has been acknowledged.
-pub async fn one_by_one(peer: &Peer, count: usize, bytes: usize) -> Result<Value, Failure> {
+pub async fn sequential(peer: &Peer, count: usize, bytes: usize) -> Result<Value, Failure> {
     let connection = peer.connect_http2().await?;
     let mut puts = Vec::with_capacity(count);
     for number in 0..count {
@@ -86,7 +87,7 @@ pub async fn one_by_one(peer: &Peer, count: usize, bytes: usize) -> Result<Value
 /// Puts a value the size of a commit ID, and returns once it is durable.
 pub async fn put(
     peer: &Peer,
-    connection: &SendRequest<Pieces>,
+    connection: &SendRequest<StreamBody>,
     number: usize,
 ) -> Result<(), Failure> {
     put_value(peer, connection, KEY, format!("{number:040x}").as_bytes()).await
@@ -94,15 +95,15 @@ pub async fn put(
 
 pub async fn put_value(
     peer: &Peer,
-    connection: &SendRequest<Pieces>,
+    connection: &SendRequest<StreamBody>,
     key: &[u8],
     value: &[u8],
 ) -> Result<(), Failure> {
     let message = [field(1, key), field(2, value)].concat();
-    let (request, asking) = call(peer, "/etcdserverpb.KV/Put", &message).await?;
-    drop(asking);
-    let answer = connection.clone().send_request(request).await?;
-    let body = answer.into_body().collect().await?;
+    let (request, request_stream) = call(peer, "/etcdserverpb.KV/Put", &message).await?;
+    drop(request_stream);
+    let response = connection.clone().send_request(request).await?;
+    let body = response.into_body().collect().await?;
     let status = body.trailers().and_then(|trailers| trailers.get("grpc-status"));
     match status.is_some_and(|status| status == "0") {
         true => Ok(()),
@@ -114,15 +115,15 @@ async fn call(
     peer: &Peer,
     path: &str,
     message: &[u8],
-) -> Result<(Request<Pieces>, PiecesSender<Bytes>), Failure> {
-    let (mut asking, body) = Pieces::new(1);
+) -> Result<(Request<StreamBody>, StreamSender<Bytes>), Failure> {
+    let (mut request_stream, body) = StreamBody::new(1);
     let request = peer.request_http2(path).method("POST");
     let request = request.header(CONTENT_TYPE, "application/grpc").header("te", "trailers");
     let mut framed = vec![0];
     framed.extend((message.len() as u32).to_be_bytes());
     framed.extend_from_slice(message);
-    asking.send_data(framed.into()).await?;
-    Ok((request.body(body)?, asking))
+    request_stream.send_data(framed.into()).await?;
+    Ok((request.body(body)?, request_stream))
 }
 
 /// Reassembles gRPC messages: a flag byte, a four-byte length and the content.

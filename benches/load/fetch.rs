@@ -17,7 +17,7 @@ use crate::clock::{micros, sorted};
 use crate::peer::{Connection, Failure, Peer};
 
 /// The pack header must be within this many bytes of the start of the response.
-const BEGINNING: usize = 16 << 10;
+const PREFIX_BYTES: usize = 16 << 10;
 
 /// The result of one node's fetch.
 struct Fetched {
@@ -27,7 +27,7 @@ struct Fetched {
 }
 
 /// All nodes connect and log in before the first one fetches.
-pub async fn at_once(
+pub async fn concurrent(
     peer: &Peer,
     want: &str,
     have: Option<&str>,
@@ -43,14 +43,14 @@ pub async fn at_once(
         nodes.spawn(node(connection, body.clone(), start.clone()));
     }
     start.wait().await;
-    let began = Instant::now();
+    let started = Instant::now();
     let mut all = Vec::with_capacity(count);
     while let Some(fetched) = nodes.join_next().await {
         all.push(fetched??);
     }
     let first = all.first().ok_or("--count must be at least 1")?;
     let (bytes, objects) = (first.bytes, first.objects);
-    let times = all.iter().map(|fetched| micros(began, fetched.done)).collect();
+    let times = all.iter().map(|fetched| micros(started, fetched.done)).collect();
     Ok(json!({ "bytes": bytes, "objects": objects, "micros": sorted(times) }))
 }
 
@@ -59,7 +59,7 @@ async fn log_in(peer: &Peer) -> Result<Connection, Failure> {
     let refs = connection.path("info/refs?service=git-upload-pack");
     let request = connection.request(&refs).header("git-protocol", "version=2");
     let request = request.body(Full::default())?;
-    connection.ask(request).await?;
+    connection.call(request).await?;
     Ok(connection)
 }
 
@@ -75,33 +75,33 @@ async fn node(
         .header(CONTENT_TYPE, "application/x-git-upload-pack-request")
         .body(Full::new(body))?;
     start.wait().await;
-    take_in(connection.send(request).await?).await
+    read_response(connection.send(request).await?).await
 }
 
 /// Keeps only the first and last bytes, to verify that the response is a complete pack.
-async fn take_in(answer: Response<Incoming>) -> Result<Fetched, Failure> {
-    let status = answer.status();
-    let mut body = answer.into_body();
-    let (mut beginning, mut end, mut bytes) = (Vec::new(), Vec::new(), 0);
+async fn read_response(response: Response<Incoming>) -> Result<Fetched, Failure> {
+    let status = response.status();
+    let mut body = response.into_body();
+    let (mut prefix, mut end, mut bytes) = (Vec::new(), Vec::new(), 0);
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame?.into_data() else { continue };
-        let room = BEGINNING.saturating_sub(beginning.len()).min(data.len());
-        beginning.extend_from_slice(&data[..room]);
+        let remaining = PREFIX_BYTES.saturating_sub(prefix.len()).min(data.len());
+        prefix.extend_from_slice(&data[..remaining]);
         bytes += data.len();
         // The final packet may span two frames.
         end.extend_from_slice(&data[data.len().saturating_sub(4)..]);
         end.drain(..end.len().saturating_sub(4));
     }
     let done = Instant::now();
-    let objects = objects(&beginning).filter(|_| end.ends_with(b"0000"));
+    let objects = objects(&prefix).filter(|_| end.ends_with(b"0000"));
     match objects {
         Some(objects) => Ok(Fetched { done, bytes, objects }),
-        None => Err(format!("{status}: {}", String::from_utf8_lossy(&beginning)).into()),
+        None => Err(format!("{status}: {}", String::from_utf8_lossy(&prefix)).into()),
     }
 }
 
 /// The object count in the pack header.
-fn objects(beginning: &[u8]) -> Option<u32> {
-    let head = beginning.windows(12).find(|window| window.starts_with(b"PACK\0\0\0\x02"))?;
+fn objects(prefix: &[u8]) -> Option<u32> {
+    let head = prefix.windows(12).find(|window| window.starts_with(b"PACK\0\0\0\x02"))?;
     head.last_chunk().map(|count| u32::from_be_bytes(*count))
 }

@@ -23,7 +23,7 @@ use crate::peer::{Connection, Failure, Peer};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The time limit for each command.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// Nodes must retry, because the server limits concurrent handshakes.
 const MAX_ATTEMPTS: usize = 50;
 
@@ -47,96 +47,98 @@ impl Node {
     }
 
     /// Reports and adopts the assigned commits. Returns whether the revision of `default` changed.
-    pub async fn ask(&mut self, more: &str) -> Result<bool, Failure> {
+    pub async fn poll(&mut self, query: &str) -> Result<bool, Failure> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.peer.connect().await?,
         };
         let Self { name, commits: [own, global], .. } = self;
         let path = format!(
-            "/subclusters?name=default&name=global&node={name}&rollouts={name}&commit={own}&commit={global}&instance=1234567&version={VERSION}&confirmed=yes&{more}"
+            "/subclusters?name=default&name=global&node={name}&rollouts={name}&commit={own}&commit={global}&instance=1234567&version={VERSION}&confirmed=yes&{query}"
         );
         let request = connection.request(&path).method("POST").header(IF_NONE_MATCH, &self.etag);
         let request = request.header(USER_AGENT, format!("eccfg/{VERSION}"));
-        let answer = connection.ask(request.body(Full::default())?).await?;
+        let response = connection.poll(request.body(Full::default())?).await?;
         self.connection = Some(connection);
-        if answer.status() == 304 {
+        if response.status() == 304 {
             return Ok(false);
         }
-        self.etag = answer.headers()[ETAG].to_str()?.to_owned();
-        let heads: Value = serde_json::from_slice(answer.body())?;
-        let due = [0, 1].map(|part| heads[part]["commit"].as_str().unwrap_or_default().to_owned());
-        Ok(std::mem::replace(&mut self.commits, due)[0] != self.commits[0])
+        self.etag = response.headers()[ETAG].to_str()?.to_owned();
+        let heads: Value = serde_json::from_slice(response.body())?;
+        let assigned =
+            [0, 1].map(|part| heads[part]["commit"].as_str().unwrap_or_default().to_owned());
+        Ok(std::mem::replace(&mut self.commits, assigned)[0] != self.commits[0])
     }
 
     /// Reconnects, as real nodes do, if the server rejects or closes the connection.
-    async fn ask_until_answered(&mut self, more: &str) -> Result<bool, Failure> {
+    async fn poll_with_retries(&mut self, query: &str) -> Result<bool, Failure> {
         for _ in 1..MAX_ATTEMPTS {
-            match self.ask(more).await {
+            match self.poll(query).await {
                 Err(_) => sleep(Duration::from_millis(200)).await,
-                answered => return answered,
+                result => return result,
             }
         }
-        self.ask(more).await
+        self.poll(query).await
     }
 
     async fn wait_for_revision(&mut self) -> Result<Instant, Failure> {
-        while !self.ask_until_answered("reload=ok&wait=300").await? {}
+        while !self.poll_with_retries("reload=ok&wait=300").await? {}
         Ok(Instant::now())
     }
 }
 
 /// Creates `count` nodes and runs commands from standard input until it ends or the command is `follow`.
-pub async fn obey(peer: Peer, count: usize, has_keys: bool) -> Result<Value, Failure> {
+pub async fn run(peer: Peer, count: usize, has_keys: bool) -> Result<Value, Failure> {
     let mut nodes = Vec::new();
     for number in 0..count {
         nodes.push(Node::new(&peer, number, has_keys).await?);
     }
-    while let Some(order) = spawn_blocking(|| io::stdin().lines().next()).await? {
-        match &*order? {
-            "follow" => return timeout(PATIENCE, follow(nodes)).await?,
+    while let Some(command) = spawn_blocking(|| io::stdin().lines().next()).await? {
+        match &*command? {
+            "follow" => return timeout(TIMEOUT, follow(nodes)).await?,
             "connect" => nodes.iter_mut().for_each(|node| node.connection = None),
             _ => {}
         }
-        println!("{}", timeout(PATIENCE, ask_all(&mut nodes)).await??);
+        println!("{}", timeout(TIMEOUT, poll_all(&mut nodes)).await??);
     }
     // The caller has closed the pipes, so do not print a result.
     std::process::exit(0)
 }
 
-async fn ask_all(nodes: &mut Vec<Node>) -> Result<Value, Failure> {
-    let (begun, mut times) = (Instant::now(), Vec::new());
-    let ask = |mut node: Node| async { node.ask_until_answered("reload=ok").await.map(|_| node) };
-    let mut asking: JoinSet<_> = nodes.drain(..).map(ask).collect();
-    while let Some(node) = asking.join_next().await {
+async fn poll_all(nodes: &mut Vec<Node>) -> Result<Value, Failure> {
+    let (started, mut times) = (Instant::now(), Vec::new());
+    let poll = |mut node: Node| async { node.poll_with_retries("reload=ok").await.map(|_| node) };
+    let mut polls: JoinSet<_> = nodes.drain(..).map(poll).collect();
+    while let Some(node) = polls.join_next().await {
         nodes.push(node??);
-        times.push(micros(begun, Instant::now()));
+        times.push(micros(started, Instant::now()));
     }
     Ok(sorted(times))
 }
 
 async fn follow(nodes: Vec<Node>) -> Result<Value, Failure> {
-    let (begun, half) = (Instant::now(), nodes.len() / 2);
-    let (sender, mut told) = channel(nodes.len());
+    let (started, half) = (Instant::now(), nodes.len() / 2);
+    let (sender, mut notifications) = channel(nodes.len());
     for mut node in nodes {
         let sender = sender.clone();
         tokio::spawn(async move {
             _ = sender.send(node.wait_for_revision().await.map(|when| (when, node))).await
         });
     }
-    let (mut times, mut going_back) = (Vec::new(), JoinSet::new());
+    let (mut times, mut reverting) = (Vec::new(), JoinSet::new());
     let mut failing = loop {
-        let (when, mut node) = told.recv().await.ok_or("all nodes have stopped polling")??;
-        times.push(micros(begun, when));
+        let (when, mut node) =
+            notifications.recv().await.ok_or("all nodes have stopped polling")??;
+        times.push(micros(started, when));
         if times.len() == half {
             break node;
         }
-        going_back.spawn(async move { node.wait_for_revision().await });
+        reverting.spawn(async move { node.wait_for_revision().await });
     };
     let failed = Instant::now();
-    failing.ask_until_answered("reload=failed").await?;
-    let back = going_back.join_all().await.into_iter().map(|when| Ok(micros(failed, when?)));
+    failing.poll_with_retries("reload=failed").await?;
+    let reverted = reverting.join_all().await.into_iter().map(|when| Ok(micros(failed, when?)));
     Ok(
-        json!({ "notified": sorted(times), "reverted": sorted(back.collect::<Result<_, Failure>>()?) }),
+        json!({ "notified": sorted(times), "reverted": sorted(reverted.collect::<Result<_, Failure>>()?) }),
     )
 }

@@ -6,9 +6,9 @@ mod commit;
 mod etcd;
 mod fetch;
 mod fleet;
+mod notify;
 mod parallel;
 mod peer;
-mod told;
 mod wait;
 mod watchers;
 
@@ -33,12 +33,12 @@ struct Args {
     #[arg(long, default_value_t = 1)]
     count: usize,
     #[command(subcommand)]
-    work: Work,
+    workload: Workload,
 }
 
 /// What to measure.
 #[derive(Subcommand)]
-enum Work {
+enum Workload {
     /// Commit sequentially, and time each commit until it is acknowledged.
     Commits {
         /// Bare clone to commit from. Its `boot` branch is updated.
@@ -79,25 +79,25 @@ fn main() -> Result<(), Failure> {
     // A single thread leaves the other core to the server, and gives all events a total order.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let measured = runtime.block_on(async {
-        match args.work {
-            Work::Commits { clone } => commit::one_by_one(peer, &clone, args.count).await,
-            Work::PutsToEtcd { bytes } => etcd::one_by_one(&peer, args.count, bytes).await,
-            Work::Parallel { clone, each } => {
+        match args.workload {
+            Workload::Commits { clone } => commit::sequential(peer, &clone, args.count).await,
+            Workload::PutsToEtcd { bytes } => etcd::sequential(&peer, args.count, bytes).await,
+            Workload::Parallel { clone, each } => {
                 parallel::to_branches(&peer, &clone, args.count, each).await
             }
-            Work::ParallelToEtcd { each, bytes } => {
+            Workload::ParallelToEtcd { each, bytes } => {
                 parallel::to_etcd(&peer, args.count, each, bytes).await
             }
-            Work::Fetch { want, have } => {
-                fetch::at_once(&peer, &want, have.as_deref(), args.count).await
+            Workload::Fetch { want, have } => {
+                fetch::concurrent(&peer, &want, have.as_deref(), args.count).await
             }
-            Work::Notify { clone, changes } => {
-                told::by_server(peer, &clone, args.count, changes).await
+            Workload::Notify { clone, changes } => {
+                notify::ecconfigd(peer, &clone, args.count, changes).await
             }
-            Work::NotifyEtcd { changes } => told::by_etcd(peer, args.count, changes).await,
-            Work::Fleet { keys } => fleet::obey(peer, args.count, keys).await,
-            Work::Watchers { clone } => watchers::obey(peer, &clone, args.count).await,
-            Work::Wait => wait::until_told_to_stop(peer, args.count).await,
+            Workload::NotifyEtcd { changes } => notify::etcd(peer, args.count, changes).await,
+            Workload::Fleet { keys } => fleet::run(peer, args.count, keys).await,
+            Workload::Watchers { clone } => watchers::run(peer, &clone, args.count).await,
+            Workload::Wait => wait::until_stdin_closes(peer, args.count).await,
         }
     })?;
     println!("{measured}");

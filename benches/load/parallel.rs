@@ -34,7 +34,7 @@ pub async fn to_branches(
             Ok(())
         });
     }
-    Ok(json!({ "micros": together(pushers).await?, "bytes": bytes / (count * each) }))
+    Ok(json!({ "micros": run_all(pushers).await?, "bytes": bytes / (count * each) }))
 }
 
 /// Like [`to_branches`], with each client putting to its own key in etcd.
@@ -55,7 +55,7 @@ pub async fn to_etcd(
             Ok(())
         });
     }
-    Ok(json!({ "micros": together(clients).await? }))
+    Ok(json!({ "micros": run_all(clients).await? }))
 }
 
 fn prepare(source: &Source, name: &str, count: usize) -> Result<Vec<Bytes>, Failure> {
@@ -69,10 +69,10 @@ fn prepare(source: &Source, name: &str, count: usize) -> Result<Vec<Bytes>, Fail
 }
 
 /// Runs the clients concurrently, and returns the microseconds until all have finished.
-async fn together(
+async fn run_all(
     clients: Vec<impl Future<Output = Result<(), Failure>> + Send + 'static>,
 ) -> Result<i64, Failure> {
-    let begun = Instant::now();
+    let started = Instant::now();
     JoinSet::from_iter(clients).join_all().await.into_iter().collect::<Result<(), _>>()?;
-    Ok(micros(begun, Instant::now()))
+    Ok(micros(started, Instant::now()))
 }

@@ -23,7 +23,7 @@ use tokio_rustls::client::TlsStream;
 /// Any error aborts the measurement.
 pub type Failure = Box<dyn Error + Send + Sync>;
 /// The streamed body of a request to etcd.
-pub type Pieces = http_body_util::channel::Channel<Bytes>;
+pub type StreamBody = http_body_util::channel::Channel<Bytes>;
 
 /// A TLS server on a local port.
 #[derive(Clone)]
@@ -63,7 +63,7 @@ impl Peer {
         tls::NodePrivateKey::generate()?.configure_client(&mut peer.tls)?;
         let mut connection = peer.connect().await?;
         let request = connection.request(&format!("/nodes/{node}/key")).method("PUT");
-        connection.ask(request.body(Full::default())?).await?;
+        connection.call(request.body(Full::default())?).await?;
         Ok(Self { authorization: None, ..peer })
     }
 
@@ -76,7 +76,7 @@ impl Peer {
     }
 
     /// Connects with HTTP/2, as etcd's clients do.
-    pub async fn connect_http2(&self) -> Result<http2::SendRequest<Pieces>, Failure> {
+    pub async fn connect_http2(&self) -> Result<http2::SendRequest<StreamBody>, Failure> {
         let stream = TokioIo::new(self.stream(&[b"h2".to_vec()]).await?);
         let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
         tokio::spawn(connection);
@@ -110,8 +110,8 @@ impl Connection {
     }
 
     /// Appends `relative` to the repository's path.
-    pub fn path(&self, below: &str) -> String {
-        format!("{}/{below}", self.peer.path)
+    pub fn path(&self, relative: &str) -> String {
+        format!("{}/{relative}", self.peer.path)
     }
 
     /// Sends a request, and returns before the response body has arrived.
@@ -124,7 +124,10 @@ impl Connection {
     }
 
     /// Sends a request and reads the entire response. Fails unless the status is a success or 304.
-    pub async fn ask(&mut self, request: Request<Full<Bytes>>) -> Result<Response<Bytes>, Failure> {
+    pub async fn call(
+        &mut self,
+        request: Request<Full<Bytes>>,
+    ) -> Result<Response<Bytes>, Failure> {
         let (head, body) = self.send(request).await?.into_parts();
         let body = body.collect().await?.to_bytes();
         if !head.status.is_success() && head.status != 304 {

@@ -11,42 +11,42 @@ use crate::clock::{micros, sorted};
 use crate::commit::Committer;
 use crate::etcd;
 use crate::peer::{Failure, Peer};
-use crate::wait::{self, NOT_THERE, Node};
+use crate::wait::{self, Node, UNSUPPORTED};
 
 /// Enough time for all nodes to start their next long poll.
-const REST: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 /// The time limit for each notification.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-type Told = Receiver<Result<Instant, Failure>>;
+type Notifications = Receiver<Result<Instant, Failure>>;
 
 /// Nodes that long poll ecconfigd for commits.
-pub async fn by_server(
+pub async fn ecconfigd(
     peer: Peer,
     clone: &Path,
     count: usize,
     changes: usize,
 ) -> Result<Value, Failure> {
-    if !wait::is_there(&peer).await? {
-        return Ok(json!(NOT_THERE));
+    if !wait::is_supported(&peer).await? {
+        return Ok(json!(UNSUPPORTED));
     }
-    let (sender, mut told) = channel(count);
+    let (sender, mut notifications) = channel(count);
     for _ in 0..count {
         tokio::spawn(Node::new(&peer).await?.keep_waiting(sender.clone()));
     }
     let mut committer = Committer::new(&peer, clone).await?;
     let mut times = Vec::new();
     for _ in 0..changes {
-        sleep(REST).await;
+        sleep(SETTLE_TIME).await;
         let acknowledged = committer.commit().await?.acknowledged;
-        all(&mut told, count, acknowledged, &mut times).await?;
+        collect_times(&mut notifications, count, acknowledged, &mut times).await?;
     }
     Ok(sorted(times))
 }
 
 /// Clients that watch a key in etcd for puts.
-pub async fn by_etcd(peer: Peer, count: usize, changes: usize) -> Result<Value, Failure> {
-    let (sender, mut told) = channel(count);
+pub async fn etcd(peer: Peer, count: usize, changes: usize) -> Result<Value, Failure> {
+    let (sender, mut notifications) = channel(count);
     for _ in 0..count {
         let watcher = etcd::Watcher::new(&peer).await?;
         tokio::spawn(watcher.keep_watching(sender.clone()));
@@ -54,22 +54,24 @@ pub async fn by_etcd(peer: Peer, count: usize, changes: usize) -> Result<Value, 
     let connection = peer.connect_http2().await?;
     let mut times = Vec::new();
     for number in 0..changes {
-        sleep(REST).await;
+        sleep(SETTLE_TIME).await;
         etcd::put(&peer, &connection, number).await?;
-        all(&mut told, count, Instant::now(), &mut times).await?;
+        collect_times(&mut notifications, count, Instant::now(), &mut times).await?;
     }
     Ok(sorted(times))
 }
 
-async fn all(
-    told: &mut Told,
+async fn collect_times(
+    notifications: &mut Notifications,
     count: usize,
     acknowledged: Instant,
     times: &mut Vec<i64>,
 ) -> Result<(), Failure> {
     for _ in 0..count {
-        let one = timeout(PATIENCE, told.recv()).await?.ok_or("all nodes have stopped polling")?;
-        times.push(micros(acknowledged, one?));
+        let notification = timeout(TIMEOUT, notifications.recv())
+            .await?
+            .ok_or("all nodes have stopped polling")?;
+        times.push(micros(acknowledged, notification?));
     }
     Ok(())
 }

@@ -15,20 +15,20 @@ use crate::fleet::Node;
 use crate::peer::{Failure, Peer};
 
 /// Enough time for all nodes to start their next long poll.
-const REST: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 type Waiting = JoinHandle<Result<(Node, Instant), Failure>>;
 
 /// Keeps `count` nodes long polling, and commits once for each line of standard input.
-pub async fn obey(peer: Peer, clone: &Path, count: usize) -> Result<Value, Failure> {
+pub async fn run(peer: Peer, clone: &Path, count: usize) -> Result<Value, Failure> {
     // If the committer shared the nodes' thread, it would see its acknowledgment only after many of their responses.
     let nodes = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    let done = commit_when_told(nodes.handle(), &peer, clone, count).await;
+    let done = commit_on_input(nodes.handle(), &peer, clone, count).await;
     nodes.shutdown_background();
     done.map(|()| json!(count))
 }
 
-async fn commit_when_told(
+async fn commit_on_input(
     nodes: &Handle,
     peer: &Peer,
     clone: &Path,
@@ -44,15 +44,15 @@ async fn commit_when_told(
         waiting.push(nodes.spawn(wait(node)));
     }
     let mut committer = Committer::new(peer, clone).await?;
-    sleep(REST).await;
+    sleep(SETTLE_TIME).await;
     println!("{}", json!("waiting"));
     while spawn_blocking(|| io::stdin().lines().next()).await?.is_some() {
         let commit = committer.commit().await?;
-        let told = nodes.spawn(all(waiting)).await??;
-        let times = told.iter().map(|&(_, when)| micros(commit.acknowledged, when)).collect();
+        let notified = nodes.spawn(join_all(waiting)).await??;
+        let times = notified.iter().map(|&(_, when)| micros(commit.acknowledged, when)).collect();
         // Poll again only now. A real node would update its files first, and would not compete with the others for CPU.
-        waiting = told.into_iter().map(|(node, _)| nodes.spawn(wait(node))).collect();
-        sleep(REST).await;
+        waiting = notified.into_iter().map(|(node, _)| nodes.spawn(wait(node))).collect();
+        sleep(SETTLE_TIME).await;
         let commit = micros(commit.sent, commit.acknowledged);
         println!("{}", json!({ "commit": commit, "notified": sorted(times) }));
     }
@@ -60,19 +60,19 @@ async fn commit_when_told(
 }
 
 async fn connect(mut node: Node) -> Result<Node, Failure> {
-    node.ask("reload=ok").await?;
+    node.poll("reload=ok").await?;
     Ok(node)
 }
 
 async fn wait(mut node: Node) -> Result<(Node, Instant), Failure> {
-    while !node.ask("reload=ok&wait=290").await? {}
+    while !node.poll("reload=ok&wait=290").await? {}
     Ok((node, Instant::now()))
 }
 
-async fn all(waiting: Vec<Waiting>) -> Result<Vec<(Node, Instant)>, Failure> {
-    let mut told = Vec::with_capacity(waiting.len());
+async fn join_all(waiting: Vec<Waiting>) -> Result<Vec<(Node, Instant)>, Failure> {
+    let mut notified = Vec::with_capacity(waiting.len());
     for node in waiting {
-        told.push(node.await??);
+        notified.push(node.await??);
     }
-    Ok(told)
+    Ok(notified)
 }
