@@ -103,6 +103,6 @@ impl<'a> FleetRow<'a> {
         let part = rejected.or(last.filter(|_| self.assessment.mail_server.has_failed()))?;
         let subcluster = app.store.get_if_open(&part.subcluster)?.ok()?;
         let number = subcluster.revision_of(part.rejected.or(part.commit)?)?;
-        Some((&part.subcluster, browse::facts(&subcluster, number).ok()?))
+        Some((&part.subcluster, browse::revision_info(&subcluster, number).ok()?))
     }
 }

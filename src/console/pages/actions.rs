@@ -70,7 +70,7 @@ pub(super) fn confirm_rollback(visit: &Visit) -> Result<Page, Error> {
     let undone = (at.revision + 1..=at.newest).rev();
     let heading = format!("This undoes {}", counted(undone.clone().count(), "revision"));
     let facts: Result<Vec<_>, _> =
-        undone.take(LISTED).map(|number| browse::facts(&at.subcluster, number)).collect();
+        undone.take(LISTED).map(|number| browse::revision_info(&at.subcluster, number)).collect();
     page.section(&heading, revisions(visit, facts?.into_iter().map(|facts| (at.name, facts))));
     page.add(
         visit

@@ -114,7 +114,7 @@ pub(super) fn history(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
     let (numbers, next) = browse::history(&at.subcluster, at.revision, at.path, REVISIONS)?;
     let facts: Result<Vec<_>, _> =
-        numbers.into_iter().map(|number| browse::facts(&at.subcluster, number)).collect();
+        numbers.into_iter().map(|number| browse::revision_info(&at.subcluster, number)).collect();
     let mut page = Page::new(format!("History of {}", at.title()));
     page.add(revisions(visit, facts?.into_iter().map(|facts| (at.name, facts))));
     let older =
@@ -136,7 +136,8 @@ pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
         if above.replace(revision) == Some(revision) {
             return None;
         }
-        let Some(facts) = revision.and_then(|number| browse::facts(&at.subcluster, number).ok())
+        let Some(facts) =
+            revision.and_then(|number| browse::revision_info(&at.subcluster, number).ok())
         else {
             return Some("Too old to show here: run eccfg blame".into());
         };

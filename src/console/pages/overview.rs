@@ -55,7 +55,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
             (subcluster.snapshot(), counts.get(name).copied().unwrap_or_default());
         issues.extend(subcluster_issues(name, &snapshot, counts));
         let Some(facts) =
-            snapshot.head.and_then(|head| browse::facts(&subcluster, head.revision).ok())
+            snapshot.head.and_then(|head| browse::revision_info(&subcluster, head.revision).ok())
         else {
             continue;
         };
@@ -191,7 +191,7 @@ fn last_changes<'a>(
                 .app
                 .store
                 .get(name)
-                .and_then(|it| browse::facts(&it, facts.number - 1))
+                .and_then(|it| browse::revision_info(&it, facts.number - 1))
                 .map(|before| (name, before)),
         );
         last.push((name, facts));

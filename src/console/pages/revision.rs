@@ -16,7 +16,7 @@ use crate::visit::{Location, Visit};
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
-    let facts = browse::facts(&at.subcluster, at.revision)?;
+    let facts = browse::revision_info(&at.subcluster, at.revision)?;
     let mut page = Page::new(format!("Revision {} of {}", at.revision, at.name));
     let neighbors = [("Older", at.revision - 1), ("Newer", at.revision + 1)]
         .into_iter()

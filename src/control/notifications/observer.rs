@@ -84,7 +84,7 @@ impl Observer {
             None => vec![(newest - 1, newest)],
         };
         let event = |(previous, number): (u64, u64)| {
-            let info = browse::info(subcluster, number).ok()?;
+            let info = browse::revision_info(subcluster, number).ok()?;
             let others = if number - previous > 1 {
                 format!(" (the last of {} new revisions)", number - previous)
             } else {
@@ -117,7 +117,7 @@ impl Observer {
             name,
             Some(format!("{} {}", rollout.target.commit, rollout.attempt)),
         )?;
-        let info = browse::info(subcluster, rollout.target.revision).ok()?;
+        let info = browse::revision_info(subcluster, rollout.target.revision).ok()?;
         let text = format!(
             "Rollout of revision {} of {name} by {} stopped in wave {}: {reason}",
             info.number,

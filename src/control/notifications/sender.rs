@@ -114,5 +114,5 @@ fn details(app: &App, event: &Event) -> Option<String> {
     let subcluster = app.store.get(event.subcluster.as_deref()?).ok()?;
     let (patch, is_complete) = browse::patch_between(&subcluster, from, to).ok()?;
     let rest = if is_complete { "" } else { "\nLarge and binary files are omitted.\n" };
-    Some(format!("{}\n\n{patch}{rest}", browse::facts(&subcluster, to).ok()?.message))
+    Some(format!("{}\n\n{patch}{rest}", browse::revision_info(&subcluster, to).ok()?.message))
 }
