@@ -18,6 +18,8 @@ const MAX_TEXT: usize = 300;
 /// In bytes. A longer `differs` is truncated.
 const MAX_OPTIONS: usize = 200;
 const MAX_VERSION: usize = 32;
+/// In bytes. Servers reject URLs over 8 KiB, and the path and the other parameters need the rest.
+const MAX_QUERY: usize = 7 << 10;
 
 /// One node's report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,12 +175,15 @@ impl NodeReport {
         add("unjudged", self.was_unhealthy.then(|| "1".into()));
         add("version", self.version.clone());
         add("error", text(&self.error));
-        let failure = self.failure.as_ref().map(|failure| failure.truncated());
-        add("failure", failure.and_then(|failure| serde_json::to_string(&failure).ok()));
         add("restart", text(&self.restart));
         add("edited", text(&self.edited));
         add("differs", text(&self.differs));
-        query
+        let failure = self.failure.as_ref().map(|failure| failure.truncated());
+        let failure = failure.and_then(|failure| serde_json::to_string(&failure).ok());
+        let failure = failure.map(|json| format!("&failure={}", encode(&json)));
+        // Non-ASCII output takes up to 12 bytes per character, and a node whose polls are rejected cannot pull the fix.
+        let failure = failure.filter(|failure| query.len() + failure.len() <= MAX_QUERY);
+        query + &failure.unwrap_or_default()
     }
 
     /// The part of the report about one subcluster, if the node pulls it.
@@ -331,6 +336,18 @@ mod tests {
         let report = NodeReport { node: "mta1".into(), failure, ..NodeReport::default() };
         assert_eq!(parse(&report.to_query()).unwrap().unwrap().failure, report.failure);
         assert_eq!(parse("node=mta1&failure=later").unwrap().unwrap().failure, None);
+    }
+
+    #[test]
+    fn failure_is_omitted_if_the_query_would_be_too_long() {
+        let output = "語".repeat(600);
+        let failure = NodeFailure { output: vec![output.clone()], ..NodeFailure::default() };
+        let (error, failure) = (Some(output), Some(Box::new(failure)));
+        let report = NodeReport { node: "mta1".into(), error, failure, ..NodeReport::default() };
+        let query = report.to_query();
+        assert!(query.len() <= MAX_QUERY, "{}", query.len());
+        let parsed = parse(&query).unwrap().unwrap();
+        assert!(parsed.error.is_some() && parsed.failure.is_none());
     }
 
     #[test]
