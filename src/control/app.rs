@@ -41,9 +41,9 @@ use crate::{notifications, rollouts};
 pub struct App {
     /// The repositories.
     pub store: Arc<Store>,
-    /// The log through which every change goes.
+    /// The replicated log, through which every change goes.
     pub log: Arc<Log>,
-    /// The certificate that is served.
+    /// The server's TLS certificate and configuration.
     pub tls: Arc<ServerTls>,
     /// Signals waiting requests that the server is shutting down.
     pub drain: Drain,

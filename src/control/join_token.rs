@@ -36,8 +36,8 @@ pub fn hash(token: &str) -> String {
 /// Registers a node with a join token. `key` is the key that the connection authenticated with.
 ///
 /// # Errors
-/// [`Error::Unauthorized`] if the token is unknown, expired or already used by another key; [`Error::BadRequest`] if a
-/// name is malformed or the key is missing; or if the change cannot be committed.
+/// [`Error::Unauthorized`] if the token is unknown, expired or already used by another key, and [`Error::BadRequest`]
+/// if a name is malformed or the key is missing. Also fails if the change cannot be committed.
 pub async fn register(
     app: &Arc<App>,
     token: &str,

@@ -1,8 +1,7 @@
 //! Resource limits. Requests that exceed them are rejected with 413, 429 or 503. Connection limits are in
 //! [`ecconfigd_http::limits`].
 //!
-//! An *address* is an IPv4 address, or the /64 of an IPv6 address. docs/limits.md explains the
-//! values to operators.
+//! An *address* is an IPv4 address, or the /64 of an IPv6 address. docs/limits.md explains the values to operators.
 
 use std::time::Duration;
 
@@ -185,9 +184,9 @@ mod tests {
 
     #[test]
     fn worst_case_memory_is_below_the_unit_limit() {
-        let all: usize = MEMORY.iter().map(|(_, bytes)| bytes).sum();
-        let most = setting("MemoryMax");
-        assert!(all < most, "{} MiB of {}: {MEMORY:?}", all >> 20, most >> 20);
+        let total: usize = MEMORY.iter().map(|(_, bytes)| bytes).sum();
+        let limit = setting("MemoryMax");
+        assert!(total < limit, "{} MiB of {}: {MEMORY:?}", total >> 20, limit >> 20);
     }
 
     #[test]
