@@ -61,7 +61,7 @@ impl MemberListWatch {
 /// Allows the server with this host name and key to join the cluster. The caller must be an administrator.
 ///
 /// # Errors
-/// [`Error::BadRequest`] if the name or key is malformed, or if the change cannot be committed.
+/// [`Error::BadRequest`] if the name or key is malformed. Also fails if the change cannot be committed.
 pub async fn admit(
     app: &Arc<App>,
     caller: &Caller,
@@ -85,7 +85,7 @@ pub async fn admit(
 /// Removes a server from the cluster.
 ///
 /// # Errors
-/// [`Error::Forbidden`] unless the caller is an administrator, or if the change cannot be committed.
+/// [`Error::Forbidden`] unless the caller is an administrator. Also fails if the change cannot be committed.
 pub async fn remove(app: &Arc<App>, caller: &Caller, name: String) -> Result<(), Error> {
     caller.require_administrator("only administrators may remove members")?;
     let (worker, server) = (app.clone(), name.clone());

@@ -65,7 +65,7 @@ impl NodeKeyRequest {
 /// Registers a node for an administrator. `key` is the key that the connection authenticated with.
 ///
 /// # Errors
-/// [`Error::BadRequest`] if a name is malformed or the key is missing, or if the change cannot be committed.
+/// [`Error::BadRequest`] if a name is malformed or the key is missing. Also fails if the change cannot be committed.
 pub async fn register(
     app: &Arc<App>,
     wanted: &NodeKeyRequest,
@@ -99,7 +99,7 @@ pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<(), E
 /// Removes a node from all members: its key, its hold and its reports.
 ///
 /// # Errors
-/// [`Error::Forbidden`] unless the caller is an administrator, or if a change cannot be committed.
+/// [`Error::Forbidden`] unless the caller is an administrator. Also fails if a change cannot be committed.
 pub async fn remove_node(
     app: &Arc<App>,
     node: &str,

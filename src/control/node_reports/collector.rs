@@ -169,7 +169,7 @@ mod tests {
         ReceivedReport { report, seen, since: seen, from: Some(from.parse().unwrap()) }
     }
 
-    /// The addresses that are left, each with the number of the instance.
+    /// The instance and address of each report that survives the merge.
     fn remaining(reports: &[ReceivedReport]) -> Vec<(u64, String)> {
         let newest = newest_of_each(reports.to_vec());
         let address = |received: &ReceivedReport| received.from.unwrap().to_string();

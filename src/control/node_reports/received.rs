@@ -23,8 +23,8 @@ impl Sender {
 /// A report with the time and source of its arrival.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReceivedReport {
-    #[serde(flatten)]
     /// The report as the node sent it.
+    #[serde(flatten)]
     pub report: NodeReport,
     /// When it was received.
     pub seen: Timestamp,
