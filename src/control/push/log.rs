@@ -1,4 +1,4 @@
-//! The journal entries for a push.
+//! The log entries for a push.
 
 use ecconfigd_base::events;
 use ecconfigd_git::protocol::RefCommand;

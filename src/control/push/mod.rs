@@ -27,8 +27,7 @@ use crate::caller::Caller;
 use crate::error::Error;
 use crate::rollouts;
 
-/// git's own phrase for a command that failed because others did (`execute_commands_atomic` in its
-/// receive-pack.c).
+/// git's reason for a command that failed because another one did (`execute_commands_atomic` in receive-pack.c).
 const ATOMIC_FAILURE: &str = "atomic push failure";
 
 /// Maximum number of references updated together in a non-atomic push. Each needs an open file.

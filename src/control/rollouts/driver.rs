@@ -139,7 +139,7 @@ fn trusted_reports<'a>(
     counted.map(|received| (&received.report, received.seen)).collect()
 }
 
-/// Whether a node that is not held has a key for a subcluster.
+/// Whether any node of this subcluster has a key and is not held.
 fn has_registered_node(app: &App, subcluster: &Subcluster, rollouts: &Rollouts) -> bool {
     let belongs =
         |key: &NodeKey| [key.own_subcluster(), GLOBAL].contains(&subcluster.name().as_str());
