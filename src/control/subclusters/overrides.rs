@@ -34,7 +34,7 @@ fn begin_conflict(administrator: &Administrator, name: &str) -> Result<(), Error
             account = who,
             %client,
             subcluster = %name,
-            "{who} put subcluster {name} into CONFLICT (client {client}), so updates and commits are \
+            "{who} put subcluster {name} into CONFLICT (client {client}), so pulls and commits are \
              rejected; to resolve it, run `eccfg subcluster resolve {name}`",
         );
     }

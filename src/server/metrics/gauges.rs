@@ -90,7 +90,7 @@ pub(super) fn register_subclusters(registry: &mut Registry, app: &App, reports: 
     }
 }
 
-/// Blocks.
+/// Registers the metrics about this server and its disk. Blocks.
 pub(super) fn register_server(registry: &mut Registry, app: &App) {
     let build = [
         ("version", ecconfigd_base::version::NUMBER),
