@@ -94,7 +94,7 @@ mod tests {
         let page = DirectoryIndex {
             title: "\"<b>",
             revision: None,
-            heading: Some("<b>Jane".into()),
+            heading: Some("<b>editor".into()),
             entries,
         }
         .html();

@@ -13,7 +13,7 @@ use crate::routes::git;
 /// Lists the references for a fetch or a push.
 ///
 /// # Errors
-/// [`Error::Forbidden`] if the caller may not push, or if the subcluster is in CONFLICT.
+/// [`Error::Forbidden`] if the caller may not push. Also fails if the subcluster is in CONFLICT.
 pub(crate) fn get(
     subcluster: &Subcluster,
     service: Service,

@@ -22,8 +22,8 @@ use crate::{Server, auth};
 /// Receives a push and responds with git's status report.
 ///
 /// # Errors
-/// [`Error::Forbidden`] if the caller may not push, or if the push cannot be received. Problems with the push itself
-/// are in the report.
+/// [`Error::Forbidden`] if the caller may not push. Also fails if the push cannot be received. Problems with the push
+/// itself are in the report.
 pub(crate) async fn post(
     Server { app, response_quota, .. }: &Server,
     subcluster: Arc<Subcluster>,
