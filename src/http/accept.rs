@@ -146,9 +146,9 @@ impl<H: Handler> Acceptor<H> {
         let all = async { while self.connections.join_next().await.is_some() {} };
         if timeout(DRAIN_TIMEOUT, all).await.is_err() {
             tracing::warn!(
-                "aborted {} connections that were still open {} s after shutdown began",
-                self.connections.len(),
+                "shutdown timed out after {} s, aborting connections that were still open: {}",
                 DRAIN_TIMEOUT.as_secs(),
+                self.connections.len(),
             );
         }
     }
