@@ -1,7 +1,6 @@
 //! Limits on connections, buffered responses and queues for blocking work.
 //!
-//! An *address* is an IPv4 address, or the /64 of an IPv6 address. docs/limits.md explains the
-//! values to operators.
+//! An *address* is an IPv4 address, or the /64 of an IPv6 address. docs/limits.md explains the values to operators.
 
 use std::time::Duration;
 

@@ -13,8 +13,7 @@ use tokio::time::timeout;
 use crate::in_flight::InFlight;
 use crate::limits::{DISCARD_TIMEOUT, HTTP2_WINDOW, MAX_DISCARDED_BODY};
 
-/// A request's body. When the body of an HTTP/2 request is dropped, the rest of it is read and
-/// discarded, up to a limit.
+/// A request's body. When the body of an HTTP/2 request is dropped, the rest is read and discarded, up to a limit.
 ///
 /// HTTP/2 allows a response before the end of the request body (RFC 9113, section 8.1). But libcurl 7.88, which git
 /// uses on many nodes, then reports a broken stream instead of the response. HTTP/1 is not affected.
