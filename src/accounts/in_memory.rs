@@ -109,7 +109,7 @@ impl Accounts {
     /// overridden.
     pub fn ignored_htdigest_changes(&self, before: &Self) -> impl Iterator<Item = &str> {
         let is_new = |(name, digest): &(&String, &HtDigest)| {
-            let was_there = matches!(before.passwords.get(*name), Some(PasswordHash::HtDigest(it)) if it == *digest);
+            let was_there = matches!(before.passwords.get(*name), Some(PasswordHash::HtDigest(old)) if old == *digest);
             before.overridden.get(*name) != Some(digest) && !was_there
         };
         self.overridden.iter().filter(is_new).map(|(name, _)| name.as_str())

@@ -51,7 +51,7 @@ impl SvnAccess {
 
     fn add(&mut self, section: &str, name: &str, value: &str, live: &[&Path]) -> bool {
         if let Some((_, sign)) =
-            [("groups", '@'), ("aliases", '&')].iter().find(|(it, _)| *it == section)
+            [("groups", '@'), ("aliases", '&')].iter().find(|(heading, _)| *heading == section)
         {
             self.groups.insert(format!("{sign}{name}"), value.to_owned());
             return true;
@@ -98,14 +98,14 @@ impl SvnAccess {
     fn rules_of<'a>(&'a self, repository: &str) -> impl Iterator<Item = &'a Rule> {
         self.rules
             .iter()
-            .filter(move |rule| rule.repository.as_deref().is_none_or(|it| it == repository))
+            .filter(move |rule| rule.repository.as_deref().is_none_or(|name| name == repository))
     }
 
     fn names(&self, who: &str, user: &str) -> bool {
         // A group that is defined elsewhere cannot be negated, because its members are unknown.
         if who
             .strip_prefix('~')
-            .is_some_and(|it| it.starts_with(['@', '&']) && !self.groups.contains_key(it))
+            .is_some_and(|group| group.starts_with(['@', '&']) && !self.groups.contains_key(group))
         {
             return false;
         }

@@ -124,8 +124,10 @@ fn check_empty(state: &Path) -> Result<(), Error> {
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = entry.path();
         // A symbolic link or a mount point cannot be replaced.
-        let is_plain =
-            || fs::symlink_metadata(&path).is_ok_and(|it| it.is_dir() && it.dev() == device);
+        let is_plain = || {
+            fs::symlink_metadata(&path)
+                .is_ok_and(|metadata| metadata.is_dir() && metadata.dev() == device)
+        };
         let is_empty = || fs::read_dir(&path).is_ok_and(|mut dir| dir.next().is_none());
         let is_empty = IGNORED_NAMES.contains(&name.as_str()) || is_plain() && is_empty();
         if !is_empty {

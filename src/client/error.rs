@@ -194,7 +194,7 @@ impl ConnectionError {
     fn hints(&self) -> Vec<String> {
         let hint = match self {
             Self::NoneReachable(errors) | Self::AllFailed(errors) => {
-                return errors.iter().map(Error::hints).find(|it| !it.is_empty()).unwrap_or_default();
+                return errors.iter().map(Error::hints).find(|hints| !hints.is_empty()).unwrap_or_default();
             }
             Self::Reported(rejection) => return rejection.hints(),
             Self::NoAddress(host) | Self::Unresolved(host, _) | Self::ResolveTimeout(host) => {

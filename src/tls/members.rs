@@ -114,7 +114,7 @@ impl ClientCertVerifier for KeyVerifier {
         intermediates: &[CertificateDer<'_>],
         _now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        let bytes = end_entity.len() + intermediates.iter().map(|it| it.len()).sum::<usize>();
+        let bytes = end_entity.len() + intermediates.iter().map(|der| der.len()).sum::<usize>();
         if bytes > self.max_bytes {
             return Err(CertificateError::BadEncoding.into());
         }

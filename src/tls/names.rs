@@ -77,7 +77,9 @@ impl Names {
     /// The first host name that `others` lacks.
     pub(super) fn missing_in(&self, others: &Names) -> Option<&str> {
         let names = self.alternatives.iter().filter(|name| name.parse::<IpAddr>().is_err());
-        names.map(String::as_str).find(|name| !others.alternatives.iter().any(|it| it == name))
+        names
+            .map(String::as_str)
+            .find(|name| !others.alternatives.iter().any(|other| other == name))
     }
 
     fn add(&mut self, names: impl IntoIterator<Item = String>) {

@@ -30,7 +30,7 @@ fn nothing_is_created_below_a_mount_point_that_is_not_mounted_yet() {
     let dir = tempfile::tempdir().unwrap();
     let (root, fstab) = (dir.path().join("root"), dir.path().join("fstab"));
     let (state, etc) = (root.join("var/ecconfigd"), root.join("opt/msys/ecelerity/etc"));
-    [&state, &etc].iter().for_each(|it| fs::create_dir_all(it).unwrap());
+    [&state, &etc].iter().for_each(|dir| fs::create_dir_all(dir).unwrap());
     let run = |point: &Path, mount: &str, program: &str, arguments: &[&str]| {
         fs::write(&fstab, format!("/dev/late {} xfs nofail 0 0\n", point.display())).unwrap();
         let script = format!("mount --bind \"$0\" /etc/fstab && {mount} && exec timeout 60 \"$@\"");
@@ -51,7 +51,7 @@ fn nothing_is_created_below_a_mount_point_that_is_not_mounted_yet() {
             assert!(text(&output).contains(&format!("{} is not mounted", point.display())));
         }
     }
-    assert_eq!([&state, &etc].map(|it| fs::read_dir(it).unwrap().count()), [0, 0]);
+    assert_eq!([&state, &etc].map(|dir| fs::read_dir(dir).unwrap().count()), [0, 0]);
     let output = run(&state, "mount -t tmpfs none $POINT", BINARY, &["users"]);
     assert!(!text(&output).contains("not mounted"), "{}", text(&output));
 }
@@ -96,7 +96,7 @@ fn stalled_log_does_not_block_requests_and_drops_are_reported() {
     (0..4000).for_each(|_| drop(get("/config/")));
     let metrics = get("/metrics");
     let dropped =
-        metrics.lines().find_map(|it| it.strip_prefix("ecconfigd_log_messages_dropped_total "));
+        metrics.lines().find_map(|line| line.strip_prefix("ecconfigd_log_messages_dropped_total "));
     assert!(dropped.unwrap().parse::<u64>().unwrap() > 0);
 
     let (found, report) = std::sync::mpsc::channel();

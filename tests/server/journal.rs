@@ -66,7 +66,7 @@ fn request_id_identifies_exactly_the_entries_of_a_push() {
         {
             let entry = journal.wait_for(start);
             let found = entry.iter().filter(|(field, _)| field == "REQUEST_ID");
-            assert_eq!(found.map(|(_, it)| it).collect::<Vec<_>>(), [&id], "{entry:?}");
+            assert_eq!(found.map(|(_, value)| value).collect::<Vec<_>>(), [&id], "{entry:?}");
         }
         id
     });

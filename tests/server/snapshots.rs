@@ -15,8 +15,9 @@ const PASSWORD: &str = "four unrelated words here\n";
 fn help_pages(command: &clap::Command, path: &[&str]) -> String {
     let words = [path, &["--help"][..]].concat();
     let page = succeeds(ecconfigd().args(&words).env("COLUMNS", "80").output().unwrap());
-    let subcommands =
-        command.get_subcommands().map(|it| help_pages(it, &[path, &[it.get_name()][..]].concat()));
+    let subcommands = command
+        .get_subcommands()
+        .map(|child| help_pages(child, &[path, &[child.get_name()][..]].concat()));
     format!(
         "$ ecconfigd {}\n{}\n{}",
         words.join(" "),

@@ -33,7 +33,7 @@ fn every_detached_task_and_named_thread_is_supervised_or_exempted() {
         find_spawns(&Path::new("src").join(name), &mut found);
     }
     assert!(found.len() > 30, "{found:#?}");
-    found.retain(|it| !it.contains("supervisor::") && !it.contains("// Not supervised: "));
+    found.retain(|call| !call.contains("supervisor::") && !call.contains("// Not supervised: "));
     assert!(found.is_empty(), "wrap these with ecconfigd_base::supervisor: {found:#?}");
 }
 
@@ -62,8 +62,9 @@ fn find_spawns(path: &Path, found: &mut Vec<String>) {
             .filter(|line| !line.trim_start().starts_with("//"))
             .flat_map(str::split_whitespace)
             .collect();
-        let is_task =
-            ["tokio::", "task::", "thread::", "runtime."].iter().any(|it| callee.ends_with(it));
+        let is_task = ["tokio::", "task::", "thread::", "runtime."]
+            .iter()
+            .any(|prefix| callee.ends_with(prefix));
         let is_dropped =
             code[end..].starts_with(");") && (!callee.contains('=') || callee.starts_with("let_="));
         if is_task && is_dropped || callee.contains("thread::Builder::new().name(") {

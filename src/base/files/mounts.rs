@@ -74,7 +74,7 @@ pub fn check_available(path: &Path) -> Result<(), Unavailable> {
     check_visible(path)?;
     let listed = fstab_points(&fs::read(FSTAB).unwrap_or_default());
     let resolved = resolve(path);
-    for point in path.ancestors().chain(resolved.ancestors()).filter(|it| it.parent().is_some()) {
+    for point in path.ancestors().chain(resolved.ancestors()).filter(|dir| dir.parent().is_some()) {
         let name = libsystemd::unit::escape_path(&point.to_string_lossy());
         let unit = format!("/etc/systemd/system/{name}.mount");
         let source = match listed.iter().any(|listed| listed == point) {

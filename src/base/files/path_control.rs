@@ -25,7 +25,8 @@ pub fn is_controlled_by_root(path: &Path) -> io::Result<bool> {
 /// When running as root, returns the outermost ancestor of `path` that another user owns. That user could point the
 /// path anywhere, so root must read it with that user's privileges.
 pub fn first_non_root_ancestor(path: &Path) -> Option<&Path> {
-    let is_non_root = |part: &&Path| fs::symlink_metadata(part).is_ok_and(|it| it.uid() != 0);
+    let is_non_root =
+        |part: &&Path| fs::symlink_metadata(part).is_ok_and(|metadata| metadata.uid() != 0);
     path.ancestors().filter(is_non_root).last().filter(|_| nix::unistd::geteuid().is_root())
 }
 

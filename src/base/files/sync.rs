@@ -46,7 +46,7 @@ pub fn remove_durably(path: &Path) -> io::Result<()> {
 /// If it cannot be renamed.
 pub fn rename_aside(path: &Path, label: &str) -> io::Result<Option<PathBuf>> {
     let mut names = (1..).map(|n: u32| path.with_added_extension(format!("{label}-{n}")));
-    let Some(aside) = names.find(|it| !it.exists()).filter(|_| path.exists()) else {
+    let Some(aside) = names.find(|name| !name.exists()).filter(|_| path.exists()) else {
         return Ok(None);
     };
     fs::rename(path, &aside)?;

@@ -193,7 +193,7 @@ pub(crate) fn status_error(
     let has_detail = !sanitize(detail.as_bytes()).is_empty();
     let rejection = |kind: Kind| kind.by(address, detail).with_server_hints(&problem.hints);
     let failure = |kind: Kind| Error::from(ConnectionError::Reported(rejection(kind)));
-    let is_node = credentials.is_some_and(|it| it.source == PasswordSource::NodeKey);
+    let is_node = credentials.is_some_and(|sent| sent.source == PasswordSource::NodeKey);
     match status {
         StatusCode::UNAUTHORIZED if is_node => Error::UnknownNode(rejection(Kind::UnknownKey)),
         StatusCode::UNAUTHORIZED => Error::Authentication(rejection(match credentials.cloned() {
@@ -205,7 +205,7 @@ pub(crate) fn status_error(
         }
         StatusCode::FORBIDDEN if is_node => Error::Authentication(rejection(Kind::ForbiddenToNode)),
         StatusCode::FORBIDDEN => {
-            let account = credentials.map(|it| it.name.clone());
+            let account = credentials.map(|sent| sent.name.clone());
             Error::Authentication(rejection(Kind::Forbidden { account }))
         }
         StatusCode::NOT_FOUND | StatusCode::GONE if has_detail => {

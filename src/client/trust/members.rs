@@ -129,7 +129,8 @@ impl KnownMembers {
             standalone: list.is_empty().then(|| member_list([(&*key, &*address)].into_iter())),
         };
         let is_origin = |(key, address): (KeyId, Option<Address>)| {
-            Some(key) == origin_key || address.is_some_and(|it| it.to_string() == self.origin)
+            Some(key) == origin_key
+                || address.is_some_and(|address| address.to_string() == self.origin)
         };
         let is_related = origin_key == Some(sender.key)
             || self.keys().any(|key| key == sender.key)
@@ -139,8 +140,9 @@ impl KnownMembers {
 
     /// The keys that this update removes from the cluster.
     pub fn removed_by(&self, updated: &Self, sender: KeyId) -> Vec<KeyId> {
-        let stays =
-            |key| updated.keys().any(|it| it == key) || updated.list.is_empty() && key == sender;
+        let stays = |key| {
+            updated.keys().any(|other| other == key) || updated.list.is_empty() && key == sender
+        };
         self.keys().chain(updated.origin_key()).filter(|key| !stays(*key)).collect()
     }
 

@@ -211,8 +211,9 @@ mod tests {
                 Args::try_parse_from(words).unwrap_or_else(|error| panic!("{example}: {error}"));
             }
             let subcommands = command.get_subcommands();
-            commands
-                .extend(subcommands.map(|it| (format!("{path} {}", it.get_name()), it.clone())));
+            commands.extend(
+                subcommands.map(|child| (format!("{path} {}", child.get_name()), child.clone())),
+            );
         }
     }
 

@@ -35,7 +35,7 @@ pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Resu
         ))
     };
     if since.is_some_and(|since| {
-        since.canonicalize().is_ok_and(|it| file.canonicalize().ok() == Some(it))
+        since.canonicalize().is_ok_and(|base| file.canonicalize().ok() == Some(base))
     }) {
         return Err(Failure::usage(
             "the backup would overwrite the one that it depends on\nhint: choose a different file name",

@@ -53,10 +53,13 @@ pub(crate) fn members(args: &Args) -> Checked {
     let address = local_server::address(args);
     let members = replication::fetch_members(&args.layout(), address)
         .map_err(|error| unreachable_server(address, &error))?;
-    let problems = members.iter().filter_map(|it| Some(format!("; {} {}", it.name, it.problem()?)));
+    let problems = members
+        .iter()
+        .filter_map(|member| Some(format!("; {} {}", member.name, member.problem()?)));
     let problems: Vec<String> = problems.collect();
-    let has_leader =
-        members.iter().any(|it| it.role == MemberRole::Leader && it.problem().is_none());
+    let has_leader = members
+        .iter()
+        .any(|member| member.role == MemberRole::Leader && member.problem().is_none());
     let state = match (has_leader, problems.len()) {
         (true, 0) => ServiceState::Ok,
         (true, _) => ServiceState::Warning,
@@ -64,7 +67,7 @@ pub(crate) fn members(args: &Args) -> Checked {
     };
     let (all, healthy, problems) =
         (members.len(), members.len() - problems.len(), problems.concat());
-    let behind = members.iter().filter_map(|it| it.behind).max().unwrap_or_default();
+    let behind = members.iter().filter_map(|member| member.behind).max().unwrap_or_default();
     Ok((
         state,
         format!(

@@ -22,7 +22,8 @@ pub(crate) fn send(layout: &Layout, name: &str) -> Result<(), Failure> {
     }
     let receivers = active.settings.receivers;
     let receiver = receivers.iter().find(|receiver| receiver.name == name).ok_or_else(|| {
-        let names: Vec<String> = receivers.iter().map(|it| format!("{:?}", it.name)).collect();
+        let names: Vec<String> =
+            receivers.iter().map(|receiver| format!("{:?}", receiver.name)).collect();
         let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
         Failure::usage(format!(
             "no webhook or mail stanza named {name:?} in the committed {SETTINGS_FILE}\n\

@@ -39,7 +39,7 @@ impl OwnedEvent {
 
     fn replay<T>(&self, to: impl FnOnce(&'static Metadata<'static>, &ValueSet<'_>) -> T) -> T {
         let values: Vec<_> =
-            self.values.iter().map(|it| Some(it.as_ref()? as &dyn Value)).collect();
+            self.values.iter().map(|value| Some(value.as_ref()? as &dyn Value)).collect();
         to(self.metadata, &self.metadata.fields().value_set_all(&values))
     }
 }

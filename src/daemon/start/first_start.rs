@@ -129,7 +129,8 @@ pub(crate) fn create_repositories(store: &Store, log: &Log) -> Result<(), Failur
     if log.is_member() {
         return Ok(());
     }
-    let is_migrated = || store.snapshots().iter().any(|(_, it)| it.get(IMPORT_TAG).is_some());
+    let is_migrated =
+        || store.snapshots().iter().any(|(_, snapshot)| snapshot.get(IMPORT_TAG).is_some());
     for name in REPOSITORIES {
         let name = SubclusterName::new(name).expect("the built-in names are valid");
         if store.is_taken(&name) {

@@ -14,7 +14,8 @@ use crate::daemon::logging;
 /// # Errors
 /// A missing mount is temporary, so that systemd and the init script retry.
 pub(crate) fn check_available(layout: &Layout) -> Result<(), Failure> {
-    let [key, certificate] = ["server.key", "server.crt"].map(|it| layout.certificates().join(it));
+    let [key, certificate] =
+        ["server.key", "server.crt"].map(|name| layout.certificates().join(name));
     let paths = [layout.repositories(), layout.cluster(), key, certificate, layout.etc()];
     paths.iter().try_for_each(|path| files::check_available(path)).map_err(|error| match error {
         Unavailable::NotMounted(..) => Failure::temporary(error),

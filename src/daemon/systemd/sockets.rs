@@ -73,7 +73,7 @@ impl PassedSockets {
         /// `Backlog=` in the unit. The limit keeps a flood from holding this loop.
         const MAX_WAITING: usize = 4096;
         let sockets = self.sockets.iter().filter(|socket| socket.set_nonblocking(true).is_ok());
-        sockets.flat_map(|it| it.incoming().take(MAX_WAITING).map_while(Result::ok)).count()
+        sockets.flat_map(|socket| socket.incoming().take(MAX_WAITING).map_while(Result::ok)).count()
     }
 }
 

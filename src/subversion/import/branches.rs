@@ -33,8 +33,8 @@ pub struct ConvertedRevision {
 impl SvnBranch {
     /// The branch's latest commit as of a revision.
     pub fn at(&self, revision: u64) -> Option<Oid> {
-        let end = self.commits.partition_point(|it| it.number <= revision);
-        self.commits[..end].last().map(|it| it.commit)
+        let end = self.commits.partition_point(|converted| converted.number <= revision);
+        self.commits[..end].last().map(|converted| converted.commit)
     }
 }
 
@@ -129,7 +129,7 @@ impl SvnBranches {
         let plain = format!("refs/{kind}/{name}");
         let is_taken = name == "svn"
             || plain == IMPORT_TAG
-            || self.by_path.values().any(|it| it.reference == plain);
+            || self.by_path.values().any(|branch| branch.reference == plain);
         let encoded = format!("refs/{kind}/svn/{}", utf8_percent_encode(path, NON_ALPHANUMERIC));
         let mut names = (!is_taken).then_some(plain).into_iter().chain([encoded]);
         names

@@ -65,7 +65,7 @@ impl Destination {
         let mut values = BTreeMap::from([(IMPORT_TAG.to_owned(), Id::from(tag))]);
         for branch in branches.by_path.values() {
             let [before, after] =
-                [known, newest].map(|it| branch.at(it).map_or(Id::ZERO, Id::from));
+                [known, newest].map(|revision| branch.at(revision).map_or(Id::ZERO, Id::from));
             let (name, here) = (&branch.reference, self.value(&branch.reference));
             if before == after || here == after {
                 continue;

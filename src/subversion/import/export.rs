@@ -99,8 +99,8 @@ impl Writer<'_> {
             return Ok(());
         }
         let directory = i32::from(FileMode::Tree);
-        let old_mode = old.map(|it| it.0).or(self.empty.remove(path).then_some(directory));
-        let stays = old_mode == new.map(|it| it.0);
+        let old_mode = old.map(|entry| entry.0).or(self.empty.remove(path).then_some(directory));
+        let stays = old_mode == new.map(|entry| entry.0);
         if old_mode.is_some() && !stays {
             self.empty.retain(|other| !Path::new(other).starts_with(path));
             self.node(path, "Node-action: delete\n\n")?;
@@ -121,10 +121,14 @@ impl Writer<'_> {
 
     fn entries(&self, directory: Option<Entry>) -> Result<BTreeMap<String, Entry>, Error> {
         let tree = directory.map(|(_, id)| self.repository.find_tree(id)).transpose()?;
-        let entries = tree.iter().flatten().filter(|it| !is_subversion_metadata(it.name_bytes()));
+        let entries =
+            tree.iter().flatten().filter(|entry| !is_subversion_metadata(entry.name_bytes()));
         Ok(entries
-            .map(|it| {
-                (String::from_utf8_lossy(it.name_bytes()).into_owned(), (it.filemode(), it.id()))
+            .map(|entry| {
+                (
+                    String::from_utf8_lossy(entry.name_bytes()).into_owned(),
+                    (entry.filemode(), entry.id()),
+                )
             })
             .collect())
     }

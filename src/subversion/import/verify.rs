@@ -76,7 +76,7 @@ impl Verification<'_> {
         path: &str,
     ) -> Result<Option<String>, Error> {
         if found.is_none() && self.omitted.contains_key(path)
-            || !self.seen.insert((node, found.map(|it| it.1)))
+            || !self.seen.insert((node, found.map(|entry| entry.1)))
         {
             return Ok(None);
         }
@@ -90,7 +90,7 @@ impl Verification<'_> {
             let found = tree
                 .as_ref()
                 .and_then(|tree| tree.get_name(&name))
-                .map(|it| (it.filemode(), it.id()));
+                .map(|entry| (entry.filemode(), entry.id()));
             unmatched -= usize::from(found.is_some());
             if let Some(path) = self.difference(repository, child, found, &join(path, &name))? {
                 return Ok(Some(path));

@@ -17,7 +17,7 @@ impl ApacheConf {
         let found = self
             .0
             .iter()
-            .rfind(|(_, name, _)| names.iter().any(|it| it.eq_ignore_ascii_case(name)));
+            .rfind(|(_, name, _)| names.iter().any(|wanted| wanted.eq_ignore_ascii_case(name)));
         found.map(|(.., value)| value.as_str())
     }
 

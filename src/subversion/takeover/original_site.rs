@@ -94,7 +94,9 @@ impl OriginalSite {
         let repositories = repositories(&parent, options, &mut not_migrated)?;
         let subclusters: Vec<_> = repositories
             .iter()
-            .map(|it| (it.name.as_str(), Path::new("/").join(it.live.as_str())))
+            .map(|repository| {
+                (repository.name.as_str(), Path::new("/").join(repository.live.as_str()))
+            })
             .collect();
         let live: Vec<&Path> = subclusters.iter().map(|(_, live)| live.as_path()).collect();
         let rights = MigratedRights::new(
@@ -111,7 +113,7 @@ impl OriginalSite {
         let paths = outermost(
             [layout.state(), layout.etc(), parent, passwords, access, key, certificate]
                 .into_iter()
-                .chain(repositories.iter().map(|it| it.path.clone())),
+                .chain(repositories.iter().map(|repository| repository.path.clone())),
         );
         Ok(Self { repositories, rights, pair: pair.map(Into::into), paths, not_migrated })
     }
@@ -145,9 +147,12 @@ fn repositories(
             continue;
         }
         let live = options.live_directories.get(&name).cloned().unwrap_or_default();
-        let hooks =
-            fs::read_dir(path.join("hooks")).into_iter().flatten().flatten().map(|it| it.path());
-        not_migrated.extend(hooks.filter(|it| it.extension().is_none()).map(|hook| {
+        let hooks = fs::read_dir(path.join("hooks"))
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path());
+        not_migrated.extend(hooks.filter(|hook| hook.extension().is_none()).map(|hook| {
             format!("{}: hooks are not run (see approvals.md and notifications.md)", hook.display())
         }));
         match SubclusterName::new(&name) {
@@ -168,7 +173,8 @@ fn repositories(
 fn read(path: &Path, conf: &Path) -> Result<Option<String>, Error> {
     let read = || -> io::Result<Vec<u8>> {
         let owned = files::first_non_root_ancestor(conf).or(files::first_non_root_ancestor(path));
-        let _owner = owned.map(|it| files::act_as_owner(&fs::symlink_metadata(it)?)).transpose()?;
+        let _owner =
+            owned.map(|dir| files::act_as_owner(&fs::symlink_metadata(dir)?)).transpose()?;
         fs::read(path)
     };
     match read() {
@@ -189,12 +195,12 @@ fn outermost(paths: impl Iterator<Item = PathBuf>) -> Vec<PathBuf> {
 
 fn bytes_below(path: &Path) -> u64 {
     match fs::symlink_metadata(path) {
-        Ok(it) if it.is_dir() => fs::read_dir(path)
+        Ok(metadata) if metadata.is_dir() => fs::read_dir(path)
             .into_iter()
             .flatten()
             .flatten()
-            .map(|it| bytes_below(&it.path()))
+            .map(|entry| bytes_below(&entry.path()))
             .sum(),
-        other => other.map_or(0, |it| it.blocks() * 512),
+        other => other.map_or(0, |metadata| metadata.blocks() * 512),
     }
 }

@@ -191,7 +191,7 @@ fn names(directory: &Path) -> Result<BTreeSet<String>, Error> {
     Ok(entries
         .map_err(Error::file(directory))?
         .iter()
-        .filter_map(|it| it.file_name().into_string().ok())
+        .filter_map(|entry| entry.file_name().into_string().ok())
         .collect())
 }
 

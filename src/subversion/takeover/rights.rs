@@ -48,7 +48,8 @@ impl AccessPath<'_> {
 
     /// The pattern for `writers`.
     fn pattern(&self) -> String {
-        let below = self.path.strip_prefix(self.live).ok().filter(|it| !it.as_os_str().is_empty());
+        let below =
+            self.path.strip_prefix(self.live).ok().filter(|rest| !rest.as_os_str().is_empty());
         Path::new(self.subcluster).join(below.unwrap_or("*".as_ref())).display().to_string()
     }
 }
@@ -142,7 +143,7 @@ impl MigratedRights {
 
     /// The names of the accounts that get this role.
     pub fn with_role(&self, role: Role) -> impl Iterator<Item = &str> {
-        self.accounts.iter().filter(move |(_, it)| *it == role).map(|(line, _)| &*line.user)
+        self.accounts.iter().filter(move |(_, other)| *other == role).map(|(line, _)| &*line.user)
     }
 
     /// Whether the first start will create the administrator `admin`.
@@ -170,10 +171,10 @@ fn users(
         .zip(passwords.lines())
         .filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'))
     {
-        match htdigest_lines(line).find(|it| check_name(&it.user).is_ok()) {
-            Some(it) if realm.is_some_and(|realm| it.realm != realm) => not_migrated.push(format!(
+        match htdigest_lines(line).find(|entry| check_name(&entry.user).is_ok()) {
+            Some(entry) if realm.is_some_and(|realm| entry.realm != realm) => not_migrated.push(format!(
                 "password file, line {number}: the password for {} is for a realm that Apache did not use",
-                it.user
+                entry.user
             )),
             Some(user) => users.push(user),
             None => not_migrated.push(format!("password file, line {number}: invalid digest or account name")),
@@ -230,8 +231,9 @@ fn allowed<'a>(
     let may_write = |user: &str, access_path: &AccessPath<'_>| {
         access_path.right(user, access) == SvnRight::Write
     };
-    let is_allowed =
-        |user: &&str| may_write(user, access_path) || !all.iter().any(|it| may_write(user, it));
+    let is_allowed = |user: &&str| {
+        may_write(user, access_path) || !all.iter().any(|other| may_write(user, other))
+    };
     administrators.iter().copied().filter(is_allowed).collect()
 }
 
@@ -248,7 +250,7 @@ fn writers(
     }
     let stanza = |access_path: &AccessPath<'_>| {
         let users =
-            Some(allowed(access_path)).filter(|it| !it.is_empty()).unwrap_or(vec![fallback]);
+            Some(allowed(access_path)).filter(|users| !users.is_empty()).unwrap_or(vec![fallback]);
         let accounts: Vec<String> = users.iter().map(|user| format!("{user:?}")).collect();
         format!("writers {:?} {{ accounts = ( {} ) }}", access_path.pattern(), accounts.join(" "))
     };

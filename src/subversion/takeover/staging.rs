@@ -58,7 +58,7 @@ impl Staging {
         let accounts = rights
             .accounts
             .iter()
-            .map(|(line, role)| line.account(*role).map(|it| (line.user.clone(), it)));
+            .map(|(line, role)| line.account(*role).map(|account| (line.user.clone(), account)));
         Ok(AccountsFile::of(&self.layout).lock()?.write(&accounts.collect::<Result<_, _>>()?)?)
     }
 
@@ -114,7 +114,7 @@ impl Staging {
             "# Write permissions, migrated from the original's svn-access.\n{}\n",
             writers.join("\n")
         );
-        let text = [rules.as_bytes(), before.as_ref().map_or(b"", |it| it.content())].concat();
+        let text = [rules.as_bytes(), before.as_ref().map_or(b"", |blob| blob.content())].concat();
         tree.insert(FILE, repository.blob(&text)?, FileMode::Blob.into())?;
         let (who, tree) = (
             Signature::now("ecconfigd", "ecconfigd@localhost")?,

@@ -81,7 +81,8 @@ impl<'a> TakeoverPlan<'a> {
         let unwritable =
             [self.layout.state(), self.layout.takeover()].into_iter().filter_map(|path| {
                 // The trailing slash turns a file in place of the directory into an error.
-                let existing = path.ancestors().find(|it| it.symlink_metadata().is_ok())?.join("");
+                let existing =
+                    path.ancestors().find(|dir| dir.symlink_metadata().is_ok())?.join("");
                 Some(Failure::cannot_write(
                     &path,
                     &access(&existing, AccessFlags::W_OK).err()?.into(),
@@ -113,15 +114,16 @@ impl<'a> TakeoverPlan<'a> {
         print::line(format_args!("1. Back up into {}:", self.backup().display()));
         list(self.site.paths.iter().map(|path| path.display()));
         print::line("2. Import and verify while the original keeps serving:");
-        let revisions =
-            |it: &OriginalRepository| it.newest().map_or("all".into(), |count| count.to_string());
-        list(self.site.repositories.iter().map(|it| {
+        let revisions = |repository: &OriginalRepository| {
+            repository.newest().map_or("all".into(), |count| count.to_string())
+        };
+        list(self.site.repositories.iter().map(|repository| {
             format!(
                 "{}: {} revisions of {}, live directory {}",
-                it.name,
-                revisions(it),
-                it.path.display(),
-                it.live
+                repository.name,
+                revisions(repository),
+                repository.path.display(),
+                repository.live
             )
         }));
         print::line("3. Migrate accounts, passwords, permissions, key and certificate:");
