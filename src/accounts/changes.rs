@@ -100,6 +100,17 @@ pub(super) fn add(all: &mut Vec<AccountChange>, mut change: AccountChange) {
     }
 }
 
+/// Removes a change that has been submitted to the log. A later change may have been merged into it in the meantime, or
+/// may have canceled it out. That later change stays pending, on top of the submitted one.
+pub(super) fn remove(all: &mut Vec<AccountChange>, submitted: &AccountChange) {
+    let account = match all.iter().position(|other| other.name == submitted.name) {
+        Some(index) => all.remove(index).account,
+        None => submitted.from.clone(),
+    };
+    let from = submitted.account.clone();
+    add(all, AccountChange { name: submitted.name.clone(), from, account });
+}
+
 fn parse(line: &str) -> Option<AccountChange> {
     let (written, content) = line.split_once(' ')?;
     (written == sum(content)).then(|| serde_json::from_str(content).ok()).flatten()
@@ -149,5 +160,18 @@ mod tests {
         let mut all = vec![AccountChange { from: None, ..change("editor", "a", "b") }];
         add(&mut all, AccountChange { account: None, ..change("editor", "b", "c") });
         assert_eq!(all, []);
+    }
+
+    #[test]
+    fn change_made_during_a_submission_stays_pending() {
+        let submitted = change("editor", "a", "b");
+        for later in [change("editor", "b", "c"), change("editor", "b", "a")] {
+            let mut all = vec![submitted.clone()];
+            add(&mut all, later.clone());
+            remove(&mut all, &submitted);
+            assert_eq!(all, [later.clone()]);
+            remove(&mut all, &later);
+            assert_eq!(all, []);
+        }
     }
 }

@@ -60,8 +60,8 @@ pub enum Error {
     },
     /// On a cluster member, the account exists only in the original's password file.
     #[error(
-        "account \"{0}\" exists only in svn-auth.htdigest\nhint: log in with it once and try again, or first run \
-         `ecconfigd passwd {0}`"
+        "account \"{0}\" exists only in svn-auth.htdigest\n\
+         hint: log in with it once, or run `ecconfigd passwd {0}`, and then try again"
     )]
     OnlyInHtDigest(String),
     /// The password is empty, too long, or contains control characters.
