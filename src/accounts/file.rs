@@ -44,13 +44,13 @@ impl LockedAccounts<'_> {
         self.file.write(accounts).map_err(|e| self.file.failed("write", e))
     }
 
-    /// Removes pending changes that have been committed to the cluster's log.
+    /// Removes pending changes that have been committed to the cluster's log. Changes made since then stay pending.
     ///
     /// # Errors
     /// If the pending changes cannot be read or written.
     pub fn remove_changes(&self, committed: &[AccountChange]) -> Result<(), Error> {
         let mut all = self.file.pending_changes()?;
-        all.retain(|change| !committed.contains(change));
+        committed.iter().for_each(|change| changes::remove(&mut all, change));
         self.write_changes(&all)
     }
 
@@ -233,12 +233,13 @@ impl AccountsFile {
     ) -> Result<T, Error> {
         let locked = self.lock()?;
         let before = self.read()?;
+        let is_member = self.belongs_to_member();
+        if is_member && before.is_empty() {
+            return Err(Error::Missing { path: self.path.clone() });
+        }
         let mut after = before.clone();
         let result = work(&mut after)?;
-        if self.belongs_to_member() {
-            if before.is_empty() {
-                return Err(Error::Missing { path: self.path.clone() });
-            }
+        if is_member {
             let [from, account] = [&before, &after].map(|accounts| accounts.get(name).cloned());
             if from != account {
                 locked.add_change(AccountChange { name: name.to_owned(), from, account })?;
@@ -384,6 +385,7 @@ mod tests {
         let result = file.set_role("auditor", Role::Administrator, &htdigest);
         assert!(matches!(result, Err(Error::OnlyInHtDigest(_))), "{result:?}");
     }
+
     #[test]
     fn file_is_readable_only_by_its_owner() {
         let (_dir, file) = file();
@@ -425,6 +427,8 @@ mod tests {
             let result = file.set_password("editor", None, "one");
             assert!(matches!(result, Err(Error::Missing { .. })), "{result:?}");
             assert_eq!(file.pending_changes().unwrap(), []);
+            let result = file.set_role("editor", Role::Reader, &dir.path().join("htdigest"));
+            assert!(matches!(result, Err(Error::Missing { .. })), "{result:?}");
         }
     }
 

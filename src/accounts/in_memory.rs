@@ -109,8 +109,8 @@ impl Accounts {
     /// overridden.
     pub fn ignored_htdigest_changes(&self, before: &Self) -> impl Iterator<Item = &str> {
         let is_new = |(name, digest): &(&String, &HtDigest)| {
-            let was_there = matches!(before.passwords.get(*name), Some(PasswordHash::HtDigest(old)) if old == *digest);
-            before.overridden.get(*name) != Some(digest) && !was_there
+            let was_in_use = matches!(before.passwords.get(*name), Some(PasswordHash::HtDigest(old)) if old == *digest);
+            before.overridden.get(*name) != Some(digest) && !was_in_use
         };
         self.overridden.iter().filter(is_new).map(|(name, _)| name.as_str())
     }
@@ -200,7 +200,7 @@ pub struct CurrentAccounts {
 }
 
 impl CurrentAccounts {
-    /// Starts with the accounts that were read at start-up.
+    /// Starts with the accounts that were read at startup.
     pub fn new(accounts: Accounts) -> Self {
         Self { accounts: ArcSwap::from_pointee(accounts), reloading: Mutex::default() }
     }

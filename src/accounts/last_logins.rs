@@ -72,7 +72,7 @@ impl LastLogins {
         let text = serde_json::to_string(&*logins).expect("names and times can be written as JSON");
         drop(logins);
         if let Err(error) = files::replace_private(&self.path, &text) {
-            tracing::warn!("cannot save the last login times to {}: {error}", self.path.display(),);
+            tracing::warn!("cannot save the last login times to {}: {error}", self.path.display());
         }
     }
 }

@@ -14,7 +14,7 @@ use super::manifest::{ArchiveFormat, SubclusterSummary};
 use super::reader::Reader;
 use super::{Error, file_rules};
 
-/// Attempts before a repository counts as corrupt. A running server may consolidate packs during a check.
+/// Attempts before a repository counts as corrupt. A running server may repack during a check.
 const MAX_ATTEMPTS: u32 = 3;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 

@@ -21,8 +21,8 @@ use super::manifest::{self, ArchiveFormat, ArchivedMember, SubclusterSummary};
 use super::writer::Writer;
 use super::{Error, incremental};
 
-/// Maximum number of passes over the objects of a repository. Packs may be consolidated during a
-/// pass, and the next one finds the new pack.
+/// Maximum number of passes over the objects of a repository. If it is repacked during a pass, the next pass finds the
+/// new pack.
 const MAX_PASSES: u32 = 20;
 /// The time between two passes.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -165,8 +165,8 @@ struct Objects<'a> {
 }
 
 impl Objects<'_> {
-    /// Adds files until every object reachable from `refs` is archived, and returns the object count. If a pack is
-    /// consolidated before it is read, the next pass finds its objects in the new pack.
+    /// Adds files until every object reachable from `refs` is archived, and returns the object count. If a repack removes
+    /// a pack before it is read, the next pass finds its objects in the new pack.
     fn add_all(
         &mut self,
         writer: &mut Writer<impl Write>,
