@@ -43,7 +43,7 @@ pub enum RestoreMode {
 /// name of this server. Returns the state of each subcluster.
 ///
 /// # Errors
-/// If the directory is not empty, the mode does not fit the backup, or the backup is corrupt. Nothing is restored.
+/// If the directory is not empty, the mode is invalid for this backup, or the backup is corrupt. Nothing is restored.
 pub fn restore(
     layout: &Layout,
     from: impl Read,
@@ -157,8 +157,8 @@ fn check_mode(mode: RestoreMode, archive: &ArchiveFormat, host: &str) -> Result<
             "this backup is from {}, a member of a cluster ({})\n\
              hint: if other members are still running, add `--member` to get the current data from them\n\
              hint: if all members are permanently lost, add `--force-new-cluster`",
-            member.name,
-            member.members.join(", "),
+            member.name.escape_debug(),
+            member.members.join(", ").escape_debug(),
         )),
         (RestoreMode::Member, None) => reject(
             "cannot use --member with a backup from a standalone server\n\
@@ -169,9 +169,9 @@ fn check_mode(mode: RestoreMode, archive: &ArchiveFormat, host: &str) -> Result<
         (RestoreMode::Member, Some(member)) if !is_same_node(&member.name, host) => {
             reject(format!(
                 "this backup is from {}, but this server is {host}\n\
-             note: two servers with the same key could not be told apart\n\
-             hint: start this server without the backup, and run `eccfg join HOST`",
-                member.name,
+     note: two servers with the same key could not be told apart\n\
+     hint: start this server without the backup, and run `eccfg join HOST`",
+                member.name.escape_debug(),
             ))
         }
         (RestoreMode::Member, Some(_)) => Ok(()),

@@ -174,8 +174,8 @@ mod tests {
         fs::write(&notes.0, fs::read_to_string(&notes.0).unwrap() + "{\"damaged\n").unwrap();
         notes.add("set the password of account auditor").unwrap();
         notes.remove(&first).unwrap();
-        let [left] = notes.read().unwrap().try_into().unwrap();
-        assert_eq!(left.what, "set the password of account auditor");
+        let [remaining] = notes.read().unwrap().try_into().unwrap();
+        assert_eq!(remaining.what, "set the password of account auditor");
     }
 
     #[test]

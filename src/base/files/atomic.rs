@@ -178,13 +178,13 @@ mod tests {
     fn stale_temporary_file_does_not_block_writers() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
-        let left = dir.path().join("file.new");
-        fs::write(&left, "left").unwrap();
+        let stale = dir.path().join("file.new");
+        fs::write(&stale, "stale").unwrap();
         replace(&path, "one", 0o600, None).unwrap();
-        std::os::unix::fs::symlink("/nowhere", &left).unwrap();
+        std::os::unix::fs::symlink("/nowhere", &stale).unwrap();
         replace(&path, "two", 0o600, None).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "two");
-        assert!(!left.is_symlink());
+        assert!(!stale.is_symlink());
     }
 
     #[test]
