@@ -154,8 +154,8 @@ fn confirm_creation(name: &str) -> Result<bool, Failure> {
         return Ok(false);
     }
     print::stderr_line(format_args!("Account {name} does not exist. Create it? [y/N]"));
-    let mut answer = String::new();
-    let read = stdin().read_line(&mut answer);
+    let mut reply = String::new();
+    let read = stdin().read_line(&mut reply);
     read.map_err(|e| Failure::system(format!("cannot read from the terminal: {e}")))?;
-    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
+    Ok(matches!(reply.trim().to_lowercase().as_str(), "y" | "yes"))
 }

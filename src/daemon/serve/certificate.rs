@@ -108,7 +108,7 @@ impl Certificate {
                 tracing::error!(
                     "still serving the previous certificate, because the one in {} is unusable: {}",
                     self.dir.display(),
-                    hidden.map_or(error.to_string(), |hidden| hidden.to_string()),
+                    hidden.map_or(error.with_hint(), |hidden| hidden.to_string()),
                 );
             }
         }
@@ -149,8 +149,9 @@ impl Certificate {
             ),
             Ok(_) => {}
             Err(error) => tracing::error!(
-                "cannot check or renew the certificate in {}: {error}",
+                "cannot check or renew the certificate in {}: {}",
                 self.dir.display(),
+                error.with_hint(),
             ),
         }
     }
