@@ -75,7 +75,7 @@ impl OpenedState {
         let runtime = runtime::Builder::new_multi_thread().enable_all().build();
         let runtime = runtime.map_err(Failure::no_thread)?;
         initial_accounts::create_accounts(&layout)?;
-        let setting = LogConfig {
+        let config = LogConfig {
             layout: layout.clone(),
             store: store.clone(),
             tls: certificate.tls().clone(),
@@ -85,8 +85,8 @@ impl OpenedState {
             has_lost_log,
             port: Arc::default(),
         };
-        let port = setting.port.clone();
-        let log = Log::start(setting, cluster_name(&layout))
+        let port = config.port.clone();
+        let log = Log::start(config, cluster_name(&layout))
             .map_err(|error| Failure::log_unusable(&layout.cluster(), &error))?;
         Ok(Self { log, port, runtime, store, certificate, lock })
     }

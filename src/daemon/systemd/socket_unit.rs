@@ -31,8 +31,8 @@ fn property(name: &str) -> Option<String> {
     String::from_utf8(command.output().ok()?.stdout).ok()
 }
 
-fn first_address(shown: &str) -> Option<SocketAddr> {
-    shown.split(['=', ' ', '\n']).find_map(|word| word.parse().ok())
+fn first_address(output: &str) -> Option<SocketAddr> {
+    output.split(['=', ' ', '\n']).find_map(|word| word.parse().ok())
 }
 
 #[cfg(test)]
@@ -41,11 +41,11 @@ mod tests {
 
     #[test]
     fn finds_the_first_address_in_the_output_of_old_and_new_systemd() {
-        for shown in [
+        for output in [
             "Listen=[::]:2028 (Stream)\nListen=192.0.2.1:2029 (Stream)\n",
             "ListenStream=[::]:2028\n",
         ] {
-            assert_eq!(first_address(shown), "[::]:2028".parse().ok());
+            assert_eq!(first_address(output), "[::]:2028".parse().ok());
         }
         assert_eq!(first_address("Listen=/run/ecconfigd (Stream)\n"), None);
     }
