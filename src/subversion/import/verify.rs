@@ -43,7 +43,7 @@ impl Verification<'_> {
         for (branch, revision) in branches
             .by_path
             .iter()
-            .flat_map(|(path, it)| it.commits.iter().map(move |it| (path, it)))
+            .flat_map(|(path, branch)| branch.commits.iter().map(move |revision| (path, revision)))
         {
             let tree = (FileMode::Tree.into(), repository.find_commit(revision.commit)?.tree_id());
             if let Some(path) = self.difference(&repository, revision.directory, Some(tree), "")? {
