@@ -159,8 +159,8 @@ fn warn_if_overridden(pending: &AccountChange, state: &AppliedState) {
     if state.accounts.get(name) != pending.account.as_ref() {
         tracing::warn!(
             account = name,
-            "discarded the local change to account {name} because another member changed it first; to set \
-             its password again, run `ecconfigd passwd {name}`",
+            "discarded the local change to account {name} because another member changed it first; if it \
+             is still needed, repeat the `ecconfigd passwd {name}` or `ecconfigd users` command",
         );
     }
 }
