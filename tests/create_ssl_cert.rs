@@ -157,8 +157,8 @@ fn invalid_host_name_is_a_usage_error() {
 #[test]
 fn modes_do_not_depend_on_the_umask() {
     for umask in ["0000", "0027", "0077", "0177"] {
-        let above = Prefix::new();
-        let prefix = above.path().join("var/apache");
+        let parent = Prefix::new();
+        let prefix = parent.path().join("var/apache");
         let account = User::from_uid(geteuid()).unwrap().unwrap().name;
         let script = format!("umask {umask}; exec \"$@\"");
         let output = Command::new("sh")
@@ -231,14 +231,14 @@ fn operator_certificate_needs_force_and_its_key_is_kept() {
 #[test]
 fn unparsable_certificate_needs_force() {
     let prefix = Prefix::created(&[]);
-    fs::write(prefix.certificate(), "somebody's notes\n").unwrap();
+    fs::write(prefix.certificate(), "not a certificate\n").unwrap();
     failed(&prefix.run(&[]), 73);
     succeeded(&prefix.run(&["--force"]));
     prefix.pair();
 }
 
 #[test]
-fn damaged_key_needs_new_key() {
+fn corrupt_key_needs_new_key() {
     let prefix = Prefix::created(&[]);
     fs::write(prefix.key(), "damaged\n").unwrap();
     assert!(failed(&prefix.run(&[]), 78).contains("--new-key"));
@@ -249,18 +249,18 @@ fn damaged_key_needs_new_key() {
 
 #[test]
 fn error_names_a_prefix_that_cannot_be_created() {
-    let above = Prefix::new();
-    fs::write(above.path().join("file"), "").unwrap();
+    let parent = Prefix::new();
+    fs::write(parent.path().join("file"), "").unwrap();
     let account = User::from_uid(geteuid()).unwrap().unwrap().name;
-    let line = failed(&run(&above.path().join("file/apache"), &account, &[]), 73);
+    let line = failed(&run(&parent.path().join("file/apache"), &account, &[]), 73);
     assert!(line.contains("file/apache"), "{line}");
 }
 
 #[test]
 fn only_root_can_create_files_for_another_user() {
-    let above = Prefix::new();
-    fs::set_permissions(above.path(), fs::Permissions::from_mode(0o755)).unwrap();
-    let prefix = above.path().join("apache");
+    let parent = Prefix::new();
+    fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o755)).unwrap();
+    let prefix = parent.path().join("apache");
     let account = User::from_name("nobody").unwrap().unwrap();
     let output = run(&prefix, &account.name, &[]);
     if geteuid().is_root() {

@@ -142,7 +142,7 @@ fn users_can_change_their_own_password_over_http() {
     let nodes = put("ecuser", &server.password("ecuser"), new);
     assert_eq!(nodes.status, 403);
     assert!(nodes.text().contains("because all nodes share it"), "{nodes:?}");
-    eventually("it is in the record", || {
+    eventually("the change is in the audit log", || {
         let recorded = succeeds(server.ecconfigd(&["audit"], ""));
         recorded.contains("editor changed their own password from 127.0.0.1")
     });

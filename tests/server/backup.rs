@@ -52,8 +52,7 @@ fn rev(repository: &Path, name: &str) -> String {
     succeeds(git.output().unwrap()).trim().to_owned()
 }
 
-/// The backup contains everything acknowledged before it started, even if packs are consolidated and `git gc` runs at
-/// the same time.
+/// The backup contains everything acknowledged before it started, even if a repack or `git gc` runs at the same time.
 #[test]
 fn backup_during_concurrent_pushes_is_consistent_and_current() {
     let server = Server::start();
@@ -153,7 +152,7 @@ fn restored_server_has_the_same_data_accounts_and_key() {
     assert_eq!(server.bare("default", &["for-each-ref"]), references);
     server.fsck("default");
     let known = server.curl(&format!("/subclusters/default?commit={commit}")).send().json();
-    assert_eq!(known["pushed_by"][&commit], "admin", "as before");
+    assert_eq!(known["pushed_by"][&commit], "admin", "the pusher is restored");
     let clone = server.git().clone_of("default");
     assert_eq!(clone.rev("HEAD"), commit);
     clone.push_file("default/a.conf", "b\n");
@@ -415,7 +414,8 @@ fn verify_detects_corruption_in_a_directory() {
     let output = run_at(&server.root, &["verify"]);
     assert_eq!(output.status.code(), Some(EX_DATAERR), "{}", text(&output));
     let printed = text(&output);
-    assert!(printed.contains("subcluster default is corrupt: the object"), "{printed}");
+    let missing = format!("subcluster default is corrupt: object {} is missing", blob.trim());
+    assert!(printed.contains(&missing), "{printed}");
     assert!(printed.contains("global                   revision 1"), "{printed}");
     let file = server.root.join("backup.tar");
     let output = run_at(&server.root, &["backup", file.to_str().unwrap()]);
