@@ -28,7 +28,7 @@ fn banner_shows_how_to_log_in_and_its_commands_work() {
 
     let (_, commands) = started.shown.split_once("another terminal:").unwrap();
     let commands = commands.replace('\r', "") + "git -C 'my demo/clone' fetch";
-    succeeds(type_command(&commands, &passwords, dir.path()));
+    succeeds(run_displayed_commands(&commands, &passwords, dir.path()));
     assert!(root.join("clone/default/ecelerity.conf").exists());
 }
 
@@ -103,18 +103,18 @@ fn fingerprint(root: &Path) -> String {
 }
 
 /// Runs the displayed command, supplying the administrator's password to git.
-fn type_command(command: &str, passwords: &Path, dir: &Path) -> Output {
+fn run_displayed_commands(command: &str, passwords: &Path, dir: &Path) -> Output {
     let home = tempdir().unwrap();
-    let ask = home.path().join("ask");
+    let askpass = home.path().join("askpass");
     let script = format!("#!/bin/sh\nsed -n 's/^admin //p' '{}'\n", passwords.display());
-    fs::write(&ask, script).unwrap();
-    fs::set_permissions(&ask, fs::Permissions::from_mode(0o700)).unwrap();
+    fs::write(&askpass, script).unwrap();
+    fs::set_permissions(&askpass, fs::Permissions::from_mode(0o700)).unwrap();
     Command::new("sh")
         .args(["-ec", command.trim()])
         .current_dir(dir)
         .env("GIT_SSL_CAINFO", "/dev/null")
         .env("HOME", home.path())
-        .env("GIT_ASKPASS", ask)
+        .env("GIT_ASKPASS", askpass)
         .output()
         .unwrap()
 }

@@ -276,7 +276,7 @@ fn credentials(dir: &Path) -> Options {
 #[track_caller]
 fn assert_is_complete(server: &Server) {
     let mut found = names(&server.state(""));
-    // It comes some time after the first login.
+    // This file appears shortly after the first login.
     found.retain(|name| name != "logins");
     assert_eq!(found, STATE);
     assert_eq!(names(&server.state("apache")), ["server.crt", "server.key"]);
@@ -313,8 +313,9 @@ fn race(root: &Path) {
     let printed = loser.printed();
     assert_eq!(loser.0.wait().unwrap().code(), Some(75), "{printed}");
     let holder = winner.0.id();
-    let who = format!("another ecconfigd (process {holder}) is already using {}", root.display());
-    assert!(printed.contains(&who), "{printed}");
+    let expected =
+        format!("another ecconfigd (process {holder}) is already using {}", root.display());
+    assert!(printed.contains(&expected), "{printed}");
     kill(Pid::from_raw(holder as i32), Signal::SIGTERM).unwrap();
     assert!(winner.0.wait().unwrap().success());
 }
@@ -390,9 +391,9 @@ fn snapshot(dir: &Path) -> BTreeMap<PathBuf, FileState> {
             }
             let content = fs::read(&path).unwrap_or_default();
             let modified = (metadata.mtime(), metadata.mtime_nsec());
-            let facts =
+            let state =
                 FileState { mode: metadata.mode(), inode: metadata.ino(), modified, content };
-            found.insert(path, facts);
+            found.insert(path, state);
         }
     }
     // The lock contains the PID, and the log records each election.
@@ -417,7 +418,7 @@ fn changed(
 #[test]
 fn gitconfig_in_home_is_ignored() {
     let home = tempfile::tempdir().unwrap();
-    fs::write(home.path().join(".gitconfig"), "this is no configuration").unwrap();
+    fs::write(home.path().join(".gitconfig"), "not a valid configuration").unwrap();
     let environment = vec![("HOME".into(), home.path().to_str().unwrap().into())];
     let server = Server::with(Options { environment, ..Options::real_accounts() });
     server.git().clone_of("default").push_file("default/a.conf", "a\n");

@@ -112,17 +112,17 @@ fn other_realms_and_malformed_lines_are_ignored() {
 #[test]
 fn htdigest_file_is_never_written() {
     let mut server = migrated();
-    let facts = |server: &Server| {
+    let file_state = |server: &Server| {
         let path = server.state("repo/svn-auth.htdigest");
         let metadata = fs::metadata(&path).unwrap();
         (metadata.ino(), metadata.mtime(), metadata.mtime_nsec(), fs::read(path).unwrap())
     };
-    let before = facts(&server);
+    let before = file_state(&server);
     assert_eq!(login(&server, "admin", "secret").status, 200);
     succeeds(server.ecconfigd(&["passwd", "--create", "--force", "viewer"], "new"));
     server = server.restart();
     assert_eq!(login(&server, "ecuser", "secret").status, 200);
-    assert!(facts(&server) == before);
+    assert!(file_state(&server) == before);
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn htdigest_change_for_a_migrated_account_is_logged_as_ignored() {
     assert_eq!(login(&server, "admin", "secret").status, 200);
     let lines = [line("admin", REALM, "newer"), line("viewer", REALM, "newer")];
     fs::write(server.state("repo/svn-auth.htdigest"), lines.concat()).unwrap();
-    server.wait_for_log("the new password of admin in ");
+    server.wait_for_log("ignoring the new password of account admin in ");
     assert_eq!(login(&server, "viewer", "newer").status, 200);
     assert!(!server.log().contains("the new password of viewer"), "{}", server.log());
 }

@@ -34,7 +34,7 @@ fn journal_entries_have_searchable_fields() {
     }
     fs::create_dir(server.state("repo/broken")).unwrap();
     server.signal(Signal::SIGHUP);
-    let entry = journal.wait_for("the repository of subcluster broken");
+    let entry = journal.wait_for("cannot read the repository of subcluster broken");
     assert_eq!(get(&entry, "PRIORITY"), Some("3"));
     assert_eq!(get(&entry, "SUBCLUSTER"), Some("broken"));
     let request = server.curl("/config/").send();
@@ -62,7 +62,7 @@ fn request_id_identifies_exactly_the_entries_of_a_push() {
         let id = push_branch(&server, name);
         // The first comes from the thread that did the push, the second from the connection's task.
         for start in
-            [&format!("admin changed refs/heads/{name}"), "POST /config/default/git-receive"]
+            [&format!("admin updated refs/heads/{name}"), "POST /config/default/git-receive"]
         {
             let entry = journal.wait_for(start);
             let found = entry.iter().filter(|(field, _)| field == "REQUEST_ID");

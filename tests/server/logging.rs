@@ -72,7 +72,7 @@ fn level_7_adds_debug_output_but_none_from_libraries() {
     assert_messages(&log, "ERROR", &ERRORS);
     assert_messages(&log, "WARN", &WARNINGS);
     assert_messages(&log, "INFO", &NOTICES);
-    // The clone of the commit.
+    // Logged for the clone.
     assert!(messages(&log, "TRACE").iter().any(|line| line.starts_with("fetch with ")), "{log}");
     for word in ["peer=Server", "frame="] {
         assert!(!log.contains(word), "{word}: {log}");
@@ -86,7 +86,7 @@ fn commit_is_logged_with_account_client_subcluster_and_paths() {
     clone.write("default/new file.conf", "new\n");
     clone.write("default/ecelerity.conf", "changed\n");
     fs::remove_file(clone.path.join("default/common.conf")).unwrap();
-    let commit = clone.commit("All at once");
+    let commit = clone.commit("Change several files");
     succeeds(clone.git(&["push", "--quiet"]));
     let log = server.log();
     let line = log.lines().find(|line| line.contains(" committed ")).unwrap();
