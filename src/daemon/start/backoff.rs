@@ -69,7 +69,8 @@ mod tests {
 
     #[test]
     fn delay_starts_at_the_third_failure_and_doubles_up_to_a_limit() {
-        let seconds = [0, 2, 3, 4, 5, 6, u32::MAX].map(|it| delay(it).map(|it| it.as_secs()));
+        let seconds =
+            [0, 2, 3, 4, 5, 6, u32::MAX].map(|failures| delay(failures).map(|time| time.as_secs()));
         assert_eq!(seconds, [None, None, Some(2), Some(4), Some(8), Some(15), Some(15)]);
     }
 }
