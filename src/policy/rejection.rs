@@ -65,9 +65,9 @@ pub enum PolicyRejection {
     OutsideOwnDirectory { node: String, path: String },
     #[error(
         "the key of node {node} is valid only for subclusters {own} and {GLOBAL}\n\
- hint: if the node has moved to {}, run `eccfg register` on it as an administrator\n\
- hint: to use your own account instead, pass --username",
-.wanted.escape_debug()
+         hint: if the node has moved to {}, run `eccfg register` on it as an administrator\n\
+         hint: to use your own account instead, pass --username",
+        .wanted.escape_debug()
     )]
     OtherSubcluster { node: String, own: String, wanted: String },
     #[error(

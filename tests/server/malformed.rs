@@ -71,7 +71,7 @@ fn corrupt_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
         ("huge size", good().raw(BLOB, 1 << 60, &zlib(b"x")).bytes(), "size is out of range"),
         ("too long", good().raw(BLOB, 1 << 30, &zlib(b"x")).bytes(), "is too large"),
         ("a long commit", good().raw(COMMIT, 100 << 20, &zlib(b"x")).bytes(), "is too large"),
-        ("an object twice", good().object(BLOB, HELLO).bytes(), "duplicate object"),
+        ("a duplicate object", good().object(BLOB, HELLO).bytes(), "duplicate object"),
         ("no base", good().ref_delta(unknown, SAME).bytes(), "missing delta bases"),
         ("itself as base", good().ref_delta(world, SAME).bytes(), "missing delta bases"),
         (
@@ -80,7 +80,7 @@ fn corrupt_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
             "missing delta bases",
         ),
         ("a base before the pack", good().ofs_delta(127, SAME).bytes(), "delta base offset"),
-        ("no distance to the base", good().ofs_delta(0, SAME).bytes(), "delta base offset"),
+        ("a base offset of zero", good().ofs_delta(0, SAME).bytes(), "delta base offset"),
         ("a base within an object", good().ofs_delta(3, SAME).bytes(), "delta base offset"),
         ("a delta beyond its base", good().ref_delta(hello, &beyond).bytes(), "apply delta"),
         ("a delta for another base", good().ref_delta(hello, &from_world).bytes(), "apply delta"),
@@ -101,10 +101,13 @@ fn malformed_objects_are_rejected_without_leftovers() {
     let cases: Vec<(&str, Objects)> = vec![
         ("a garbled commit", vec![(COMMIT, b"nonsense".to_vec())]),
         ("an empty commit", vec![(COMMIT, Vec::new())]),
-        ("a commit of a file", vec![(BLOB, HELLO.into()), (COMMIT, commit(blob(HELLO)))]),
+        (
+            "a commit whose tree is a blob",
+            vec![(BLOB, HELLO.into()), (COMMIT, commit(blob(HELLO)))],
+        ),
         ("a commit without its tree", vec![(COMMIT, commit(blob(b"elsewhere")))]),
-        ("a tree of nonsense", in_commit(b"nonsense".into(), vec![])),
-        ("a tree cut short", in_commit(valid_tree[..15].to_vec(), vec![(BLOB, HELLO.into())])),
+        ("a garbled tree", in_commit(b"nonsense".into(), vec![])),
+        ("a truncated tree", in_commit(valid_tree[..15].to_vec(), vec![(BLOB, HELLO.into())])),
         (
             "a tree with a file mode",
             in_commit(
@@ -117,9 +120,12 @@ fn malformed_objects_are_rejected_without_leftovers() {
             in_commit(tree(&[("40000", "a", blob(HELLO))]), vec![(BLOB, HELLO.into())]),
         ),
         ("a missing blob", in_commit(tree(&[("100644", "a", blob(b"no"))]), vec![])),
-        ("a tag of nonsense", vec![(TAG, b"object nonsense\n".to_vec())]),
-        ("a tag of a file", vec![(BLOB, HELLO.into()), (TAG, tag(blob(HELLO), "blob"))]),
-        ("a tag of nothing", vec![(TAG, tag(blob(b"no"), "commit"))]),
+        ("a garbled tag", vec![(TAG, b"object nonsense\n".to_vec())]),
+        (
+            "a tag that points to a blob",
+            vec![(BLOB, HELLO.into()), (TAG, tag(blob(HELLO), "blob"))],
+        ),
+        ("a tag with a missing target", vec![(TAG, tag(blob(b"no"), "commit"))]),
     ];
     for (case, objects) in cases {
         let pack = objects.iter().fold(Pack::new(), |pack, (kind, text)| pack.object(*kind, text));

@@ -49,7 +49,7 @@ fn loses_power(branch: &str, lost: &[Lost]) -> bool {
     }
     let server = server.start_again(Options::default());
     let file = format!("/config/default/{branch}/some.conf");
-    eventually("it is served again", || server.curl(&file).send().text() == "after");
+    eventually("the commit is served again", || server.curl(&file).send().text() == "after");
     assert_eq!(server.bare("default", &["rev-parse", branch]).trim(), commit);
     push(&server, "later");
     assert!(batch.iter().all(|file| !file.exists()));
