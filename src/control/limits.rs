@@ -136,7 +136,7 @@ mod tests {
     use ecconfigd_git::libgit2::MAX_OBJECT;
     use ecconfigd_http::limits::*;
     use ecconfigd_replication::{MAX_PUSHERS, PUSHER_BYTES};
-    use ecconfigd_repository::{MAX_EXAMINED_BYTES, MAX_SITE_BYTES, PackLimits};
+    use ecconfigd_repository::{MAX_ANALYSIS_BYTES, MAX_SITE_BYTES, PackLimits};
 
     use super::*;
     use crate::login::REJECTED_BYTES;
@@ -163,7 +163,7 @@ mod tests {
         ("merged node reports of all members", 3 * MAX_NODES * NODE_BYTES),
         ("pushers", MAX_PUSHERS * PUSHER_BYTES),
         ("cached files", MAX_CACHED_BYTES),
-        ("validation cache", MAX_EXAMINED_BYTES),
+        ("validation cache", MAX_ANALYSIS_BYTES),
         ("most recently validated files", MAX_SITE_BYTES),
         ("responses", MAX_RESPONSE_BYTES),
         ("small responses", MAX_SMALL_RESPONSE_BYTES),

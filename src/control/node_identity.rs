@@ -111,7 +111,7 @@ pub fn saver(app: &App, caller: &Caller, node: &str) -> Result<Caller, Error> {
         None if !caller.is_administrator()
             && app.log.state().node_keys.is_registered(&node.to_ascii_lowercase()) =>
         {
-            Err(PolicyRejection::DirectoryOfOtherNode { node: node.to_owned() }.into())
+            Err(PolicyRejection::OtherNodeDirectory { node: node.to_owned() }.into())
         }
         None => Ok(caller.clone()),
         Some(own) if own.name.eq_ignore_ascii_case(node) => {

@@ -22,12 +22,12 @@ impl CommitSignature {
     /// Verifies the signature of a commit in a repository.
     #[cfg(feature = "libgit2")]
     pub fn of(repository: &git2::Repository, commit: git2::Oid) -> Self {
-        let verify = || Some(Self::of_object(repository.odb().ok()?.read(commit).ok()?.data()));
+        let verify = || Some(Self::from_object(repository.odb().ok()?.read(commit).ok()?.data()));
         verify().unwrap_or(Self::Missing)
     }
 
     /// Verifies the signature in the content of a commit object.
-    pub fn of_object(commit: &[u8]) -> Self {
+    pub fn from_object(commit: &[u8]) -> Self {
         let Some((text, signed)) = split_signature(commit) else { return Self::Missing };
         let Ok(signature) = SshSig::from_pem(text.trim_ascii()) else { return Self::Missing };
         let key = signature.public_key().clone();

@@ -38,7 +38,7 @@ pub struct ConfigChange<'a> {
 impl ConfigChange<'_> {
     /// Whether to authorize every new commit instead of only the net change. A commit that a later one reverts is
     /// still a revision, and a node could be held at it.
-    pub fn counts_every_commit(&self, active: &ActiveSettings) -> bool {
+    pub fn authorizes_each_commit(&self, active: &ActiveSettings) -> bool {
         matches!(self.source, ChangeSource::Push)
             && !self.is_proposal
             && (active.is_locked()
@@ -55,7 +55,7 @@ impl ConfigChange<'_> {
         }
     }
 
-    /// Authorizes the change. `paths` are the files that [count](Self::counts_every_commit), and `signed` the commits
+    /// Authorizes the change. `paths` are the files that [count](Self::authorizes_each_commit), and `signed` the commits
     /// that [must be signed](Self::signed_commit).
     ///
     /// # Errors
@@ -111,7 +111,7 @@ fn check_unlocked(active: &ActiveSettings) -> Result<(), PolicyRejection> {
 
 /// Whether a `writers` or `approval` rule could restrict this account anywhere in the subcluster.
 fn is_restricted(settings: &Settings, subcluster: &str, account: &str) -> bool {
-    writers::restrict(settings, subcluster, account) || approval::protects(settings, subcluster)
+    writers::restricts(settings, subcluster, account) || approval::protects(settings, subcluster)
 }
 
 /// Whether a rule's pattern matches a repository path. Patterns may be relative to the working copy or begin with the
@@ -187,8 +187,8 @@ mod tests {
             is_proposal: false,
             commit: Id::ZERO,
         };
-        assert!(change.counts_every_commit(&active("invalid {")));
-        assert!(!change.counts_every_commit(&active("")));
+        assert!(change.authorizes_each_commit(&active("invalid {")));
+        assert!(!change.authorizes_each_commit(&active("")));
     }
 
     #[test]

@@ -60,7 +60,7 @@ pub enum PolicyRejection {
     #[error("this account can only push to the running branch")]
     RunningOnly,
     #[error("only node {node} can write to {node}/, because it has its own key")]
-    DirectoryOfOtherNode { node: String },
+    OtherNodeDirectory { node: String },
     #[error("node {node} can only write to {node}/, not to {}", .path.escape_debug())]
     OutsideOwnDirectory { node: String, path: String },
     #[error(
@@ -95,7 +95,7 @@ impl From<PolicyRejection> for Problem {
             | OwnProposal { .. }
             | EmptyProposal { .. } => ErrorCode::InvalidRequest,
             RunningOnly
-            | DirectoryOfOtherNode { .. }
+            | OtherNodeDirectory { .. }
             | OutsideOwnDirectory { .. }
             | SharedPasswordOff
             | SharedPasswordLocked => ErrorCode::Forbidden,

@@ -59,7 +59,7 @@ impl<'a> PushRights<'a> {
                     .iter()
                     .map(|path| owner(path))
                     .find(|node| keyed.binary_search(node).is_ok());
-                node.map(|node| PolicyRejection::DirectoryOfOtherNode { node })
+                node.map(|node| PolicyRejection::OtherNodeDirectory { node })
             }
             Self::RunningOf(node) => {
                 let path =

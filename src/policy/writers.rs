@@ -38,7 +38,7 @@ pub fn check(
 }
 
 /// Whether any path in the subcluster could be off limits to the account.
-pub(crate) fn restrict(settings: &Settings, subcluster: &str, account: &str) -> bool {
+pub(crate) fn restricts(settings: &Settings, subcluster: &str, account: &str) -> bool {
     let mut excluding = settings
         .writers
         .iter()

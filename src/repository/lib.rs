@@ -42,7 +42,7 @@ mod subclusters;
 pub use browse::{BrowsedPath, MAX_TEXT, RevisionInfo, SearchHit};
 pub use changes::{Applied, server_author};
 pub use checks::{
-    Findings, MAX_EXAMINED_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, SubclusterReport, check_applied,
+    Findings, MAX_ANALYSIS_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, SubclusterReport, check_applied,
     check_new,
 };
 pub use ecconfigd_state::{

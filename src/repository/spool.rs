@@ -90,10 +90,10 @@ impl Spool {
     pub fn read_cached_at(&self, offset: u64, limit: usize) -> Option<Bytes> {
         let Self::File(file, length) = self else { return self.read_at(offset, limit).ok() };
         let left = usize::try_from(length.saturating_sub(offset)).unwrap_or(limit);
-        let mut piece = vec![0; limit.min(left)];
-        let buffers = &mut [IoSliceMut::new(&mut piece)];
+        let mut chunk = vec![0; limit.min(left)];
+        let buffers = &mut [IoSliceMut::new(&mut chunk)];
         let read = preadv2(&**file, buffers, offset, ReadWriteFlags::NOWAIT).ok()?;
-        (read == piece.len()).then(|| piece.into())
+        (read == chunk.len()).then(|| chunk.into())
     }
 
     /// Reads up to `limit` bytes at `offset`, or none at the end. Blocks if the content is in a file.
@@ -171,7 +171,7 @@ mod tests {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(b"012345").unwrap();
         let spool = Spool::File(file.into(), 10);
-        assert!(spool.read_cached_at(2, 3).is_none_or(|piece| piece == b"234"[..]));
+        assert!(spool.read_cached_at(2, 3).is_none_or(|chunk| chunk == b"234"[..]));
         assert_eq!(spool.read_cached_at(4, 3), None);
     }
 }

@@ -10,7 +10,7 @@ use crate::fixture::{Clone, Server, scaled, succeeds};
 /// How many times a rejected client fetches, rebases and retries.
 const TRIES: usize = 3;
 /// How many clients retry concurrently. If all of them did, only one would win each round.
-const AT_A_TIME: usize = 4;
+const CONCURRENT_RETRIES: usize = 4;
 /// The number of clients that push to their own branches, and the number of concurrent readers.
 const BRANCHES: usize = 20;
 const READERS: usize = 2;
@@ -33,7 +33,7 @@ fn concurrent_pushes_to_one_branch_are_committed_or_rejected() {
     acknowledged.sort_unstable();
     let races = server.log().matches("of default: fetch first").count();
     println!("{} of {pushers} pushers acknowledged, {races} lost a race", acknowledged.len());
-    assert!(acknowledged.len() > AT_A_TIME && races > 0);
+    assert!(acknowledged.len() > CONCURRENT_RETRIES && races > 0);
 
     let mut committed = numbers(&server, "boot");
     committed.sort_unstable();
@@ -81,7 +81,7 @@ fn retry(late: &Mutex<Vec<(usize, Clone)>>) -> Vec<usize> {
         acknowledged
     };
     thread::scope(|scope| {
-        let threads: Vec<_> = (0..AT_A_TIME).map(|_| scope.spawn(run)).collect();
+        let threads: Vec<_> = (0..CONCURRENT_RETRIES).map(|_| scope.spawn(run)).collect();
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     })
 }

@@ -215,11 +215,11 @@ fn assert_broken(server: &Server, case: &str) {
         assert!(reply.status == 503 && reply.text().contains(expected), "{case} {path}: {reply:?}");
     }
     let ready = server.curl_anonymous("/readyz").send();
-    assert_eq!((ready.status, ready.text().as_str()), (200, READY_BUT_ONE), "{case}");
+    assert_eq!((ready.status, ready.text().as_str()), (200, ONE_UNREADABLE), "{case}");
     assert_eq!(server.curl("/config/global/boot/").send().status, 200, "{case}");
 }
 
-const READY_BUT_ONE: &str = "ok, but 1 repository cannot be read\n";
+const ONE_UNREADABLE: &str = "ok, but 1 repository cannot be read\n";
 
 #[track_caller]
 fn assert_recovered(server: &Server, case: &str) {

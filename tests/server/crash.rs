@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::fixture::{Clone, Options, Random, Server, rounds};
 
 /// The maximum delay between the first acknowledged push and the kill.
-const LATEST: Duration = Duration::from_millis(200);
+const MAX_KILL_DELAY: Duration = Duration::from_millis(200);
 /// The number of clients that push several branches atomically, in addition to the client that pushes `boot`.
 const ATOMIC_PUSHERS: usize = 3;
 
@@ -35,7 +35,7 @@ fn crash_preserves_acknowledged_pushes_and_atomicity() {
             }
             first.recv().unwrap();
             // Kill at a random time, so there is no event to wait for.
-            thread::sleep(LATEST.mul_f64(random.fraction()));
+            thread::sleep(MAX_KILL_DELAY.mul_f64(random.fraction()));
             server.kill();
         });
         left.count(&server.repository("default"));

@@ -12,7 +12,7 @@ enum Lost {
 }
 
 /// Returns false if a checkpoint happened before the kill, in which case nothing can be lost.
-fn loses_power(branch: &str, lost: &[Lost]) -> bool {
+fn simulate_power_loss(branch: &str, lost: &[Lost]) -> bool {
     let mut server = Server::start();
     let push = |server: &Server, content: &str| {
         let clone = server.git().clone_of("default");
@@ -60,18 +60,18 @@ fn loses_power(branch: &str, lost: &[Lost]) -> bool {
 #[test]
 fn commit_with_an_empty_ref_is_replayed() {
     for branch in ["boot", "topic"] {
-        assert!((0..20).any(|_| loses_power(branch, &[Lost::Ref])));
+        assert!((0..20).any(|_| simulate_power_loss(branch, &[Lost::Ref])));
     }
 }
 
 #[test]
 fn commit_with_an_empty_ref_and_pack_is_replayed() {
     for branch in ["boot", "topic"] {
-        assert!((0..20).any(|_| loses_power(branch, &[Lost::Ref, Lost::Pack])));
+        assert!((0..20).any(|_| simulate_power_loss(branch, &[Lost::Ref, Lost::Pack])));
     }
 }
 
 #[test]
 fn empty_batch_pack_is_moved_aside() {
-    assert!((0..20).any(|_| loses_power("boot", &[Lost::Batch])));
+    assert!((0..20).any(|_| simulate_power_loss("boot", &[Lost::Batch])));
 }

@@ -40,11 +40,11 @@ fn reachable(clone: &Clone) -> BTreeSet<String> {
 #[track_caller]
 fn assert_exact(clone: &Clone) {
     let (received, wanted) = (objects(clone), reachable(clone));
-    let extra: Vec<String> = received.difference(&wanted).map(|id| described(clone, id)).collect();
+    let extra: Vec<String> = received.difference(&wanted).map(|id| describe(clone, id)).collect();
     assert!(extra.is_empty(), "received unwanted objects: {extra:#?}");
 }
 
-fn described(clone: &Clone, id: &str) -> String {
+fn describe(clone: &Clone, id: &str) -> String {
     format!("{id}: {}", succeeds(clone.git(&["cat-file", "-p", id])))
 }
 
@@ -65,15 +65,15 @@ fn check(clone: &Clone, server: &Server) {
 }
 
 /// A random number in `0..end`.
-fn below(random: &mut Random, end: usize) -> usize {
+fn random_below(random: &mut Random, end: usize) -> usize {
     ((random.fraction() * end as f64) as usize).min(end - 1)
 }
 
 /// Pushes a random, realistic change.
 fn change(random: &mut Random, writer: &Clone, number: usize) {
     let git = |arguments: &[&str]| _ = succeeds(writer.git(arguments));
-    let file = format!("default/{}/{}.conf", below(random, 3), below(random, 4));
-    match below(random, 9) {
+    let file = format!("default/{}/{}.conf", random_below(random, 3), random_below(random, 4));
+    match random_below(random, 9) {
         0 => git(&["push", "--quiet", "origin", &format!("HEAD:refs/heads/b{number}")]),
         1 => git(&["push", "--quiet", "origin", &format!("HEAD~:refs/tags/light{number}")]),
         2 => {
@@ -103,18 +103,18 @@ fn change(random: &mut Random, writer: &Clone, number: usize) {
             git(&["push", "--quiet", "origin", "HEAD:refs/heads/running"]);
         }
         // Few different contents, so that many changes restore an earlier state.
-        _ => _ = writer.push_file(&file, below(random, 3).to_string()),
+        _ => _ = writer.push_file(&file, random_below(random, 3).to_string()),
     }
 }
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
 fn random_histories_are_fetched_exactly() {
-    follow(&mut Random::new());
+    fetch_random_history(&mut Random::new());
 }
 
 /// Generates a random history, and updates mirrors of it at random times.
-fn follow(random: &mut Random) {
+fn fetch_random_history(random: &mut Random) {
     let server = Server::start();
     let writer = server.git().clone_of("default");
     writer.push_file("default/second.conf", "first");
@@ -123,10 +123,10 @@ fn follow(random: &mut Random) {
     // Some seeds generate mostly tags and branches, which need no segments.
     for number in (0..100).take_while(|number| *number < 25 || !has_segments()) {
         change(random, &writer, number);
-        if below(random, 3) == 0 {
+        if random_below(random, 3) == 0 {
             mirrors.push(server.git().clone_with("default", &["--mirror"]));
         }
-        let index = below(random, mirrors.len());
+        let index = random_below(random, mirrors.len());
         update(&mirrors[index], &server);
     }
     assert!(has_segments(), "no segments were built");
@@ -150,7 +150,7 @@ fn follow(random: &mut Random) {
 #[test]
 fn clients_with_different_tags_get_different_packs() {
     const SEED: u64 = 1_795_392_920;
-    follow(&mut Random::from(SEED));
+    fetch_random_history(&mut Random::from(SEED));
 }
 
 /// git auto-follows a tag if it receives the tagged commit.

@@ -78,7 +78,7 @@ impl Remote {
         let address = response.address().clone();
         let reader = response.body_of_type(UPLOAD_PACK_RESULT)?;
         let mut bands =
-            SidebandReader::of_pack(reader).map_err(|error| protocol_error(&address, error))?;
+            SidebandReader::for_pack(reader).map_err(|error| protocol_error(&address, error))?;
         // Without common history the pack must be self-contained, so skip local lookups.
         let known = (!have.is_empty()).then_some(odb);
         let mut incoming = IncomingPack::begin(repository, known, |received| {

@@ -18,18 +18,18 @@ pub struct EntryHeader {
     /// The base, if the entry is a delta.
     pub base: Option<Oid>,
     /// A position-independent form of the header, with OFS_DELTA converted to REF_DELTA.
-    pub movable: Vec<u8>,
+    pub relocatable: Vec<u8>,
 }
 
 impl EntryHeader {
     /// Parses the header of the entry at offset `start`. `objects` lists the pack's objects, sorted by offset. Returns
     /// `None` if the header is corrupt.
     pub fn parse(entry: &[u8], start: u64, objects: &[(Oid, u64)]) -> Option<Self> {
-        let (size, rest) = split_number(entry)?;
+        let (size, rest) = split_varint(entry)?;
         let (base, length) = match size[0] >> 4 & 7 {
             REF_DELTA => (Oid::from_bytes(rest.get(..HASH)?).ok()?, HASH),
             OFS_DELTA => {
-                let (distance, _) = split_number(rest)?;
+                let (distance, _) = split_varint(rest)?;
                 let add = |sum: u64, byte: &u8| {
                     sum.checked_mul(128)?.checked_add(u64::from(byte & 0x7f) + 1)
                 };
@@ -37,15 +37,15 @@ impl EntryHeader {
                 let base = objects.binary_search_by_key(&offset, |(_, offset)| *offset).ok()?;
                 (objects[base].0, distance.len())
             }
-            _ => return Some(Self { length: size.len(), base: None, movable: size.into() }),
+            _ => return Some(Self { length: size.len(), base: None, relocatable: size.into() }),
         };
-        let mut movable = [size, base.as_bytes()].concat();
-        movable[0] |= REF_DELTA << 4;
-        Some(Self { length: size.len() + length, base: Some(base), movable })
+        let mut relocatable = [size, base.as_bytes()].concat();
+        relocatable[0] |= REF_DELTA << 4;
+        Some(Self { length: size.len() + length, base: Some(base), relocatable })
     }
 }
 
 /// Splits off a varint, which ends at the first byte without the high bit.
-fn split_number(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_varint(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     Some(bytes.split_at(bytes.iter().position(|byte| byte & 0x80 == 0)? + 1))
 }

@@ -19,7 +19,7 @@ pub fn merge(packs: &[IndexedPack]) -> Option<IndexedPack> {
     all.sort_by_key(|(_, header, _)| header.base.is_some());
     let (mut writer, mut written) = (PackWriter::default(), HashSet::new());
     for (id, header, entry) in all.iter().filter(|(id, ..)| written.insert(*id)) {
-        writer.append(*id, &[&header.movable, &entry[header.length..]].concat());
+        writer.append(*id, &[&header.relocatable, &entry[header.length..]].concat());
     }
     Some(writer.finish())
 }

@@ -41,7 +41,7 @@ pub enum Error {
 impl Error {
     /// An [`Error::UnexpectedLine`] with the beginning of the line.
     pub(super) fn unexpected(line: &[u8]) -> Self {
-        const SHOWN: usize = 80;
-        Self::UnexpectedLine(line[..line.len().min(SHOWN)].escape_ascii().to_string())
+        const MAX_SHOWN: usize = 80;
+        Self::UnexpectedLine(line[..line.len().min(MAX_SHOWN)].escape_ascii().to_string())
     }
 }

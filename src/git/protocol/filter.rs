@@ -87,8 +87,8 @@ impl Default for Filter {
 }
 
 fn invalid(spec: &[u8]) -> Error {
-    const SHOWN: usize = 80;
-    let shown = spec[..spec.len().min(SHOWN)].escape_ascii();
+    const MAX_SHOWN: usize = 80;
+    let shown = spec[..spec.len().min(MAX_SHOWN)].escape_ascii();
     Error::Filter(format!("invalid filter-spec '{shown}'"))
 }
 

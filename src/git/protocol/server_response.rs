@@ -24,7 +24,7 @@ impl<R: Read> SidebandReader<R> {
     ///
     /// # Errors
     /// [`Error::Rejected`] if the server sent an `ERR` line, or another error if the response is invalid.
-    pub fn of_pack(input: R) -> Result<Self, Error> {
+    pub fn for_pack(input: R) -> Result<Self, Error> {
         let mut lines = PktReader::new(input);
         loop {
             match lines.read()? {
@@ -164,11 +164,11 @@ mod tests {
         Sideband::Large.write(&mut body, Band::Data, b"PACK\n");
         let cut = body.len();
         Sideband::Large.finish(&mut body);
-        let pack = SidebandReader::of_pack(&body[..]).unwrap();
+        let pack = SidebandReader::for_pack(&body[..]).unwrap();
         let expected =
             vec![(Band::Progress, b"counting\n".to_vec()), (Band::Data, b"PACK\n".to_vec())];
         assert_eq!(bands(pack).unwrap(), expected);
-        let pack = SidebandReader::of_pack(&body[..cut]).unwrap();
+        let pack = SidebandReader::for_pack(&body[..cut]).unwrap();
         assert!(matches!(bands(pack), Err(Error::Truncated)));
     }
 
@@ -177,7 +177,7 @@ mod tests {
         let mut body = Vec::new();
         pkt::line(&mut body, "ERR not our ref");
         for rejection in
-            [SidebandReader::of_pack(&body[..]).map(|_| ()), read_refs(&body[..]).map(|_| ())]
+            [SidebandReader::for_pack(&body[..]).map(|_| ()), read_refs(&body[..]).map(|_| ())]
         {
             let Err(Error::Rejected(reason)) = rejection else { panic!("no reason") };
             assert_eq!(reason, "not our ref");
@@ -216,7 +216,7 @@ mod tests {
                 let _ = read_refs(&input[..]);
                 let _ = PushReport::parse(input);
                 let _ = bands(SidebandReader::new(input));
-                let _ = SidebandReader::of_pack(&input[..]).map(|_| ());
+                let _ = SidebandReader::for_pack(&input[..]).map(|_| ());
             }
         }
     }

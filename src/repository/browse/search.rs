@@ -29,9 +29,9 @@ pub fn search(
     subcluster: &Subcluster,
     revision: u64,
     directory: &str,
-    wanted: &str,
+    query: &str,
 ) -> Result<(Vec<SearchHit>, bool), Error> {
-    let (started, wanted) = (Instant::now(), wanted.to_lowercase());
+    let (started, query) = (Instant::now(), query.to_lowercase());
     subcluster.read(|repository| {
         let top = object_at(subcluster, repository, revision, directory)?;
         let (mut hits, mut rest) =
@@ -42,7 +42,7 @@ pub fn search(
         {
             match BrowsedPath::read(repository, id)? {
                 BrowsedPath::Directory(_) => rest.extend(entries(repository, &path, id)?),
-                file => hits.extend(hits_in(&path, file.text(), &wanted).take(MAX_HITS + 1)),
+                file => hits.extend(hits_in(&path, file.text(), &query).take(MAX_HITS + 1)),
             }
         }
         let is_complete = rest.is_empty() && hits.len() <= MAX_HITS;
@@ -62,10 +62,10 @@ fn entries(repository: &Repository, path: &str, id: Oid) -> Result<Vec<(String, 
         .collect())
 }
 
-fn hits_in(path: &str, text: &str, wanted: &str) -> impl Iterator<Item = SearchHit> {
-    let in_name = path.to_lowercase().contains(wanted).then_some(None);
+fn hits_in(path: &str, text: &str, query: &str) -> impl Iterator<Item = SearchHit> {
+    let in_name = path.to_lowercase().contains(query).then_some(None);
     let lines =
-        (1..).zip(text.lines()).filter(move |(_, line)| line.to_lowercase().contains(wanted));
+        (1..).zip(text.lines()).filter(move |(_, line)| line.to_lowercase().contains(query));
     let lines = lines.map(|(number, line)| Some((number, line.chars().take(MAX_LINE).collect())));
     in_name.into_iter().chain(lines).map(|line| SearchHit { path: path.to_owned(), line })
 }

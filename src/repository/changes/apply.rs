@@ -79,7 +79,7 @@ impl SubclusterWriter<'_> {
             Ok(())
         })?;
         let written = self.write(repository, transaction, change, author);
-        self.unsynced_files.note_refs(updates);
+        self.unsynced_files.record_refs(updates);
         written
     }
 
@@ -90,7 +90,7 @@ impl SubclusterWriter<'_> {
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
         let tips: Vec<Oid> = self.snapshot().commits().collect();
-        self.segments.note_change(updates, &tips, quarantine);
+        self.segments.queue_change(updates, &tips, quarantine);
         // Schedule this last: overdue maintenance may start immediately and would miss the change.
         self.schedule_maintenance();
         self.publish_updates(updates)
@@ -177,7 +177,7 @@ impl SubclusterWriter<'_> {
 }
 
 /// The most space that a ref update needs, in bytes: one block each for the ref, its reflog and their two directories.
-const BYTES_PER_REFERENCE: u64 = 4 * 4096;
+const BYTES_PER_REF: u64 = 4 * 4096;
 
 /// Reserved disk space, which is released on drop or when the process exits.
 struct DiskReserve(#[expect(dead_code, reason = "only held to reserve the space")] File);
@@ -186,7 +186,7 @@ impl DiskReserve {
     /// Reserves space for this many ref updates.
     fn allocate(dir: &Path, references: usize) -> io::Result<Self> {
         let mut file = tempfile::tempfile_in(dir)?;
-        io::copy(&mut io::repeat(0).take(references as u64 * BYTES_PER_REFERENCE), &mut file)?;
+        io::copy(&mut io::repeat(0).take(references as u64 * BYTES_PER_REF), &mut file)?;
         Ok(Self(file))
     }
 }

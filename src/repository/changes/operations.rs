@@ -70,7 +70,7 @@ impl Store {
     pub fn prepare_replay(&self, name: &str, updates: &[RefUpdate]) -> Result<bool, Error> {
         let subcluster = self.get(name)?;
         let unsynced = &subcluster.unsynced_files;
-        unsynced.note_refs(updates);
+        unsynced.record_refs(updates);
         if !unsynced.begin_replay() {
             return Ok(false);
         }
@@ -79,7 +79,7 @@ impl Store {
             if let Some(pack) =
                 name.to_str().and_then(|name| name.strip_prefix("pack-")?.strip_suffix(".pack"))
             {
-                unsynced.note_pack(pack);
+                unsynced.record_pack(pack);
             }
         }
         Ok(!pack_list::are_all_intact(&subcluster.objects())?)

@@ -39,7 +39,7 @@ impl Subcluster {
         let merged = merge(&packs).ok_or_else(corrupt)?;
         let _guard = self.writer();
         merged.publish(&self.objects(), |_| Ok(()))?;
-        self.note_pack(&merged.name());
+        self.record_pack(&merged.name());
         *self.batched_packs.names() = packs.iter().map(|pack| pack.name()).collect();
         Ok(())
     }
@@ -55,7 +55,7 @@ impl SubclusterWriter<'_> {
             quarantine.set_published(self.objects());
         }
         if quarantine.publish_early(&self.objects())? {
-            self.note_pack(name);
+            self.record_pack(name);
         }
         Ok(())
     }

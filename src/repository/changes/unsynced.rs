@@ -30,7 +30,7 @@ impl UnsyncedFiles {
 
     /// Records the refs that a change wrote or tried to write. Call this after the write, or a concurrent checkpoint
     /// could sync the old files and clear the record.
-    pub(super) fn note_refs(&self, updates: &[RefUpdate]) {
+    pub(super) fn record_refs(&self, updates: &[RefUpdate]) {
         let mut paths = self.paths.lock();
         for update in updates {
             let file = self.repository.join(&update.name);
@@ -42,7 +42,7 @@ impl UnsyncedFiles {
         }
     }
 
-    pub(crate) fn note_pack(&self, pack: &str) {
+    pub(crate) fn record_pack(&self, pack: &str) {
         let directory = self.repository.join("objects/pack");
         let files =
             ["pack", "idx"].map(|extension| directory.join(format!("pack-{pack}.{extension}")));

@@ -13,7 +13,7 @@ use crate::settings::settings_at;
 use crate::{Error, Store, Subcluster};
 
 /// Maximum number of revisions to search for one with an identical tree.
-const MAX_EARLIER: usize = 1_000;
+const MAX_ROLLBACK_SEARCH: usize = 1_000;
 
 /// Maximum number of changed files that are validated in isolation.
 const MAX_ISOLATED_FILES: usize = 20;
@@ -60,7 +60,7 @@ impl LiveChange<'_> {
             return Ok(None);
         }
         let new = RevisionTree::of(self.repository, self.new)?;
-        let files = SiteFiles::list(None, Some(new), &self.store.checks.examined_files)?;
+        let files = SiteFiles::list(None, Some(new), &self.store.checks.analyses)?;
         Ok(Some(Findings { is_fatal: true, ..Findings::new(&Report::from(error), &files) }))
     }
 
@@ -117,7 +117,7 @@ impl LiveChange<'_> {
         if let Some(findings) = self.check_in_isolation(old, new, policy)? {
             return Ok(findings);
         }
-        let list = |own| SiteFiles::list(Some(own), global, &self.store.checks.examined_files);
+        let list = |own| SiteFiles::list(Some(own), global, &self.store.checks.analyses);
         let before = self.store.checks.last_site.get([Some(old), global], || list(old))?;
         let files = list(new)?;
         let after = self.store.checks.last_site.read([Some(new), global], &files)?;
@@ -136,7 +136,7 @@ impl LiveChange<'_> {
         if paths.len() > MAX_ISOLATED_FILES {
             return Ok(None);
         }
-        let cache = &self.store.checks.examined_files;
+        let cache = &self.store.checks.analyses;
         let [before, after] = [old, new].map(|own| SiteFiles::only(own, &paths, cache));
         let (Some(before), Some(after)) = (before?, after?) else { return Ok(None) };
         for path in &paths {
@@ -157,7 +157,7 @@ impl LiveChange<'_> {
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
     ) -> Result<Findings, Error> {
-        let cache = &self.store.checks.examined_files;
+        let cache = &self.store.checks.analyses;
         let site = |global| SiteFiles::list(None, Some(global), cache);
         let (before, after) = (site(old)?, site(new)?);
         let policy = self.settings.validation.of(GLOBAL);
@@ -185,7 +185,7 @@ impl LiveChange<'_> {
     /// Whether the tree is identical to an earlier revision. Such a rollback may be urgent and must not be blocked.
     fn is_rollback(&self, new: RevisionTree<'_>) -> Result<bool, Error> {
         let newest = self.subcluster.snapshot().head.map_or(0, |head| head.revision);
-        let earlier = (1..=newest).rev().take(MAX_EARLIER);
+        let earlier = (1..=newest).rev().take(MAX_ROLLBACK_SEARCH);
         for commit in earlier.map_while(|number| self.subcluster.revision_commit(number)) {
             if Some(self.repository.find_commit(commit)?.tree_id()) == new.tree {
                 return Ok(true);

@@ -32,13 +32,13 @@ use crate::settings::SettingsCache;
 /// Validation results that are reused across changes.
 #[derive(Default)]
 pub(crate) struct CheckCaches {
-    examined_files: ExaminedFiles,
+    analyses: AnalysisCache,
     last_site: LastSite,
     pub(crate) settings: SettingsCache,
 }
 
 /// Size limit of the cache of per-file results, in bytes.
-pub const MAX_EXAMINED_BYTES: usize = 8 << 20;
+pub const MAX_ANALYSIS_BYTES: usize = 8 << 20;
 /// The memory overhead of a cache entry, in bytes.
 const OVERHEAD: usize = 300;
 
@@ -46,19 +46,19 @@ const OVERHEAD: usize = 300;
 type FileKey = (Format, Oid);
 
 /// Caches per-file results by content. A change leaves most files untouched, and many subclusters share files.
-pub(crate) struct ExaminedFiles {
+pub(crate) struct AnalysisCache {
     cache: BoundedCache<FileKey, Arc<FileAnalysis>>,
     /// Held while a file is parsed, to limit peak memory use.
     parse_lock: Mutex<()>,
 }
 
-impl Default for ExaminedFiles {
+impl Default for AnalysisCache {
     fn default() -> Self {
-        Self { cache: BoundedCache::new(MAX_EXAMINED_BYTES), parse_lock: Mutex::default() }
+        Self { cache: BoundedCache::new(MAX_ANALYSIS_BYTES), parse_lock: Mutex::default() }
     }
 }
 
-impl ExaminedFiles {
+impl AnalysisCache {
     fn get(
         &self,
         format: Format,

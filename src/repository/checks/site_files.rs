@@ -10,7 +10,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::{FileAnalysis, Files, Format};
 use git2::{ObjectType, Oid, Repository, Tree};
 
-use super::ExaminedFiles;
+use super::AnalysisCache;
 use crate::push_rules::MAX_DEPTH;
 use crate::{Error, Store};
 
@@ -55,7 +55,7 @@ pub(super) fn with_global<T>(
 /// The files by their paths in the working copy.
 pub(super) struct SiteFiles<'a> {
     files: BTreeMap<String, File<'a>>,
-    cache: &'a ExaminedFiles,
+    cache: &'a AnalysisCache,
     /// The total size of the results requested so far, in bytes.
     size: Cell<usize>,
 }
@@ -74,7 +74,7 @@ impl<'a> SiteFiles<'a> {
     pub(super) fn list(
         own: Option<RevisionTree<'a>>,
         global: Option<RevisionTree<'a>>,
-        cache: &'a ExaminedFiles,
+        cache: &'a AnalysisCache,
     ) -> Result<Self, Error> {
         let mut site = Self { files: BTreeMap::new(), cache, size: Cell::default() };
         for (part, dir) in [(own, String::new()), (global, format!("{GLOBAL}/"))] {
@@ -89,7 +89,7 @@ impl<'a> SiteFiles<'a> {
     pub(super) fn only(
         RevisionTree { repository, tree }: RevisionTree<'a>,
         paths: &[String],
-        cache: &'a ExaminedFiles,
+        cache: &'a AnalysisCache,
     ) -> Result<Option<Self>, Error> {
         let mut site = Self { files: BTreeMap::new(), cache, size: Cell::default() };
         let Some(tree) = tree else { return Ok(None) };

@@ -11,7 +11,7 @@ use ecconfigd_validation::{Report, Site, validate_all};
 use git2::{ErrorCode, Repository};
 
 use super::site_files::{RevisionTree, SiteFiles, with_global};
-use super::{ExaminedFiles, Findings, LiveChange};
+use super::{AnalysisCache, Findings, LiveChange};
 use crate::refs::snapshot::ref_on_disk;
 use crate::settings::settings_at;
 use crate::{BOOT, Error, PreparedChange, Store, SubclusterName, active_settings};
@@ -49,7 +49,7 @@ impl SubclusterReport {
         let active = global.as_ref().map(|global| settings_at(global, ref_on_disk(global, BOOT)?));
         let active = active.transpose()?.unwrap_or_default();
         let own = (name.as_str() != GLOBAL).then(|| live(&own)).transpose()?;
-        let cache = ExaminedFiles::default();
+        let cache = AnalysisCache::default();
         let files = SiteFiles::list(own, global.as_ref().map(live).transpose()?, &cache)?;
         let report =
             validate_all(&Site::read(&files)?, active.settings.validation.of(name.as_str()));
@@ -83,8 +83,8 @@ pub fn check_new(
     with_global(store, |global| {
         let policy = active.settings.validation.of(name.as_str());
         let files = match name.as_str() {
-            GLOBAL => SiteFiles::list(None, Some(own), &store.checks.examined_files)?,
-            _ => SiteFiles::list(Some(own), global, &store.checks.examined_files)?,
+            GLOBAL => SiteFiles::list(None, Some(own), &store.checks.analyses)?,
+            _ => SiteFiles::list(Some(own), global, &store.checks.analyses)?,
         };
         Ok(Findings::new(&validate_all(&Site::read(&files)?, policy), &files))
     })

@@ -111,11 +111,11 @@ impl Fetch<'_> {
         spool_dir: &Path,
     ) -> Result<Spool, Error> {
         let common: Vec<Oid> = negotiated.common.iter().map(|&id| id.into()).collect();
-        if boundary.is_some() || self.request.filter != Filter::ALL || !wants.are_only_commits() {
+        if boundary.is_some() || self.request.filter != Filter::ALL || !wants.has_only_commits() {
             return self.build(wants, boundary, &common, spool_dir, self.should_continue);
         }
         let build = || self.build(wants, boundary, &common, spool_dir, &|| true);
-        let tags_of = match self.request.include_tag {
+        let followed_tags = match self.request.include_tag {
             true => annotated_tags(self.repository, self.snapshot),
             false => Vec::new(),
         };
@@ -124,7 +124,7 @@ impl Fetch<'_> {
             wants: &wants.commits,
             common: &common,
             tags: &wants.tags,
-            tags_of: &tags_of,
+            followed_tags: &followed_tags,
             number: |commit| self.subcluster.revision_number(commit),
             spool_dir,
         };

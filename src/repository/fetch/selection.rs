@@ -26,7 +26,7 @@ impl Wants {
     }
 
     /// Whether only commits and tags are wanted.
-    pub(super) fn are_only_commits(&self) -> bool {
+    pub(super) fn has_only_commits(&self) -> bool {
         self.trees.is_empty() && self.blobs.is_empty()
     }
 
@@ -113,7 +113,7 @@ impl Commits {
         let common: Vec<Oid> = common.iter().copied().filter(is_commit).collect();
         let mut available = shallow::ancestors(repository, &common, client_shallow)?;
         let mut send = Vec::new();
-        let starts = wants.iter().chain(&boundary.uncovered);
+        let starts = wants.iter().chain(&boundary.unshallowed_parents);
         let mut stack: Vec<Step> = starts.map(|&id| Step::ParentsFirst(id)).collect();
         while let Some(step) = stack.pop() {
             match step {
@@ -173,13 +173,13 @@ impl Selection<'_> {
         };
         let tagged: HashSet<Oid> = tags.iter().map(|(_, target)| *target).collect();
         let mut sent = HashSet::new();
-        let mut add_noted = |id, name: Option<&str>| {
+        let mut add_and_track = |id, name: Option<&str>| {
             if tagged.contains(&id) {
                 sent.insert(id);
             }
             add(id, name)
         };
-        self.visit_objects(repository, &commits, &mut add_noted)?;
+        self.visit_objects(repository, &commits, &mut add_and_track)?;
         for (tag, _) in tags.iter().filter(|(_, target)| sent.contains(target)) {
             add(*tag, None)?;
         }
@@ -195,8 +195,9 @@ impl Selection<'_> {
         for &id in self.wants.tags.iter().chain(&self.wants.blobs) {
             add(id, None)?;
         }
-        let uncovered = self.boundary.iter().flat_map(|boundary| &boundary.uncovered);
-        let named: HashSet<&Oid> = self.wants.commits.iter().chain(uncovered).collect();
+        let unshallowed_parents =
+            self.boundary.iter().flat_map(|boundary| &boundary.unshallowed_parents);
+        let named: HashSet<&Oid> = self.wants.commits.iter().chain(unshallowed_parents).collect();
         for id in commits.send.iter().filter(|id| self.filter.commits || named.contains(id)) {
             add(*id, None)?;
         }
@@ -244,7 +245,7 @@ struct ObjectVisitor<'a, 'p, 'f> {
     odb: Odb<'a>,
     filter: Filter,
     /// Whether the root trees are explicit wants, which are always sent and do not count toward the depth.
-    is_named: bool,
+    is_explicit_want: bool,
     add: &'p mut Add<'f>,
 }
 
@@ -252,16 +253,16 @@ impl<'a, 'p, 'f> ObjectVisitor<'a, 'p, 'f> {
     fn new(
         repository: &'a Repository,
         filter: Filter,
-        is_named: bool,
+        is_explicit_want: bool,
         add: &'p mut Add<'f>,
     ) -> Result<Self, Error> {
-        Ok(Self { odb: repository.odb()?, filter, is_named, add })
+        Ok(Self { odb: repository.odb()?, filter, is_explicit_want, add })
     }
 }
 
 impl TreeVisitor for ObjectVisitor<'_, '_, '_> {
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
-        match self.filter.trees || self.is_named && path.is_empty() {
+        match self.filter.trees || self.is_explicit_want && path.is_empty() {
             // libgit2 uses the name as a hint for choosing delta bases.
             true => (self.add)(tree.id(), name(path)),
             false => Ok(()),
@@ -285,7 +286,7 @@ impl TreeVisitor for ObjectVisitor<'_, '_, '_> {
             Filter { trees: false, blobs: false, .. } => 0,
             Filter { depth_limit, .. } => u16::try_from(depth_limit).unwrap_or(u16::MAX),
         };
-        limit.saturating_add(u16::from(self.is_named))
+        limit.saturating_add(u16::from(self.is_explicit_want))
     }
 }
 

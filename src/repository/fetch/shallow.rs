@@ -17,7 +17,7 @@ pub(crate) struct ShallowBoundary {
     /// The shallow commits, whose parents are not sent.
     pub(crate) ends: HashSet<Oid>,
     /// The parents of unshallowed commits, which must be sent.
-    pub(super) uncovered: Vec<Oid>,
+    pub(super) unshallowed_parents: Vec<Oid>,
 }
 
 /// Returns `None` if the client is not shallow and does not ask to be. `wants` must be commits.
@@ -69,7 +69,7 @@ impl Range {
         for &id in client {
             if self.inside.contains(&id) {
                 boundary.update.unshallow.push(id.into());
-                boundary.uncovered.extend(repository.find_commit(id)?.parent_ids());
+                boundary.unshallowed_parents.extend(repository.find_commit(id)?.parent_ids());
             } else {
                 boundary.ends.insert(id);
             }

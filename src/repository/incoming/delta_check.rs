@@ -101,11 +101,11 @@ impl<'a> Deltas<'a> {
     fn full(&mut self, number: usize, kind: ObjectType) -> Result<(), Error> {
         let entry = &self.entries[number];
         let mut hash = Sha1::new_with_prefix(format!("{} {}\0", kind.str(), entry.length));
-        let (mut reader, mut piece) = (self.reader(entry), vec![0; READ_BUFFER]);
+        let (mut reader, mut chunk) = (self.reader(entry), vec![0; READ_BUFFER]);
         loop {
-            match reader.read(&mut piece)? {
+            match reader.read(&mut chunk)? {
                 0 => break,
-                length => hash.update(&piece[..length]),
+                length => hash.update(&chunk[..length]),
             }
         }
         drop(reader);
@@ -251,7 +251,7 @@ pub(super) fn apply_delta(base: &[u8], mut delta: &[u8]) -> Option<Vec<u8>> {
     let mut result = Vec::with_capacity(length);
     while let Some((&instruction, rest)) = delta.split_first() {
         *delta = rest;
-        let piece = match instruction {
+        let chunk = match instruction {
             0 => return None,
             copy if copy & 0x80 != 0 => {
                 let offset = read_sparse_number(delta, copy & 0xf, 4)?;
@@ -262,15 +262,15 @@ pub(super) fn apply_delta(base: &[u8], mut delta: &[u8]) -> Option<Vec<u8>> {
                 base.get(offset..offset.checked_add(length)?)?
             }
             insert => {
-                let (piece, rest) = delta.split_at_checked(insert.into())?;
+                let (chunk, rest) = delta.split_at_checked(insert.into())?;
                 *delta = rest;
-                piece
+                chunk
             }
         };
-        if result.len() + piece.len() > length {
+        if result.len() + chunk.len() > length {
             return None;
         }
-        result.extend_from_slice(piece);
+        result.extend_from_slice(chunk);
     }
     (result.len() == length).then_some(result)
 }

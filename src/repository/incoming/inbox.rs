@@ -242,13 +242,13 @@ mod tests {
         let (pushed, content) = pack(dir.path());
         let inbox = Inbox::open(dir.path()).unwrap();
         let received = Quarantine::receive_standalone(dir.path(), &content[..]).unwrap();
-        let small = InlinePack::of(&received).unwrap().unwrap();
+        let inline_pack = InlinePack::of(&received).unwrap().unwrap();
         let objects = dir.path().join("objects");
         fs::create_dir_all(objects.join("pack")).unwrap();
         let files = ["pack", "idx"]
             .map(|extension| objects.join(format!("pack/pack-{}.{extension}", pushed.pack)));
         inbox.store(&received).unwrap();
-        let inline = Quarantine::from_inline(&small, &pushed.pack).unwrap();
+        let inline = Quarantine::from_inline(&inline_pack, &pushed.pack).unwrap();
         for quarantine in [inbox.find(&pushed.pack).unwrap(), inline] {
             files.iter().for_each(|file| drop(fs::remove_file(file)));
             files.iter().for_each(|file| fs::write(file, "").unwrap());

@@ -50,11 +50,11 @@ impl InlinePack {
             return Ok(None);
         }
         let [pack, index] = ["pack", "idx"].map(|extension| fs::read(quarantine.file(extension)));
-        let small =
+        let inline_pack =
             Self { objects: *objects, length: *length, pack: pack?.into(), index: index?.into() };
         // A corrupt pack must not enter the log, where every member would read it.
-        small.check(name)?;
-        Ok(Some(small))
+        inline_pack.check(name)?;
+        Ok(Some(inline_pack))
     }
 
     /// Whether a quarantined pack is small enough for a log entry.
@@ -152,31 +152,32 @@ mod tests {
     fn round_trips_through_json() {
         let dir = tempfile::tempdir().unwrap();
         let quarantine = received(dir.path(), b"content");
-        let small = InlinePack::of(&quarantine).unwrap().unwrap();
-        let written = serde_json::to_string(&small).unwrap();
+        let inline_pack = InlinePack::of(&quarantine).unwrap().unwrap();
+        let written = serde_json::to_string(&inline_pack).unwrap();
         let again: InlinePack = serde_json::from_str(&written).unwrap();
         again.check(quarantine.pack().unwrap()).unwrap();
-        assert_eq!(again, small);
+        assert_eq!(again, inline_pack);
     }
 
     #[test]
     fn corrupt_or_misnamed_pack_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let quarantine = received(dir.path(), b"content");
-        let (name, small) = (quarantine.pack().unwrap(), InlinePack::of(&quarantine).unwrap());
-        let small = small.unwrap();
-        assert!(small.check(&"0".repeat(40)).is_err());
-        for at in [0, 20, small.pack.len() - 1] {
-            let mut corrupt = small.clone();
-            corrupt.pack = flipped(&small.pack, at);
+        let (name, inline_pack) =
+            (quarantine.pack().unwrap(), InlinePack::of(&quarantine).unwrap());
+        let inline_pack = inline_pack.unwrap();
+        assert!(inline_pack.check(&"0".repeat(40)).is_err());
+        for at in [0, 20, inline_pack.pack.len() - 1] {
+            let mut corrupt = inline_pack.clone();
+            corrupt.pack = flipped(&inline_pack.pack, at);
             assert!(corrupt.check(name).is_err(), "byte {at} of the pack");
         }
-        for at in [0, 1000, small.index.len() - 30, small.index.len() - 1] {
-            let mut corrupt = small.clone();
-            corrupt.index = flipped(&small.index, at);
+        for at in [0, 1000, inline_pack.index.len() - 30, inline_pack.index.len() - 1] {
+            let mut corrupt = inline_pack.clone();
+            corrupt.index = flipped(&inline_pack.index, at);
             assert!(corrupt.check(name).is_err(), "byte {at} of the index");
         }
-        assert!(InlinePack { pack: vec![1].into(), ..small }.check(name).is_err());
+        assert!(InlinePack { pack: vec![1].into(), ..inline_pack }.check(name).is_err());
     }
 
     #[test]

@@ -112,7 +112,7 @@ mod tests {
         pack.to_vec()
     }
 
-    fn by_libgit2(pack: &[u8]) -> InlinePack {
+    fn index_with_libgit2(pack: &[u8]) -> InlinePack {
         let dir = tempfile::tempdir().unwrap();
         let quarantine = Quarantine::receive_standalone(dir.path(), pack).unwrap();
         InlinePack::of(&quarantine).unwrap().unwrap()
@@ -128,11 +128,11 @@ mod tests {
             let mut packs = Vec::new();
             for pack in files.iter().map(|ends| pack_of(ends)) {
                 let (in_memory, _) = index(&pack, &Odb::new().unwrap()).unwrap();
-                prop_assert_eq!(&in_memory, &by_libgit2(&pack));
+                prop_assert_eq!(&in_memory, &index_with_libgit2(&pack));
                 packs.push(in_memory.indexed());
             }
             let merged = merge(&packs).unwrap();
-            let again = by_libgit2(&merged.pack);
+            let again = index_with_libgit2(&merged.pack);
             prop_assert!(again.indexed() == merged);
             let distinct: HashSet<u8> = files.concat().into_iter().collect();
             prop_assert_eq!(again.pushed().objects as usize, distinct.len());
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn corrupt_pack_is_neither_indexed_nor_merged() {
         let pack = pack_of(&[1, 2]);
-        let mut indexed = by_libgit2(&pack).indexed();
+        let mut indexed = index_with_libgit2(&pack).indexed();
         for at in 0..pack.len() {
             let mut corrupt = pack.clone();
             corrupt[at] ^= 1;

@@ -19,7 +19,7 @@ use super::pack_check::{CheckedPack, read_error, write_error};
 use crate::prepare::new_objects::MEMORY_PRIORITY;
 use crate::segments::PushedPack;
 use crate::subclusters::handles::ReadLease;
-use crate::subclusters::store::UNFINISHED_PREFIX;
+use crate::subclusters::store::TEMP_PREFIX;
 use crate::{Error, InlinePack, PackLimits, ReceiveOptions, Subcluster};
 
 const WRITE_BUFFER: usize = 64 << 10;
@@ -146,7 +146,7 @@ impl Quarantine {
         repositories: &Path,
         input: impl BufRead,
     ) -> Result<Self, Error> {
-        let dir = tempfile::Builder::new().prefix(UNFINISHED_PREFIX).tempdir_in(repositories)?;
+        let dir = tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir_in(repositories)?;
         Self::receive_in(dir, &Odb::new()?, input, None, &ReceiveOptions::HISTORY)
     }
 

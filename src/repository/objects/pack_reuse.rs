@@ -100,7 +100,7 @@ impl StoredEntry {
         buffer: &mut [u8],
         mut write: impl FnMut(&[u8]) -> io::Result<()>,
     ) -> io::Result<()> {
-        write(&self.header.movable)?;
+        write(&self.header.relocatable)?;
         let (mut checksum, mut skipped) = (Crc::new(), self.header.length);
         for start in self.bytes.clone().step_by(CHUNK) {
             let chunk = &mut buffer[..CHUNK.min((self.bytes.end - start) as usize)];

@@ -118,7 +118,7 @@ fn write_deltified_pack(
     // Readers must not see the pack before it is complete.
     let cache_dir = repository.path().join(segments::DIR);
     segments::ensure_dir(&cache_dir)?;
-    let dir = tempfile::Builder::new().prefix(segments::UNFINISHED_PREFIX).tempdir_in(cache_dir)?;
+    let dir = tempfile::Builder::new().prefix(segments::TEMP_PREFIX).tempdir_in(cache_dir)?;
     builder.write(dir.path(), 0o440)?;
     let name = builder.name().ok().flatten().map(str::to_owned);
     let name = name.ok_or_else(|| git2::Error::from_str("the new pack has no name"))?;

@@ -22,7 +22,7 @@ pub(super) fn check(
     live: Oid,
     paths: &[String],
 ) -> Result<Option<PolicyRejection>, Error> {
-    let paths = match change.counts_every_commit(active) {
+    let paths = match change.authorizes_each_commit(active) {
         true => &touched_paths(repository, live, change.commit.into())?,
         false => paths,
     };

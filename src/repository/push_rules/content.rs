@@ -68,7 +68,7 @@ impl PushedContent<'_> {
 
     /// Checks all commands in one walk and returns their tips. On failure it returns no tips, so that each command is
     /// checked separately and only the offending ref is rejected.
-    pub(super) fn check_together(&self, commands: &[RefCommand]) -> HashSet<Oid> {
+    pub(super) fn check_batch(&self, commands: &[RefCommand]) -> HashSet<Oid> {
         if commands.len() < 2 {
             return HashSet::new();
         }
@@ -210,7 +210,7 @@ impl TreeVisitor for NewObjects<'_> {
     }
 
     fn repeated_tree(&mut self) {
-        self.rules.note_shared_tree();
+        self.rules.mark_shared_tree();
     }
 
     fn file(&mut self, file: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {

@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     const TREE: &str = "tree 3ff7250869fac28ecaab0b03b0210a3a75d21c15\n";
-    const JANE: &str = "Editor <editor@example.com> 1700000000 +0000";
+    const IDENT: &str = "Editor <editor@example.com> 1700000000 +0000";
 
     /// Idents that `git fsck` reports as errors.
     const BAD: [&str; 14] = [
@@ -108,13 +108,13 @@ mod tests {
 
     #[test]
     fn commits_written_by_git_are_accepted() {
-        let idents = format!("author {JANE}\ncommitter {JANE}\n");
+        let idents = format!("author {IDENT}\ncommitter {IDENT}\n");
         let parent = "parent 01158c236149fd004a54fcbfd51a6ba0797b7fc8\n";
         for commit in [
             format!("{TREE}{idents}\nMessage\n"),
             format!("{TREE}{parent}{parent}{idents}gpgsig -----\n x\n -----\n\nMessage"),
             format!("{TREE}{idents}"),
-            format!("{TREE}author  <> 0 -1200\ncommitter {JANE}\n\n"),
+            format!("{TREE}author  <> 0 -1200\ncommitter {IDENT}\n\n"),
         ] {
             assert_eq!(check_commit(commit.as_bytes()), Ok(()), "{commit}");
         }
@@ -126,18 +126,18 @@ mod tests {
     #[test]
     fn malformed_author_or_committer_is_rejected() {
         for bad in BAD {
-            let author = format!("{TREE}author {bad}\ncommitter {JANE}\n\n");
+            let author = format!("{TREE}author {bad}\ncommitter {IDENT}\n\n");
             assert!(check_commit(author.as_bytes()).unwrap_err().contains("author"), "{bad}");
-            let committer = format!("{TREE}author {JANE}\ncommitter {bad}\n\n");
+            let committer = format!("{TREE}author {IDENT}\ncommitter {bad}\n\n");
             assert!(check_commit(committer.as_bytes()).unwrap_err().contains("committer"), "{bad}");
         }
-        let twice = format!("{TREE}author {JANE}\nauthor {JANE}\ncommitter {JANE}\n\n");
+        let twice = format!("{TREE}author {IDENT}\nauthor {IDENT}\ncommitter {IDENT}\n\n");
         assert!(check_commit(twice.as_bytes()).is_err());
     }
 
     #[test]
     fn incomplete_headers_and_nul_bytes_are_rejected() {
-        let idents = format!("author {JANE}\ncommitter {JANE}");
+        let idents = format!("author {IDENT}\ncommitter {IDENT}");
         for commit in [
             format!("{TREE}{idents}"),
             format!("{TREE}{idents}\n\nMess\0age\n"),
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn tagger_is_optional_but_must_be_valid() {
         let head = "object 3ff7250869fac28ecaab0b03b0210a3a75d21c15\ntype commit\ntag v1\n";
-        for good in [format!("{head}\nOld\n"), format!("{head}tagger {JANE}\n\nNew\n")] {
+        for good in [format!("{head}\nOld\n"), format!("{head}tagger {IDENT}\n\nNew\n")] {
             assert_eq!(check_tag(good.as_bytes()), Ok(()));
         }
         for bad in BAD {

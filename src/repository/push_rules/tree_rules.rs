@@ -34,7 +34,7 @@ impl<'a> TreeRules<'a> {
         Ok(Self { odb: repository.odb()?, extents, is_shared: false })
     }
 
-    pub(super) fn note_shared_tree(&mut self) {
+    pub(super) fn mark_shared_tree(&mut self) {
         self.is_shared = true;
     }
 

@@ -89,7 +89,7 @@ pub fn validate_push(
         let content =
             PushedContent { repository, snapshot: &snapshot, subcluster: name, should_continue };
         let checked = match pusher.rights {
-            PushRights::All => content.check_together(commands),
+            PushRights::All => content.check_batch(commands),
             _ => HashSet::new(),
         };
         let validator = PushValidator { repository, subcluster, content, checked, pusher, active };

@@ -17,7 +17,7 @@ use crate::{Error, FILE_MODE, RefUpdate};
 /// The length of a hexadecimal object ID.
 const DIGITS: usize = Id::HEX_LEN;
 /// Most lines are shorter than this, in bytes.
-const USUAL_LINE: usize = 512;
+const TYPICAL_LINE_LEN: usize = 512;
 
 /// Appends a completed update to the ref's reflog, if reflogs are enabled.
 pub(crate) fn append_update(repository: &Repository, update: &RefUpdate, who: &Signature<'_>) {
@@ -56,7 +56,7 @@ pub(crate) fn past_values(repository: &Repository, name: &str) -> Vec<Oid> {
 fn newest_value(log: &Path) -> Option<Id> {
     let file = File::open(log).ok()?;
     let length = file.metadata().ok()?.len();
-    let mut end = vec![0; usize::try_from(length).ok()?.min(USUAL_LINE)];
+    let mut end = vec![0; usize::try_from(length).ok()?.min(TYPICAL_LINE_LEN)];
     let start = length - end.len() as u64;
     file.read_exact_at(&mut end, start).ok()?;
     let lines = end.strip_suffix(b"\n")?;

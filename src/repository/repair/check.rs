@@ -33,11 +33,11 @@ pub(super) fn history_of(
         let tip = check.tip(&name, id)?;
         let mut walk = repository.revwalk()?;
         walk.set_sorting(tree_walk::PARENTS_FIRST)?;
-        let broken =
+        let on_error =
             |error| missing(error, || format!("a commit is missing from the history of {name}"));
-        walk.push(tip.commit.id()).map_err(broken)?;
+        walk.push(tip.commit.id()).map_err(on_error)?;
         for commit in walk {
-            let commit = repository.find_commit(commit.map_err(broken)?).map_err(broken)?;
+            let commit = repository.find_commit(commit.map_err(on_error)?).map_err(on_error)?;
             check.tree(&name, commit.tree_id(), &mut seen)?;
         }
     }
@@ -81,24 +81,24 @@ impl<'a> Check<'a> {
     }
 
     fn tip(&self, name: &str, target: Oid) -> Result<Tip<'a>, Error> {
-        let no_commit = |_| {
+        let not_a_commit = |_| {
             Error::Corrupt(format!("{name} points to {target}, which is missing or not a commit"))
         };
-        let object = self.repository.find_object(target, None).map_err(no_commit)?;
-        let commit = object.peel_to_commit().map_err(no_commit)?;
+        let object = self.repository.find_object(target, None).map_err(not_a_commit)?;
+        let commit = object.peel_to_commit().map_err(not_a_commit)?;
         Ok(Tip { name: name.to_owned(), commit })
     }
 
     fn history(&self, tips: &[Tip<'_>]) -> Result<(), Error> {
         let mut walk = self.repository.revwalk()?;
         for tip in tips {
-            let broken = |error| {
+            let on_error = |error| {
                 missing(error, || format!("a commit is missing from the history of {}", tip.name))
             };
-            walk.push(tip.commit.id()).map_err(broken)?;
+            walk.push(tip.commit.id()).map_err(on_error)?;
         }
-        let broken = |error| missing(error, || "a commit is missing from the history".into());
-        walk.try_for_each(|commit| commit.map(drop).map_err(broken))
+        let on_error = |error| missing(error, || "a commit is missing from the history".into());
+        walk.try_for_each(|commit| commit.map(drop).map_err(on_error))
     }
 
     fn trees(&self, tips: &[Tip<'_>]) -> Result<(), Error> {

@@ -42,7 +42,7 @@ pub(crate) fn files(repository: &Path) -> io::Result<Vec<PathBuf>> {
     let checks = checks.map(|(name, is_intact)| (repository.join(name), is_intact));
     let corrupt = checks.into_iter().filter(|(path, is_intact)| path.exists() && !is_intact(path));
     let mut corrupt: Vec<PathBuf> = corrupt.map(|(path, _)| path).collect();
-    check_references(&repository.join("refs"), &mut corrupt)?;
+    check_loose_refs(&repository.join("refs"), &mut corrupt)?;
     Ok(corrupt)
 }
 
@@ -62,14 +62,14 @@ pub(crate) fn objects(repository: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Moves these files aside, and returns their paths relative to the repository.
-pub(super) fn move_all_away(repository: &Path, corrupt: &[PathBuf]) -> io::Result<Vec<String>> {
+pub(super) fn move_all_aside(repository: &Path, corrupt: &[PathBuf]) -> io::Result<Vec<String>> {
     for path in corrupt {
-        move_away(repository, path)?;
+        move_aside(repository, path)?;
         if path.extension().is_some_and(|extension| extension == "pack" || extension == "idx") {
             // A pack and its index are useless without each other.
-            ["pack", "idx", "rev", "bitmap"]
-                .iter()
-                .try_for_each(|extension| move_away(repository, &path.with_extension(extension)))?;
+            ["pack", "idx", "rev", "bitmap"].iter().try_for_each(|extension| {
+                move_aside(repository, &path.with_extension(extension))
+            })?;
             // It may refer to the pack.
             remove_if_exists(&repository.join("objects/pack/multi-pack-index"))?;
         }
@@ -113,17 +113,17 @@ fn is_packed_refs(path: &Path) -> bool {
     text.lines().skip(header).all(is_line) && (text.is_empty() || text.ends_with('\n'))
 }
 
-fn check_references(dir: &Path, corrupt: &mut Vec<PathBuf>) -> io::Result<()> {
+fn check_loose_refs(dir: &Path, corrupt: &mut Vec<PathBuf>) -> io::Result<()> {
     for below in entries(dir, |kind| kind.is_dir())? {
-        check_references(&below, corrupt)?;
+        check_loose_refs(&below, corrupt)?;
     }
     // Ref names cannot end in `.lock`.
     let is_lock = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "lock");
     let is_ref = |text: &String| is_id(text) || text.starts_with("ref: refs/");
     let files = entries(dir, |kind| !kind.is_dir())?.into_iter();
     // A file that was removed concurrently is not corrupt.
-    let wrong = |path: &PathBuf| path.exists() && read_ref(path).filter(is_ref).is_none();
-    corrupt.extend(files.filter(|path| !is_lock(path) && wrong(path)));
+    let is_invalid = |path: &PathBuf| path.exists() && read_ref(path).filter(is_ref).is_none();
+    corrupt.extend(files.filter(|path| !is_lock(path) && is_invalid(path)));
     Ok(())
 }
 
@@ -228,7 +228,7 @@ fn entries(dir: &Path, include: fn(&fs::FileType) -> bool) -> io::Result<Vec<Pat
     Ok(found)
 }
 
-fn move_away(repository: &Path, path: &Path) -> io::Result<()> {
+fn move_aside(repository: &Path, path: &Path) -> io::Result<()> {
     let name = path.strip_prefix(repository).unwrap_or(path).to_string_lossy();
     let dir = repository.join(CORRUPT_DIR);
     match fs::create_dir(&dir) {

@@ -36,10 +36,15 @@ pub(crate) fn restore_dangling_refs(
         return Ok(Vec::new());
     }
     let mut all = Vec::new();
-    for (name, now) in dangling {
-        let Some(restored) = newest_intact(subcluster, repository, name, now)? else { continue };
-        let update =
-            [RefUpdate { name: restored.name.clone(), old: now.into(), new: restored.to.into() }];
+    for (name, current) in dangling {
+        let Some(restored) = newest_intact(subcluster, repository, name, current)? else {
+            continue;
+        };
+        let update = [RefUpdate {
+            name: restored.name.clone(),
+            old: current.into(),
+            new: restored.to.into(),
+        }];
         let transaction = write_refs::lock_and_compare(repository, &update)?;
         write_refs::commit_refs(repository, transaction, &update, &server_author())?;
         reflog::remove_missing(repository, &update[0].name)?;
@@ -87,7 +92,7 @@ fn newest_intact(
     subcluster: &Subcluster,
     repository: &Repository,
     name: String,
-    now: Oid,
+    current: Oid,
 ) -> Result<Option<RestoredRef>, Error> {
     let logged = reflog::past_values(repository, &name);
     let numbered = match name == BOOT {
@@ -95,10 +100,10 @@ fn newest_intact(
         false => Vec::new(),
     };
     let newest = |values: &[Oid]| {
-        let index = values.iter().rposition(|&id| id != now && is_intact(repository, id))?;
+        let index = values.iter().rposition(|&id| id != current && is_intact(repository, id))?;
         let mut missing = values[index + 1..].to_vec();
-        if missing.last() != Some(&now) {
-            missing.push(now);
+        if missing.last() != Some(&current) {
+            missing.push(current);
         }
         Some((values[index], missing))
     };

@@ -78,7 +78,7 @@ pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, E
         Err(error) => return Err(error.into()),
     };
     let found = [corruption::files(&path)?, corruption::objects(&path)?].concat();
-    corrupt.extend(corruption::move_all_away(&path, &found)?);
+    corrupt.extend(corruption::move_all_aside(&path, &found)?);
     corrupt.extend(create_missing_files(&path)?);
     Ok(corrupt)
 }

@@ -17,7 +17,7 @@ pub(crate) fn clean_up(repository: &Path) -> io::Result<()> {
     remove_abandoned(&objects, INCOMING_PREFIX, &objects, Duration::ZERO)?;
     let cache = repository.join(segments::DIR);
     if cache.exists() {
-        remove_abandoned(&cache, segments::UNFINISHED_PREFIX, &objects, Duration::ZERO)?;
+        remove_abandoned(&cache, segments::TEMP_PREFIX, &objects, Duration::ZERO)?;
     }
     remove_orphaned_indexes(&objects.join("pack"))?;
     for file in ["HEAD", "packed-refs", "config"] {

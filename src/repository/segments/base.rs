@@ -75,7 +75,7 @@ impl Segments {
                 wants: &wants,
                 common: &[],
                 tags: &[],
-                tags_of: &[],
+                followed_tags: &[],
                 number: &number,
                 spool_dir,
             };

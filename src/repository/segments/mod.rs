@@ -34,7 +34,7 @@ use self::pack_cache::{PackCache, key};
 pub(super) use self::plan::SegmentQuery;
 use self::plan::{CommitRange, SegmentPlan};
 pub use self::pushed::PushedPack;
-pub(super) use self::segment_file::{UNFINISHED_PREFIX, ensure_dir};
+pub(super) use self::segment_file::{TEMP_PREFIX, ensure_dir};
 use self::segment_store::SegmentStore;
 use super::{Error, Spool};
 
@@ -43,7 +43,7 @@ pub(super) const DIR: &str = "ecconfigd-cache";
 /// A clone that needs more segments than this triggers a new base, which is built in the background.
 const MAX_SEGMENTS_PER_CLONE: usize = 24;
 /// Maximum number of times that a pack is replanned because a segment was corrupt.
-const MAX_TRIES: usize = 8;
+const MAX_ATTEMPTS: usize = 8;
 
 /// The segments of one repository, and the packs that were assembled from them.
 pub(super) struct Segments {
@@ -77,7 +77,7 @@ impl Segments {
         }
         let range = query.range();
         let mut has_built_pending = false;
-        for _ in 0..MAX_TRIES {
+        for _ in 0..MAX_ATTEMPTS {
             let Some(plan) = self.plan(&range) else {
                 if mem::replace(&mut has_built_pending, true) {
                     break;

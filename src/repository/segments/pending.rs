@@ -17,12 +17,12 @@ const MAX_SEGMENTS_PER_CHANGE: usize = 8;
 /// Beyond this many pending changes, the queue is dropped. No client has fetched them, and one pack can serve them all.
 const MAX_PENDING: usize = 128;
 /// More pending changes than this means that they arrive faster than clients fetch them.
-const FEW_PENDING: usize = 8;
+const BACKLOG_THRESHOLD: usize = 8;
 
 impl Segments {
     /// Whether to build segments only on demand until the repository is quiet.
     pub(crate) fn has_backlog(&self) -> bool {
-        self.pending_count() > FEW_PENDING
+        self.pending_count() > BACKLOG_THRESHOLD
     }
 
     /// The number of accepted changes whose segments have not been built yet.
@@ -32,7 +32,7 @@ impl Segments {
 
     /// Queues an accepted change. Its segments are built by the first request that needs them, or by
     /// [`Segments::build_pending`]. `old_tips` are the commits that the refs pointed to before the change.
-    pub(crate) fn note_change(
+    pub(crate) fn queue_change(
         &self,
         updates: &[RefUpdate],
         old_tips: &[Oid],

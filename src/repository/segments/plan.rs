@@ -112,17 +112,17 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
             haves.contains(&id) || (self.number)(id).is_some_and(|number| number <= newest)
         };
         let (mut segments, mut reached) = (Vec::new(), HashSet::new());
-        let mut stack: Vec<Step> = tips.iter().map(|&tip| Step::To(tip)).collect();
+        let mut stack: Vec<Step> = tips.iter().map(|&tip| Step::Visit(tip)).collect();
         while let Some(step) = stack.pop() {
             match step {
-                Step::Take(segment) => segments.push(segment),
-                Step::To(commit) => {
+                Step::Emit(segment) => segments.push(segment),
+                Step::Visit(commit) => {
                     if !reached.insert(commit) || client_has(commit) {
                         continue;
                     }
                     let segment = state.update_to(commit)?;
-                    stack.push(Step::Take(segment.clone()));
-                    stack.extend(segment.bases.iter().map(|&base| Step::To(base)));
+                    stack.push(Step::Emit(segment.clone()));
+                    stack.extend(segment.bases.iter().map(|&base| Step::Visit(base)));
                 }
             }
         }
@@ -131,8 +131,8 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
 }
 
 enum Step {
-    To(Oid),
-    Take(Arc<Segment>),
+    Visit(Oid),
+    Emit(Arc<Segment>),
 }
 
 /// A fetch that is neither shallow nor filtered.
@@ -144,7 +144,7 @@ pub(crate) struct SegmentQuery<'a, N> {
     /// Tags that are always sent.
     pub(crate) tags: &'a [Oid],
     /// Pairs of tag and commit. The tag is sent if its commit is (`include-tag`).
-    pub(crate) tags_of: &'a [(Oid, Oid)],
+    pub(crate) followed_tags: &'a [(Oid, Oid)],
     /// Returns the revision number of a commit, if it is a revision of the live configuration.
     pub(crate) number: N,
     pub(crate) spool_dir: &'a Path,
@@ -158,13 +158,16 @@ impl<N: Fn(Oid) -> Option<u64>> SegmentQuery<'_, N> {
 
 impl<N> SegmentQuery<'_, N> {
     pub(super) fn tag_ids(&self) -> Vec<Oid> {
-        self.tags_of.iter().map(|(tag, _)| *tag).collect()
+        self.followed_tags.iter().map(|(tag, _)| *tag).collect()
     }
 
     /// The tags to send along with these objects.
     pub(super) fn tags_sent(&self, sent: &HashSet<Oid>) -> Vec<Oid> {
-        let with_commits =
-            self.tags_of.iter().filter(|(_, commit)| sent.contains(commit)).map(|(tag, _)| *tag);
+        let with_commits = self
+            .followed_tags
+            .iter()
+            .filter(|(_, commit)| sent.contains(commit))
+            .map(|(tag, _)| *tag);
         let tags = sorted(self.tags.iter().copied().chain(with_commits).collect());
         tags.into_iter().filter(|tag| !sent.contains(tag)).collect()
     }

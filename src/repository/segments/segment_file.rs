@@ -11,7 +11,7 @@ use sha1::{Digest, Sha1};
 use super::table::{FOOTER_LEN, Footer, Table};
 
 /// The name prefix of temporary files, which are removed at startup.
-pub(crate) const UNFINISHED_PREFIX: &str = ".new-";
+pub(crate) const TEMP_PREFIX: &str = ".new-";
 pub(super) const EXTENSION: &str = "segment";
 
 /// A pack of the objects that are reachable from some commits but not from others. It never becomes invalid, because
@@ -51,7 +51,7 @@ impl Segment {
     /// Writes a segment to `dir` without syncing it. After a crash, its checksums reveal corruption and it is rebuilt.
     pub(super) fn write(dir: &Path, mut pack: impl Read, table: &Table) -> io::Result<Self> {
         ensure_dir(dir)?;
-        let mut file = tempfile::Builder::new().prefix(UNFINISHED_PREFIX).tempfile_in(dir)?;
+        let mut file = tempfile::Builder::new().prefix(TEMP_PREFIX).tempfile_in(dir)?;
         let length = io::copy(&mut pack, &mut file)?;
         let end = table.encode(length);
         file.write_all(&end)?;

@@ -7,7 +7,7 @@ use ecconfigd_base::files::{sync_dir, sync_tree};
 use ecconfigd_git::libgit2;
 use git2::{Repository, RepositoryInitOptions};
 
-use super::store::{Slot, UNFINISHED_PREFIX};
+use super::store::{Slot, TEMP_PREFIX};
 use crate::changes::write_refs;
 use crate::{Applied, Author, Error, Quarantine, RefTransaction, Store, SubclusterName};
 
@@ -36,7 +36,7 @@ impl Store {
                 _ => Err(Error::Exists(name)),
             };
         }
-        let new = tempfile::Builder::new().prefix(UNFINISHED_PREFIX).tempdir_in(self.dir())?;
+        let new = tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir_in(self.dir())?;
         create_repository(new.path(), &name, change, author, quarantine)?;
         fs::rename(new.path(), self.path(&name))?;
         sync_dir(self.dir())?;

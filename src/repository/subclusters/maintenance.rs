@@ -26,7 +26,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 #[derive(Default)]
 pub(crate) struct MaintenanceQueue {
     due: Mutex<BTreeMap<SubclusterName, Due>>,
-    woken: Condvar,
+    wakeup: Condvar,
 }
 
 #[derive(Clone, Copy)]
@@ -49,7 +49,7 @@ impl MaintenanceQueue {
         let sooner = before.map(|due| due.at).filter(|before| *before <= at);
         all.insert(name.clone(), Due { at: sooner.unwrap_or(at), is_quiet: false, new_packs });
         if sooner.is_none() {
-            self.woken.notify_one();
+            self.wakeup.notify_one();
         }
     }
 
@@ -78,7 +78,7 @@ impl MaintenanceQueue {
             if wait.is_none() && std::mem::replace(&mut waited, true) {
                 return None;
             }
-            self.woken.wait_for(&mut all, wait.unwrap_or(DAY));
+            self.wakeup.wait_for(&mut all, wait.unwrap_or(DAY));
         }
     }
 }

@@ -36,7 +36,7 @@ impl Store {
         // Wait for a write in progress.
         let _writer = known.as_ref().map(|known| known.writer());
         if self.path(&name).symlink_metadata().is_ok() {
-            move_away(self, &name)?;
+            move_aside(self, &name)?;
         }
         self.slots_mut().remove(&name);
         Ok(())
@@ -75,7 +75,7 @@ impl Store {
     }
 }
 
-fn move_away(store: &Store, name: &SubclusterName) -> io::Result<()> {
+fn move_aside(store: &Store, name: &SubclusterName) -> io::Result<()> {
     let time = format_utc("%F-%H%M%S", unix_now());
     let [sibling, same_disk] = retention_dirs(store).map(|parent| new_directory(&parent, &time));
     match move_into(&store.path(name), &sibling) {

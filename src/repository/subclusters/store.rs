@@ -15,7 +15,7 @@ use crate::checks::CheckCaches;
 use crate::{Error, Snapshot, Subcluster, SubclusterName, SuspectedCorruption};
 
 /// The name prefix of temporary directories, which are removed at startup.
-pub(crate) const UNFINISHED_PREFIX: &str = ".new-";
+pub(crate) const TEMP_PREFIX: &str = ".new-";
 
 /// The repositories below one directory.
 pub struct Store {
@@ -24,7 +24,7 @@ pub struct Store {
     /// the files of a concurrent request that has just opened it.
     listing: Mutex<()>,
     subclusters: RwLock<BTreeMap<SubclusterName, Slot>>,
-    listed: Arc<Notify>,
+    list_changed: Arc<Notify>,
     pub(super) maintenance: Arc<MaintenanceQueue>,
     suspected_corruption: Arc<SuspectedCorruption>,
     pub(crate) checks: CheckCaches,
@@ -82,7 +82,7 @@ impl Store {
             dir,
             listing: Mutex::default(),
             subclusters: RwLock::default(),
-            listed: Arc::default(),
+            list_changed: Arc::default(),
             maintenance: Arc::default(),
             suspected_corruption: Arc::default(),
             checks: CheckCaches::default(),
@@ -163,7 +163,7 @@ impl Store {
 
     /// Completes the next time that a subcluster is added or removed, or becomes readable or unreadable.
     pub fn changed(&self) -> OwnedNotified {
-        self.listed.clone().notified_owned()
+        self.list_changed.clone().notified_owned()
     }
 
     /// The number of repositories that cannot be read.
@@ -241,7 +241,7 @@ impl Store {
     fn remove_unfinished(&self) -> Result<(), Error> {
         for entry in fs::read_dir(&self.dir)? {
             let entry = entry?;
-            if entry.file_name().to_string_lossy().starts_with(UNFINISHED_PREFIX) {
+            if entry.file_name().to_string_lossy().starts_with(TEMP_PREFIX) {
                 fs::remove_dir_all(entry.path())?;
             }
         }
@@ -276,7 +276,7 @@ impl Store {
     ) -> parking_lot::RwLockWriteGuard<'_, BTreeMap<SubclusterName, Slot>> {
         let slots = self.subclusters.write();
         // Waiters wake up now, but can read the list only after the lock is released.
-        self.listed.notify_waiters();
+        self.list_changed.notify_waiters();
         slots
     }
 

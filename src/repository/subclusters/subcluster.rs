@@ -206,8 +206,8 @@ impl Subcluster {
     }
 
     /// Records a pack that was published without syncing.
-    pub(crate) fn note_pack(&self, name: &str) {
-        self.unsynced_files.note_pack(name);
+    pub(crate) fn record_pack(&self, name: &str) {
+        self.unsynced_files.record_pack(name);
         self.maintenance.schedule(&self.name, 1);
     }
 

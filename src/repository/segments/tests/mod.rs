@@ -31,7 +31,7 @@ fn fetch(segments: &Segments, dir: &TempDir, repository: &Repository, want: Oid)
         wants: &[want],
         common: &[],
         tags: &[],
-        tags_of: &[],
+        followed_tags: &[],
         number: |_| None,
         spool_dir: dir.path(),
     };
@@ -45,7 +45,7 @@ fn pending_changes_do_not_cause_a_new_base() {
     fetch(&segments, &dir, &repository, history[0]);
     for pair in history.windows(2) {
         let (name, old, new) = ("refs/heads/boot".into(), pair[0].into(), pair[1].into());
-        segments.note_change(&[RefUpdate { name, old, new }], &[pair[0]], None);
+        segments.queue_change(&[RefUpdate { name, old, new }], &[pair[0]], None);
     }
     fetch(&segments, &dir, &repository, history[3]);
     let bases: Vec<_> = segments.store.state().bases.iter().map(|b| b.tips.clone()).collect();
