@@ -26,7 +26,7 @@ pub(crate) fn ready(app: &App) -> Response<Body> {
     match (app.store.names().len(), unreadable_count) {
         (0, _) => text(StatusCode::SERVICE_UNAVAILABLE, "this server has no repositories"),
         (all, unreadable_count) if all == unreadable_count => {
-            text(StatusCode::SERVICE_UNAVAILABLE, "no repository is readable")
+            text(StatusCode::SERVICE_UNAVAILABLE, "no repository can be read")
         }
         _ => {
             let noun = if unreadable_count == 1 { "repository" } else { "repositories" };
