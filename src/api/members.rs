@@ -101,7 +101,8 @@ impl MemberStatus {
         };
         let own = self.own.as_ref();
         let status = own.map_or("unreachable", |own| own.impairment.map_or("ok", Impairment::word));
-        let number = |number: Option<u64>| number.map(|it| it.to_string()).unwrap_or_default();
+        let number =
+            |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
         let (log, behind) = (number(own.map(|own| own.log)), number(self.behind));
         [self.name.clone(), self.address.clone(), role.into(), status.into(), log, behind]
     }
@@ -120,14 +121,19 @@ impl MemberStatus {
 impl MemberList {
     /// One line if all members that respond run the same version, otherwise one line per member.
     fn versions(&self) -> Vec<String> {
-        let versions =
-            self.members.iter().filter_map(|it| Some((&it.name, &it.own.as_ref()?.version)));
+        let versions = self
+            .members
+            .iter()
+            .filter_map(|member| Some((&member.name, &member.own.as_ref()?.version)));
         let versions: Vec<_> = versions.collect();
         match versions.first() {
             Some((_, first)) if versions.iter().all(|(_, version)| version == first) => {
                 vec![format!("All reachable members run ecconfigd {first}.")]
             }
-            _ => versions.iter().map(|(name, it)| format!("{name}: ecconfigd {it}")).collect(),
+            _ => versions
+                .iter()
+                .map(|(name, version)| format!("{name}: ecconfigd {version}"))
+                .collect(),
         }
     }
 }

@@ -103,7 +103,7 @@ impl Log {
 
     /// The replicated state as this member has applied it.
     pub fn state(&self) -> impl Deref<Target = State> + Send + use<> {
-        SharedState(self.member.machine.state.now())
+        SharedState(self.member.machine.state.current())
     }
 
     /// The servers of the cluster.
@@ -316,7 +316,7 @@ impl Log {
 
     /// Whether this server has been admitted to a cluster but has not received any of its state.
     pub fn is_joining(&self) -> bool {
-        self.cluster().is_some_and(|cluster| cluster.machine.state.now().applied.is_none())
+        self.cluster().is_some_and(|cluster| cluster.machine.state.current().applied.is_none())
     }
 
     /// Whether the other members report that this server was removed, so that its data is out of date.

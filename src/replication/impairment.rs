@@ -59,7 +59,7 @@ impl SelfObservation {
 impl Member {
     /// This server's most serious problem.
     pub(super) fn impairment(&self) -> Option<Impairment> {
-        let applied = self.machine.state.now().applied;
+        let applied = self.machine.state.current().applied;
         let is_impaired = |impairment: &Impairment| match impairment {
             Impairment::UnknownKey => self.has_unknown_key(),
             Impairment::Removed => self.membership.is_removed(),

@@ -152,7 +152,7 @@ impl Member {
 
     /// Whether no other server has ever been admitted.
     pub(super) fn is_standalone(&self) -> bool {
-        !self.membership.is_clustered() && self.machine.state.now().admissions.is_empty()
+        !self.membership.is_clustered() && self.machine.state.current().admissions.is_empty()
     }
 
     /// The leader's ID and address, as far as this member knows.
@@ -167,7 +167,7 @@ impl Member {
     /// The members by ID, and whether each is a voter.
     pub(super) fn members(&self) -> BTreeMap<u64, (MemberInfo, bool)> {
         let metrics = self.raft.metrics().borrow().clone();
-        let state = self.machine.state.now();
+        let state = self.machine.state.current();
         // openraft's metrics are empty until it has read the log.
         let membership = match metrics.membership_config.nodes().next() {
             Some(_) => metrics.membership_config.membership(),

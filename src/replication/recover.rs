@@ -54,12 +54,12 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
             let state = Arc::new(StateStore::open(database.clone(), 0, Vec::new())?);
             let is_complete = database.get::<Option<LogId>>(LOST)?.flatten().is_none();
             let not_applied = apply_remaining(layout, database, state.clone())?;
-            restore_accounts_file(layout, &state.now()).map_err(io::Error::other)?;
+            restore_accounts_file(layout, &state.current()).map_err(io::Error::other)?;
             // A log that has applied nothing, as after an earlier `recover`, has not loaded the keys from the file yet.
-            if state.now().applied.is_some() {
-                node_keys::write_copy(&layout.node_keys(), &state.now().node_keys)?;
+            if state.current().applied.is_some() {
+                node_keys::write_copy(&layout.node_keys(), &state.current().node_keys)?;
             }
-            new_log = Some(prepare_new_log(layout, state.now().for_new_log())?);
+            new_log = Some(prepare_new_log(layout, state.current().for_new_log())?);
             is_complete.then_some(not_applied)
         }
         Some(Err(error)) if error.kind() == io::ErrorKind::InvalidData => None,

@@ -90,11 +90,12 @@ impl Member {
     pub(super) async fn failed(&self) -> String {
         let mut metrics = self.raft.metrics();
         let ended = tokio::select! {
-            ended = metrics.wait_for(|now| now.running_state.is_err()) => ended,
+            ended = metrics.wait_for(|latest| latest.running_state.is_err()) => ended,
             cause = self.machine.state.log_failed() => return cause,
         };
-        let cause =
-            ended.ok().and_then(|now| now.running_state.as_ref().err().map(ToString::to_string));
+        let cause = ended
+            .ok()
+            .and_then(|latest| latest.running_state.as_ref().err().map(ToString::to_string));
         cause.unwrap_or_else(|| "the log was closed".into())
     }
 

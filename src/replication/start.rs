@@ -105,7 +105,7 @@ impl LogConfig {
             introduction.members.clone(),
         )?);
         match known.as_ref().map(|known| known.log_format) {
-            Some(None) if is_clustered || !state.now().admissions.is_empty() => {
+            Some(None) if is_clustered || !state.current().admissions.is_empty() => {
                 return Err(io::Error::other(LogFormatError::OldCluster));
             }
             Some(Some(format)) if format > LOG_FORMAT => {

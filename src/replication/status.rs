@@ -174,7 +174,7 @@ impl Member {
         };
         let before = of(&metrics.borrow_and_update());
         // The status cannot change once the log is closed.
-        let closed = async { metrics.wait_for(|now| of(now) != before).await.is_err() };
+        let closed = async { metrics.wait_for(|latest| of(latest) != before).await.is_err() };
         // openraft does not notify a leader that loses its quorum, so callers must also poll.
         if timeout(REQUEST_TIMEOUT, closed).await == Ok(true) {
             std::future::pending::<()>().await;

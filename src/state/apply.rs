@@ -39,7 +39,7 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
     match command {
         Command::ChangeSubclusters { changes, member } => {
             let mut names = BTreeSet::new();
-            if let Some(second) = changes.iter().find(|it| !names.insert(&it.subcluster)) {
+            if let Some(second) = changes.iter().find(|change| !names.insert(&change.subcluster)) {
                 return Err(Rejection::RepeatedSubcluster(second.subcluster.clone()));
             }
             for change in changes {
@@ -135,7 +135,8 @@ fn check_commit(
     member: &str,
 ) -> Result<(), Rejection> {
     let subcluster = name.to_owned();
-    let stale = transaction.updates.iter().find(|it| state.value_of(name, &it.name) != it.old);
+    let stale =
+        transaction.updates.iter().find(|update| state.value_of(name, &update.name) != update.old);
     if let Some(stale) = stale {
         return Err(Rejection::StaleRef { subcluster, reference: stale.name.clone() });
     }
@@ -159,7 +160,9 @@ fn is_already_applied(state: &State, command: &Command, rejection: &Rejection) -
         match &change.change {
             _ if !state.has_subcluster(name) => false,
             Operation::Create(transaction) if transaction.updates.is_empty() => false,
-            Operation::Create(it) | Operation::Move(it) => has_new_values(state, name, it),
+            Operation::Create(transaction) | Operation::Move(transaction) => {
+                has_new_values(state, name, transaction)
+            }
             Operation::UpdateRollouts(next) => overrides.rollouts.unwrap_or_default() == *next,
             _ => {
                 let mut after = overrides.clone();
@@ -271,7 +274,8 @@ mod tests {
     #[test]
     fn identical_change_is_audited_again_but_a_retry_is_not() {
         let log = [audit(1, "a"), audit(2, "a"), audit(3, "b"), audit(1, "a")];
-        let state = (1..).zip(&log).fold(State::default(), |it, (n, next)| apply(&it, n, next).0);
+        let state =
+            (1..).zip(&log).fold(State::default(), |state, (n, next)| apply(&state, n, next).0);
         assert_eq!(audited(&state), ["a", "a", "b"]);
     }
 

@@ -57,8 +57,9 @@ pub enum NodeKeyChange {
     Register {
         /// The key ID.
         key: String,
-        /// The registration.
-        of: NodeKey,
+        /// Who registers which node, and when.
+        #[serde(rename = "of")]
+        registration: NodeKey,
         /// The ID of the key that it replaces, or [`ANY_KEY`]. The node may have had another name.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         replaces: Option<String>,
@@ -167,12 +168,12 @@ impl NodeKeys {
     /// Idempotent.
     pub(crate) fn apply(&mut self, change: &NodeKeyChange) -> Result<(), NodeKeyRejection> {
         match change {
-            NodeKeyChange::Register { key, of, replaces, token } => {
+            NodeKeyChange::Register { key, registration, replaces, token } => {
                 match token {
-                    Some(token) => self.register_with_token(key, of, token)?,
-                    None => self.register(key, of, replaces.as_deref())?,
+                    Some(token) => self.register_with_token(key, registration, token)?,
+                    None => self.register(key, registration, replaces.as_deref())?,
                 }
-                self.remove_expired(of.when);
+                self.remove_expired(registration.when);
             }
             NodeKeyChange::Revoke { node, when } => {
                 self.revoke(*when, |_, key| key.node == *node);
@@ -197,17 +198,21 @@ impl NodeKeys {
     fn register_with_token(
         &mut self,
         key: &str,
-        of: &NodeKey,
+        registration: &NodeKey,
         hash: &str,
     ) -> Result<(), NodeKeyRejection> {
-        let token = self.tokens.get(hash).filter(|_| self.allows(hash, key, of.when));
+        let token = self.tokens.get(hash).filter(|_| self.allows(hash, key, registration.when));
         let mut token = token.ok_or(NodeKeyRejection::InvalidToken)?.clone();
-        if token.node != of.node {
-            let (owner, node) = (token.node, of.node.clone());
+        if token.node != registration.node {
+            let (owner, node) = (token.node, registration.node.clone());
             return Err(NodeKeyRejection::TokenOfOtherNode { owner, node });
         }
         // The token's creator named this node, which authorizes replacing its previous key.
-        self.register(key, &NodeKey { by: token.by.clone(), ..of.clone() }, Some(ANY_KEY))?;
+        self.register(
+            key,
+            &NodeKey { by: token.by.clone(), ..registration.clone() },
+            Some(ANY_KEY),
+        )?;
         token.used_by = Some(key.to_owned());
         self.tokens.insert(hash.to_owned(), token);
         Ok(())
@@ -216,10 +221,10 @@ impl NodeKeys {
     fn register(
         &mut self,
         key: &str,
-        of: &NodeKey,
+        registration: &NodeKey,
         replaces: Option<&str>,
     ) -> Result<(), NodeKeyRejection> {
-        let name = &of.node;
+        let name = &registration.node;
         match self.keys.get(key) {
             Some(NodeKey { revoked: Some(_), node, .. }) => {
                 return Err(NodeKeyRejection::Revoked { node: node.clone() });
@@ -230,15 +235,15 @@ impl NodeKeys {
             Some(_) => return Ok(()),
             None => {}
         }
-        if let Some((current, NodeKey { by, .. })) = self.valid().find(|(_, it)| it.node == *name)
+        if let Some((current, NodeKey { by, .. })) = self.valid().find(|(_, key)| key.node == *name)
             && replaces != Some(current)
             && replaces != Some(ANY_KEY)
         {
             return Err(NodeKeyRejection::NodeExists { node: name.clone(), by: by.clone() });
         }
-        self.revoke(of.when, |id, current| current.node == *name || Some(id) == replaces);
+        self.revoke(registration.when, |id, current| current.node == *name || Some(id) == replaces);
         self.remove_unused_tokens(name);
-        self.keys.insert(key.to_owned(), of.clone());
+        self.keys.insert(key.to_owned(), registration.clone());
         Ok(())
     }
 
@@ -280,15 +285,22 @@ mod tests {
     fn register(key: &str, node: &str, when: i64, token: Option<&str>) -> NodeKeyChange {
         let replaces = None;
         let (node, by) = (node.to_owned(), "admin".to_owned());
-        let of = NodeKey { node, subcluster: None, by, when, revoked: None };
-        NodeKeyChange::Register { key: key.into(), of, replaces, token: token.map(str::to_owned) }
+        let registration = NodeKey { node, subcluster: None, by, when, revoked: None };
+        NodeKeyChange::Register {
+            key: key.into(),
+            registration,
+            replaces,
+            token: token.map(str::to_owned),
+        }
     }
 
     fn replace(key: &str, node: &str, replaces: &str) -> NodeKeyChange {
-        let NodeKeyChange::Register { key, of, token, .. } = register(key, node, NOW, None) else {
+        let NodeKeyChange::Register { key, registration, token, .. } =
+            register(key, node, NOW, None)
+        else {
             unreachable!()
         };
-        NodeKeyChange::Register { key, of, replaces: Some(replaces.into()), token }
+        NodeKeyChange::Register { key, registration, replaces: Some(replaces.into()), token }
     }
 
     fn revoke(node: &str, when: i64) -> NodeKeyChange {

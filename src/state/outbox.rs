@@ -78,9 +78,9 @@ impl Outbox {
             OutboxChange::Notice(observations, events, receivers)
                 if self.record_observations(&observations) =>
             {
-                let pairs = events
-                    .iter()
-                    .flat_map(|event| receivers.iter().map(|it| (it.clone(), event.clone())));
+                let pairs = events.iter().flat_map(|event| {
+                    receivers.iter().map(|receiver| (receiver.clone(), event.clone()))
+                });
                 for (number, (receiver, event)) in pairs.enumerate() {
                     dropped.extend(self.evict_if_full());
                     let notification =
@@ -91,7 +91,7 @@ impl Outbox {
             OutboxChange::Notice(..) => {}
             OutboxChange::Attempt { key, failure, is_finished } => {
                 if let Some(pending) =
-                    self.notifications.get(&key).filter(|it| !it.is_finished).cloned()
+                    self.notifications.get(&key).filter(|n| !n.is_finished).cloned()
                 {
                     self.notifications
                         .insert(key, Notification { failure, is_finished, ..pending });
@@ -103,7 +103,7 @@ impl Outbox {
 
     /// Returns whether any observation is new. `from` is ignored.
     fn record_observations(&mut self, observations: &[Observation]) -> bool {
-        let are_new = observations.iter().any(|it| self.observed.get(&it.key) != it.to.as_ref());
+        let are_new = observations.iter().any(|new| self.observed.get(&new.key) != new.to.as_ref());
         for Observation { key, to, .. } in observations {
             match to {
                 Some(value) => self.observed.insert(key.clone(), value.clone()),
@@ -118,7 +118,7 @@ impl Outbox {
         if self.notifications.len() < MAX_NOTIFICATIONS {
             return None;
         }
-        let finished = self.notifications().find(|(_, it)| it.is_finished);
+        let finished = self.notifications().find(|(_, n)| n.is_finished);
         let (key, oldest) = finished.or(self.notifications().next())?;
         let (key, oldest) = (key.clone(), oldest.clone());
         self.notifications.remove(&key);
@@ -160,7 +160,7 @@ mod tests {
         outbox.apply(9_000, OutboxChange::Attempt { key, failure: None, is_finished: true });
         outbox.apply(9_001, notice(9_001));
         assert_eq!(outbox.notifications().count(), MAX_NOTIFICATIONS);
-        assert!(outbox.notifications().all(|(_, it)| !it.is_finished));
+        assert!(outbox.notifications().all(|(_, n)| !n.is_finished));
         assert_eq!(outbox.apply(9_002, notice(9_002)).len(), 1, "an undelivered one is reported");
     }
 }

@@ -175,7 +175,7 @@ pub fn check_ref_names<'a>(
         let next = [first_from(&directory), set.range(directory.as_str()..).next().copied()];
         let mut below = next.into_iter().flatten().filter(|other| other.starts_with(&directory));
         let directories = name.match_indices('/').map(|(end, _)| &name[..end]);
-        let mut above = directories.filter(|it| set.contains(it) || first_from(it) == Some(it));
+        let mut above = directories.filter(|dir| set.contains(dir) || first_from(dir) == Some(dir));
         if let Some(other) = below.next().or_else(|| above.next()) {
             return Err(Rejection::RefNameConflict { reference: name.into(), other: other.into() });
         }

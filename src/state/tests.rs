@@ -68,8 +68,9 @@ fn node_key_change() -> impl Strategy<Value = NodeKeyChange> {
     prop_oneof![
         (word(), word(), when(), replaces, option::of(word())).prop_map(
             |(key, node, when, replaces, token)| {
-                let of = NodeKey { node, subcluster: None, by: "root".into(), when, revoked: None };
-                NodeKeyChange::Register { key, of, replaces, token }
+                let registration =
+                    NodeKey { node, subcluster: None, by: "root".into(), when, revoked: None };
+                NodeKeyChange::Register { key, registration, replaces, token }
             }
         ),
         (word(), when()).prop_map(|(node, when)| NodeKeyChange::Revoke { node, when }),
@@ -181,14 +182,14 @@ proptest! {
     #[test]
     fn effects_reproduce_the_state(log in log()) {
         let (mut state, mut repositories) = (State::default(), BTreeMap::<String, Refs>::new());
-        for (index, command) in log.iter().filter(|it| !matches!(it.1, Command::AdoptRepository { .. })) {
+        for (index, command) in log.iter().filter(|entry| !matches!(entry.1, Command::AdoptRepository { .. })) {
             let effects;
             (state, _, effects) = apply(&state, *index, command);
             for effect in effects {
                 match effect {
                     Effect::ChangeRepository(change) => {
                         let refs = repositories.entry(change.subcluster.clone()).or_default();
-                        let updates = change.transaction().into_iter().flat_map(|it| &it.updates);
+                        let updates = change.transaction().into_iter().flat_map(|transaction| &transaction.updates);
                         refs.extend(updates.map(|update| (update.name.clone(), update.new)));
                         refs.retain(|_, id| !id.is_zero());
                         prop_assert!(!(refs.contains_key(REFS[1]) && refs.contains_key(REFS[2])));

@@ -11,7 +11,10 @@ fn members_command_shows_the_status_of_each_member() {
     let output = machines.ecconfigd(1, &["members"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
     assert!(
-        column(&text(&output), "BEHIND").iter().map(|it| it.parse::<u64>().is_ok()).eq([true; 3])
+        column(&text(&output), "BEHIND")
+            .iter()
+            .map(|cell| cell.parse::<u64>().is_ok())
+            .eq([true; 3])
     );
     machines.kill(2);
     let output = machines.ecconfigd(1, &["members"]);

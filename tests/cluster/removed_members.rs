@@ -50,7 +50,8 @@ fn assert_is_rejected(machines: &Machines, number: usize, to: usize) {
 #[track_caller]
 fn assert_key_is_rejected(key: &std::path::Path, machines: &Machines, to: usize) {
     for (path, body) in MEMBER_REQUESTS {
-        let response = connect_with(key, machines, to).and_then(|mut it| it.request(path, body));
+        let response =
+            connect_with(key, machines, to).and_then(|mut client| client.request(path, body));
         assert!(
             !matches!(&response, Ok((status, _)) if *status != 403),
             "{path} at {to}: {response:?}"
@@ -152,7 +153,8 @@ fn administrator_can_revoke_an_admission() {
     assert_eq!(machines.curl(0, "/members/m7").method("DELETE").status, 404);
     assert_eq!(machines.curl(0, "/members/m0").method("DELETE").status, 409);
     assert_eq!(machines.curl(0, "/members/m1").method("DELETE").status, 200);
-    let rejected = connect(&machines, 1, 0).and_then(|mut it| it.request("/v2/announce", "7"));
+    let rejected =
+        connect(&machines, 1, 0).and_then(|mut client| client.request("/v2/announce", "7"));
     assert!(rejected.is_err(), "{rejected:?}");
     assert_eq!(machines.curl(0, "/members").send().json()["admitted"].as_array().unwrap().len(), 0);
     machines.list(&[0, 1]);
@@ -169,7 +171,8 @@ fn listed_member_can_be_removed_by_command() {
     assert!(output.contains("Removed m2 from the cluster"), "{output}");
     machines.wait_for_members([0, 1]);
     (0..2).for_each(|to| assert_is_rejected(&machines, 2, to));
-    let rejected = connect(&machines, 2, 1).and_then(|mut it| it.request("/v2/announce", "7"));
+    let rejected =
+        connect(&machines, 2, 1).and_then(|mut client| client.request("/v2/announce", "7"));
     assert!(rejected.is_err(), "{rejected:?}");
     machines.join(2);
     machines.wait_for_members(0..3);

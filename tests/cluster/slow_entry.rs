@@ -97,7 +97,7 @@ fn slow_entry_delays_later_commits_only_on_that_member() {
     eventually("the follower has all entries", || {
         let members = machines.members();
         let log = |number: usize| {
-            let member = members.iter().find(|it| it["name"] == machines.all[number].name);
+            let member = members.iter().find(|member| member["name"] == machines.all[number].name);
             member.unwrap()["standing"]["log"].as_u64().unwrap()
         };
         log(follower) == log(leader)

@@ -125,7 +125,9 @@ fn learner_and_member_with_a_copied_log_report_no_leader() {
     let copied = (0..4).find(|number| ![learner, machines.leader()].contains(number)).unwrap();
     wait_until_ready(&machines, learner);
     machines.stop(copied);
-    (0..4).filter(|number| ![learner, copied].contains(number)).for_each(|it| machines.kill(it));
+    (0..4)
+        .filter(|number| ![learner, copied].contains(number))
+        .for_each(|number| machines.kill(number));
 
     let log = machines.all[copied].root().join("var/ecconfigd/cluster/log");
     std::fs::copy(&log, log.with_extension("copy")).unwrap();

@@ -324,10 +324,10 @@ mod tests {
         let applying = machine.apply([entry]);
         tokio::pin!(applying);
         assert!(timeout(SHORT_TIMEOUT, &mut applying).await.is_err());
-        assert_eq!(state.now().applied, None);
+        assert_eq!(state.current().applied, None);
         drop(slow);
         applying.await.unwrap();
-        assert_eq!(state.now().applied, Some(log_id(1)));
+        assert_eq!(state.current().applied, Some(log_id(1)));
     }
 
     #[tokio::test(flavor = "multi_thread")]

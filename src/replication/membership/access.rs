@@ -60,7 +60,7 @@ impl KeyRights {
             KeyRight::Member
         } else if key == self.own_key {
             KeyRight::Command
-        } else if self.state.now().admissions.by_key(&key).is_some() {
+        } else if self.state.current().admissions.by_key(&key).is_some() {
             KeyRight::Announce
         } else {
             KeyRight::Nothing
@@ -77,7 +77,7 @@ impl KeyRights {
             let written = members.find(|member| member.key == key).cloned();
             written.or_else(|| self.state.learned_member(key, newest)).map(|member| member.name)
         });
-        name.is_some_and(|name| !self.state.now().admissions.has_other_key(&name, key))
+        name.is_some_and(|name| !self.state.current().admissions.has_other_key(&name, key))
     }
 
     /// Whether the server with this key is in the newest membership.
@@ -88,7 +88,7 @@ impl KeyRights {
     /// Inspects the newest local membership. The applied state can be briefly ahead of openraft's metrics, and is the
     /// only source until openraft has read the log.
     pub fn with_newest<T>(&self, inspect: impl FnOnce(&Membership) -> T) -> T {
-        let state = self.state.now();
+        let state = self.state.current();
         let metrics = self.metrics.get().map(watch::Receiver::borrow);
         match metrics.as_ref().map(|metrics| &*metrics.membership_config) {
             Some(written) if written.log_id() >= state.membership.log_id() => inspect(written),

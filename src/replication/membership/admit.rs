@@ -88,7 +88,7 @@ pub async fn try_address(local: &Member, name: &str, address: &str) -> Result<()
 
 /// The servers that have been admitted but are not members.
 pub fn waiting(local: &Member) -> Vec<Admitted> {
-    let state = local.machine.state.now();
+    let state = local.machine.state.current();
     let access = &local.membership.access;
     let waiting = state.admissions.admitted();
     let waiting = waiting.filter(|(_, admission)| !access.is_in_membership(&admission.key));
@@ -108,7 +108,7 @@ pub fn waiting(local: &Member) -> Vec<Admitted> {
 /// [`Error::Unreplicated`] if it may still be a member.
 pub async fn revoke(local: &Member, name: &str) -> Result<(), Error> {
     local.catch_up().await?;
-    let state = local.machine.state.now();
+    let state = local.machine.state.current();
     let found = state.admissions.admitted().find(|(other, _)| is_same_node(other, name));
     let Some((name, admission)) = found else {
         let name = name.escape_debug();

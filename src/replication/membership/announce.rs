@@ -51,7 +51,7 @@ pub async fn announce_loop(local: Arc<Member>) {
     let started = Instant::now();
     let mut is_logged = false;
     // A restarted server may have already applied its own removal.
-    local.membership.set_removed(state.now().applied.is_some() && !state.is_member());
+    local.membership.set_removed(state.current().applied.is_some() && !state.is_member());
     // A membership counts only once it is applied. Until then, only the members that this server has learned of may
     // replicate to it.
     while !state.is_member() {
@@ -93,7 +93,7 @@ pub async fn detect_removal_loop(local: Arc<Member>) {
         let state = &local.machine.state;
         let is_due = local.has_no_leader() || checked.elapsed() >= REMOVAL_CHECK_INTERVAL;
         // A server that has never been a member is still joining (`announce_loop`).
-        if state.now().applied.is_none() || local.is_leader() || !is_due {
+        if state.current().applied.is_none() || local.is_leader() || !is_due {
             continue;
         }
         checked = Instant::now();
@@ -149,7 +149,7 @@ pub async fn resolve_unknown_peers_loop(local: Arc<Member>) {
 /// # Errors
 /// If announcements arrive too quickly, or without a quorum.
 pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result<(), Error> {
-    let state = local.machine.state.now();
+    let state = local.machine.state.current();
     match state.admissions.by_key(&key) {
         Some((_, known)) if known.id != Some(id) && !state.admissions.has_id(id) => {
             local.membership.announcements.count()?;

@@ -24,7 +24,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Initializes the log from the local repositories, accounts and node keys.
 pub async fn initialize(local: &Member) -> io::Result<()> {
     // `recover` leaves the audit records and notifications of the previous log here.
-    let mut state = local.machine.state.now().for_new_log();
+    let mut state = local.machine.state.current().for_new_log();
     for command in standalone::differences(&local.machine.store, &state) {
         state = ecconfigd_state::apply(&state, 0, &command).0;
     }
@@ -73,10 +73,10 @@ async fn purge_bootstrap_entries(local: &Member) -> io::Result<()> {
     local.machine.checkpoint().await?;
     local.raft.trigger().snapshot().await.map_err(io::Error::other)?;
     let mut metrics = local.raft.metrics();
-    let taken = metrics.wait_for(|now| now.snapshot.is_some_and(|id| id.index >= applied));
+    let taken = metrics.wait_for(|latest| latest.snapshot.is_some_and(|id| id.index >= applied));
     taken.await.map_err(io::Error::other)?;
     local.raft.trigger().purge_log(applied).await.map_err(io::Error::other)?;
-    let purged = metrics.wait_for(|now| now.purged.is_some_and(|id| id.index >= applied));
+    let purged = metrics.wait_for(|latest| latest.purged.is_some_and(|id| id.index >= applied));
     purged.await.map_err(io::Error::other)?;
     Ok(())
 }

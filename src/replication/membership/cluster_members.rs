@@ -63,7 +63,9 @@ impl<'a> ClusterMembers<'a> {
         }
         let mut members: Vec<_> = cluster.members().into_values().collect();
         members.sort_by_key(|(_, is_voter)| !is_voter);
-        Some(member_list(members.iter().map(|(it, _)| (it.key.as_str(), it.address.as_str()))))
+        Some(member_list(
+            members.iter().map(|(member, _)| (member.key.as_str(), member.address.as_str())),
+        ))
     }
 
     /// Transfers leadership to this member, if possible.

@@ -75,8 +75,9 @@ impl Log {
             .member
             .observation
             .last_current()
-            .and_then(|it| it.duration_since(UNIX_EPOCH).ok());
-        let since = since.map_or("startup".into(), |it| time::utc(it.as_secs().cast_signed()));
+            .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        let since =
+            since.map_or("startup".into(), |since| time::utc(since.as_secs().cast_signed()));
         Some(format!("behind since {since}"))
     }
 }

@@ -53,7 +53,7 @@ fn update_addresses(local: &Member, peers: Option<&[Peer]>) {
     let state = &local.machine.state;
     let addresses = &local.machine.peers.addresses;
     if let Some(peers) = peers {
-        addresses.set_listed(listed_addresses(&state.now().admissions, peers));
+        addresses.set_listed(listed_addresses(&state.current().admissions, peers));
     }
     let mut members = state.members();
     members.extend(local.members().into_values().map(|(member, _)| member));
@@ -71,7 +71,7 @@ async fn reconcile_once(
 ) -> Result<(), String> {
     let mut view = MembershipView::of(&local.raft.metrics().borrow(), local.id);
     replicas.add_to(&mut view, local).await;
-    let wanted = wanted_members(&local.machine.state.now().admissions, listed);
+    let wanted = wanted_members(&local.machine.state.current().admissions, listed);
     let wanted = checks.confirm(&local.machine.peers, wanted, &view.members).await;
     match next_step(&wanted, &view) {
         Some(step) => take_step(local, step).await,

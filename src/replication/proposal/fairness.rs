@@ -45,16 +45,16 @@ impl FairnessQueue {
 
     fn enqueue(&self, subcluster: &str, name: &str) {
         let (mut queue, now) = (self.queue.lock(), Instant::now());
-        queue.retain(|it| it.until > now);
+        queue.retain(|member| member.until > now);
         // Losing again does not extend the deadline, or one member could block the others forever.
-        if !queue.iter().any(|it| it.subcluster == subcluster && it.name == name) {
+        if !queue.iter().any(|member| member.subcluster == subcluster && member.name == name) {
             let (subcluster, name) = (subcluster.to_owned(), name.to_owned());
             queue.push(WaitingMember { subcluster, name, until: now + MAX_WAIT });
         }
     }
 
     fn dequeue(&self, subcluster: &str, name: &str) {
-        self.queue.lock().retain(|it| it.subcluster != subcluster || it.name != name);
+        self.queue.lock().retain(|member| member.subcluster != subcluster || member.name != name);
         self.advanced.notify_all();
     }
 
@@ -76,7 +76,8 @@ fn other_ahead(
     name: &str,
     now: Instant,
 ) -> Option<Instant> {
-    let first = queue.iter().find(|it| it.subcluster == subcluster && it.until > now)?;
+    let first =
+        queue.iter().find(|member| member.subcluster == subcluster && member.until > now)?;
     (first.name != name).then_some(first.until)
 }
 

@@ -70,7 +70,7 @@ pub(crate) fn propose(
 /// The first subcluster in a command that is pinned to another member, and that member.
 fn pinned_elsewhere(local: &Member, command: &Command) -> Option<(String, MemberInfo)> {
     let changes = command.subcluster_changes().iter();
-    changes.filter(|it| matches!(it.change, Operation::Move(_))).find_map(|change| {
+    changes.filter(|change| matches!(change.change, Operation::Move(_))).find_map(|change| {
         let subcluster = local.machine.store.get(&change.subcluster).ok()?;
         let master = subcluster.snapshot().overrides.master.clone()?;
         let mut members = local.members().into_values().map(|(member, _)| member);
@@ -179,7 +179,7 @@ async fn submit_once(local: &Member, proposal: &Proposal) -> Option<(CommandResu
 /// Appends a change to the log, if this member is the leader. Returns when the entry is committed and applied.
 pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Proposed, Error> {
     let closed = |error: &dyn Display| Error::Unreplicated(error.to_string());
-    let applied = local.machine.state.now().applied.map_or(0, |id| id.index);
+    let applied = local.machine.state.current().applied.map_or(0, |id| id.index);
     local.machine.committed.wait_for_backlog(applied).await;
     let gate = local.leadership.append_gate.read().await;
     let appended = local.raft.client_write_ff(proposal).await.map_err(|e| closed(&e))?;
@@ -218,7 +218,7 @@ pub(crate) async fn call_leader(
     let response = tokio::spawn(async move { link.call(&path, request, limit).await });
     tokio::select! {
         response = response => response.ok()?.inspect_err(|e| tracing::debug!("{e}")).ok(),
-        _ = metrics.wait_for(|now| is_other(now.current_leader)) => None,
+        _ = metrics.wait_for(|latest| is_other(latest.current_leader)) => None,
     }
 }
 
@@ -230,7 +230,7 @@ pub(crate) async fn wait_applied_within(local: &Member, index: u64, limit: Durat
 /// Waits until this member has applied the log up to `index`. Returns false if the log is closed.
 pub(crate) async fn wait_applied_to(local: &Member, index: u64) -> bool {
     let mut metrics = local.raft.metrics();
-    let reached = metrics.wait_for(|now| now.last_applied.map_or(0, |id| id.index) >= index);
+    let reached = metrics.wait_for(|latest| latest.last_applied.map_or(0, |id| id.index) >= index);
     reached.await.is_ok()
 }
 

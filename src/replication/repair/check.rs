@@ -131,7 +131,7 @@ impl Repairer {
     }
 
     pub(super) fn names(&self) -> Vec<String> {
-        self.machine.state.now().subcluster_names().cloned().collect()
+        self.machine.state.current().subcluster_names().cloned().collect()
     }
 
     /// Checks and repairs a repository. Returns whether it is intact afterwards.
@@ -183,7 +183,7 @@ impl Repairer {
 impl StateMachine {
     /// Whether a repository is intact and has the references and overrides of the log. Blocks.
     fn is_consistent(&self, name: &str) -> bool {
-        let (refs, overrides) = (self.refs_of(name), self.state.now().overrides_of(name));
+        let (refs, overrides) = (self.refs_of(name), self.state.current().overrides_of(name));
         !self.differs_from_log(name)
             && repair::is_intact(&self.store, name, &refs, &overrides).unwrap_or(false)
             // git may have repacked it.
@@ -201,7 +201,7 @@ impl StateMachine {
             return true;
         };
         let snapshot = subcluster.snapshot();
-        let mut state = self.state.now().state.clone();
+        let mut state = self.state.current().state.clone();
         let matches_disk = |state: &State| {
             let on_disk = snapshot.refs().iter().map(|r| (r.name.clone(), r.target));
             state.refs_of(name) == Some(on_disk.collect())

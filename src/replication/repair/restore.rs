@@ -24,7 +24,7 @@ impl StateMachine {
     /// # Errors
     /// If no member can supply the missing objects, or the repository cannot be written.
     pub async fn repair(&self, name: &str) -> Result<(), Error> {
-        let state = self.state.now();
+        let state = self.state.current();
         if !state.has_subcluster(name) {
             return Ok(());
         }
@@ -63,7 +63,7 @@ impl StateMachine {
 
     /// The references of a subcluster in the replicated state.
     pub fn refs_of(&self, name: &str) -> Vec<Ref> {
-        self.state.now().refs_of(name).into_iter().flatten().collect()
+        self.state.current().refs_of(name).into_iter().flatten().collect()
     }
 
     /// Isolates damaged files and fetches missing objects. Returns `None` if the repository is intact.

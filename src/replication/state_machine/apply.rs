@@ -95,7 +95,7 @@ impl StateMachine {
             Outcome::Rejected(rejection @ Rejection::StaleRef { .. }) => {
                 for change in changes {
                     let (name, change) = (&change.subcluster, change.clone());
-                    if !self.state.now().has_subcluster(name) {
+                    if !self.state.current().has_subcluster(name) {
                         return Ok(CommandResult::Rejected(rejection));
                     }
                     let check = move |this: &Self| this.is_in_history(&change);
@@ -107,7 +107,7 @@ impl StateMachine {
             Outcome::Rejected(rejection) => return Ok(CommandResult::Rejected(rejection)),
         }
         let (store, changes) = (self.store.clone(), changes.to_vec());
-        let heads = move || changes.iter().map(|it| already_applied(&store, it)).collect();
+        let heads = move || changes.iter().map(|change| already_applied(&store, change)).collect();
         Ok(CommandResult::Applied(task::spawn_blocking(heads).await.unwrap_or_default()))
     }
 
@@ -226,7 +226,7 @@ impl StateMachine {
         let name = &change.subcluster;
         if is_replay && let Operation::Move(transaction) = &change.change {
             // Later entries may have been applied here already.
-            self.store.set_overrides(name, &self.state.now().overrides_of(name))?;
+            self.store.set_overrides(name, &self.state.current().overrides_of(name))?;
             // Cluster members check all packs at startup. On a single server, this error triggers the repair.
             if self.store.prepare_replay(name, &transaction.updates)? && self.is_only_member() {
                 return Err(Error::Corrupt("a pack is incomplete".into()));
@@ -285,7 +285,7 @@ impl StateMachine {
         change: &SubclusterChange,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
-        let updates = change.transaction().into_iter().flat_map(|it| &it.updates);
+        let updates = change.transaction().into_iter().flat_map(|transaction| &transaction.updates);
         let refs: Vec<_> = updates.map(|update| (update.name.clone(), update.new)).collect();
         match repair::restore(&self.store, &change.subcluster, &refs, &Overrides::default()) {
             Err(Error::Unreadable { .. }) => {
@@ -305,7 +305,7 @@ impl StateMachine {
     /// Whether readers of a subcluster see anything other than the replicated state and the change being applied.
     pub(crate) fn differs_from_log(&self, name: &str) -> bool {
         let Ok(subcluster) = self.store.get(name) else { return true };
-        let (overrides, state) = (&subcluster.snapshot().overrides, self.state.now());
+        let (overrides, state) = (&subcluster.snapshot().overrides, self.state.current());
         *overrides != state.overrides_of(name)
             || state.refs_of(name).is_some_and(|refs| refs != subcluster.refs_on_disk())
     }
@@ -316,7 +316,7 @@ impl StateMachine {
             &self.store,
             name,
             &self.refs_of(name),
-            &self.state.now().overrides_of(name),
+            &self.state.current().overrides_of(name),
         )
     }
 }

@@ -106,7 +106,7 @@ impl StateMachine {
     }
 
     fn snapshot(&self) -> Snapshot<Types> {
-        let AppliedState { applied, membership, state } = (*self.state.now()).clone();
+        let AppliedState { applied, membership, state } = (*self.state.current()).clone();
         let meta = SnapshotMeta {
             last_log_id: applied,
             last_membership: membership,
@@ -125,7 +125,9 @@ impl StateMachine {
             restored.map_err(io::Error::other)?;
         }
         // These were deleted while this server was behind.
-        for name in self.state.now().subcluster_names().filter(|it| !state.has_subcluster(it)) {
+        for name in
+            self.state.current().subcluster_names().filter(|name| !state.has_subcluster(name))
+        {
             self.store.remove(name).map_err(io::Error::other)?;
         }
         self.store.sync().map_err(io::Error::other)?;
@@ -138,7 +140,7 @@ impl RaftStateMachine<Types> for StateMachine {
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), StorageError> {
-        let state = self.state.now();
+        let state = self.state.current();
         Ok((state.applied, state.membership.clone()))
     }
 
@@ -151,7 +153,7 @@ impl RaftStateMachine<Types> for StateMachine {
         for Entry { log_id, payload } in entries {
             self.leader_append.written(log_id.index).await;
             let _lock = self.apply_lock.lock().await;
-            let mut state = (*self.state.now()).clone();
+            let mut state = (*self.state.current()).clone();
             state.applied = Some(log_id);
             // Earlier entries cannot be replayed without the repository, and a replayed deletion must not hit a later
             // subcluster of the same name. So a deletion gets a checkpoint before and after it.

@@ -19,7 +19,7 @@ pub(super) struct AnnouncedMembers {
 impl StateStore {
     /// All members that this server can contact.
     pub(crate) fn members(&self) -> Vec<MemberInfo> {
-        let state = self.now.load();
+        let state = self.current.load();
         let mut known: Vec<MemberInfo> =
             state.membership.nodes().map(|(_, node)| node.clone()).collect();
         if !is_in(self.id, &state.membership) {
@@ -58,7 +58,7 @@ impl StateStore {
 
     /// Whether this server is in the applied membership.
     pub(crate) fn is_member(&self) -> bool {
-        is_in(self.id, &self.now.load().membership)
+        is_in(self.id, &self.current.load().membership)
     }
 }
 

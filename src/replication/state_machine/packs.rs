@@ -49,9 +49,11 @@ impl StateMachine {
     async fn has_pack(&self, change: &SubclusterChange) -> bool {
         let (this, change) = (self.clone(), change.clone());
         let has = move || {
-            let (Some(pack), Some(it)) = (change.pack(), change.transaction()) else { return true };
+            let (Some(pack), Some(transaction)) = (change.pack(), change.transaction()) else {
+                return true;
+            };
             this.inbox.find(pack).is_some()
-                || repair::has_objects_for(&this.store, &change.subcluster, &it.updates)
+                || repair::has_objects_for(&this.store, &change.subcluster, &transaction.updates)
                     .unwrap_or(false)
         };
         task::spawn_blocking(has).await.unwrap_or(false)
@@ -71,17 +73,21 @@ impl StateMachine {
     /// The packs of the next commits to a subcluster, except rejected commits. The batch ends at any other kind of
     /// entry, because a later pack may depend on a large pack, or belong to a new repository with the same name.
     fn next_packs(&self, name: &str) -> Vec<InlinePack> {
-        let now = self.state.now();
+        let now = self.state.current();
         let (mut state, mut packs) = (State::clone(&now), Vec::new());
         let next =
             self.committed.starting_at(now.applied.map_or(0, |id| id.index + 1), MAX_ENTRIES);
-        for entry in next.iter().take_while(|it| self.leader_append.is_written(it.log_id.index)) {
+        for entry in
+            next.iter().take_while(|entry| self.leader_append.is_written(entry.log_id.index))
+        {
             let EntryPayload::Normal(proposal) = &entry.payload else { break };
             let changes @ [_, ..] = proposal.command.subcluster_changes() else { break };
             let outcome;
             (state, outcome, _) =
                 ecconfigd_state::apply(&state, entry.log_id.index, &proposal.command);
-            let Some(change) = changes.iter().find(|it| it.subcluster == name) else { continue };
+            let Some(change) = changes.iter().find(|change| change.subcluster == name) else {
+                continue;
+            };
             let (Operation::Move(_), Some(pack)) = (&change.change, proposal.inline_pack(change))
             else {
                 break;

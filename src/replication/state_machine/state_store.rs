@@ -22,7 +22,7 @@ const HTDIGEST_NAMES: &str = "old-names";
 /// The replicated state, its watchers, and related state that is local to this member.
 pub(crate) struct StateStore {
     database: Arc<Database>,
-    pub(super) now: ArcSwap<AppliedState>,
+    pub(super) current: ArcSwap<AppliedState>,
     /// This member's log ID.
     pub(super) id: u64,
     pub(super) announced: ArcSwap<AnnouncedMembers>,
@@ -78,7 +78,7 @@ impl StateStore {
             saved_index: state.applied.map_or(0, |id| id.index).into(),
             has_sync_failed: AtomicBool::default(),
             advanced: Notify::default(),
-            now: ArcSwap::new(state),
+            current: ArcSwap::new(state),
             id,
             announced: ArcSwap::default(),
             members_changed: watch::Sender::default(),
@@ -97,8 +97,8 @@ impl StateStore {
         Self::with(self.database.clone(), self.id, state, last_index_at_start)
     }
 
-    pub(crate) fn now(&self) -> Arc<AppliedState> {
-        self.now.load_full()
+    pub(crate) fn current(&self) -> Arc<AppliedState> {
+        self.current.load_full()
     }
 
     /// Publishes the state after an entry. Returns whether accounts have changed. The next [`Self::save`] writes the
@@ -107,7 +107,7 @@ impl StateStore {
     /// # Errors
     /// If a row cannot be serialized.
     pub(super) fn advance(&self, mut state: AppliedState) -> io::Result<bool> {
-        let before = self.now();
+        let before = self.current();
         let rows = state.take_changed(&before)?;
         let changes = |table| rows.iter().any(|row| row.table == table);
         let (changes_accounts, changes_node_keys) =
@@ -131,7 +131,7 @@ impl StateStore {
 
     /// The number of entries that a restart would replay.
     pub(super) fn unsaved_entries(&self) -> u64 {
-        let applied = self.now.load().applied.map_or(0, |id| id.index);
+        let applied = self.current.load().applied.map_or(0, |id| id.index);
         applied.saturating_sub(self.saved_index.load(Ordering::Relaxed))
     }
 
@@ -144,7 +144,7 @@ impl StateStore {
         self.check_sync_failure()?;
         let (rows, index) = {
             let mut unsaved = self.unsaved.lock();
-            let applied = self.now.load().applied.map_or(0, |id| id.index);
+            let applied = self.current.load().applied.map_or(0, |id| id.index);
             (std::mem::take(&mut *unsaved), applied)
         };
         sync().inspect_err(|_| self.has_sync_failed.store(true, Ordering::Relaxed))?;
@@ -184,7 +184,7 @@ impl StateStore {
     /// If a row cannot be serialized.
     pub(crate) fn put(&self, mut state: AppliedState) -> io::Result<()> {
         let _guard = self.saving.lock();
-        let before = self.now();
+        let before = self.current();
         state.state.supersede(before.state.clone());
         // The unsaved rows are superseded too.
         self.unsaved.lock().clear();
@@ -199,7 +199,7 @@ impl StateStore {
     }
 
     fn publish(&self, state: AppliedState, changes_accounts: bool, changes_members: bool) {
-        self.now.store(Arc::new(state));
+        self.current.store(Arc::new(state));
         if changes_accounts {
             self.accounts_changed.send_replace(());
         }
@@ -243,7 +243,7 @@ impl StateStore {
     pub(crate) fn store_htdigest_names(&self, in_file: BTreeSet<String>) -> io::Result<()> {
         let known: Option<BTreeSet<String>> = self.database.get(HTDIGEST_NAMES)?;
         let mut names = known.clone().unwrap_or(in_file);
-        names.retain(|name| !self.now.load().accounts.contains_key(name));
+        names.retain(|name| !self.current.load().accounts.contains_key(name));
         if known.as_ref() != Some(&names) {
             self.database.put(&[metadata_row(HTDIGEST_NAMES, &names)?]);
         }
@@ -256,7 +256,7 @@ impl StateStore {
     /// # Errors
     /// `InvalidData` if an entry is damaged.
     pub(crate) fn unapplied_entries(&self) -> io::Result<Vec<Entry<Types>>> {
-        let applied = self.now().applied.map_or(0, |id| id.index);
+        let applied = self.current().applied.map_or(0, |id| id.index);
         self.database.entries(applied + 1..)
     }
 
@@ -277,7 +277,7 @@ impl StateStore {
 
 impl std::fmt::Debug for StateStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("StateStore").field(&self.now.load()).finish()
+        f.debug_tuple("StateStore").field(&self.current.load()).finish()
     }
 }
 
@@ -335,7 +335,7 @@ mod tests {
             }),
             Command::ChangeNodeKeys(NodeKeyChange::Register {
                 key: "key".into(),
-                of: NodeKey {
+                registration: NodeKey {
                     node: "mta7".into(),
                     subcluster: None,
                     by: "admin".into(),
@@ -353,7 +353,7 @@ mod tests {
     }
 
     fn advance(store: &StateStore, command: &Command) {
-        let mut state = (*store.now()).clone();
+        let mut state = (*store.current()).clone();
         state.state = apply(&state, 0, command).0;
         store.advance(state).unwrap();
     }
@@ -364,12 +364,12 @@ mod tests {
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let store = StateStore::open(database.clone(), 1, Vec::new()).unwrap();
         for command in commands() {
-            let before = store.now();
+            let before = store.current();
             advance(&store, &command);
-            assert_ne!(before, store.now(), "{command:?}");
+            assert_ne!(before, store.current(), "{command:?}");
             assert_eq!(AppliedState::load(&database).unwrap(), *before, "{command:?}");
             store.save(|| Ok(())).unwrap();
-            assert_eq!(AppliedState::load(&database).unwrap(), *store.now(), "{command:?}");
+            assert_eq!(AppliedState::load(&database).unwrap(), *store.current(), "{command:?}");
         }
     }
 
@@ -393,7 +393,7 @@ mod tests {
         };
         store.save(sync).unwrap();
         installing.unwrap().join().unwrap();
-        assert_eq!(AppliedState::load(&database).unwrap(), *store.now());
+        assert_eq!(AppliedState::load(&database).unwrap(), *store.current());
     }
 
     #[test]
@@ -404,12 +404,12 @@ mod tests {
         let mut states = vec![AppliedState::default()];
         for command in commands() {
             advance(&store, &command);
-            states.push((*store.now()).clone());
+            states.push((*store.current()).clone());
         }
         for state in states.iter().rev().chain(&states) {
             store.put(state.clone()).unwrap();
             assert_eq!(AppliedState::load(&database).unwrap(), *state);
-            assert_eq!(*store.now(), *state);
+            assert_eq!(*store.current(), *state);
         }
     }
 
@@ -419,7 +419,7 @@ mod tests {
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let store = StateStore::open(database, 1, Vec::new()).unwrap();
         commands().iter().for_each(|command| advance(&store, command));
-        let before = store.now();
+        let before = store.current();
         let mut state = (*before).clone();
         state.state =
             apply(&state, 0, &change_default(Operation::Move(moves("refs/heads/boot", 4, 5)))).0;

@@ -19,7 +19,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The cluster's accounts with the pending local changes applied; `None` until they have been received. Blocks.
 pub(crate) fn cluster_accounts(local: &Member) -> Option<ClusterAccounts> {
-    let state = local.machine.state.now();
+    let state = local.machine.state.current();
     let pending = local.machine.accounts.pending_changes().unwrap_or_default();
     (!state.accounts.is_empty()).then(|| ClusterAccounts {
         accounts: with_local_changes(&state, &pending),
@@ -33,7 +33,7 @@ pub(crate) async fn sync_loop(local: Arc<Member>) {
     let mut changed_locally = local.accounts_changed.subscribe();
     let mut has_failed = false;
     // A newly admitted server still has its own accounts file.
-    let mut copied = match local.machine.state.now().applied {
+    let mut copied = match local.machine.state.current().applied {
         None => local.machine.accounts.read().ok(),
         Some(_) => None,
     };
@@ -56,7 +56,7 @@ pub(crate) async fn sync_loop(local: Arc<Member>) {
 }
 
 async fn sync_once(local: &Member, copied: &mut Option<StoredAccounts>) -> Result<(), Error> {
-    let state = local.machine.state.now();
+    let state = local.machine.state.current();
     if state.accounts.is_empty() {
         return Ok(());
     }
@@ -78,7 +78,7 @@ async fn sync_once(local: &Member, copied: &mut Option<StoredAccounts>) -> Resul
     for change in pending.iter().filter(|change| !change.is_empty()).cloned() {
         submit_change(local, change).await?;
     }
-    let (file, state) = (local.machine.accounts.clone(), local.machine.state.now());
+    let (file, state) = (local.machine.accounts.clone(), local.machine.state.current());
     let accounts: StoredAccounts = state.accounts.clone().into();
     let (unapplied, settled): (Vec<_>, Vec<_>) = pending
         .into_iter()

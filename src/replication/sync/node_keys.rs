@@ -19,7 +19,7 @@ pub(crate) async fn copy_loop(local: Arc<Member>) {
     let path = local.node_keys_file.clone();
     let mut written = task::spawn_blocking(move || read_copy(&path)).await.unwrap_or_default();
     loop {
-        let state = local.machine.state.now();
+        let state = local.machine.state.current();
         if state.node_keys != written {
             let (path, keys) = (local.node_keys_file.clone(), state.node_keys.clone());
             let copied = task::spawn_blocking(move || write_copy(&path, &keys)).await;

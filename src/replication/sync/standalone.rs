@@ -51,7 +51,7 @@ pub(crate) fn check_for_manual_changes(
         _ => return Ok(()),
     };
     let subcluster = local.machine.store.get(&change.subcluster)?;
-    if local.machine.state.now().has_subcluster(&change.subcluster)
+    if local.machine.state.current().has_subcluster(&change.subcluster)
         && !subcluster.is_changed_manually(updates)?
     {
         return Ok(());
@@ -78,7 +78,7 @@ async fn adopt_differences(local: &Member) {
     let Some(metrics) = local.leadership.newest_metrics().await else { return };
     let last = metrics.borrow().last_log_index.unwrap_or_default();
     wait_applied_to(local, last).await;
-    let (store, state) = (local.machine.store.clone(), local.machine.state.now());
+    let (store, state) = (local.machine.store.clone(), local.machine.state.current());
     let found = task::spawn_blocking(move || differences(&store, &state));
     for change in found.await.unwrap_or_default() {
         log_adopted(&change);
@@ -94,7 +94,7 @@ async fn adopt_differences(local: &Member) {
 /// Logs validation problems in files that went live through a manual change.
 async fn check_adopted(local: &Member, change: &Command) {
     let Command::AdoptRepository { subcluster, refs, .. } = change else { return };
-    let before = local.machine.state.now().refs_of(subcluster).unwrap_or_default();
+    let before = local.machine.state.current().refs_of(subcluster).unwrap_or_default();
     let [old, new] = [&before, refs].map(|refs| refs.get(BOOT).copied().unwrap_or(Id::ZERO));
     if old == new || new.is_zero() {
         return;
@@ -119,7 +119,7 @@ pub(crate) async fn copy_accounts(local: &Member) -> Result<(), Error> {
     let file = local.machine.accounts.clone();
     let read = task::spawn_blocking(move || file.read()).await.map_err(io::Error::other)?;
     let on_disk = read.map_err(io::Error::other)?;
-    let state = local.machine.state.now();
+    let state = local.machine.state.current();
     let known = state.accounts.iter().map(|(name, _)| name);
     let names: BTreeSet<&String> = on_disk.keys().chain(known).collect();
     for name in names {
@@ -152,7 +152,7 @@ pub(crate) fn differences(store: &Store, state: &State) -> Vec<Command> {
     let mut commands = Vec::new();
     for (name, snapshot) in store.snapshots() {
         let (subcluster, overrides) = (name.to_string(), snapshot.overrides.clone());
-        let refs: Refs = snapshot.refs().iter().map(|it| (it.name.clone(), it.target)).collect();
+        let refs: Refs = snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();
         let is_same = state.refs_of(&subcluster).as_ref() == Some(&refs);
         if !is_same || state.overrides_of(&subcluster) != overrides {
             commands.push(Command::AdoptRepository { subcluster, refs, overrides });

@@ -35,7 +35,7 @@ async fn snapshot_removes_subclusters_that_it_does_not_contain() {
 #[tokio::test]
 async fn subcluster_damaged_right_after_its_creation_is_recreated() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
-    let before = machine.state.now();
+    let before = machine.state.current();
     apply_commands(&mut machine, [create("west")].into_iter()).await;
     std::fs::write(machine.store.dir().join("west/packed-refs"), "damaged").unwrap();
     machine.store.rescan().unwrap();

@@ -151,7 +151,7 @@ async fn resubmitted_password_change_does_not_undo_a_later_one() {
     let log =
         [change(&None, &old), change(&old, &mine), change(&mine, &newer), change(&old, &mine)];
     apply_commands(&mut machine, log.into_iter()).await;
-    assert_eq!(machine.state.now().accounts.get("editor").cloned(), newer);
+    assert_eq!(machine.state.current().accounts.get("editor").cloned(), newer);
 }
 
 /// Applies the changes, simulates a restart, and replays the last `again` of them. Returns their results and the
@@ -163,7 +163,7 @@ async fn apply_and_replay(
 ) -> [(Vec<CommandResult>, Option<Id>, Overrides); 2] {
     let known = changes.len() - again;
     outcomes(machine, &changes[..known]).await;
-    let state = machine.state.now();
+    let state = machine.state.current();
     let mut results = Vec::new();
     for _ in 0..2 {
         let outcomes = outcomes(machine, &changes[known..]).await;
@@ -178,7 +178,7 @@ async fn apply_and_replay(
 fn ignoring_unchanged(outcomes: &[CommandResult]) -> Vec<CommandResult> {
     let normalize = |outcome: &CommandResult| match outcome {
         CommandResult::Applied(applied) => CommandResult::Applied(
-            applied.iter().map(|it| Applied { unchanged: false, ..*it }).collect(),
+            applied.iter().map(|applied| Applied { unchanged: false, ..*applied }).collect(),
         ),
         other => other.clone(),
     };
@@ -218,7 +218,7 @@ async fn replay_into_a_removed_repository_does_not_block() {
     outcomes(&mut machine, &[moves(Id::ZERO, first)]).await;
     std::fs::remove_dir_all(machine.store.dir().join("default")).unwrap();
     machine.store.rescan().unwrap();
-    machine.state = machine.state.restarted(machine.state.now(), u64::MAX).into();
+    machine.state = machine.state.restarted(machine.state.current(), u64::MAX).into();
     let outcomes = outcomes(&mut machine, &[moves(first, second)]).await;
     assert_eq!(outcomes, [CommandResult::Rejected(Rejection::NoSubcluster("default".into()))]);
 }

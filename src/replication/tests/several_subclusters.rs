@@ -51,7 +51,7 @@ impl Server {
         let layout = Layout::new(root);
         [layout.repositories(), layout.spool()]
             .iter()
-            .for_each(|it| fs::create_dir_all(it).unwrap());
+            .for_each(|dir| fs::create_dir_all(dir).unwrap());
         let store = Arc::new(Store::open(layout.repositories()).unwrap());
         let runtime = Runtime::new().unwrap();
         let config = LogConfig {
@@ -71,7 +71,7 @@ impl Server {
     fn first(root: &Path) -> Self {
         let server = Self::start(root, "m0");
         let [global, west] =
-            BOTH.map(|it| change(it, Operation::Create(RefTransaction::default())));
+            BOTH.map(|name| change(name, Operation::Create(RefTransaction::default())));
         server.log.propose_all(&[(&global, None), (&west, None)]).unwrap();
         server
     }
@@ -125,7 +125,12 @@ impl Server {
 
     fn propose(&self, commits: &[(SubclusterChange, Quarantine)]) -> Result<Vec<u64>, Error> {
         let changes: Vec<_> = commits.iter().map(|(change, pack)| (change, Some(pack))).collect();
-        Ok(self.log.propose_all(&changes)?.iter().map(|it| it.head.unwrap().revision).collect())
+        Ok(self
+            .log
+            .propose_all(&changes)?
+            .iter()
+            .map(|applied| applied.head.unwrap().revision)
+            .collect())
     }
 
     /// The content of the file in both repositories on disk.
@@ -155,7 +160,7 @@ fn both_repositories_change_or_neither() {
     let root = tempfile::tempdir().unwrap();
     let server = Server::first(root.path());
     let outdated = server.commit("west", b"outdated");
-    assert_eq!(server.propose(&BOTH.map(|it| server.commit(it, b"#1"))).unwrap(), [1, 1]);
+    assert_eq!(server.propose(&BOTH.map(|name| server.commit(name, b"#1"))).unwrap(), [1, 1]);
     let before = server.contents();
     assert_eq!(before, [Some(b"#1".into()), Some(b"#1".into())]);
 
@@ -165,11 +170,11 @@ fn both_repositories_change_or_neither() {
 
     // A standalone server reports a local error as long as nothing has been written.
     let lock = server.lock("global");
-    let failed = server.propose(&BOTH.map(|it| server.commit(it, b"#3")));
+    let failed = server.propose(&BOTH.map(|name| server.commit(name, b"#3")));
     assert!(matches!(failed, Err(Error::Locked(_))), "{failed:?}");
     assert_eq!(server.contents(), before);
     fs::remove_file(lock).unwrap();
-    assert_eq!(server.propose(&BOTH.map(|it| server.commit(it, b"#4"))).unwrap(), [2, 2]);
+    assert_eq!(server.propose(&BOTH.map(|name| server.commit(name, b"#4"))).unwrap(), [2, 2]);
 }
 
 #[test]
@@ -190,14 +195,14 @@ fn command_interrupted_between_repositories_completes_after_a_restart() {
 
     let server = Server::start(root.path(), "m0");
     eventually(|| server.contents() == [Some(b"#1".into()), Some(large.clone())]);
-    assert_eq!(server.propose(&BOTH.map(|it| server.commit(it, b"#2"))).unwrap(), [2, 2]);
+    assert_eq!(server.propose(&BOTH.map(|name| server.commit(name, b"#2"))).unwrap(), [2, 2]);
 }
 
 #[test]
 fn other_member_receives_both_packs() {
     let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let [a, b] = listeners.each_ref().map(|it| it.local_addr().unwrap());
+    let [a, b] = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
     let list = format!("msgc_server {{\npeers = [\nm0 = \"{a}\"\nm1 = \"{b}\"\n]\n}}\n");
     let first = Server::first(roots[0].path());
     first.propose(&[first.commit("global", list.as_bytes())]).unwrap();
@@ -207,7 +212,9 @@ fn other_member_receives_both_packs() {
     fs::write(layout.introduction(), serde_json::to_vec(&introduction).unwrap()).unwrap();
     let servers = [first, Server::start(roots[1].path(), "m1")];
     servers.iter().zip(listeners).for_each(|(server, listener)| server.serve_members(listener));
-    eventually(|| servers[1].log.member.machine.state.now().membership.voter_ids().count() == 2);
+    eventually(|| {
+        servers[1].log.member.machine.state.current().membership.voter_ids().count() == 2
+    });
 
     // Through the leader, and through the follower.
     for (server, revision) in servers.iter().zip(1..) {

@@ -41,7 +41,8 @@ impl<'a> AuthorizedRequest<'a> {
         request: &Request<Incoming>,
     ) -> Result<Self, ErrorResponse> {
         let path = request.uri().path();
-        let is_outdated = path.split('/').nth(1).is_some_and(|it| FORMAT_1_PATHS.contains(&it));
+        let is_outdated =
+            path.split('/').nth(1).is_some_and(|segment| FORMAT_1_PATHS.contains(&segment));
         if is_outdated && access.right(&key) != KeyRight::Nothing {
             return Err(reject_outdated(key));
         }

@@ -89,7 +89,7 @@ async fn respond(
             require_complete_log(stale_log::may_follow(local, &append.vote).await)?;
             let committed = append.leader_commit.map_or(0, |id| id.index);
             let response = local.raft.append_entries(append).await;
-            let applied = local.machine.state.now().applied.map_or(0, |id| id.index);
+            let applied = local.machine.state.current().applied.map_or(0, |id| id.index);
             local.observation.record_leader_commit(committed, applied);
             json(&response)
         }
@@ -113,7 +113,7 @@ async fn respond(
         (Method::POST, READ) if local.is_leader() => json(&ReadIndex(local.read_index().await)),
         (Method::POST, READ) => json(&ReadIndex(None)),
         (Method::POST, MEMBERS) => json(&local.member_statuses().await),
-        (Method::POST, AUDIT) => json(&local.machine.state.now().audit.records()),
+        (Method::POST, AUDIT) => json(&local.machine.state.current().audit.records()),
         (Method::POST, ADMITTED) => json(&admit::waiting(local)),
         (Method::POST, TRY_ADDRESS) => {
             let (name, address): (String, String) = authorized.json(request).await?;
@@ -150,7 +150,7 @@ async fn respond(
             let query = authorized.json(request).await?;
             node_reports::own_node_reports(local, query)
                 .await
-                .map(|it| Response::new(body::bytes(it)))
+                .map(|reports| Response::new(body::bytes(reports)))
         }
         (Method::POST, COMPARE) => {
             let name: String = authorized.json(request).await?;

@@ -61,7 +61,7 @@ fn final_state() -> State {
 fn entries_round_trip() {
     ENTRIES_V2.lines().for_each(|line| assert_eq!(rewritten::<Proposal>(line), line));
     let kinds: HashSet<_> =
-        entries(ENTRIES_V2).iter().map(|it| discriminant(&it.command)).collect();
+        entries(ENTRIES_V2).iter().map(|entry| discriminant(&entry.command)).collect();
     assert_eq!(kinds.len(), 10);
 }
 
