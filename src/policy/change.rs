@@ -55,7 +55,7 @@ impl ConfigChange<'_> {
         }
     }
 
-    /// Authorizes the change. `paths` are the files that [count](Self::authorizes_each_commit), and `signed` the commits
+    /// Authorizes the change. `paths` are the [changed files](Self::authorizes_each_commit), and `signed` the commits
     /// that [must be signed](Self::signed_commit).
     ///
     /// # Errors

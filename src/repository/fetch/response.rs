@@ -64,7 +64,7 @@ struct Fetch<'a> {
 impl Fetch<'_> {
     fn respond(&self, end: Option<BatchEnd>, spool_dir: &Path) -> Result<FetchResponse, Error> {
         let wants = self.request.wants.iter().map(|&id| Oid::from(id));
-        let wants = Wants::sort(self.repository, wants)?;
+        let wants = Wants::classify(self.repository, wants)?;
         let boundary =
             shallow::boundary(self.repository, self.request, &wants.commits, self.snapshot)?;
         let negotiated = self.negotiate(&wants, boundary.as_ref(), end)?;

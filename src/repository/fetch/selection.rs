@@ -31,7 +31,7 @@ impl Wants {
     }
 
     /// Reads the type of each wanted object.
-    pub(crate) fn sort(
+    pub(crate) fn classify(
         repository: &Repository,
         ids: impl Iterator<Item = Oid>,
     ) -> Result<Self, Error> {

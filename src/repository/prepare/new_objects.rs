@@ -29,7 +29,7 @@ pub(super) fn quarantine(
     spool_dir: &Path,
 ) -> Result<Quarantine, Error> {
     let selection = Selection {
-        wants: &Wants::sort(repository, [commit].into_iter())?,
+        wants: &Wants::classify(repository, [commit].into_iter())?,
         common: &Vec::from_iter(parent),
         boundary: None,
         client_shallow: &HashSet::new(),
