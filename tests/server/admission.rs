@@ -99,7 +99,7 @@ fn one_account_at_one_address_leaves_slots_for_others() {
 const UNAUTHENTICATED_LIMIT: u64 = 384;
 
 /// The average memory per connection while it waits for a password check, in kB.
-fn memory_of_each(server: &Server, connect: impl Fn(&str) -> Raw) -> u64 {
+fn memory_per_connection(server: &Server, connect: impl Fn(&str) -> Raw) -> u64 {
     const CONNECTIONS: u32 = 60;
     let before = memory(server);
     let held: Vec<Raw> =
@@ -109,10 +109,10 @@ fn memory_of_each(server: &Server, connect: impl Fn(&str) -> Raw) -> u64 {
         std::thread::sleep(Duration::from_millis(100));
         memory(server)
     });
-    let each = samples.min().unwrap().saturating_sub(before) / u64::from(CONNECTIONS);
-    println!("{each} kB for each connection");
+    let per_connection = samples.min().unwrap().saturating_sub(before) / u64::from(CONNECTIONS);
+    println!("{per_connection} kB for per_connection connection");
     drop(held);
-    each
+    per_connection
 }
 
 fn guess(account: &str, number: u32) -> String {
@@ -127,7 +127,7 @@ fn unauthenticated_heads_use_little_memory() {
     let value = "x".repeat(1900);
     let names: Vec<String> = (0..15).map(|number| format!("x-{number}")).collect();
     let fields: Vec<(&str, &str)> = names.iter().map(|name| (&**name, &*value)).collect();
-    let each = memory_of_each(&server, |account| {
+    let per_connection = memory_per_connection(&server, |account| {
         let mut raw = Raw::connect_http2(&server);
         let request = |number: u32| {
             let head = frame::get("/config/", &guess(account, number));
@@ -144,14 +144,17 @@ fn unauthenticated_heads_use_little_memory() {
         }
         raw
     });
-    assert!(each < UNAUTHENTICATED_LIMIT, "{each} kB for each connection");
+    assert!(
+        per_connection < UNAUTHENTICATED_LIMIT,
+        "{per_connection} kB for per_connection connection"
+    );
 }
 
 #[test]
 fn unauthenticated_bodies_use_little_memory() {
     let server = Server::with(Options { level: Some(4), ..Options::real_accounts() });
     let chunk = frame::data(1, &[0; 16 << 10]);
-    let each = memory_of_each(&server, |account| {
+    let per_connection = memory_per_connection(&server, |account| {
         let mut raw = Raw::connect_http2(&server);
         let head = frame::post("/config/default/git-receive-pack", &guess(account, 0), &[]);
         raw.send(frame::preface());
@@ -161,7 +164,10 @@ fn unauthenticated_bodies_use_little_memory() {
         raw.send([frame::settings_ack(), frame::open(1, &head), chunk.repeat(63)].concat());
         raw
     });
-    assert!(each < UNAUTHENTICATED_LIMIT, "{each} kB for each connection");
+    assert!(
+        per_connection < UNAUTHENTICATED_LIMIT,
+        "{per_connection} kB for per_connection connection"
+    );
 }
 
 #[test]

@@ -238,7 +238,8 @@ fn no_concurrent_push_is_applied_after_the_conflict_begins() {
             assert_eq!(enter_conflict(&server, "default").status, 200);
             let refs = refs(&server);
             stop.store(true, Ordering::Relaxed);
-            let last: Vec<_> = pushing.into_iter().filter_map(|it| it.join().unwrap()).collect();
+            let last: Vec<_> =
+                pushing.into_iter().filter_map(|pusher| pusher.join().unwrap()).collect();
             (refs, last)
         });
         assert_eq!(self::refs(&server), refs);
@@ -273,14 +274,16 @@ fn subcluster_in_conflict_cannot_be_a_copy_source_or_destination() {
 fn only_administrators_may_enter_and_resolve_a_conflict() {
     let server = Server::start();
     succeeds(
-        server
-            .ecconfigd(&["passwd", "--create", "--force", "--role", "reader", "jane"], "secret\n"),
+        server.ecconfigd(
+            &["passwd", "--create", "--force", "--role", "reader", "auditor"],
+            "secret\n",
+        ),
     );
     let path = "/subclusters/default/conflict";
     for method in ["PUT", "DELETE"] {
         assert_eq!(server.curl_as("ecuser", path).method(method).status, 403);
-        let jane = server.curl_anonymous(path).args(["--user", "jane:secret"]);
-        assert_eq!(jane.method(method).status, 403);
+        let auditor = server.curl_anonymous(path).args(["--user", "auditor:secret"]);
+        assert_eq!(auditor.method(method).status, 403);
         assert_eq!(server.curl_anonymous(path).method(method).status, 401);
         assert_eq!(server.curl("/subclusters/west/conflict").method(method).status, 404);
     }

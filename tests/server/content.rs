@@ -160,18 +160,18 @@ fn malformed_commits_and_tags_are_rejected() {
         repository.clone.rev("HEAD")
     );
     // The first one cannot be parsed.
-    for (person, reason) in [
-        ("Jane", "push contains a corrupt object"),
-        ("Jane <jane@example.com> 1700000000", "invalid committer line"),
+    for (committer, reason) in [
+        ("Editor", "push contains a corrupt object"),
+        ("Editor <editor@example.com> 1700000000", "invalid committer line"),
     ] {
-        let author = "author Jane <jane@example.com> 1700000000 +0000";
-        let commit = format!("{head}{author}\ncommitter {person}\n\nMessage\n");
+        let author = "author Editor <editor@example.com> 1700000000 +0000";
+        let commit = format!("{head}{author}\ncommitter {committer}\n\nMessage\n");
         repository.rejects_commit(&repository.object("commit", commit.as_bytes()), reason);
     }
     let commit = repository.clone.rev("HEAD");
-    let tag = format!("object {commit}\ntype commit\ntag v1\ntagger Jane <j> 1\n\nMessage\n");
+    let tag = format!("object {commit}\ntype commit\ntag v1\ntagger Editor <j> 1\n\nMessage\n");
     let tag = repository.object("tag", tag.as_bytes());
-    let outer = format!("object {tag}\ntype tag\ntag v2\ntagger Jane <j> 1 +0000\n\nMessage\n");
+    let outer = format!("object {tag}\ntype tag\ntag v2\ntagger Editor <j> 1 +0000\n\nMessage\n");
     let outer = repository.object("tag", outer.as_bytes());
     for tag in [tag, outer] {
         let stderr =

@@ -211,14 +211,16 @@ fn malformed_request_is_rejected() {
 fn only_administrators_may_copy() {
     let server = Server::start();
     succeeds(
-        server
-            .ecconfigd(&["passwd", "--create", "--force", "--role", "reader", "jane"], "secret\n"),
+        server.ecconfigd(
+            &["passwd", "--create", "--force", "--role", "reader", "auditor"],
+            "secret\n",
+        ),
     );
     let body = json!({"to": "west", "history": true});
     let path = "/subclusters/default/copy";
     assert_eq!(server.curl_as("ecuser", path).json("POST", &body).status, 403);
-    let jane = server.curl_anonymous(path).args(["--user", "jane:secret"]);
-    assert_eq!(jane.json("POST", &body).status, 403);
+    let auditor = server.curl_anonymous(path).args(["--user", "auditor:secret"]);
+    assert_eq!(auditor.json("POST", &body).status, 403);
     assert_eq!(server.curl_anonymous(path).json("POST", &body).status, 401);
     assert_eq!(server.curl("/subclusters/west").send().status, 404);
 }

@@ -37,9 +37,9 @@ fn browser_cannot_forge_a_node_report() {
 #[test]
 fn nodes_report_with_post_and_old_nodes_with_get() {
     let server = Server::start();
-    let request = server.curl_as("ecuser", "/subclusters?name=default&node=mta1").method("POST");
-    assert_eq!(request.json(), server.curl("/subclusters?name=default").send().json());
-    let known = format!("If-None-Match: {}", request.header("etag").unwrap());
+    let reply = server.curl_as("ecuser", "/subclusters?name=default&node=mta1").method("POST");
+    assert_eq!(reply.json(), server.curl("/subclusters?name=default").send().json());
+    let known = format!("If-None-Match: {}", reply.header("etag").unwrap());
     let poll = "/subclusters?name=default&wait=1&node=mta2";
     let again = server.curl_as("ecuser", poll).header(&known).method("POST");
     assert_eq!((again.status, again.text()), (304, String::new()));

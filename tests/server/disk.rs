@@ -37,7 +37,7 @@ const PUSHES: [(u64, usize); 12] = [
 
 #[test]
 fn push_to_a_full_disk_fails_with_a_message_and_succeeds_after_freeing_space() {
-    on_a_small_disk(|server| {
+    with_small_disk(|server| {
         let server = &server;
         let clone = server.git().clone_of("default");
         let mut rejected = 0;
@@ -79,7 +79,7 @@ fn push_to_a_full_disk_fails_with_a_message_and_succeeds_after_freeing_space() {
 
 #[test]
 fn client_without_report_status_gets_507_for_a_full_disk() {
-    on_a_small_disk(|server| {
+    with_small_disk(|server| {
         let command = format!("{} {} refs/heads/x", "0".repeat(40), "1".repeat(40));
         let without_report = [lines([command], "0000"), noise(400_000)].concat();
         let no_request = noise(400_000);
@@ -100,7 +100,7 @@ fn client_without_report_status_gets_507_for_a_full_disk() {
 
 #[test]
 fn an_atomic_push_to_a_full_disk_changes_all_or_nothing() {
-    on_a_small_disk(|server| {
+    with_small_disk(|server| {
         let clone = server.git().clone_of("default");
         let mut rejected = 0;
         for pages in (0..30).step_by(6).chain(32..44) {
@@ -134,7 +134,7 @@ fn an_atomic_push_to_a_full_disk_changes_all_or_nothing() {
 
 #[test]
 fn a_server_starts_on_a_full_disk_and_serves() {
-    on_a_small_disk(|server| {
+    with_small_disk(|server| {
         let commit = server.git().clone_of("default").push_file("default/a.conf", "a\n");
         fill(&server, 0);
         let server = server.restart();
@@ -146,7 +146,7 @@ fn a_server_starts_on_a_full_disk_and_serves() {
 
 #[test]
 fn a_server_recovers_from_a_crash_on_a_full_disk() {
-    on_a_small_disk(|mut server| {
+    with_small_disk(|mut server| {
         let commit = server.git().clone_of("default").push_file("default/a.conf", "a\n");
         server.kill();
         // Then every write needs a new block, as on a copy-on-write file system.
@@ -160,7 +160,7 @@ fn a_server_recovers_from_a_crash_on_a_full_disk() {
 #[test]
 fn start_on_a_full_or_read_only_disk_explains_the_fix() {
     const EX_CANTCREAT: i32 = 73;
-    on_a_small_disk(|mut server| {
+    with_small_disk(|mut server| {
         let start = |root: &Path| {
             let mut command = ecconfigd();
             command.args(["--listen", "127.0.0.1:0", "--root"]).arg(root);
@@ -187,7 +187,7 @@ fn start_on_a_full_or_read_only_disk_explains_the_fix() {
 
 #[test]
 fn read_only_disk_is_reported_and_reads_still_work() {
-    on_a_small_disk(|server| {
+    with_small_disk(|server| {
         let server = &server;
         let (clone, other) = (server.git().clone_of("default"), server.git().clone_of("default"));
         let before = head(server);
@@ -223,7 +223,7 @@ fn read_only_disk_is_reported_and_reads_still_work() {
 #[test]
 fn failed_backup_preserves_the_previous_one_and_a_full_disk_can_be_backed_up() {
     const EX_CANTCREAT: i32 = 73;
-    on_a_small_disk(|server| {
+    with_small_disk(|server| {
         server.git().clone_of("default").push_file("noise", noise(400_000));
         let file = server.root.join("backup.tar");
         let backup = |file: &Path| server.ecconfigd(&["backup", path(file)], "");
@@ -253,7 +253,7 @@ fn failed_backup_preserves_the_previous_one_and_a_full_disk_can_be_backed_up() {
 #[test]
 fn restore_to_a_full_disk_leaves_no_partial_state() {
     const EX_CANTCREAT: i32 = 73;
-    on_a_small_disk(|mut server| {
+    with_small_disk(|mut server| {
         let commit = server.git().clone_of("default").push_file("noise", noise(400_000));
         let elsewhere = tempfile::tempdir().unwrap();
         let file = elsewhere.path().join("backup.tar");
@@ -281,7 +281,7 @@ fn restore_to_a_full_disk_leaves_no_partial_state() {
 }
 
 /// Runs a test with a server whose root is a small tmpfs. The mount is private, so it always vanishes with the test.
-fn on_a_small_disk(test: fn(Server)) {
+fn with_small_disk(test: fn(Server)) {
     if !nix::unistd::geteuid().is_root() {
         eprintln!("skipped: only root can mount a disk");
         return;
@@ -324,12 +324,12 @@ fn fill(server: &Server, left: u64) {
 fn free_space(server: &Server) {
     let filler = server.root.join("filler");
     let half = fs::metadata(&filler).unwrap().len() / 2;
-    let before = free(server);
+    let before = available_bytes(server);
     fs::remove_file(&filler).unwrap();
-    eventually("the space is free", || free(server) > before + half);
+    eventually("the space is available_bytes", || available_bytes(server) > before + half);
 }
 
-fn free(server: &Server) -> u64 {
+fn available_bytes(server: &Server) -> u64 {
     let disk = statvfs(&server.root).unwrap();
     disk.blocks_available() * disk.fragment_size()
 }
@@ -360,20 +360,20 @@ fn errors(log: &str) -> String {
 fn assert_no_leftovers(server: &Server, what: &str) {
     server.fsck("default");
     eventually(&format!("nothing is left: {what}"), || {
-        left(server.repository("default")) + left(server.state("tmp")) == 0
+        count_leftovers(server.repository("default")) + count_leftovers(server.state("tmp")) == 0
     });
 }
 
-fn left(dir: PathBuf) -> usize {
+fn count_leftovers(dir: PathBuf) -> usize {
     let Ok(entries) = fs::read_dir(&dir) else { return 0 };
-    let left = entries.map(|entry| {
+    let count_leftovers = entries.map(|entry| {
         let found = entry.unwrap().path();
         let name = found.file_name().unwrap().to_str().unwrap();
         let is_left = name.starts_with("incoming-")
             || name.ends_with(".lock")
             || name.ends_with(".json")
             || name.starts_with(".tmp");
-        usize::from(is_left) + left(found)
+        usize::from(is_left) + count_leftovers(found)
     });
-    left.sum()
+    count_leftovers.sum()
 }
