@@ -58,7 +58,12 @@ impl NodeKeyRequest {
             revoked: None,
         };
         let replaces = replaces.clone();
-        Ok(NodeKeyChange::Register { key: key.to_string(), of: node_key, replaces, token })
+        Ok(NodeKeyChange::Register {
+            key: key.to_string(),
+            registration: node_key,
+            replaces,
+            token,
+        })
     }
 }
 
