@@ -302,7 +302,7 @@ fn file_names_with_special_characters_can_be_requested() {
 #[test]
 fn running_branch_and_branches_with_slashes_are_served() {
     let site = Site::new();
-    for branch in ["running", "topic/jane/mx", "topic/jane/mx2"] {
+    for branch in ["running", "topic/editor/mx", "topic/editor/mx2"] {
         let here = format!("HEAD:refs/heads/{branch}");
         site.clone.write("dir/a.conf", format!("first of {branch}\n"));
         site.clone.commit("First");
@@ -320,7 +320,9 @@ fn running_branch_and_branches_with_slashes_are_served() {
         let by_number = site.server.curl(&format!("{path}?r={}", count.trim())).send();
         assert_eq!(by_number.text(), format!("second of {branch}\n"));
     }
-    for path in ["topic/dir/a.conf", "topic/jane/dir/a.conf", "topic/jane/m/dir/a.conf", "Boot/x"] {
+    for path in
+        ["topic/dir/a.conf", "topic/editor/dir/a.conf", "topic/editor/m/dir/a.conf", "Boot/x"]
+    {
         let reply = site.server.curl(&format!("/config/default/{path}")).send();
         assert_eq!(reply.status, 404, "{path}");
     }

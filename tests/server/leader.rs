@@ -32,8 +32,8 @@ fn override_persists_until_resume() {
     let global = server.curl("/subclusters/global/leader").send().json();
     assert_eq!(global["override"], json!(false));
     for _ in 0..2 {
-        let free = json!({"leader": host(), "override": false});
-        assert_eq!(change(&server, "DELETE", &host()).json(), free);
+        let unpinned = json!({"leader": host(), "override": false});
+        assert_eq!(change(&server, "DELETE", &host()).json(), unpinned);
     }
     let server = server.restart();
     assert_eq!(leader(&server)["override"], json!(false));
@@ -99,15 +99,17 @@ fn override_and_conflict_are_independent() {
 fn override_requires_an_administrator_and_a_node() {
     let server = Server::start();
     succeeds(
-        server
-            .ecconfigd(&["passwd", "--create", "--force", "--role", "reader", "jane"], "secret\n"),
+        server.ecconfigd(
+            &["passwd", "--create", "--force", "--role", "reader", "auditor"],
+            "secret\n",
+        ),
     );
     let path = "/subclusters/default/override";
     let body = json!({"node": host()});
     for method in ["PUT", "DELETE"] {
         assert_eq!(server.curl_as("ecuser", path).json(method, &body).status, 403);
-        let jane = server.curl_anonymous(path).args(["--user", "jane:secret"]);
-        assert_eq!(jane.json(method, &body).status, 403);
+        let auditor = server.curl_anonymous(path).args(["--user", "auditor:secret"]);
+        assert_eq!(auditor.json(method, &body).status, 403);
         assert_eq!(server.curl_anonymous(path).json(method, &body).status, 401);
         assert_eq!(server.curl("/subclusters/west/override").json(method, &body).status, 404);
         assert_eq!(server.curl(path).method(method).status, 415);

@@ -14,8 +14,8 @@ const MAX_LATENCY: Duration = Duration::from_secs(1);
 
 #[test]
 fn thousand_long_polls_use_little_memory_and_return_promptly() {
-    let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
-    setrlimit(Resource::RLIMIT_NOFILE, most, most).unwrap();
+    let (_, hard_limit) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+    setrlimit(Resource::RLIMIT_NOFILE, hard_limit, hard_limit).unwrap();
     let nodes = setting("NODES").unwrap_or(NODES);
     // The target is 250 MB for 10,000 nodes, including 20 MB for the executable. Its pages are not counted here,
     // because they are reclaimable and larger in a test build.
@@ -37,14 +37,14 @@ fn thousand_long_polls_use_little_memory_and_return_promptly() {
             sent = Instant::now();
             acknowledged = toggle.change();
         });
-        let most = p99(&notified, acknowledged);
+        let latency = p99(&notified, acknowledged);
         println!(
             "round {round}: {nodes} nodes, {idle} kB while waiting, {} kB after; 99 % notified {:?} after \
-             the change was sent, {most:?} after it was acknowledged",
+             the change was sent, {latency:?} after it was acknowledged",
             memory(&server),
             p99(&notified, sent),
         );
-        assert!(most < MAX_LATENCY, "notified after {most:?}");
+        assert!(latency < MAX_LATENCY, "notified after {latency:?}");
     }
 }
 

@@ -25,7 +25,7 @@ fn api_error_is_a_problem_with_a_code_and_fields() {
 fn the_route_and_the_accept_header_choose_between_problem_and_text() {
     let server = Server::start();
     let (text, problem) = ("text/plain; charset=utf-8", "application/problem+json");
-    for (accept, of_files, of_api) in [
+    for (accept, for_files, for_api) in [
         ("*/*", text, problem),
         ("", text, text),
         ("text/plain", text, text),
@@ -34,7 +34,8 @@ fn the_route_and_the_accept_header_choose_between_problem_and_text() {
         ("application/problem+json, */*", problem, problem),
         ("application/problem+json;q=0", text, text),
     ] {
-        for (path, expected) in [("/config/west/boot/a", of_files), ("/subclusters/west", of_api)] {
+        for (path, expected) in [("/config/west/boot/a", for_files), ("/subclusters/west", for_api)]
+        {
             let reply = server.curl(path).header(&format!("Accept:{accept}")).send();
             assert_eq!(reply.header("content-type"), Some(expected), "{accept} {path}");
             assert_eq!(reply.text(), "subcluster \"west\" does not exist\n");
@@ -80,7 +81,7 @@ fn git_prints_the_hints_of_a_rejected_push_but_the_reason_stays_on_one_line() {
     assert!(packets[0].starts_with(b"\x02error: subcluster default is in CONFLICT"), "{reply:?}");
     assert!(packets[1].starts_with(b"\x02hint: "), "{reply:?}");
     let report =
-        String::from_utf8_lossy(packets.iter().find(|it| it.starts_with(b"\x01")).unwrap());
+        String::from_utf8_lossy(packets.iter().find(|packet| packet.starts_with(b"\x01")).unwrap());
     assert!(report.contains("ng refs/heads/topic subcluster-in-conflict: "), "{report}");
     assert!(!report.contains("hint: "), "{report}");
 }

@@ -15,14 +15,14 @@ const TUTORIAL: &str = include_str!("../../docs/tutorial.md");
 
 #[test]
 fn the_tour_works_as_printed() {
-    let screen = follow(README);
+    let screen = run_page(README);
     assert!(screen.contains("port 587 is in use"), "{screen}");
     assert!(screen.contains("Committed revision 4."), "{screen}");
 }
 
 #[test]
 fn the_tutorial_works_as_printed() {
-    let screen = follow(TUTORIAL);
+    let screen = run_page(TUTORIAL);
     assert!(screen.contains(r#""name":"ecelerity.conf","kind":"file""#), "{screen}");
     // The first wave starts shortly after the commit, and `rollout` may run before or after that.
     let states = ["revision 7 is pending", "revision 7 is in wave "];
@@ -35,7 +35,7 @@ fn the_readme_is_short() {
 }
 
 /// Starts the page's server, types the page's commands, and returns all of their output.
-fn follow(page: &str) -> String {
+fn run_page(page: &str) -> String {
     let dir = tempfile::Builder::new().prefix("with space").tempdir().unwrap();
     let (_server, port) = start_server(page, dir.path());
     let mut terminal = Terminal::open(dir.path());
@@ -58,7 +58,10 @@ fn follow(page: &str) -> String {
                 let mut printed =
                     output.lines().map(|line| line.trim_end_matches("\x1b[K").trim_end());
                 for line in expected.lines() {
-                    assert!(printed.any(|it| it.starts_with(line)), "no {line:?} in:\n{output}");
+                    assert!(
+                        printed.any(|actual| actual.starts_with(line)),
+                        "no {line:?} in:\n{output}"
+                    );
                 }
             }
             _ => {}

@@ -56,10 +56,10 @@ fn concurrent_saves_all_succeed_without_retrying() {
 fn invalid_paths_and_read_only_accounts_are_rejected() {
     let server = Server::start();
     succeeds(server.ecconfigd(
-        &["passwd", "--create", "--force", "--role", "reader", "jane"],
+        &["passwd", "--create", "--force", "--role", "reader", "auditor"],
         "a word that nobody knows\n",
     ));
-    for (path, status, why) in [
+    for (path, status, reason) in [
         ("boot/default/common.conf", 405, "supports GET, HEAD"),
         ("running/running.conf", 400, "must start with the node's name"),
         ("running/../boot/x", 400, ""),
@@ -67,10 +67,10 @@ fn invalid_paths_and_read_only_accounts_are_rejected() {
     ] {
         let reply = put(&server, "ecuser", path, "x\n");
         assert_eq!(reply.status, status, "{path}: {}", reply.text());
-        assert!(reply.text().contains(why), "{path}: {}", reply.text());
+        assert!(reply.text().contains(reason), "{path}: {}", reply.text());
     }
     let url = "/config/default/running/mta1/running.conf";
-    let reader = server.curl_anonymous(url).args(["--user", "jane:a word that nobody knows"]);
+    let reader = server.curl_anonymous(url).args(["--user", "auditor:a word that nobody knows"]);
     assert_eq!(reader.args(["--request", "PUT", "--data-binary", "x"]).send().status, 403);
     put(&server, "ecuser", "running/mta1/running.conf", "x\n");
     let reply = put(&server, "ecuser", "running/mta1/running.conf/below", "x\n");
