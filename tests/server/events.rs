@@ -77,15 +77,15 @@ fn a_stream_ends_when_the_server_stops() {
 #[test]
 fn stream_ends_when_its_account_is_deleted() {
     let server = Server::start();
-    succeeds(server.ecconfigd(&["passwd", "--create", "--force", "jane"], "secret\n"));
-    let jane = server.curl_anonymous("/subclusters?name=default").header(ACCEPT);
-    let mut events = Events::of(jane.args(["--user", "jane:secret"]));
+    succeeds(server.ecconfigd(&["passwd", "--create", "--force", "editor"], "secret\n"));
+    let editor = server.curl_anonymous("/subclusters?name=default").header(ACCEPT);
+    let mut events = Events::of(editor.args(["--user", "editor:secret"]));
     events.next();
     server.wait_for_log("waiting for a change");
     let accounts = std::fs::read_to_string(server.state("accounts")).unwrap();
     let others: String = accounts
         .lines()
-        .filter(|line| !line.contains("jane"))
+        .filter(|line| !line.contains("editor"))
         .map(|line| format!("{line}\n"))
         .collect();
     std::fs::write(server.state("accounts"), others).unwrap();

@@ -130,12 +130,15 @@ fn invalid_reports_are_rejected_and_not_stored() {
 fn readers_can_list_nodes_but_their_reports_are_ignored() {
     let server = Server::start();
     succeeds(
-        server
-            .ecconfigd(&["passwd", "--create", "--force", "--role", "reader", "jane"], "secret\n"),
+        server.ecconfigd(
+            &["passwd", "--create", "--force", "--role", "reader", "auditor"],
+            "secret\n",
+        ),
     );
-    let as_jane = |path: &str| server.curl_anonymous(path).args(["--user", "jane:secret"]).send();
-    assert_eq!(as_jane("/subclusters?name=default&node=mta1").status, 200);
-    assert_eq!(as_jane("/nodes").json(), json!([]));
+    let as_auditor =
+        |path: &str| server.curl_anonymous(path).args(["--user", "auditor:secret"]).send();
+    assert_eq!(as_auditor("/subclusters?name=default&node=mta1").status, 200);
+    assert_eq!(as_auditor("/nodes").json(), json!([]));
     assert_eq!(server.curl_anonymous("/nodes").send().status, 401);
     assert_eq!(server.curl("/nodes").method("DELETE").status, 405);
 }
@@ -169,12 +172,12 @@ fn silent_node_goes_offline_and_then_expires() {
     let text = fs::read_to_string(server.state("nodes")).unwrap();
     let mut lines: Vec<Value> = serde_json::from_str(&text).unwrap();
     for line in &mut lines {
-        let silent = match line["node"].as_str().unwrap() {
+        let age = match line["node"].as_str().unwrap() {
             "late" => 20 * 60,
             "old" => 8 * 24 * 60 * 60,
             _ => 0,
         };
-        line["seen"] = json!(line["seen"].as_u64().unwrap() - 1000 * silent);
+        line["seen"] = json!(line["seen"].as_u64().unwrap() - 1000 * age);
     }
     fs::write(server.state("nodes"), json!(lines).to_string()).unwrap();
     let server = server.start_again(Options::default());

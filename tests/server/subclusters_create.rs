@@ -106,13 +106,13 @@ fn names_are_one_lower_case_word() {
 #[test]
 fn only_administrators_may_create_subclusters() {
     let server = Server::start();
-    let jane = ["passwd", "--create", "--force", "--role", "reader", "jane"];
-    succeeds(server.ecconfigd(&jane, "secret\n"));
+    let auditor = ["passwd", "--create", "--force", "--role", "reader", "auditor"];
+    succeeds(server.ecconfigd(&auditor, "secret\n"));
     let message = "only administrators may change subclusters (ecuser has the service role)\n";
     let reply = server.curl_as("ecuser", "/subclusters/west").method("PUT");
     assert_eq!((reply.status, reply.text().as_str()), (403, message));
-    let jane = server.curl_anonymous("/subclusters/west").args(["--user", "jane:secret"]);
-    assert_eq!(jane.method("PUT").status, 403);
+    let auditor = server.curl_anonymous("/subclusters/west").args(["--user", "auditor:secret"]);
+    assert_eq!(auditor.method("PUT").status, 403);
     assert_eq!(server.curl_anonymous("/subclusters/west").method("PUT").status, 401);
     assert_eq!(server.curl("/subclusters/west").send().status, 404);
     for method in ["POST", "PATCH"] {

@@ -89,11 +89,13 @@ fn unchanged_status_returns_304() {
 fn any_account_may_poll_but_anonymous_clients_may_not() {
     let server = Server::start();
     succeeds(
-        server
-            .ecconfigd(&["passwd", "--create", "--force", "--role", "reader", "jane"], "secret\n"),
+        server.ecconfigd(
+            &["passwd", "--create", "--force", "--role", "reader", "auditor"],
+            "secret\n",
+        ),
     );
-    let jane = ["--user", "jane:secret"];
-    assert_eq!(server.curl_anonymous("/subclusters").args(jane).send().status, 200);
+    let auditor = ["--user", "auditor:secret"];
+    assert_eq!(server.curl_anonymous("/subclusters").args(auditor).send().status, 200);
     assert_eq!(server.curl_as("ecuser", "/subclusters").send().status, 200);
     assert_eq!(server.curl_anonymous("/subclusters").send().status, 401);
     assert_eq!(server.curl_anonymous("/subclusters/x").send().status, 401);

@@ -116,7 +116,7 @@ fn guesses_on_reset_http2_streams_are_counted() {
     // By then, the other guesses are queued.
     server.wait_for_log("unknown user or wrong password");
     raw.send(streams.iter().flat_map(|stream| frame::reset(*stream)).collect::<Vec<u8>>());
-    assert_all_count(&server);
+    assert_all_guesses_counted(&server);
 }
 
 #[test]
@@ -129,11 +129,11 @@ fn guesses_on_closed_connections_are_counted() {
     }
     server.wait_for_log("unknown user or wrong password");
     drop(connections);
-    assert_all_count(&server);
+    assert_all_guesses_counted(&server);
 }
 
 #[track_caller]
-fn assert_all_count(server: &Server) {
+fn assert_all_guesses_counted(server: &Server) {
     server.wait_for_log("throttling logins from 127.0.0.1 after 13 failed logins");
     let started = Instant::now();
     assert_eq!(server.curl("/config/").send().status, 200);
