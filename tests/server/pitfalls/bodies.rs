@@ -22,8 +22,9 @@ fn pitfall_3_git_gzips_long_fetches() {
 fn create_commits(clone: &Clone) {
     let commit = |number: usize| {
         let from = if number == 0 { "from refs/heads/boot^0\n" } else { "" };
-        let who = format!("Jane <jane@example.com> {} +0000", 4_000_000_000u64 + number as u64);
-        format!("commit refs/heads/boot\ncommitter {who}\ndata 4\nHere\n{from}\n")
+        let committer =
+            format!("Editor <editor@example.com> {} +0000", 4_000_000_000u64 + number as u64);
+        format!("commit refs/heads/boot\ncommitter {committer}\ndata 4\nHere\n{from}\n")
     };
     let commits: String = (0..100).map(commit).collect();
     let mut command = clone.git.command(&clone.path);

@@ -15,7 +15,7 @@ fn pitfall_11_stalled_handshakes_time_out_and_block_nobody() {
     let server = Server::with(Options { environment, ..Options::default() });
     // No data, or an incomplete handshake.
     let prefixes: [&[u8]; 4] = [b"", b"\x16", b"\x16\x03\x01\x02\x00\x01\x00", b"\x16\x03\x01"];
-    let silent: Vec<TcpStream> = (0..300)
+    let stalled: Vec<TcpStream> = (0..300)
         .map(|number| {
             let mut socket = TcpStream::connect(server.address).unwrap();
             socket.write_all(prefixes[number % 4]).unwrap();
@@ -25,9 +25,9 @@ fn pitfall_11_stalled_handshakes_time_out_and_block_nobody() {
         .collect();
     let clone = server.git().clone_of("default");
     clone.push_file("default/a.conf", "a\n");
-    let waiting = silent.iter().filter(|socket| is_open(socket)).count();
+    let waiting = stalled.iter().filter(|socket| is_open(socket)).count();
     assert!(waiting > 0, "all handshakes timed out before another client was served");
-    for mut socket in silent {
+    for mut socket in stalled {
         // This returns when the connection closes, and fails if that takes too long.
         let mut rest = Vec::new();
         if let Err(error) = socket.read_to_end(&mut rest) {

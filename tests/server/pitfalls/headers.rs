@@ -71,18 +71,18 @@ fn pitfall_13_unauthenticated_requests_get_a_challenge() {
 fn pitfall_13_unauthorized_pushes_get_403() {
     let server = Server::start();
     let output = server.ecconfigd(
-        &["passwd", "--create", "--force", "--role", "reader", "jane"],
-        "secret-of-jane\n",
+        &["passwd", "--create", "--force", "--role", "reader", "auditor"],
+        "secret-of-auditor\n",
     );
     assert!(output.status.success());
-    let jane = ["--user", "jane:secret-of-jane"];
+    let auditor = ["--user", "auditor:secret-of-auditor"];
     let paths =
         ["/config/default/info/refs?service=git-receive-pack", "/config/default/git-receive-pack"];
     eventually("the account is known", || {
-        server.curl_anonymous("/config/").args(jane).send().status == 200
+        server.curl_anonymous("/config/").args(auditor).send().status == 200
     });
-    assert_eq!(server.curl_anonymous(paths[0]).args(jane).send().status, 403);
-    let curl = server.curl_anonymous(paths[1]).args(jane);
+    assert_eq!(server.curl_anonymous(paths[0]).args(auditor).send().status, 403);
+    let curl = server.curl_anonymous(paths[1]).args(auditor);
     assert_eq!(post(curl, &request_type("receive-pack"), "0000").status, 403);
 }
 
