@@ -142,7 +142,7 @@ fn a_node_keeps_the_last_valid_settings_and_commits_no_invalid_ones() {
     let (server, machine) = node("drift = restore restore_after = 0");
     let global = server.git().clone_of("global");
     global.write("ecconfigd.conf", "nodes {\n");
-    server.commit_by_hand("global", &global);
+    server.commit_unchecked("global", &global);
     pull_by_timer(&machine);
     assert_eq!(machine.read("global/ecconfigd.conf"), "nodes {\n");
     machine.write("a.conf", "by hand\n");

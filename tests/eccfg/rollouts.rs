@@ -375,7 +375,7 @@ fn an_error_in_the_settings_does_not_end_a_freeze() {
     site.clone.push_file("a.conf", "second\n");
     let global = site.server.git().clone_of("global");
     global.write("ecconfigd.conf", global.read("ecconfigd.conf") + "metrics { alow = ( ) }\n");
-    site.server.commit_by_hand("global", &global);
+    site.server.commit_unchecked("global", &global);
     site.clone.push_file("a.conf", "third\n");
     site.pull_all();
     assert_eq!(site.files(), ["first"; 3]);

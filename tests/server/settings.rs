@@ -60,9 +60,9 @@ fn last_valid_version_applies_with_a_warning_until_the_file_is_fixed() {
                  shared_node_password = off\nmetrics { allow = ( 127.0.0.1 ) }\nvalidation { errors = off }\n";
     let valid = global.push_file(FILE, rules);
     global.write(FILE, TYPO);
-    server.commit_by_hand("global", &global);
+    server.commit_unchecked("global", &global);
     global.write(FILE, "rollout {\n");
-    server.commit_by_hand("global", &global);
+    server.commit_unchecked("global", &global);
     let report = format!(
         "its last valid version (commit {valid:.7}) applies until it is fixed: line 1, column 9"
     );
@@ -95,7 +95,7 @@ fn last_valid_version_applies_with_a_warning_until_the_file_is_fixed() {
         "the repair needs approval too"
     );
     global.write(FILE, rules);
-    server.commit_by_hand("global", &global);
+    server.commit_unchecked("global", &global);
     server.wait_for_log("global/ecconfigd.conf is valid again");
     eventually("it is ready", || server.curl_anonymous("/readyz").send().text() == "ok\n");
 }
@@ -105,7 +105,7 @@ fn invalid_version_cannot_be_extended_restored_or_given_a_new_fallback() {
     let server = Server::start();
     let global = server.git().clone_of("global");
     global.write(FILE, TYPO);
-    server.commit_by_hand("global", &global);
+    server.commit_unchecked("global", &global);
     assert!(rejected(&global, FILE, &format!("{TYPO}# More\n")).contains("alow"));
 
     global.write(FILE, "node_access = all\n");
@@ -123,7 +123,7 @@ fn without_a_valid_version_only_a_repair_is_accepted() {
     let server = Server::start_with_checks();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     global.write(FILE, format!("rollout {{ freeze = yes }}\n{TYPO}"));
-    server.commit_by_hand("global", &global);
+    server.commit_unchecked("global", &global);
     for clone in [&global, &clone] {
         let stderr = rejected(clone, "a.conf", "\n");
         assert!(stderr.contains("has no earlier valid version"), "{stderr}");

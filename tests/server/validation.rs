@@ -215,7 +215,7 @@ fn invalid_settings_committed_by_hand_have_no_effect() {
     let broken = "validation { errors = off warnings = of }\n";
     global.push_file("ecconfigd.conf", "validation { }\n");
     global.write("ecconfigd.conf", broken);
-    server.commit_by_hand("global", &global);
+    server.commit_unchecked("global", &global);
     rejected(push(&clone, "default/listener.conf", UNCLOSED, &[]));
     rejected(push(&clone, "default/listener.conf", UNCLOSED, &[]));
     let warning = "global/ecconfigd.conf is invalid, so its last valid version";
