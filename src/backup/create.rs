@@ -165,8 +165,8 @@ struct Objects<'a> {
 }
 
 impl Objects<'_> {
-    /// Adds files until every object reachable from `refs` is archived, and returns the object count. If a repack removes
-    /// a pack before it is read, the next pass finds its objects in the new pack.
+    /// Adds files until every object reachable from `refs` is archived, and returns the object count. If a repack
+    /// removes a pack before it is read, the next pass finds its objects in the new pack.
     fn add_all(
         &mut self,
         writer: &mut Writer<impl Write>,

@@ -133,7 +133,7 @@ fn htdigest_change_for_a_migrated_account_is_logged_as_ignored() {
     fs::write(server.state("repo/svn-auth.htdigest"), lines.concat()).unwrap();
     server.wait_for_log("ignoring the new password of account admin in ");
     assert_eq!(login(&server, "viewer", "newer").status, 200);
-    assert!(!server.log().contains("the new password of viewer"), "{}", server.log());
+    assert!(!server.log().contains("the new password of account viewer"), "{}", server.log());
 }
 
 #[test]

@@ -326,7 +326,7 @@ impl Passage {
             return;
         }
         let _ = self.reached.send(());
-        // Fails when the gate has been opened.
+        // Returns once the gate has been opened.
         let _ = self.opened.lock().unwrap().recv();
     }
 }

@@ -109,9 +109,12 @@ fn forbidden_files_stop_an_import_only_if_they_are_live() {
     }
     svn.run("cd boot; svn rm .git global .gitattributes big; ci");
     let printed = succeeds(import(&server, &["--verify", svn.path(), "west"]));
-    for omitted in
-        [".git has", "global stands", ".gitattributes enables", "big is larger than 128 MiB"]
-    {
+    for omitted in [
+        ".git has",
+        "global uses a path that is reserved",
+        ".gitattributes enables",
+        "big is larger than 128 MiB",
+    ] {
         assert!(printed.contains(omitted), "{printed}");
     }
     server.fsck("west");

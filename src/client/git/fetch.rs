@@ -61,7 +61,7 @@ impl Remote {
         }
     }
 
-    /// Fetches one pack into the repository. The inner error describes a damaged pack.
+    /// Fetches one pack into the repository. The inner error describes a corrupt pack.
     fn fetch_pack(
         &mut self,
         subcluster: &str,
