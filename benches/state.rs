@@ -42,7 +42,7 @@ fn accounts(count: usize) -> StoredAccounts {
 
 /// Starts a server that has admitted another one, and therefore has a replication log.
 fn start(layout: &Layout, runtime: &Runtime) -> Log {
-    let names = Names::of_machine("m0.example.com").expect("parse the host name");
+    let names = Names::for_machine("m0.example.com").expect("parse the host name");
     let (pair, _) =
         ensure(&layout.certificates(), &names, SystemTime::now()).expect("create the certificate");
     let tls = ServerTls::new(pair).expect("load the certificate");

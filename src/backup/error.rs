@@ -81,7 +81,7 @@ impl Error {
     }
 
     /// Whether the disk is full.
-    pub fn is_full_disk(&self) -> bool {
+    pub fn is_disk_full(&self) -> bool {
         let is_full = |error: &io::Error| {
             matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
         };

@@ -111,7 +111,7 @@ pub enum ConnectionError {
     #[error("lost the connection to {0} while reading the response")]
     Truncated(Address),
     #[error("received corrupt data for subcluster \"{subcluster}\" from {server}: {reason}")]
-    DamagedPack { server: Address, subcluster: String, reason: String },
+    CorruptPack { server: Address, subcluster: String, reason: String },
     #[error("{0} did not confirm the commit\nnote: the commit may or may not have been applied")]
     OutcomeUnknown(Address),
     /// The server reported an internal failure.
@@ -216,7 +216,7 @@ impl ConnectionError {
             | Self::Truncated(server)
             | Self::Stalled(server)
             | Self::ResponseTimeout { server, .. }
-            | Self::DamagedPack { server, .. } => {
+            | Self::CorruptPack { server, .. } => {
                 format!("try again; if it still fails, run `journalctl -u ecconfigd` on {}", server.host)
             }
             Self::OutcomeUnknown(_) => {

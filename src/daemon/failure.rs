@@ -92,7 +92,7 @@ impl Failure {
         Self::new(EX_OSERR, message)
     }
 
-    pub(super) fn no_thread(error: io::Error) -> Self {
+    pub(super) fn cannot_spawn_thread(error: io::Error) -> Self {
         Self::system(format!(
             "cannot start a thread: {error}\n\
              hint: raise the process limit (`ulimit -u`, or TasksMax= in the service unit)"
@@ -224,7 +224,7 @@ impl From<backup::Error> for Failure {
     fn from(error: backup::Error) -> Self {
         use backup::Error::{File, Rejected, Write};
         match &error {
-            _ if error.is_full_disk() => {
+            _ if error.is_disk_full() => {
                 Self::cannot_create(format!("{error}{}", advice(&ErrorKind::StorageFull.into())))
             }
             File { source, .. } | Write(source) => {

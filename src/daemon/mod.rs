@@ -52,7 +52,7 @@ fn run(passed: &mut PassedSockets) -> ExitCode {
 /// Parses the arguments and drops root privileges. The service user could replace the service's files with symbolic
 /// links, so root must neither read nor write them.
 fn arguments() -> Result<Args, ExitCode> {
-    let mut args = Args::of_process()?;
+    let mut args = Args::from_process()?;
     let result = user::become_service(&mut args).and_then(|()| args.with_file());
     result.map_err(|failure| failure.report())
 }

@@ -102,7 +102,7 @@ impl Arguments {
     /// Creates the certificate and returns a summary to print.
     fn run(self) -> Result<String, Error> {
         audit::remember_operator();
-        let names = Names::of_machine(&self.hostname)?;
+        let names = Names::for_machine(&self.hostname)?;
         let owner = Owner::account(&self.user, geteuid())?;
         let prefix = std::path::absolute(&self.prefix)
             .map_err(|error| Error::Write(self.prefix.clone(), error))?;

@@ -74,7 +74,7 @@ mod tests {
 
     fn pair() -> (PrivateKey, String) {
         let key = PrivateKey::generate().unwrap();
-        let names = Names::of_machine("mgr.example.com").unwrap();
+        let names = Names::for_machine("mgr.example.com").unwrap();
         let certificate = issue(&names, &key, SystemTime::now()).unwrap();
         (key, certificate)
     }

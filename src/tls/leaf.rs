@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn issued_certificate_round_trips() {
-        let names = Names::of_machine("mgr.example.com").unwrap();
+        let names = Names::for_machine("mgr.example.com").unwrap();
         let key = PrivateKey::generate().unwrap();
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
         let leaf = leaf(&issue(&names, &key, now).unwrap());

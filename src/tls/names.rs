@@ -26,18 +26,18 @@ impl Names {
     ///
     /// # Errors
     /// [`Error::HostName`] if `host` is neither a host name nor an IP address.
-    pub fn of_machine(host: &str) -> Result<Names, Error> {
+    pub fn for_machine(host: &str) -> Result<Names, Error> {
         Names::new(host, machine_addresses())
     }
 
-    /// Like [`Names::of_machine`], for the current host name.
+    /// Like [`Names::for_machine`], for the current host name.
     ///
     /// # Errors
     /// None in practice, because it falls back to `localhost`.
-    pub fn of_this_machine() -> Result<Names, Error> {
+    pub fn for_this_machine() -> Result<Names, Error> {
         let host = gethostname().unwrap_or_default();
         // Clients cannot use a name that is invalid in a certificate anyway.
-        Names::of_machine(&host.to_string_lossy()).or_else(|_| Names::of_machine("localhost"))
+        Names::for_machine(&host.to_string_lossy()).or_else(|_| Names::for_machine("localhost"))
     }
 
     fn new(host: &str, addresses: impl IntoIterator<Item = IpAddr>) -> Result<Names, Error> {
@@ -69,8 +69,8 @@ impl Names {
     /// # Errors
     /// [`Error::HostName`].
     pub(super) fn refreshed(mut self) -> Result<Names, Error> {
-        self.add(Names::of_machine(&self.common)?.alternatives);
-        self.add(Names::of_this_machine()?.alternatives);
+        self.add(Names::for_machine(&self.common)?.alternatives);
+        self.add(Names::for_this_machine()?.alternatives);
         Ok(self)
     }
 

@@ -140,7 +140,7 @@ mod tests {
 
     fn server() -> ServerTls {
         let prefix = tempfile::tempdir().unwrap();
-        let names = Names::of_machine("mgr").unwrap();
+        let names = Names::for_machine("mgr").unwrap();
         ServerTls::new(ensure(prefix.path(), &names, SystemTime::now()).unwrap().0).unwrap()
     }
 

@@ -34,8 +34,8 @@ impl Pair {
     pub(super) fn read(files: &PairFiles) -> Result<Pair, Error> {
         let mut chain = files.chain()?;
         loop {
-            let damaged = |reason| Error::BadCertificate(files.certificate.clone(), reason);
-            let leaf = LeafCertificate::parse(&chain[0]).map_err(damaged)?;
+            let invalid = |reason| Error::BadCertificate(files.certificate.clone(), reason);
+            let leaf = LeafCertificate::parse(&chain[0]).map_err(invalid)?;
             let keys = files.keys()?;
             if let Some(pair) = Pair::matching(&chain, leaf, keys) {
                 return Ok(pair);
@@ -77,7 +77,7 @@ impl Pair {
 
     /// A host name of this machine that our own certificate lacks. Clients that connect by that name reject it.
     pub fn missing_name(&self) -> Option<String> {
-        let names = Names::of_this_machine().ok().filter(|_| self.is_ours())?;
+        let names = Names::for_this_machine().ok().filter(|_| self.is_ours())?;
         names.missing_in(&self.leaf.names).map(str::to_owned)
     }
 

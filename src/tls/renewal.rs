@@ -152,7 +152,7 @@ mod tests {
     }
 
     fn names() -> Names {
-        Names::of_machine("mgr.example.com").unwrap()
+        Names::for_machine("mgr.example.com").unwrap()
     }
 
     fn started(prefix: &TempDir) -> (Pair, Maintenance) {

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     fn new_pair() -> Pair {
-        let names = Names::of_machine("mgr.example.com").unwrap();
+        let names = Names::for_machine("mgr.example.com").unwrap();
         let prefix = tempdir().unwrap();
         ensure(prefix.path(), &names, std::time::SystemTime::now()).unwrap().0
     }

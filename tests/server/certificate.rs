@@ -312,7 +312,7 @@ fn write_operator_pair(root: &Path, algorithm: &'static SignatureAlgorithm, vali
 /// Installs one of our certificates that is `DAYS` old, and saves a copy in `old`.
 fn aged<const DAYS: u32>(root: &Path) {
     let state = root.join("var/ecconfigd");
-    let names = Names::of_machine("localhost").unwrap();
+    let names = Names::for_machine("localhost").unwrap();
     fs::create_dir_all(state.join("old")).unwrap();
     ensure(&state.join("apache"), &names, SystemTime::now() - DAYS * DAY).unwrap();
     for name in ["server.crt", "server.key"] {

@@ -250,7 +250,7 @@ fn stop_during(
         thread::sleep(SLOW_CLIENT);
     }
     assert!(server.is_running());
-    drop(gate.shut);
+    drop(gate.open_on_drop);
     let output = client.wait_with_output().unwrap();
     assert!(server.wait().success(), "{}", server.log());
     output
@@ -263,15 +263,15 @@ enum Side {
     Server,
 }
 
-/// A proxy between a client and the server. After an initial amount, it holds back one side's bytes until `shut` is
+/// A proxy between a client and the server. After an initial amount, it holds back one side's bytes until `open_on_drop` is
 /// dropped.
 struct Gate {
     address: SocketAddr,
     reached: Receiver<()>,
-    shut: Sender<()>,
+    open_on_drop: Sender<()>,
 }
 
-struct Passage {
+struct GateState {
     passed: AtomicUsize,
     reached: Sender<()>,
     opened: Mutex<Receiver<()>>,
@@ -281,8 +281,8 @@ impl Gate {
     fn before(server: SocketAddr, side: Side) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let ((reached_sender, reached), (shut, opened)) = (channel(), channel());
-        let passage = Arc::new(Passage {
+        let ((reached_sender, reached), (open_on_drop, opened)) = (channel(), channel());
+        let gate_state = Arc::new(GateState {
             passed: AtomicUsize::new(0),
             reached: reached_sender,
             opened: Mutex::new(opened),
@@ -295,20 +295,20 @@ impl Gate {
                     (Side::Server, server, client),
                 ];
                 for (from, source, target) in ways {
-                    let passage = (from == side).then(|| passage.clone());
-                    thread::spawn(move || pass(source, target, passage));
+                    let gate_state = (from == side).then(|| gate_state.clone());
+                    thread::spawn(move || pass(source, target, gate_state));
                 }
             }
         });
-        Self { address, reached, shut }
+        Self { address, reached, open_on_drop }
     }
 }
 
-fn pass(mut source: TcpStream, mut target: TcpStream, passage: Option<Arc<Passage>>) {
+fn pass(mut source: TcpStream, mut target: TcpStream, gate_state: Option<Arc<GateState>>) {
     let mut buffer = [0; 16 << 10];
     while let Ok(length @ 1..) = source.read(&mut buffer) {
-        if let Some(passage) = &passage {
-            passage.count(length);
+        if let Some(gate_state) = &gate_state {
+            gate_state.count(length);
         }
         if target.write_all(&buffer[..length]).is_err() {
             break;
@@ -317,7 +317,7 @@ fn pass(mut source: TcpStream, mut target: TcpStream, passage: Option<Arc<Passag
     let _ = target.shutdown(Shutdown::Write);
 }
 
-impl Passage {
+impl GateState {
     /// More bytes than all requests or responses before the delayed one.
     const BEFORE: usize = 1 << 20;
 

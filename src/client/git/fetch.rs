@@ -48,16 +48,16 @@ impl Remote {
             );
             result = self.fetch_pack(subcluster, repository, &odb, want, &[], &progress)?;
         }
-        let damaged = |reason| {
+        let corrupt = |reason| {
             let (server, subcluster) = (self.address().clone(), subcluster.to_owned());
-            Error::from(ConnectionError::DamagedPack { server, subcluster, reason })
+            Error::from(ConnectionError::CorruptPack { server, subcluster, reason })
         };
-        result.map_err(damaged)?;
+        result.map_err(corrupt)?;
         odb.refresh().map_err(|e| Error::git("read the working copy's repository", e))?;
         tracing::debug!(subcluster, %want, time = ?start.elapsed(), "fetched");
         match odb.exists(want) {
             true => Ok(()),
-            false => Err(damaged(format!("commit {want} is missing"))),
+            false => Err(corrupt(format!("commit {want} is missing"))),
         }
     }
 
@@ -97,7 +97,7 @@ impl Remote {
             })?;
         match written.and_then(|()| incoming.finish()) {
             Ok(()) => Ok(Ok(())),
-            Err(PackError::Damaged(reason)) => Ok(Err(reason)),
+            Err(PackError::Corrupt(reason)) => Ok(Err(reason)),
             Err(PackError::Failed(error)) => Err(error),
         }
     }

@@ -74,7 +74,7 @@ impl<'a> IncomingPack<'a> {
 /// Why a pack cannot be stored.
 pub(crate) enum PackError {
     /// The pack is corrupt, or references missing objects.
-    Damaged(String),
+    Corrupt(String),
     /// A local failure.
     Failed(Error),
 }
@@ -86,7 +86,7 @@ fn pack_error(error: git2::Error) -> PackError {
             // Compares text: libgit2 keeps errno only as its strerror(3) text.
             if !message.contains("No space left") =>
         {
-            PackError::Damaged(message.to_owned())
+            PackError::Corrupt(message.to_owned())
         }
         _ => PackError::Failed(Error::git(ACTION, error)),
     }

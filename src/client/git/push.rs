@@ -279,7 +279,7 @@ impl BranchUpdate<'_> {
         let ServerReport { report, hints, .. } = report;
         if let Err(reason) = &report.unpack {
             let rejection =
-                ServerRejectionKind::Unpack.by(address, reason).with_server_hints(hints);
+                ServerRejectionKind::Unpack.rejection(address, reason).with_server_hints(hints);
             return Err(ConnectionError::Reported(rejection).into());
         }
         let rejection = report.results.iter().find_map(|result| result.rejection.as_deref());
@@ -287,7 +287,7 @@ impl BranchUpdate<'_> {
             return if report.results.is_empty() { Err(not_an_ecconfigd(address)) } else { Ok(()) };
         };
         let kind = ServerRejectionKind::Commit { subcluster: self.subcluster.to_owned() };
-        let rejection = kind.by(address, detail).with_server_hints(hints);
+        let rejection = kind.rejection(address, detail).with_server_hints(hints);
         Err(match code {
             ErrorCode::Stale => self.stale(),
             ErrorCode::ApprovalRequired => Error::NeedsApproval(rejection),

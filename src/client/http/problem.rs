@@ -57,7 +57,7 @@ pub enum ServerRejectionKind {
 
 impl ServerRejectionKind {
     /// Builds a rejection of this kind with the server's message.
-    pub fn by(self, server: &Address, detail: impl AsRef<[u8]>) -> Box<ServerRejection> {
+    pub fn rejection(self, server: &Address, detail: impl AsRef<[u8]>) -> Box<ServerRejection> {
         Box::new(ServerRejection {
             server: server.clone(),
             kind: self,
@@ -66,9 +66,9 @@ impl ServerRejectionKind {
         })
     }
 
-    /// Like [`Self::by`], for a failure of the server itself, where another server may succeed.
+    /// Like [`Self::rejection`], for a failure of the server itself, where another server may succeed.
     pub fn server_error(self, server: &Address, detail: impl AsRef<[u8]>) -> Error {
-        ConnectionError::Reported(self.by(server, detail)).into()
+        ConnectionError::Reported(self.rejection(server, detail)).into()
     }
 }
 
@@ -191,7 +191,7 @@ pub(crate) fn status_error(
     let Ok(status) = StatusCode::from_u16(problem.status) else { return not_an_ecconfigd(address) };
     let detail = &problem.detail;
     let has_detail = !sanitize(detail.as_bytes()).is_empty();
-    let rejection = |kind: Kind| kind.by(address, detail).with_server_hints(&problem.hints);
+    let rejection = |kind: Kind| kind.rejection(address, detail).with_server_hints(&problem.hints);
     let failure = |kind: Kind| Error::from(ConnectionError::Reported(rejection(kind)));
     let is_node = credentials.is_some_and(|sent| sent.source == PasswordSource::NodeKey);
     match status {
@@ -225,7 +225,7 @@ pub(crate) fn status_error(
 /// Classifies an `ERR` line in git's protocol.
 pub(crate) fn git_error(address: &Address, reason: &str) -> Error {
     let Problem { code, detail, hints, .. } = Problem::from_git_reason(reason);
-    let rejection = Kind::Other.by(address, detail).with_server_hints(&hints);
+    let rejection = Kind::Other.rejection(address, detail).with_server_hints(&hints);
     match code {
         ErrorCode::SubclusterInConflict => Error::Conflict(rejection),
         _ => Error::NotFound(rejection),

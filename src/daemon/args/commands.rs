@@ -302,7 +302,7 @@ pub(crate) enum UsersCommand {
 impl HostCommand {
     /// Whether the command reads or writes a file that belongs to the caller, who may be root. Such a command drops
     /// privileges itself, after opening the file.
-    pub(crate) fn has_archive(&self) -> bool {
+    pub(crate) fn opens_callers_file(&self) -> bool {
         matches!(
             self,
             Self::Backup { .. }

@@ -99,7 +99,7 @@ impl Args {
     ///
     /// # Errors
     /// The exit code, after printing help or a usage error.
-    pub(crate) fn of_process() -> Result<Self, ExitCode> {
+    pub(crate) fn from_process() -> Result<Self, ExitCode> {
         let own = Self::try_parse_from(std::env::args_os()).map_err(|error| print_error(&error))?;
         let args = ExtraArgs::from_environment().and_then(|extra| own.with_extra(extra));
         args.map_err(|failure| failure.report())

@@ -84,7 +84,7 @@ enum ImportTarget {
 
 impl ImportTarget {
     fn open(args: &Args) -> Result<Self, Failure> {
-        if local_server::runs_or_starts(args) {
+        if local_server::is_running_or_activated(args) {
             return Ok(Self::Server);
         }
         if AccountsFile::of(&args.layout()).belongs_to_member() {

@@ -16,7 +16,7 @@ pub(crate) fn address(args: &Args) -> SocketAddr {
 }
 
 /// Whether the server is running, after triggering socket activation if possible.
-pub(crate) fn runs_or_starts(args: &Args) -> bool {
+pub(crate) fn is_running_or_activated(args: &Args) -> bool {
     const START_TIME: Duration = Duration::from_secs(60);
     let runs = || lock::server_address(&args.layout()).is_some();
     if !runs() && args.root.is_none() {

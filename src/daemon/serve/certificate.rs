@@ -45,7 +45,7 @@ impl Certificate {
     /// If they cannot be used or written.
     pub(crate) fn start(layout: &Layout, now: SystemTime) -> Result<Self, Failure> {
         let dir = layout.certificates();
-        let (pair, _) = tls::ensure(&dir, &Names::of_this_machine()?, now)?;
+        let (pair, _) = tls::ensure(&dir, &Names::for_this_machine()?, now)?;
         let certificate = Self { dir, tls: ServerTls::new(pair)?.into(), seen: Mutex::default() };
         certificate.seen.lock().files = Some(certificate.stamps());
         certificate.renew_if_due(now);

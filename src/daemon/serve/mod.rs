@@ -41,7 +41,7 @@ pub(crate) fn serve(args: &Args, passed: &mut PassedSockets) -> Result<(), Failu
     system_limits::set_umask();
     system_limits::return_freed_memory();
     libgit2::configure().map_err(Failure::system)?;
-    logging::start(args.level()).map_err(Failure::no_thread)?;
+    logging::start(args.level()).map_err(Failure::cannot_spawn_thread)?;
     args.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
 
     let failures = FailureCount::of(&args.layout());
@@ -84,7 +84,7 @@ fn start_and_run(
     let reload = Arc::new(Reload { app: app.clone(), certificate });
     let reloading = reload.clone();
     reload::watch_accounts(&layout, move || reloading.accounts());
-    store.start_maintenance(layout.spool()).map_err(Failure::no_thread)?;
+    store.start_maintenance(layout.spool()).map_err(Failure::cannot_spawn_thread)?;
     runtime.spawn(supervisor::finite_task("failure count", failures.reset_when_stable()));
     let status = Arc::new(Status { addresses, app });
     let running = RunningServer { layout, status, reload, slots, stop, drain };

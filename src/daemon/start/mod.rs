@@ -56,7 +56,7 @@ impl OpenedState {
     /// # Errors
     /// If another process holds the lock, or the files are unusable.
     pub(crate) fn open(args: &Args) -> Result<Self, Failure> {
-        system_limits::check_threads().map_err(Failure::no_thread)?;
+        system_limits::check_threads().map_err(Failure::cannot_spawn_thread)?;
         let layout = args.layout();
         first_start::create_state(&layout)?;
         let lock = lock::acquire(&layout)?;
@@ -73,7 +73,7 @@ impl OpenedState {
             .map_err(|e| Failure::repositories(&layout.repositories(), e))?;
         let store = Arc::new(store);
         let runtime = runtime::Builder::new_multi_thread().enable_all().build();
-        let runtime = runtime.map_err(Failure::no_thread)?;
+        let runtime = runtime.map_err(Failure::cannot_spawn_thread)?;
         initial_accounts::create_accounts(&layout)?;
         let config = LogConfig {
             layout: layout.clone(),

@@ -22,7 +22,7 @@ use crate::daemon::failure::Failure;
 pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
     let layout = args.layout();
     if !is_root_on_system_installation(&layout)
-        || args.command.as_ref().is_some_and(HostCommand::has_archive)
+        || args.command.as_ref().is_some_and(HostCommand::opens_callers_file)
     {
         return Ok(());
     }

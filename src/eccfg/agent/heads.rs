@@ -100,7 +100,8 @@ impl ServerRevisions {
             }
             head.and_then(|head| head.commit).map(Oid::from).ok_or_else(|| {
                 client::Error::NotFound(
-                    ServerRejectionKind::NoRevision { subcluster: name.clone() }.by(server, ""),
+                    ServerRejectionKind::NoRevision { subcluster: name.clone() }
+                        .rejection(server, ""),
                 )
             })
         };

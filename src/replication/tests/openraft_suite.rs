@@ -23,7 +23,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
         let repositories = dir.path().join("repo");
         std::fs::create_dir(&repositories).unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
-        let names = Names::of_machine("mgr.example.com").unwrap();
+        let names = Names::for_machine("mgr.example.com").unwrap();
         let (pair, _) = ensure(dir.path(), &names, std::time::SystemTime::now()).unwrap();
         let tls = Arc::new(ServerTls::new(pair).unwrap());
         let inbox = Arc::new(Inbox::open(&repositories).unwrap());

@@ -28,7 +28,7 @@ struct Server {
 }
 
 fn tls(root: &Path) -> Arc<ServerTls> {
-    let names = Names::of_machine("mgr.example.com").unwrap();
+    let names = Names::for_machine("mgr.example.com").unwrap();
     Arc::new(ServerTls::new(ensure(root, &names, SystemTime::now()).unwrap().0).unwrap())
 }
 

@@ -61,7 +61,7 @@ impl SvnBranches {
     ) -> Result<(), Error> {
         let (who, message) = (settings.authors.signature(revision), authors::message(revision));
         for (path, directory) in self.changed(files)? {
-            let tree = trees.of_branch(&files.texts, directory)?;
+            let tree = trees.branch_tree(&files.texts, directory)?;
             let copied = || {
                 files
                     .copies

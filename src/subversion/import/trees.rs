@@ -36,7 +36,7 @@ impl Trees {
     }
 
     /// Converts a branch's directory to the root tree of a commit.
-    pub fn of_branch(&mut self, texts: &TextStore, root: SvnNode) -> Result<Oid, Error> {
+    pub fn branch_tree(&mut self, texts: &TextStore, root: SvnNode) -> Result<Oid, Error> {
         let content = self.tree_content(texts, root, "")?;
         self.pack.add(ObjectType::Tree, &content, Some(""))
     }

@@ -69,7 +69,7 @@ impl Staging {
     pub fn write_pair(&self, original: Option<&[String; 2]>) -> Result<&'static str, Error> {
         let (directory, now) = (self.layout.certificates(), SystemTime::now());
         let [key, certificate] = ["server.key", "server.crt"].map(|name| directory.join(name));
-        let complete = || tls::ensure(&directory, &Names::of_this_machine()?, now);
+        let complete = || tls::ensure(&directory, &Names::for_this_machine()?, now);
         if let Some([key_text, certificate_text]) = original {
             files::replace_private(&key, key_text).map_err(Error::file(&key))?;
             files::replace(&certificate, certificate_text, 0o644, None)

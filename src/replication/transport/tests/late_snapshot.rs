@@ -46,7 +46,7 @@ fn snapshot_from_a_deposed_leader_is_rejected_before_fetching() {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.repositories()).unwrap();
-    let names = Names::of_machine("m0.example.com").unwrap();
+    let names = Names::for_machine("m0.example.com").unwrap();
     let (pair, _) = ensure(dir.path(), &names, std::time::SystemTime::now()).unwrap();
     let store = Arc::new(Store::open(layout.repositories()).unwrap());
     create_default(&store);

@@ -43,7 +43,7 @@ impl KnownKeys for AnyKey {
 impl FakeMember {
     async fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let names = Names::of_machine("mgr.example.com").unwrap();
+        let names = Names::for_machine("mgr.example.com").unwrap();
         let (pair, _) = ensure(dir.path(), &names, std::time::SystemTime::now()).unwrap();
         let tls = Arc::new(ServerTls::new(pair).unwrap());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
