@@ -6,6 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 use std::{env, fs};
 
+use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
 
 use crate::Error;
@@ -110,6 +111,13 @@ fn normalize(path: &Path) -> PathBuf {
         }
     }
     normal
+}
+
+/// Quotes a path for a suggested command, so that pasting the command into a shell is safe.
+pub fn shell_quoted(path: &[u8]) -> String {
+    let path = printable(path).to_string();
+    // Quoting fails only for a NUL character, which has been replaced.
+    shlex::try_quote(&path).unwrap_or_default().into_owned()
 }
 
 /// Whether `path` is `directory` or is inside it. The empty path is the root of the tree.

@@ -18,7 +18,7 @@ pub fn run(session: &Session, options: &AddOptions) -> Result<(), Error> {
     let named: Vec<Vec<u8>> = options.files.iter().map(resolve).collect::<Result<_, _>>()?;
     let is_named = |change: &LocalChange| named.contains(&working_copy.path_of(change));
     changes.extend(working_copy.ignored_files()?.into_iter().filter(is_named));
-    changes.retain(|it| matches!(it.status, FileStatus::Unknown | FileStatus::Ignored));
+    changes.retain(|change| matches!(change.status, FileStatus::Unknown | FileStatus::Ignored));
     for change in &changes {
         working_copy.editor(&lock).add(change)?;
         let path = working_copy.path_of(change);

@@ -5,26 +5,26 @@ use std::path::PathBuf;
 use ecconfigd_base::print::{printable, printable_list, printable_truncated_list};
 use ecconfigd_client::Remote;
 use ecconfigd_policy::{approval, writers};
-use ecconfigd_settings::Settings;
 use ecconfigd_worktree::{
-    BOOT, Checkout, FileEdits, FileStatus, FileVersion, GLOBAL, LocalChange, TreeFiles,
-    WorkingCopy, WorkingCopyLock, blocking_file, with_edits,
+    BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, TreeFiles, WorkingCopy,
+    WorkingCopyLock, blocking_file, with_edits,
 };
 use git2::Oid;
 
 use crate::Error;
-use crate::agent::heads::{fetch_commit, fetch_newest, request_heads};
+use crate::agent::heads::fetch_newest;
 use crate::agent::reload::reload_command;
 use crate::agent::report::is_node_working_copy;
-use crate::cli::args::{CommitOptions, DeployOptions};
+use crate::cli::args::CommitOptions;
 use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::selected_changes;
 use crate::commit::message::message_or_prompt;
+use crate::commit::next_step::print_next_steps;
 use crate::commit::{NewCommit, commit_and_push, print_revision};
 use crate::login::LoginAs;
 use crate::output::diagnostics::print_diagnostics;
 use crate::session::Session;
-use crate::settings::{settings_at, settings_in};
+use crate::settings::settings_in;
 use crate::validate::Comparison;
 
 pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
@@ -57,15 +57,21 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     parts.retain(|changes| !changes.is_empty());
     let needs_approval = parts.len() > 1 && check_all_parts(session, &working_copy, &parts)?;
     session.proposes.set(options.propose || needs_approval);
-    let (mut proposals, mut next_steps) = (Vec::new(), Vec::new());
+    let (mut proposals, mut revisions, mut connection) = (Vec::new(), Vec::new(), None);
     for changes in parts {
-        match commit_checkout(session, options, &lock, &working_copy, &changes, &message) {
+        let checkout = &working_copy.checkouts[changes[0].checkout];
+        let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
+        remote.push_options = options.deploy.push_options();
+        match commit_checkout(session, &mut remote, &lock, &working_copy, &changes, &message) {
             Err(Error::Proposed { proposals: new, .. }) => proposals.extend(new),
-            committed => next_steps.extend(committed?),
+            result => revisions.extend(result?.map(|number| (checkout.subcluster.clone(), number))),
         }
+        connection = Some(remote);
     }
-    next_steps.dedup();
-    next_steps.iter().for_each(|step| session.output.info(step));
+    drop(lock);
+    if let Some(remote) = connection {
+        print_next_steps(session.output, remote, &options.deploy, revisions);
+    }
     match proposals.is_empty() {
         true => print_reload_hint(session, &working_copy),
         false => Err(Error::Proposed { proposals, options: options.deploy.to_arguments() }),
@@ -172,25 +178,23 @@ fn summary(working_copy: &WorkingCopy, changes: &[LocalChange]) -> Vec<String> {
     changes.iter().map(line).collect()
 }
 
-/// Commits the changes of one checkout. Returns a description of what happens next, if one is to be printed.
+/// Commits the changes of one checkout, and returns the new revision, if any.
 fn commit_checkout(
     session: &Session,
-    options: &CommitOptions,
+    remote: &mut Remote,
     lock: &WorkingCopyLock,
     working_copy: &WorkingCopy,
     changes: &[&LocalChange],
     message: &str,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<u64>, Error> {
     let checkout = &working_copy.checkouts[changes[0].checkout];
     let base = checkout.files(Some(working_copy.head(checkout)?))?;
     let edits = store_edits(working_copy, changes)?;
-    let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
-    remote.push_options = options.deploy.push_options();
     let new = NewCommit { checkout, branch: BOOT, message };
     // Unlike a rollback or a copy, this change does not depend on the other files.
     remote.may_rebase = true;
     let mut is_printed = false;
-    let pushed = commit_and_push(session, &mut remote, &new, |newest| {
+    let pushed = commit_and_push(session, remote, &new, |newest| {
         let files = apply_edits(checkout, &base, newest, &edits)?;
         if !std::mem::replace(&mut is_printed, true) && files != *newest {
             print_changes(session, working_copy, changes);
@@ -214,43 +218,7 @@ fn commit_checkout(
             .output
             .info("The server also has changes from others. To get them, run `eccfg pull`.");
     }
-    if session.output.is_quiet {
-        return Ok(None);
-    }
-    let settings = latest_settings(session, &mut remote, working_copy);
-    Ok(Some(next_step(&options.deploy, settings.as_ref(), checkout)))
-}
-
-/// The settings in effect on the server. The checked-out copy may be out of date, especially during a freeze. This
-/// takes one small request on the open connection, plus a fetch if `global` has changed.
-fn latest_settings(
-    session: &Session,
-    remote: &mut Remote,
-    working_copy: &WorkingCopy,
-) -> Option<Settings> {
-    let global = working_copy.checkouts.iter().find(|checkout| checkout.subcluster == GLOBAL)?;
-    let commit = Oid::from(request_heads(remote, &[GLOBAL]).ok()?.first()?.commit?);
-    fetch_commit(session, remote, global, commit).ok()?;
-    Some(settings_at(&global.repository, commit))
-}
-
-/// Describes how a new revision reaches the other nodes.
-fn next_step(options: &DeployOptions, settings: Option<&Settings>, checkout: &Checkout) -> String {
-    let name = &checkout.subcluster;
-    let Some(rollout) = settings.map(|settings| settings.rollout.of(name)) else {
-        return "To see which nodes have the change, run `eccfg nodes`.".to_owned();
-    };
-    let has_waves = options.waves.is_some() || !rollout.waves.is_empty();
-    if rollout.is_frozen && !options.now {
-        format!(
-            "Rollouts of {name} are frozen. Other nodes will get the change when the freeze is lifted."
-        )
-    } else if has_waves && !options.now {
-        let option = if checkout.prefix.is_empty() { "" } else { " --subcluster global" };
-        format!("The change will roll out in waves. To follow it, run `eccfg rollout{option}`.")
-    } else {
-        "Other nodes will apply the change on their next pull (see `eccfg nodes`).".to_owned()
-    }
+    Ok(pushed.revision)
 }
 
 fn print_changes(session: &Session, working_copy: &WorkingCopy, changes: &[&LocalChange]) {
@@ -325,13 +293,13 @@ pub fn changes_to_commit(
     }
     // Naming a new or entirely deleted directory selects everything in it.
     let tracked = working_copy.tracked_files()?;
-    let is_whole = |directory: &&Vec<u8>| {
+    let is_new_or_deleted = |directory: &&Vec<u8>| {
         !working_copy.exists(directory) || !tracked.iter().any(|file| is_within(file, directory))
     };
-    let whole: Vec<&Vec<u8>> = named.iter().filter(is_whole).collect();
+    let directories: Vec<&Vec<u8>> = named.iter().filter(is_new_or_deleted).collect();
     let is_selected = |change: &LocalChange| {
         let path = working_copy.path_of(change);
-        is_named(change) || whole.iter().any(|directory| is_within(&path, directory))
+        is_named(change) || directories.iter().any(|directory| is_within(&path, directory))
     };
     let mut prompter = Prompter { session, working_copy, last: None, undecided: Vec::new() };
     let mut accepted = Vec::new();

@@ -62,7 +62,8 @@ impl Transfer {
             return refuse(&to, "already exists");
         }
         let mut tracked = working_copy.tracked_files()?;
-        let added = working_copy.changes()?.into_iter().filter(|it| it.status == FileStatus::Added);
+        let added =
+            working_copy.changes()?.into_iter().filter(|change| change.status == FileStatus::Added);
         tracked.extend(added.map(|change| working_copy.path_of(&change)));
         tracked.retain(|file| is_within(file, &from));
         Ok(Self { from, to, tracked })

@@ -5,6 +5,7 @@ use ecconfigd_worktree::{ConflictSide, FileStatus, LocalChange, WorkingCopy};
 
 use crate::Error;
 use crate::cli::args::{AcceptedSide, ResolveOptions};
+use crate::cli::paths::shell_quoted;
 use crate::cli::selection::selected_changes;
 use crate::session::Session;
 
@@ -46,7 +47,7 @@ fn ensure_no_markers(working_copy: &WorkingCopy, change: &LocalChange) -> Result
     Err(Error::refused(
         format!("{} still contains conflict markers", printable(&path)),
         [
-            &format!("edit the file, then run `eccfg resolve {}`", printable(&path)),
+            &format!("edit the file, then run `eccfg resolve {}`", shell_quoted(&path)),
             "to keep one side instead, add --mine or --theirs",
         ],
     ))

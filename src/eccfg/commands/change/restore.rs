@@ -5,7 +5,7 @@ use ecconfigd_worktree::{FileStatus, WorkingCopy, WorkingCopyLock};
 
 use crate::Error;
 use crate::cli::args::RestoreOptions;
-use crate::cli::paths::{is_within, resolve_unambiguous};
+use crate::cli::paths::{is_within, resolve_unambiguous, shell_quoted};
 use crate::cli::selection::take_revisions;
 use crate::history::{History, Revision};
 use crate::session::Session;
@@ -82,11 +82,11 @@ fn restore_version(
     files.retain(|file, _| is_within(file, path));
     if files.is_empty() {
         let number = history.last_with(path, found)?.map_or(last_number, |earlier| earlier.number);
-        let name = printable(tree_path);
+        let (name, argument) = (printable(tree_path), shell_quoted(tree_path));
         return Err(Error::refused(
             format!("{name} not found in revision {found}"),
             [&format!(
-                "to restore it from revision {number}, run `eccfg restore -r {number} {name}`"
+                "to restore it from revision {number}, run `eccfg restore -r {number} {argument}`"
             )],
         ));
     }
@@ -106,9 +106,10 @@ fn restore_version(
     });
     if let Some(Revision { number, .. }) = history.deleted_before(path, &revision)? {
         session.output.note(format_args!(
-            "an earlier file named {0} was deleted after revision {number}\n\
-             hint: to restore that file instead, run `eccfg restore -r {number} {0}`",
-            printable(tree_path)
+            "an earlier file named {} was deleted after revision {number}\n\
+             hint: to restore that file instead, run `eccfg restore -r {number} {}`",
+            printable(tree_path),
+            shell_quoted(tree_path)
         ));
     }
     Ok(())

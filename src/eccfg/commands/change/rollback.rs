@@ -1,6 +1,6 @@
 //! `eccfg rollback` and `eccfg revert-revision`: commit a revision that undoes earlier ones, and pull it.
 
-use ecconfigd_base::print::printable;
+use ecconfigd_base::print::{self, printable};
 use ecconfigd_client as client;
 use ecconfigd_worktree::{
     BOOT, Checkout, MergeConflict, MergeStrategy, WorkingCopy, WorkingCopyLock,
@@ -37,7 +37,7 @@ pub fn run(
     let reversal = Reversal::new(&working_copy, checkout, newest, &options.revision, extent)?;
     if !reversal.conflicts.is_empty() {
         if !is_manual {
-            return Err(ensure_no_conflicts(session, &reversal.conflicts));
+            return Err(report_conflicts(session, &reversal, options.global));
         }
         let commit = reversal.undone[0].commit.id();
         drop(reversal);
@@ -75,9 +75,8 @@ fn pull_new_revision(session: &Session) -> Result<(), Error> {
     session.skips_waves.set(true);
     pull(session, UpdateMode::default()).inspect_err(|error| {
         if !matches!(error, Error::Reload(_)) {
-            session.output.warn(
-                "the new revision was committed and will reach the other nodes, but this node could not pull it",
-            );
+            // Printed even with `--quiet`, or the error would suggest that nothing was committed.
+            print::warning("the new revision was committed, but this node could not pull it");
         }
     })
 }
@@ -163,11 +162,14 @@ fn explain_stale_push(error: Error, checkout: &Checkout) -> Error {
 }
 
 /// Lists the conflicting files and returns the error to report.
-pub fn ensure_no_conflicts(session: &Session, conflicts: &[MergeConflict]) -> Error {
-    print_conflicts(session, conflicts);
+fn report_conflicts(session: &Session, reversal: &Reversal<'_>, is_global: bool) -> Error {
+    print_conflicts(session, &reversal.conflicts);
+    let (option, revision) = (if is_global { "--global " } else { "" }, reversal.undone[0].number);
     Error::refused(
         "cannot undo: later revisions changed the same lines\nnote: nothing was changed",
-        ["to resolve the conflicts by hand, run `eccfg revert-revision --manual REVISION`"],
+        [&format!(
+            "to resolve the conflicts manually, run `eccfg revert-revision --manual {option}{revision}`"
+        )],
     )
 }
 

@@ -10,7 +10,7 @@ use git2::{Oid, Signature};
 
 use crate::Error;
 use crate::cli::args::BlameOptions;
-use crate::cli::paths::resolve;
+use crate::cli::paths::{resolve, shell_quoted};
 use crate::cli::selection::take_revisions;
 use crate::history::{History, decode, format_time};
 use crate::session::Session;
@@ -40,7 +40,7 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     let blob = blob.map_err(|_| {
         Error::refused(
             format!("file {} not found in this revision", printable(&tree_path)),
-            [&format!("to see its history, run `eccfg log {}`", printable(&tree_path))],
+            [&format!("to see its history, run `eccfg log {}`", shell_quoted(&tree_path))],
         )
     })?;
     let mut lines = blamed_lines(checkout, &history, file, newest)?;

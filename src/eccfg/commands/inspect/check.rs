@@ -120,9 +120,8 @@ fn check(
     let text = options.format.show(&report, &content, Colors::text_style(&stdout()));
     session.output.print_bytes(text.as_bytes())?;
     if report.diagnostics.is_empty() && options.format == ReportFormat::Human {
-        let of_working_copy =
-            comparison.into_iter().flat_map(|all| all.checked_files(changed_only));
-        let count = of_working_copy.filter(|path| selection.has(path)).count();
+        let checked = comparison.into_iter().flat_map(|all| all.checked_files(changed_only));
+        let count = checked.filter(|path| selection.has(path)).count();
         session.output.info(success_message(count + selection.external.len(), changed_only));
     }
     match report.has_errors() {
