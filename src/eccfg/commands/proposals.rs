@@ -20,7 +20,7 @@ pub fn run(session: &Session, options: &ProposalsOptions) -> Result<(), Error> {
     match &options.name {
         Some(name) => all.push(find(&mut remote, &subclusters, name)?.1),
         None => {
-            for subcluster in subclusters.iter().filter(|it| it.error.is_none()) {
+            for subcluster in subclusters.iter().filter(|head| head.error.is_none()) {
                 all.extend(remote.get::<Vec<ProposalStatus>>(&proposals_path(subcluster))?);
             }
         }
@@ -97,8 +97,9 @@ fn find(
     let (only, name) =
         wanted.split_once('/').map_or((None, wanted), |(only, name)| (Some(only), name));
     let mut found = Vec::new();
-    for subcluster in
-        subclusters.iter().filter(|it| only.map_or(it.error.is_none(), |only| it.name == only))
+    for subcluster in subclusters
+        .iter()
+        .filter(|head| only.map_or(head.error.is_none(), |only| head.name == only))
     {
         let path = format!("{}/{}", proposals_path(subcluster), percent_encode(name));
         // It may have been pushed to another server a moment ago.
@@ -132,7 +133,7 @@ fn cells(proposal: &ProposalStatus) -> [String; 6] {
     let (by, files) = (proposal.proposed_by.join(", "), proposal.files.to_string());
     let subject = proposal.message.lines().next().unwrap_or_default();
     [&proposal.name, &proposal.subcluster, &by, &approvals, &files, subject]
-        .map(|it: &str| sanitize(it.as_bytes()))
+        .map(|cell: &str| sanitize(cell.as_bytes()))
 }
 
 fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), Error> {

@@ -11,7 +11,7 @@ use crate::cli::args::PullOptions;
 use crate::login::registration::warn_if_renamed;
 use crate::session::Session;
 
-/// How many missing files are named.
+/// Maximum number of missing files that the warning lists.
 const MAX_LISTED: usize = 3;
 
 pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
@@ -47,12 +47,12 @@ pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
         return Ok(());
     }
     warn_if_renamed(session)?;
-    warn_of_missing_files(session)
+    warn_about_missing_files(session)
 }
 
-/// Subversion's update restores missing files. Here they count as deletions, which the next commit offers to make on
-/// all nodes.
-fn warn_of_missing_files(session: &Session) -> Result<(), Error> {
+/// Subversion's update restores missing files, but eccfg treats them as deletions that the next commit offers to
+/// include.
+fn warn_about_missing_files(session: &Session) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
     let mut missing = working_copy.changes()?;
     missing.retain(|change| change.status == FileStatus::Missing);

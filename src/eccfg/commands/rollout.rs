@@ -16,7 +16,7 @@ use crate::login::LoginAs;
 use crate::session::Session;
 
 /// The delay between two requests.
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
     let status = RolloutCommand::Status { format: OutputFormat::Text };
@@ -94,7 +94,7 @@ fn wait(
                 display.show_steps(label, finished as u64, status.waves.unwrap_or(1) as u64);
             }
         }
-        sleep(PAUSE);
+        sleep(POLL_INTERVAL);
     };
     drop(display);
     session.output.info(match status.completed == status.revision {

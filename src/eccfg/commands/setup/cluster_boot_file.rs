@@ -11,7 +11,7 @@ use crate::Error;
 pub fn set(file: &Path, key: &str, value: &str) -> Result<(), Error> {
     let before = if_present(fs::read_to_string(file)).map_err(Error::file(file))?;
     let before = before.unwrap_or_default();
-    let after = with(&before, key, value);
+    let after = with_key(&before, key, value);
     match after == before {
         true => Ok(()),
         false => {
@@ -20,7 +20,7 @@ pub fn set(file: &Path, key: &str, value: &str) -> Result<(), Error> {
     }
 }
 
-fn with(text: &str, key: &str, value: &str) -> String {
+fn with_key(text: &str, key: &str, value: &str) -> String {
     let is_set = |line: &&str| line.split_once('=').is_some_and(|(other, _)| other.trim() == key);
     let mut lines: Vec<&str> = text.lines().filter(|line| !is_set(line)).collect();
     let set = format!("{key}={value}");
@@ -39,11 +39,11 @@ mod tests {
     fn other_lines_are_preserved() {
         let text = "# mine\nautoupdate=true\ncluster_name = old\necconfigd.1=scmgr\nodd=1\n";
         let named = text.replace("cluster_name = old", "cluster_name=west");
-        assert_eq!(with(text, "cluster_name", "west"), named);
+        assert_eq!(with_key(text, "cluster_name", "west"), named);
         assert_eq!(
-            with("autoupdate=true", "cluster_name", "west"),
+            with_key("autoupdate=true", "cluster_name", "west"),
             "autoupdate=true\ncluster_name=west\n"
         );
-        assert_eq!(with("", "cluster_name", "west"), "cluster_name=west\n");
+        assert_eq!(with_key("", "cluster_name", "west"), "cluster_name=west\n");
     }
 }

@@ -57,7 +57,7 @@ impl<'a> Enrollment<'a> {
 
     /// Registers the node's key, or explains what else the node needs for automatic updates.
     pub fn register(&mut self) {
-        let register = |it| register::after_bootstrap(self.session, it, &mut self.remote);
+        let register = |pending| register::after_bootstrap(self.session, pending, &mut self.remote);
         let is_registered = self.has_token || self.registration.take().is_some_and(register);
         if !is_registered && !self.has_service_password {
             self.session.output.info(STORE_PASSWORD_HINT);

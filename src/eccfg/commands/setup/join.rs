@@ -5,7 +5,7 @@ use std::os::unix::fs::DirBuilderExt;
 
 use ecconfigd_api::{AdmitRequest, MemberList};
 use ecconfigd_base::files;
-use ecconfigd_client::Remote;
+use ecconfigd_client::{self as client, Remote};
 use ecconfigd_momentum::{Address, is_same_node, peers};
 use ecconfigd_tls::{self as tls, KeyId};
 use ecconfigd_worktree::GLOBAL;
@@ -50,7 +50,10 @@ pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Resu
 fn ensure_not_active_member(remote: &mut Remote, name: &str, key: KeyId) -> Result<(), Error> {
     let key = key.to_string();
     let MemberList { members, .. } = remote.get("/members")?;
-    match members.iter().any(|it| it.name == name && it.key == key && it.own.is_some()) {
+    match members
+        .iter()
+        .any(|member| member.name == name && member.key == key && member.own.is_some())
+    {
         true => Err(Error::refused(
             format!("{name} is already an active member of that cluster"),
             ["to list the members, run `ecconfigd members` on a server"],
@@ -76,9 +79,12 @@ pub fn after_bootstrap(session: &Session, remote: &mut Remote) -> Result<(), Err
         return Ok(());
     }
     match join(session, remote, key) {
-        Err(reason @ Error::Refused { .. }) => {
+        // The checkout has succeeded, and does not require an account that may admit servers.
+        Err(Error::Remote(
+            reason @ (client::Error::Authentication(_) | client::Error::Rejected(_)),
+        )) => {
             session.output.info(format_args!(
-                "This machine's ecconfigd remains standalone ({reason}).\n\
+                "This machine's ecconfigd remains standalone: {reason}.\n\
                  To add it to the cluster, run `eccfg join {}` as an administrator.",
                 remote.address(),
             ));

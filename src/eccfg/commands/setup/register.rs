@@ -33,7 +33,7 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
         let question = format_args!("{reason}\nReplace it with this machine?");
         if session.output.confirm(question) != Some(true) {
             return Err(Error::refused(
-                format!("{reason}"),
+                reason,
                 [
                     "if this machine replaces the other one, run `eccfg register --replace`",
                     "otherwise, run `eccfg register --node-name NAME` with a different name",
