@@ -13,6 +13,7 @@ use ecconfigd_worktree::{self as worktree, TakeoverError, TreeRejection};
 
 use crate::agent::rejection::{UpdateRejection, failure_of, quote_details};
 use crate::agent::reload::ReloadError;
+use crate::cli::paths::shell_quoted;
 use crate::password::PASSWORD_VARIABLE;
 
 /// The exit codes and their meanings, for `--help`, the manual page and the journal.
@@ -82,9 +83,18 @@ pub enum Error {
         "commit aborted: {SETTINGS_FILE} is invalid\nnote: --force-invalid does not apply to this file"
     )]
     InvalidSettings,
-    /// The subcluster and name of each proposal, and the options that `eccfg approve` needs for it.
+    /// `options` are the options that `eccfg approve` needs for these proposals.
     #[error("{}", proposed(.proposals, .options))]
-    Proposed { proposals: Vec<(String, String)>, options: String },
+    Proposed { proposals: Vec<CreatedProposal>, options: String },
+}
+
+/// A proposal that a command has just created.
+#[derive(Debug)]
+pub struct CreatedProposal {
+    pub(crate) subcluster: String,
+    pub(crate) name: String,
+    /// The number of approvals given and required, if the server reported them in time.
+    pub(crate) approvals: Option<(usize, usize)>,
 }
 
 impl Error {
@@ -131,7 +141,7 @@ impl Error {
             }
             Self::NoSuchPath { path, revision: None } => vec![format!(
                 "if it was deleted in an earlier revision, run `eccfg restore {}`",
-                printable(path)
+                shell_quoted(path)
             )],
             Self::NoStoredPassword(path) => {
                 vec![format!("to store it in {}, run `eccfg store-password`", path.display())]
@@ -211,11 +221,13 @@ fn at_most_two<const N: usize>(hints: [&str; N]) -> Vec<String> {
     hints.map(str::to_owned).into()
 }
 
-fn proposed(proposals: &[(String, String)], options: &str) -> String {
-    let line = |(subcluster, name): &(String, String)| {
+fn proposed(proposals: &[CreatedProposal], options: &str) -> String {
+    let line = |CreatedProposal { subcluster, name, approvals }: &CreatedProposal| {
+        let count =
+            approvals.map(|(given, required)| format!(" ({given} of {required} approvals)"));
+        let count = count.unwrap_or_default();
         format!(
-            "Created proposal {name} for {subcluster}. The change will not be deployed until it is \
-             approved.\n\
+            "Created proposal {name} for {subcluster}{count}. It will not be deployed until it is approved.\n\
              hint: ask another administrator to run `eccfg approve {name}{options}`"
         )
     };

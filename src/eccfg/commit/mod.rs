@@ -1,6 +1,7 @@
 //! Creates a commit on top of the server's latest one and pushes it.
 
 pub mod message;
+pub mod next_step;
 pub mod signer;
 
 use ecconfigd_base::time::timed;
@@ -11,11 +12,13 @@ use git2::{Commit, FileMode, Oid, Repository, Signature};
 
 use crate::Error;
 use crate::agent::heads::{fetch_commit, request_heads};
+use crate::connection::best_effort::try_proposal;
+use crate::error::CreatedProposal;
 use crate::output::Output;
 use crate::output::diagnostics::print_server_messages;
 use crate::session::Session;
 
-/// How often a commit is attempted while concurrent commits keep moving the branch.
+/// Maximum number of attempts while concurrent commits keep moving the branch.
 const MAX_ATTEMPTS: usize = 20;
 
 /// The branch that holds the saved running configurations.
@@ -122,10 +125,13 @@ pub fn push_commit(
     let proposal = NewCommit { branch: &format!("proposals/{name}"), ..*new };
     match push(session, remote, &proposal, None, commit) {
         // Running the same command twice within a second produces the same commit.
-        Ok(_) | Err(client::Error::Stale { .. }) => Err(Error::Proposed {
-            proposals: vec![(new.checkout.subcluster.clone(), name)],
-            options: String::new(),
-        }),
+        Ok(_) | Err(client::Error::Stale { .. }) => {
+            let subcluster = new.checkout.subcluster.clone();
+            let status = try_proposal(session, &subcluster, &name);
+            let approvals = status.map(|status| (status.approved_by.len(), status.required));
+            let proposals = vec![CreatedProposal { subcluster, name, approvals }];
+            Err(Error::Proposed { proposals, options: String::new() })
+        }
         Err(error) => Err(error.into()),
     }
 }
@@ -199,12 +205,12 @@ pub fn create_commit(
     let repository = &new.checkout.repository;
     let tree = repository.find_tree(write_tree(repository, files)?)?;
     let parent = parent.map(|id| repository.find_commit(id)).transpose()?;
-    let who = signature(session.author())?;
+    let author = signature(session.author())?;
     let parents: Vec<_> = parent.iter().collect();
     let Some(signer) = &mut *session.signer.borrow_mut() else {
-        return Ok(repository.commit(None, &who, &who, new.message, &tree, &parents)?);
+        return Ok(repository.commit(None, &author, &author, new.message, &tree, &parents)?);
     };
-    let commit = repository.commit_create_buffer(&who, &who, new.message, &tree, &parents)?;
+    let commit = repository.commit_create_buffer(&author, &author, new.message, &tree, &parents)?;
     let commit = String::from_utf8_lossy(&commit);
     Ok(repository.commit_signed(&commit, &signer.sign(&commit)?, None)?)
 }
@@ -256,7 +262,7 @@ mod tests {
     fn rebased_commit_is_found_among_unrelated_commits() {
         let dir = tempfile::tempdir().unwrap();
         let repository = Repository::init_bare(&dir).unwrap();
-        let who = git2::Signature::now("admin", "admin@localhost").unwrap();
+        let author = git2::Signature::now("admin", "admin@localhost").unwrap();
         let add = |parent: Option<Oid>, name: &str| {
             let parent = parent.map(|id| repository.find_commit(id).unwrap());
             let mut tree = repository
@@ -264,7 +270,9 @@ mod tests {
                 .unwrap();
             tree.insert(name, repository.blob(b"").unwrap(), 0o100644).unwrap();
             let tree = repository.find_tree(tree.write().unwrap()).unwrap();
-            repository.commit(None, &who, &who, "Same", &tree, &Vec::from_iter(&parent)).unwrap()
+            repository
+                .commit(None, &author, &author, "Same", &tree, &Vec::from_iter(&parent))
+                .unwrap()
         };
         let first = Some(add(None, "a"));
         let (sent, other) = (add(first, "mine"), add(first, "b"));

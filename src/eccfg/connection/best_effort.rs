@@ -5,8 +5,9 @@ use std::sync::mpsc::channel;
 use std::time::Duration;
 use std::{env, thread};
 
+use ecconfigd_api::ProposalStatus;
 use ecconfigd_client as client;
-use ecconfigd_client::{Credentials, HeadsQuery, Remote, SubclusterHead};
+use ecconfigd_client::{Credentials, HeadsQuery, Remote, SubclusterHead, percent_encode};
 use ecconfigd_worktree::WorkingCopy;
 use git2::Oid;
 
@@ -42,6 +43,14 @@ pub fn try_node_names(session: &Session, working_copy: &WorkingCopy) -> Option<V
     Some(names.into_iter().collect())
 }
 
+/// The status of a proposal, or `None` if no server responds quickly.
+pub fn try_proposal(session: &Session, subcluster: &str, name: &str) -> Option<ProposalStatus> {
+    let (subcluster, name) = (percent_encode(subcluster), percent_encode(name));
+    // It may have been pushed to another server a moment ago.
+    let path = format!("/subclusters/{subcluster}/proposals/{name}?consistent");
+    try_request(session, &session.working_copy().ok()?, move |remote| remote.get(&path))
+}
+
 /// Reports this node's status, if a server responds quickly.
 ///
 /// # Errors
@@ -65,14 +74,21 @@ fn try_request<T: Send + 'static>(
     let credentials = known_credentials(session)?;
     let servers = session.servers(Some(working_copy)).ok()?;
     let tls = session.tls(&credentials).ok()?;
+    with_timeout(move || {
+        let mut remote = Remote::connect(&servers, tls)?;
+        remote.log_in(&credentials);
+        request(&mut remote)
+    })
+}
+
+/// Runs `request` on a background thread. Returns `None` if it fails or does not finish within [`TIMEOUT`].
+pub fn with_timeout<T: Send + 'static>(
+    request: impl FnOnce() -> Result<T, client::Error> + Send + 'static,
+) -> Option<T> {
     let (sender, receiver) = channel();
     let spawned = thread::Builder::new().spawn(move || {
-        let result = Remote::connect(&servers, tls).and_then(|mut remote| {
-            remote.log_in(&credentials);
-            request(&mut remote)
-        });
         // The receiver may have timed out.
-        let _ = sender.send(result);
+        let _ = sender.send(request());
     });
     spawned.ok()?;
     let result = receiver.recv_timeout(TIMEOUT).ok()?;
@@ -92,4 +108,17 @@ fn known_credentials(session: &Session) -> Option<Credentials> {
         false => session.node_credentials(),
     };
     credentials.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_or_stalled_request_has_no_result() {
+        let error = client::Error::Stale { subcluster: "default".to_owned() };
+        assert_eq!(with_timeout::<()>(move || Err(error)), None);
+        let (_sender, stalled) = channel::<()>();
+        assert_eq!(with_timeout(move || Ok(stalled.recv())), None);
+    }
 }

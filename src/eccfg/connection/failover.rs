@@ -36,15 +36,16 @@ impl Session {
     /// and the local server may be the one that is down.
     pub(crate) fn learn_members_locally(&self, working_copy: &WorkingCopy) {
         let (local, known) = (self.layout.cluster_members(), KnownMembers::path(&self.layout));
-        let modified = |path| fs::metadata(path).and_then(|it| it.modified()).ok();
+        let modified = |path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
         if modified(&local) <= modified(&known) {
             return;
         }
         let file = fs::read(&local).ok().and_then(|text| serde_json::from_slice(&text).ok());
         let file: Value = file.unwrap_or_default();
         let members = file["members"].as_array().into_iter().flatten();
-        let list =
-            member_list(members.filter_map(|it| it["key"].as_str().zip(it["address"].as_str())));
+        let list = member_list(
+            members.filter_map(|member| member["key"].as_str().zip(member["address"].as_str())),
+        );
         if let Ok(key) = tls::key_of(&self.layout.certificates())
             && !list.is_empty()
         {
