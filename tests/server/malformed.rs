@@ -494,10 +494,6 @@ fn push_to(server: &Server, new: Oid, name: &str, pack: &[u8]) -> Reply {
     send_push(server, &push_body(Oid::ZERO_SHA1, new, name, pack))
 }
 
-fn push_of_name(server: &Server, new: Oid, name: &str) {
-    push_to(server, new, name, &Pack::new().bytes());
-}
-
 fn send_push(server: &Server, body: &[u8]) -> Reply {
     post(server.curl("/config/default/git-receive-pack"), &request_type("receive-pack"), body)
 }

@@ -142,7 +142,10 @@ impl SubclusterWriter<'_> {
             }
         }
         if several && let Err(error) = intent_record::clear(self.path()) {
-            tracing::error!(subcluster = %self.name(), "cannot remove the intent record of a completed ref update: {error}");
+            tracing::error!(
+                subcluster = %self.name(),
+                "cannot remove the intent record of a completed ref update: {error}",
+            );
         }
         result
     }

@@ -49,7 +49,10 @@ impl Findings {
     /// Validation could not run, for a reason unrelated to the change.
     pub(crate) fn unchecked(subcluster: &Subcluster, error: &Error) -> Self {
         let name = subcluster.name();
-        tracing::error!(subcluster = %name, "cannot validate a change to subcluster {name}, so it is accepted without validation: {error}");
+        tracing::error!(
+            subcluster = %name,
+            "cannot validate a change to subcluster {name}, so it is accepted without validation: {error}",
+        );
         let text = "warning: the files could not be validated; see the server's log for details\n"
             .to_owned();
         Self { text, ..Self::default() }
