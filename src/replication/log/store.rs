@@ -99,15 +99,11 @@ impl RaftLogReader<Types> for LogStore {
     ) -> Result<Vec<Entry<Types>>, StorageError> {
         let mut entries = self.try_get_log_entries(start..end).await?;
         let mut bytes = 0;
-        let is_within_limit = |entry: &Entry<Types>| {
+        let is_within_limit = |entry: &&Entry<Types>| {
             bytes += inline_pack_bytes(entry);
             bytes <= MAX_SENT_PACK_BYTES
         };
-        let sent = entries
-            .iter()
-            .map(is_within_limit)
-            .take_while(|is_within_limit| *is_within_limit)
-            .count();
+        let sent = entries.iter().take_while(is_within_limit).count();
         entries.truncate(sent.max(1));
         Ok(entries)
     }
