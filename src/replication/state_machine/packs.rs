@@ -73,10 +73,10 @@ impl StateMachine {
     /// The packs of the next commits to a subcluster, except rejected commits. The batch ends at any other kind of
     /// entry, because a later pack may depend on a large pack, or belong to a new repository with the same name.
     fn next_packs(&self, name: &str) -> Vec<InlinePack> {
-        let now = self.state.current();
-        let (mut state, mut packs) = (State::clone(&now), Vec::new());
+        let current = self.state.current();
+        let (mut state, mut packs) = (State::clone(&current), Vec::new());
         let next =
-            self.committed.starting_at(now.applied.map_or(0, |id| id.index + 1), MAX_ENTRIES);
+            self.committed.starting_at(current.applied.map_or(0, |id| id.index + 1), MAX_ENTRIES);
         for entry in
             next.iter().take_while(|entry| self.leader_append.is_written(entry.log_id.index))
         {

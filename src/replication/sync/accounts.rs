@@ -70,8 +70,8 @@ async fn sync_once(local: &Member, copied: &mut Option<StoredAccounts>) -> Resul
         }
         write_copy(&file, &state, before)
     });
-    let (now, pending) = written.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
-    *copied = Some(now);
+    let (merged, pending) = written.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
+    *copied = Some(merged);
     if pending.is_empty() {
         return Ok(());
     }
@@ -128,9 +128,9 @@ fn write_copy(
 ) -> Result<(StoredAccounts, Vec<AccountChange>), accounts::Error> {
     let locked = file.lock()?;
     let pending = file.pending_changes()?;
-    let now = with_local_changes(state, &pending);
+    let merged = with_local_changes(state, &pending);
     let on_disk = file.read();
-    if on_disk.as_ref().ok() != Some(&now) {
+    if on_disk.as_ref().ok() != Some(&merged) {
         // Expected: the file is unchanged, or was changed only by `passwd`, while the log advanced.
         let is_expected = |on_disk: &StoredAccounts| {
             let Some(mut expected) = before else { return false };
@@ -149,9 +149,9 @@ fn write_copy(
                 "cannot read the accounts file; rewriting it with the cluster's accounts: {error}",
             ),
         }
-        locked.write(&now)?;
+        locked.write(&merged)?;
     }
-    Ok((now, pending))
+    Ok((merged, pending))
 }
 
 fn warn_if_overridden(pending: &AccountChange, state: &AppliedState) {
