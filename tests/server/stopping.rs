@@ -263,8 +263,8 @@ enum Side {
     Server,
 }
 
-/// A proxy between a client and the server. After an initial amount, it holds back one side's bytes until `open_on_drop` is
-/// dropped.
+/// A proxy between a client and the server. After an initial amount, it holds back one side's bytes until
+/// `open_on_drop` is dropped.
 struct Gate {
     address: SocketAddr,
     reached: Receiver<()>,
