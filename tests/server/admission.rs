@@ -110,7 +110,7 @@ fn memory_per_connection(server: &Server, connect: impl Fn(&str) -> Raw) -> u64 
         memory(server)
     });
     let per_connection = samples.min().unwrap().saturating_sub(before) / u64::from(CONNECTIONS);
-    println!("{per_connection} kB for per_connection connection");
+    println!("{per_connection} kB per connection");
     drop(held);
     per_connection
 }
@@ -144,10 +144,7 @@ fn unauthenticated_heads_use_little_memory() {
         }
         raw
     });
-    assert!(
-        per_connection < UNAUTHENTICATED_LIMIT,
-        "{per_connection} kB for per_connection connection"
-    );
+    assert!(per_connection < UNAUTHENTICATED_LIMIT, "{per_connection} kB per connection");
 }
 
 #[test]
@@ -164,10 +161,7 @@ fn unauthenticated_bodies_use_little_memory() {
         raw.send([frame::settings_ack(), frame::open(1, &head), chunk.repeat(63)].concat());
         raw
     });
-    assert!(
-        per_connection < UNAUTHENTICATED_LIMIT,
-        "{per_connection} kB for per_connection connection"
-    );
+    assert!(per_connection < UNAUTHENTICATED_LIMIT, "{per_connection} kB per connection");
 }
 
 #[test]

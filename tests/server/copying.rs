@@ -15,11 +15,11 @@ fn copy_with_history_includes_everything_but_running_configurations() {
     let clone = server.git().clone_of("default");
     clone.push_file("default/a.conf", "a\n");
     clone.push_file("default/a.conf", "aa\n");
-    succeeds(clone.git(&["tag", "--annotate", "--message=As delivered", "v1", "HEAD^"]));
+    succeeds(clone.git(&["tag", "--annotate", "--message=Initial version", "v1", "HEAD^"]));
     succeeds(clone.git(&["push", "--quiet", "origin", "v1", "boot:topic/one"]));
     succeeds(clone.git(&["checkout", "--quiet", "--orphan", "running"]));
-    clone.write("node1.conf", "as it runs\n");
-    let running = clone.commit("As it runs");
+    clone.write("node1.conf", "running configuration\n");
+    let running = clone.commit("Save the running configuration");
     succeeds(clone.git(&["push", "--quiet", "origin", "running"]));
 
     let reply = copy(&server, "default", "west", true);
@@ -46,23 +46,23 @@ fn copy_with_history_includes_everything_but_running_configurations() {
 #[test]
 fn copy_without_history_overwrites_common_files_and_preserves_others() {
     let server = Server::start();
-    let west = prepared(&server, "west");
-    west.write("default/both.conf", "of west\n");
+    let west = create_and_clone(&server, "west");
+    west.write("default/both.conf", "from west\n");
     west.write("default/only-west.conf", vec![7; 1 << 20]);
-    west.write("turns/into/directory.conf", "of west\n");
-    west.write("turns-into-file", "of west\n");
-    west.write("script", "of west\n");
+    west.write("turns/into/directory.conf", "from west\n");
+    west.write("turns-into-file", "from west\n");
+    west.write("script", "from west\n");
     fs::set_permissions(west.path.join("script"), fs::Permissions::from_mode(0o755)).unwrap();
     symlink("default/both.conf", west.path.join("link")).unwrap();
-    let tip = west.push_file("deep/a/b/c/west.conf", "of west\n");
-    let east = prepared(&server, "east");
-    east.write("default/both.conf", "of east\n");
-    east.write("default/only-east.conf", "of east\n");
-    east.write("turns/into", "of east\n");
-    east.write("turns-into-file/x.conf", "of east\n");
-    east.write("script", "of east\n");
-    east.write("link", "of east\n");
-    let before = east.push_file("deep/a/b/c/east.conf", "of east\n");
+    let tip = west.push_file("deep/a/b/c/west.conf", "from west\n");
+    let east = create_and_clone(&server, "east");
+    east.write("default/both.conf", "from east\n");
+    east.write("default/only-east.conf", "from east\n");
+    east.write("turns/into", "from east\n");
+    east.write("turns-into-file/x.conf", "from east\n");
+    east.write("script", "from east\n");
+    east.write("link", "from east\n");
+    let before = east.push_file("deep/a/b/c/east.conf", "from east\n");
 
     let reply = copy(&server, "west", "east", false);
     succeeds(east.git(&["pull", "--quiet"]));
@@ -81,7 +81,7 @@ fn copy_without_history_overwrites_common_files_and_preserves_others() {
     assert_eq!(script.permissions().mode() & 0o111, 0o111);
     assert_eq!(fs::read_link(east.path.join("link")).unwrap().to_str(), Some("default/both.conf"));
     for path in ["default/only-east.conf", "deep/a/b/c/east.conf"] {
-        assert_eq!(east.read(path), "of east\n", "{path}");
+        assert_eq!(east.read(path), "from east\n", "{path}");
     }
     let log = succeeds(east.git(&["log", "-1", "--format=%an|%cn|%B"]));
     let message =
@@ -95,8 +95,8 @@ fn copy_without_history_overwrites_common_files_and_preserves_others() {
 #[test]
 fn copy_that_changes_nothing_creates_no_commit() {
     let server = Server::start();
-    prepared(&server, "west").push_file("default/a.conf", "a\n");
-    prepared(&server, "east").push_file("default/b.conf", "b\n");
+    create_and_clone(&server, "west").push_file("default/a.conf", "a\n");
+    create_and_clone(&server, "east").push_file("default/b.conf", "b\n");
     let first = copy(&server, "west", "east", false).json();
     assert_eq!(first["revision"], 3);
     let reply = copy(&server, "west", "east", false);
@@ -129,9 +129,9 @@ fn concurrent_copies_to_the_same_destination_all_succeed() {
     let server = Server::start();
     let sources = ["north", "south", "west"];
     for name in sources {
-        prepared(&server, name).push_file(&format!("default/{name}.conf"), name);
+        create_and_clone(&server, name).push_file(&format!("default/{name}.conf"), name);
     }
-    prepared(&server, "east");
+    create_and_clone(&server, "east");
     thread::scope(|scope| {
         for name in sources {
             let server = &server;
@@ -248,7 +248,7 @@ fn copy(server: &Server, from: &str, to: &str, history: bool) -> Reply {
 }
 
 /// A clone of a new subcluster.
-fn prepared(server: &Server, name: &str) -> crate::fixture::Clone {
+fn create_and_clone(server: &Server, name: &str) -> crate::fixture::Clone {
     assert_eq!(server.curl(&format!("/subclusters/{name}")).method("PUT").status, 201);
     server.git().clone_of(name)
 }

@@ -11,11 +11,11 @@ fn delivery_times_count_from_the_publication_of_the_revision() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let first = clone.rev("HEAD");
-    assert_eq!(deliveries(&server), json!([]), "nothing is new since the start");
+    assert_eq!(deliveries(&server), json!([]), "no revision has been published since startup");
     (1..=4).for_each(|node| report(&server, node, &first, "ok"));
     let start = Instant::now();
     let second = clone.push_file("a.conf", "a\n");
-    eventually("the revision is known", || deliveries(&server)[0]["revision"] == 2);
+    eventually("the revision is listed", || deliveries(&server)[0]["revision"] == 2);
     report(&server, 1, &second, "ok");
     report(&server, 2, &second, "failed");
     report(&server, 3, &second, "ok");
@@ -30,7 +30,7 @@ fn delivery_times_count_from_the_publication_of_the_revision() {
     assert!(time("p50") < time("p95") && time("p95") == time("max"), "{response}");
     assert!(u128::from(time("max")) <= start.elapsed().as_millis(), "{response}");
     clone.push_file("a.conf", "b\n");
-    eventually("the next one comes first", || deliveries(&server)[0]["revision"] == 3);
+    eventually("the newer revision is listed first", || deliveries(&server)[0]["revision"] == 3);
     assert_eq!(deliveries(&server)[0]["p50"], Value::Null);
     assert_eq!(deliveries(&server)[1], response[0], "earlier times are kept");
     assert_eq!(server.curl("/subclusters/west/deliveries").send().status, 404);

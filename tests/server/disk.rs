@@ -42,7 +42,7 @@ fn push_to_a_full_disk_fails_with_a_message_and_succeeds_after_freeing_space() {
         let clone = server.git().clone_of("default");
         let mut rejected = 0;
         for (left, size) in PUSHES {
-            let what = format!("{size} bytes when {left} are left");
+            let what = format!("{size} bytes with {left} bytes free");
             clone.write("noise", noise(size));
             let commit = clone.commit("Noise");
             let (before, logged) = (head(server), server.log().len());
@@ -326,7 +326,7 @@ fn free_space(server: &Server) {
     let half = fs::metadata(&filler).unwrap().len() / 2;
     let before = available_bytes(server);
     fs::remove_file(&filler).unwrap();
-    eventually("the space is available_bytes", || available_bytes(server) > before + half);
+    eventually("the space is free", || available_bytes(server) > before + half);
 }
 
 fn available_bytes(server: &Server) -> u64 {
@@ -359,21 +359,21 @@ fn errors(log: &str) -> String {
 #[track_caller]
 fn assert_no_leftovers(server: &Server, what: &str) {
     server.fsck("default");
-    eventually(&format!("nothing is left: {what}"), || {
+    eventually(&format!("no leftovers remain: {what}"), || {
         count_leftovers(server.repository("default")) + count_leftovers(server.state("tmp")) == 0
     });
 }
 
 fn count_leftovers(dir: PathBuf) -> usize {
     let Ok(entries) = fs::read_dir(&dir) else { return 0 };
-    let count_leftovers = entries.map(|entry| {
+    let counts = entries.map(|entry| {
         let found = entry.unwrap().path();
         let name = found.file_name().unwrap().to_str().unwrap();
-        let is_left = name.starts_with("incoming-")
+        let is_leftover = name.starts_with("incoming-")
             || name.ends_with(".lock")
             || name.ends_with(".json")
             || name.starts_with(".tmp");
-        usize::from(is_left) + count_leftovers(found)
+        usize::from(is_leftover) + count_leftovers(found)
     });
-    count_leftovers.sum()
+    counts.sum()
 }

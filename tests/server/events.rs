@@ -71,7 +71,7 @@ fn a_stream_ends_when_the_server_stops() {
     server.wait_for_log("waiting for a change");
     assert!(server.stop().success());
     assert!(!server.log().contains("that were still open"), "{}", server.log());
-    assert!(events.child.wait().unwrap().success(), "the stream was cut");
+    assert!(events.child.wait().unwrap().success(), "the stream was aborted");
 }
 
 #[test]

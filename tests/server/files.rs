@@ -210,7 +210,7 @@ fn content_types_prevent_execution_and_sniffing() {
         ("feed.xml", page, TEXT),
         ("script.js", b"alert(1)", TEXT),
         ("style.css", b"a{}", TEXT),
-        ("no-ending", page, TEXT),
+        ("no-extension", page, TEXT),
         ("data.json", b"{}", "application/json"),
         ("not.json", b"\xff{}", BINARY),
         ("zero.conf", b"a\0b", BINARY),
@@ -304,21 +304,21 @@ fn running_branch_and_branches_with_slashes_are_served() {
     let site = Site::new();
     for branch in ["running", "topic/editor/mx", "topic/editor/mx2"] {
         let here = format!("HEAD:refs/heads/{branch}");
-        site.clone.write("dir/a.conf", format!("first of {branch}\n"));
+        site.clone.write("dir/a.conf", format!("first on {branch}\n"));
         site.clone.commit("First");
         succeeds(site.clone.git(&["push", "--quiet", "origin", &here]));
-        site.clone.write("dir/a.conf", format!("second of {branch}\n"));
+        site.clone.write("dir/a.conf", format!("second on {branch}\n"));
         let commit = site.clone.commit("Second");
         succeeds(site.clone.git(&["push", "--quiet", "origin", &here]));
         let path = format!("/config/default/{branch}/dir/a.conf");
         let reply = site.server.curl(&path).send();
-        assert_eq!((reply.status, reply.text()), (200, format!("second of {branch}\n")));
+        assert_eq!((reply.status, reply.text()), (200, format!("second on {branch}\n")));
         assert_eq!(reply.header("x-config-commit"), Some(&*commit));
         let first = site.server.curl(&format!("{path}?r={}", site.clone.rev("HEAD~1"))).send();
-        assert_eq!(first.text(), format!("first of {branch}\n"));
+        assert_eq!(first.text(), format!("first on {branch}\n"));
         let count = succeeds(site.clone.git(&["rev-list", "--count", "HEAD"]));
         let by_number = site.server.curl(&format!("{path}?r={}", count.trim())).send();
-        assert_eq!(by_number.text(), format!("second of {branch}\n"));
+        assert_eq!(by_number.text(), format!("second on {branch}\n"));
     }
     for path in
         ["topic/dir/a.conf", "topic/editor/dir/a.conf", "topic/editor/m/dir/a.conf", "Boot/x"]

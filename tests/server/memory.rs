@@ -11,7 +11,7 @@ use crate::fixture::{Clone, Server, succeeds};
 const LIMIT: u64 = 100_000_000 / 1024;
 const LARGE_FILE: usize = 60_000_000;
 const SMALL_FILES: usize = 20_000;
-const FILES_IN_A_DIRECTORY: usize = 100;
+const FILES_PER_DIRECTORY: usize = 100;
 
 #[test]
 fn one_large_file_is_pushed_and_cloned_in_little_memory() {
@@ -28,7 +28,7 @@ fn many_small_files_are_pushed_and_cloned_in_little_memory() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     for number in 0..SMALL_FILES {
-        let directory = number / FILES_IN_A_DIRECTORY;
+        let directory = number / FILES_PER_DIRECTORY;
         clone.write(&format!("default/{directory}/{number}.conf"), format!("# {number}\n"));
     }
     push_and_clone(&server, &clone, "20,000 small files");

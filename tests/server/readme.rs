@@ -89,7 +89,7 @@ fn start_server(page: &str, dir: &Path) -> (KillOnDrop, String) {
     let mut server = KillOnDrop(command.spawn().unwrap());
     let mut banner = BufReader::new(server.0.stdout.take().unwrap()).lines().map(Result::unwrap);
     let console = banner.find(|line| line.contains("Console"));
-    assert_eq!(fs::read_to_string(log).unwrap(), "", "the banner must be all that a start prints");
+    assert_eq!(fs::read_to_string(log).unwrap(), "", "startup must print only the banner");
     let port = console.unwrap().rsplit(':').next().unwrap().trim_end_matches('/').to_owned();
     (server, port)
 }

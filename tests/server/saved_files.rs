@@ -38,14 +38,14 @@ fn concurrent_saves_all_succeed_without_retrying() {
             let server = &server;
             scope.spawn(move || {
                 let path = format!("running/mta{number}/running.conf");
-                let reply = put(server, "ecuser", &path, &format!("of {number}\n"));
+                let reply = put(server, "ecuser", &path, &format!("node {number}\n"));
                 assert_eq!(reply.status, 200, "{}", reply.text());
             });
         }
     });
     let files = server.bare("default", &["ls-tree", "-r", "--name-only", "running"]);
     assert_eq!(files.lines().count(), NODES + 1);
-    assert_eq!(server.bare("default", &["show", "running:mta7/running.conf"]), "of 7\n");
+    assert_eq!(server.bare("default", &["show", "running:mta7/running.conf"]), "node 7\n");
     let commits: usize =
         server.bare("default", &["rev-list", "--count", "running"]).trim().parse().unwrap();
     assert!(commits <= NODES + 1, "{commits}");
@@ -55,10 +55,12 @@ fn concurrent_saves_all_succeed_without_retrying() {
 #[test]
 fn invalid_paths_and_read_only_accounts_are_rejected() {
     let server = Server::start();
-    succeeds(server.ecconfigd(
-        &["passwd", "--create", "--force", "--role", "reader", "auditor"],
-        "a word that nobody knows\n",
-    ));
+    succeeds(
+        server.ecconfigd(
+            &["passwd", "--create", "--force", "--role", "reader", "auditor"],
+            "secret\n",
+        ),
+    );
     for (path, status, reason) in [
         ("boot/default/common.conf", 405, "supports GET, HEAD"),
         ("running/running.conf", 400, "must start with the node's name"),
@@ -70,7 +72,7 @@ fn invalid_paths_and_read_only_accounts_are_rejected() {
         assert!(reply.text().contains(reason), "{path}: {}", reply.text());
     }
     let url = "/config/default/running/mta1/running.conf";
-    let reader = server.curl_anonymous(url).args(["--user", "auditor:a word that nobody knows"]);
+    let reader = server.curl_anonymous(url).args(["--user", "auditor:secret"]);
     assert_eq!(reader.args(["--request", "PUT", "--data-binary", "x"]).send().status, 403);
     put(&server, "ecuser", "running/mta1/running.conf", "x\n");
     let reply = put(&server, "ecuser", "running/mta1/running.conf/below", "x\n");

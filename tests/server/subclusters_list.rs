@@ -158,7 +158,7 @@ fn poll(server: &Server, query: &str) -> Reply {
 /// Saves a running configuration, and returns the commit.
 fn push_running(clone: &Clone) -> String {
     succeeds(clone.git(&["checkout", "--quiet", "--orphan", "running"]));
-    let commit = clone.commit("As it runs");
+    let commit = clone.commit("Save the running configuration");
     succeeds(clone.git(&["push", "--quiet", "origin", "running"]));
     succeeds(clone.git(&["checkout", "--quiet", "boot"]));
     commit

@@ -10,7 +10,7 @@ use nix::sys::signal::Signal;
 use crate::fixture::{Options, Raw, Server, TIMEOUT, authorization, frame, shortened};
 
 #[test]
-fn pitfall_11_stalled_handshakes_time_out_and_block_nobody() {
+fn pitfall_11_stalled_handshakes_time_out_and_do_not_block_other_clients() {
     let environment = shortened("HANDSHAKE_TIMEOUT", std::time::Duration::from_secs(6));
     let server = Server::with(Options { environment, ..Options::default() });
     // No data, or an incomplete handshake.

@@ -70,12 +70,10 @@ fn pitfall_13_unauthenticated_requests_get_a_challenge() {
 #[test]
 fn pitfall_13_unauthorized_pushes_get_403() {
     let server = Server::start();
-    let output = server.ecconfigd(
-        &["passwd", "--create", "--force", "--role", "reader", "auditor"],
-        "secret-of-auditor\n",
-    );
+    let output = server
+        .ecconfigd(&["passwd", "--create", "--force", "--role", "reader", "auditor"], "secret\n");
     assert!(output.status.success());
-    let auditor = ["--user", "auditor:secret-of-auditor"];
+    let auditor = ["--user", "auditor:secret"];
     let paths =
         ["/config/default/info/refs?service=git-receive-pack", "/config/default/git-receive-pack"];
     eventually("the account is known", || {

@@ -71,8 +71,8 @@ fn pitfall_6_thin_packs_are_accepted() {
     let clone = server.git().clone_of("default");
     let noise: String = (0..4000).map(|line| format!("{}\n", line * 7919 % 4001)).collect();
     let old = clone.push_file("default/long.conf", &noise);
-    clone.write("default/long.conf", noise + "one line more\n");
-    let new = clone.commit("One line more");
+    clone.write("default/long.conf", noise + "one more line\n");
+    let new = clone.commit("Add a line");
     let pack = pack_of(&clone, &new, &old, &["--thin"]);
     let empty = tempfile::tempdir().unwrap();
     succeeds(clone.git.run_in(empty.path(), &["init", "--quiet", "--bare"]));
@@ -96,7 +96,7 @@ fn pitfall_7_nothing_is_stored_before_a_push_is_validated() {
     eventually("the segment exists", || stored_files(&server).iter().any(is_segment));
     let before = stored_files(&server);
     succeeds(clone.git(&["reset", "--quiet", "--hard", &old]));
-    clone.write("default/secret.conf", "never to be kept\n");
+    clone.write("default/secret.conf", "must not be stored\n");
     let rejected = clone.commit("Rejected");
     // The server has received part of the push and is waiting for the rest.
     let pack = pack_of(&clone, &rejected, &old, &[]);
