@@ -1,4 +1,4 @@
-//! CONFLICT: a subcluster rejects updates and commits until an administrator resolves it.
+//! CONFLICT: a subcluster rejects pulls and commits until an administrator resolves it.
 
 use std::fs;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ const HINT: &str =
     "hint: to resolve it, run `eccfg subcluster resolve default` as an administrator";
 
 #[test]
-fn updates_and_commits_are_rejected_with_a_message_that_git_shows() {
+fn pulls_and_commits_are_rejected_with_a_message_that_git_shows() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.write("default/a.conf", "a\n");
@@ -63,7 +63,9 @@ fn pushes_and_fetches_in_progress_are_rejected() {
     let fetch = fetch_v2([format!("want {head}"), "done".into()]);
     let curl = service("upload-pack").header("Git-Protocol: version=2");
     let reply = post(curl, &request_type("upload-pack"), fetch);
-    assert!(reply.text().contains(&format!("ERR subcluster-in-conflict: {MESSAGE}")), "{reply:?}");
+    let hint = HINT.strip_prefix("hint: ").unwrap();
+    let line = format!("ERR subcluster-in-conflict: {MESSAGE}; {hint}\n");
+    assert!(reply.text().contains(&line), "{reply:?}");
     let log = server.log();
     assert!(log.contains(&format!(
         "rejected push by admin from 127.0.0.1 to refs/heads/topic of default: {MESSAGE}"
@@ -130,7 +132,7 @@ fn entering_and_resolving_are_idempotent() {
     for (level, line) in [
         (
             "WARN",
-            "admin put subcluster default into CONFLICT (client 127.0.0.1), so updates and commits",
+            "admin put subcluster default into CONFLICT (client 127.0.0.1), so pulls and commits",
         ),
         ("INFO", "admin resolved the CONFLICT of subcluster default (client 127.0.0.1) "),
     ] {
