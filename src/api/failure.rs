@@ -7,7 +7,7 @@ use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
-// The limits of a stored or reported failure. Text is measured in characters.
+// The limits of a stored or reported failure. Text is measured in bytes.
 const MAX_REVISIONS: usize = 2;
 const MAX_NAME: usize = 64;
 const MAX_COMMAND: usize = 200;
@@ -133,32 +133,34 @@ impl NodeFailure {
 
     /// A copy that is small enough to store and report, without control characters. `...` marks each omission.
     pub fn truncated(&self) -> Self {
-        let clean = |text: &str, max_chars| {
-            let text: String =
-                text.replace(['\t', '\n'], " ").chars().map(printable_char).collect();
-            shorten(&text, max_chars)
+        let clean = |text: &str| -> String {
+            text.replace(['\t', '\n'], " ").chars().map(printable_char).collect()
         };
         let (mut output, mut remaining) = (Vec::new(), MAX_OUTPUT);
-        for (index, line) in self.output.iter().enumerate() {
-            let length = line.chars().count();
-            if index > 0 && (index == MAX_OUTPUT_LINES || length > remaining) {
+        for (index, line) in self.output.iter().map(|line| clean(line)).enumerate() {
+            if index > 0 && (index == MAX_OUTPUT_LINES || line.len() > remaining) {
                 output.push(ELLIPSIS.to_owned());
                 break;
             }
-            output.push(clean(line, remaining));
-            remaining = remaining.saturating_sub(length);
+            output.push(shorten_to_bytes(&line, remaining));
+            remaining = remaining.saturating_sub(line.len());
         }
-        let revisions = self.revisions.iter().take(MAX_REVISIONS).map(|it| SubclusterRevision {
-            subcluster: clean(&it.subcluster, MAX_NAME),
-            revision: it.revision,
-        });
+        let revisions =
+            self.revisions.iter().take(MAX_REVISIONS).map(|rejected| SubclusterRevision {
+                subcluster: shorten_to_bytes(&clean(&rejected.subcluster), MAX_NAME),
+                revision: rejected.revision,
+            });
         Self {
             revisions: revisions.collect(),
-            command: clean(&self.command, MAX_COMMAND),
+            command: shorten_to_bytes(&clean(&self.command), MAX_COMMAND),
             output,
             ..*self
         }
     }
+}
+
+pub(crate) fn shorten_to_bytes(text: &str, max_bytes: usize) -> String {
+    shorten(text, text[..text.floor_char_boundary(max_bytes)].chars().count())
 }
 
 #[cfg(test)]
@@ -197,17 +199,18 @@ mod tests {
 
     #[test]
     fn truncation_is_bounded_marked_and_idempotent() {
-        let long = "word ".repeat(200);
+        let (long, wide) = ("word ".repeat(200), "\u{8a9e} ".repeat(200));
         for (output, lines, last) in [
             (vec!["line"; 50], MAX_OUTPUT_LINES + 1, ELLIPSIS),
             (vec![&*long], 1, " word..."),
+            (vec![&*wide], 1, ELLIPSIS),
             (vec!["line", &*long], 2, ELLIPSIS),
             (vec!["a\x1b[2J"], 1, "a\u{fffd}[2J"),
         ] {
             let truncated = failure(&output).truncated();
             assert_eq!(truncated.output.len(), lines);
             assert!(truncated.output[lines - 1].ends_with(last), "{truncated:?}");
-            assert!(truncated.output.concat().chars().count() <= MAX_OUTPUT + ELLIPSIS.len());
+            assert!(truncated.output.concat().len() <= MAX_OUTPUT + ELLIPSIS.len());
             assert_eq!(truncated.truncated(), truncated);
         }
     }

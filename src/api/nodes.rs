@@ -37,9 +37,9 @@ pub enum NodeState {
     Drift,
     /// Some changes take effect only when its mail server is restarted.
     Restart,
-    /// An administrator keeps it on its revision.
-    Held,
     /// An administrator has pinned it to its revision.
+    Held,
+    /// The rollout of a newer revision has not reached it yet.
     Pending,
     /// It runs the newest revision.
     Ok,
@@ -109,7 +109,7 @@ pub struct NodeStatus {
     pub reload: Option<ReloadResult>,
     /// Why its last update failed, on one line.
     pub error: Option<String>,
-    /// The details of `error`, if a command failed and the node reports them.
+    /// The details of `error`, if a command failed and the node reports them. Omitted when very many nodes have failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<Box<NodeFailure>>,
     /// The changes for which its mail server must be restarted.

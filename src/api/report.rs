@@ -9,6 +9,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::is_node_name;
 use serde::{Deserialize, Serialize};
 
+use crate::failure::shorten_to_bytes;
 use crate::query::{encode, parameter, parameters};
 use crate::{ErrorCode, NodeFailure, Problem};
 
@@ -115,7 +116,7 @@ impl NodeReport {
             confirmed: parameter(query, "confirmed")?.map(|text| text == "yes"),
             was_unhealthy: parameter(query, "unjudged")?.is_some(),
             error: parameter(query, "error")?.filter(|error| !error.is_empty()),
-            // A failure in a format of a later version must not cost the node its poll.
+            // Ignore the format of a later version instead of rejecting the poll.
             failure: parameter(query, "failure")?.and_then(|json| serde_json::from_str(&json).ok()),
             restart: parameter(query, "restart")?.filter(|reasons| !reasons.is_empty()),
             edited: parameter(query, "edited")?.filter(|edits| !edits.is_empty()),
@@ -125,13 +126,16 @@ impl NodeReport {
         report.validate().map(Some)
     }
 
-    /// Truncates `differs` and `failure`, and checks the other values.
+    /// Truncates `differs`, truncates or drops `failure`, and checks the other values.
     ///
     /// # Errors
     /// `invalid-request` if a value is malformed or too long.
     pub fn validate(mut self) -> Result<Self, Problem> {
         self.differs = self.differs.map(|text| shorten_to_bytes(&text, MAX_OPTIONS));
-        self.failure = self.failure.map(|failure| Box::new(failure.truncated()));
+        let texts = [&self.error, &self.restart, &self.edited].into_iter().flatten();
+        let has_space = texts.map(String::len).sum::<usize>() <= MAX_TEXTS_WITH_FAILURE;
+        self.failure =
+            self.failure.filter(|_| has_space).map(|failure| Box::new(failure.truncated()));
         if !is_node_name(&self.node) {
             return Err(invalid_request("node= must be a host name"));
         }
@@ -169,9 +173,9 @@ impl NodeReport {
                 add("attempt", Some(part.attempt.to_string()));
             }
         }
-        add("reload", self.reload.map(|it| word(it == ReloadResult::Ok, "ok", "failed")));
+        add("reload", self.reload.map(|result| word(result == ReloadResult::Ok, "ok", "failed")));
         add("no_reload", self.no_reload.then(|| "1".into()));
-        add("confirmed", self.confirmed.map(|it| word(it, "yes", "no")));
+        add("confirmed", self.confirmed.map(|is_confirmed| word(is_confirmed, "yes", "no")));
         add("unjudged", self.was_unhealthy.then(|| "1".into()));
         add("version", self.version.clone());
         add("error", text(&self.error));
@@ -229,10 +233,6 @@ fn number(key: &str, text: &str) -> Result<u64, Problem> {
 
 fn invalid_request(detail: impl Into<String>) -> Problem {
     Problem::new(ErrorCode::InvalidRequest, detail)
-}
-
-fn shorten_to_bytes(text: &str, max_bytes: usize) -> String {
-    shorten(text, text[..text.floor_char_boundary(max_bytes)].chars().count())
 }
 
 /// Milliseconds since 1970, or 0 if unknown. Seconds would be too coarse: an update and the poll that reports it

@@ -35,7 +35,9 @@ pub fn local_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> 
     let (state, commits, now) = (&working_copy.paths.state, checked_out(working_copy)?, unix_now());
     // A time in the future is not trusted.
     let is_recent = |time: i64| (0..SCAN_INTERVAL_SECONDS).contains(&now.saturating_sub(time));
-    if AgentState::load(state).clean_scan.is_some_and(|(of, time)| of == commits && is_recent(time))
+    if AgentState::load(state)
+        .clean_scan
+        .is_some_and(|(scanned, time)| scanned == commits && is_recent(time))
     {
         return Ok(None);
     }
@@ -177,13 +179,13 @@ fn undo(
     working_copy: &WorkingCopy,
     change: &LocalChange,
 ) -> Result<(), Error> {
-    let kept = working_copy.editor(lock).set_aside(change)?;
+    let backup = working_copy.editor(lock).set_aside(change)?;
     working_copy.editor(lock).revert(change)?;
     let path = working_copy.path_of(change);
-    let kept = kept.map_or(String::new(), |kept| {
-        format!("\nnote: your version was saved as {}", printable(&kept))
+    let note = backup.map_or(String::new(), |backup| {
+        format!("\nnote: your version was saved as {}", printable(&backup))
     });
-    session.output.warn(format_args!("reverted uncommitted changes to {}{kept}", printable(&path)));
+    session.output.warn(format_args!("reverted uncommitted changes to {}{note}", printable(&path)));
     Ok(())
 }
 

@@ -95,8 +95,8 @@ impl ServerRevisions {
     ) -> Result<Self, Error> {
         let commit_of = |name: &String| {
             let head = heads.iter().find(|head| head.name == *name);
-            if let Some(why) = head.and_then(|head| head.error.as_ref()) {
-                return Err(ServerRejectionKind::Other.server_error(server, why));
+            if let Some(reason) = head.and_then(|head| head.error.as_ref()) {
+                return Err(ServerRejectionKind::Other.server_error(server, reason));
             }
             head.and_then(|head| head.commit).map(Oid::from).ok_or_else(|| {
                 client::Error::NotFound(

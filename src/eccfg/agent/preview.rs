@@ -80,7 +80,7 @@ fn check(
         return Ok(());
     }
     working_copy.updater(lock).validate_plan(plan, &check).map_err(|error| match error {
-        ecconfigd_worktree::Error::Rejected(why) => Error::WouldBeRejected(why),
+        ecconfigd_worktree::Error::Rejected(rejection) => Error::WouldBeRejected(rejection),
         error => error.into(),
     })?;
     session.output.info("The configuration check passed.");

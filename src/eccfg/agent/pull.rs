@@ -62,7 +62,6 @@ fn pull_from(
     working_copy: &mut WorkingCopy,
     older: OlderRevision,
 ) -> Result<(), Error> {
-    let state_before = AgentState::load(&working_copy.paths.state);
     let heads = match older {
         OlderRevision::AcceptedIfConfirmed => {
             let node = name_in_waves(update.session, working_copy)?;
@@ -70,6 +69,8 @@ fn pull_from(
         }
         _ => newest_heads(update.session, remote, working_copy)?,
     };
+    // Loaded after the poll, because building the report may change the state.
+    let state_before = AgentState::load(&working_copy.paths.state);
     let accepts_older = older != OlderRevision::Rejected;
     let result = update.run(remote, working_copy, heads, accepts_older);
     let has_state_changed = AgentState::load(&working_copy.paths.state) != state_before;

@@ -9,12 +9,22 @@ use ecconfigd_worktree::{
 };
 use git2::{Oid, Repository};
 
+use super::heads::ServerRevisions;
+
+/// The most revisions of one subcluster that a hint offers to undo. A node that is further behind has been offline or
+/// held, and the other nodes have probably been running most of them.
+const MAX_UNDONE: u64 = 3;
+
 /// The revisions of one subcluster that an update installs.
 #[derive(Debug)]
 pub struct IncomingRevisions {
     newest: SubclusterRevision,
     /// The revision that they build on. `None` if the update moves to an older revision or to another history.
     previous: Option<SubclusterRevision>,
+    /// Whether a rollout is waiting for this node's result, and will probably stop because of it.
+    is_rolling_out: bool,
+    /// Whether the server may have later revisions that it has not assigned to this node.
+    may_have_successors: bool,
 }
 
 impl IncomingRevisions {
@@ -23,9 +33,9 @@ impl IncomingRevisions {
     pub fn between(
         working_copy: &WorkingCopy,
         heads: &[Option<Oid>],
-        targets: &[Oid],
+        targets: &ServerRevisions,
     ) -> Vec<Self> {
-        let checkouts = working_copy.checkouts.iter().zip(heads).zip(targets);
+        let checkouts = working_copy.checkouts.iter().zip(heads).zip(&targets.commits);
         let incoming = checkouts.filter_map(|((checkout, head), target)| {
             let (newest, previous) = revision_numbers(&checkout.repository, (*head)?, *target)?;
             let subcluster = &checkout.subcluster;
@@ -33,16 +43,21 @@ impl IncomingRevisions {
                 subcluster: subcluster.clone(),
                 revision: number as u64,
             };
-            // `eccfg rollback` would act on the subcluster that the node is leaving.
-            let previous = previous.filter(|_| !working_copy.is_moving() || subcluster == GLOBAL);
-            Some(Self { newest: name(newest), previous: previous.map(name) })
+            let assigned = targets.heads.iter().find(|head| head.name == *subcluster);
+            Some(Self {
+                newest: name(newest),
+                // After a switch to another subcluster, no particular revision is at fault.
+                previous: previous.filter(|_| !working_copy.is_moving()).map(name),
+                is_rolling_out: assigned.is_some_and(|head| head.watched),
+                may_have_successors: assigned.is_some_and(|head| head.in_waves && !head.watched),
+            })
         });
         incoming.collect()
     }
 
     /// Names the release, such as `revision 14`.
     pub fn describe(incoming: &[Self]) -> String {
-        SubclusterRevision::describe(incoming.iter().map(|it| &it.newest))
+        SubclusterRevision::describe(incoming.iter().map(|revisions| &revisions.newest))
             .unwrap_or_else(|| "the new revision".to_owned())
     }
 
@@ -50,13 +65,17 @@ impl IncomingRevisions {
         Some(self.newest.revision - self.previous.as_ref()?.revision)
     }
 
-    /// If several revisions arrived together, any of them may be at fault, so the command undoes them all.
+    /// If several revisions arrived together, any of them may be at fault, so the command undoes them all. `None` if
+    /// it would undo too much.
     fn undo_command(&self) -> Option<String> {
         let option = if self.newest.subcluster == GLOBAL { "--global " } else { "" };
-        Some(match self.count()? {
-            1 => format!("`eccfg revert-revision {option}{}`", self.newest.revision),
-            _ => format!("`eccfg rollback {option}{}`", self.previous.as_ref()?.revision),
-        })
+        match self.count()? {
+            1 => Some(format!("`eccfg revert-revision {option}{}`", self.newest.revision)),
+            2..=MAX_UNDONE if !self.may_have_successors => {
+                Some(format!("`eccfg rollback {option}{}`", self.previous.as_ref()?.revision))
+            }
+            _ => None,
+        }
     }
 }
 
@@ -71,10 +90,11 @@ fn revision_numbers(
         return None;
     }
     let history = revisions(repository, target).ok()?;
-    // The head can be a commit of this node that the server has rebased. Its parent is a revision then.
+    // The head may be a local commit that the server has rebased, in which case its parent is a revision.
     let mut local = first_parents(repository, head).into_iter().flatten().flatten().take(2);
     let distance = local.find_map(|commit| history.iter().position(|other| *other == commit));
-    Some((history.len(), distance.filter(|it| *it > 0).map(|it| history.len() - it)))
+    let distance = distance.filter(|distance| *distance > 0);
+    Some((history.len(), distance.map(|distance| history.len() - distance)))
 }
 
 /// An update that failed the configuration check, the reload or the health check. The node has its previous files.
@@ -87,30 +107,48 @@ pub struct UpdateRejection {
 
 impl UpdateRejection {
     pub fn new(rejection: &TreeRejection, incoming: Vec<IncomingRevisions>) -> Self {
-        let revisions = incoming.iter().map(|it| it.newest.clone()).collect();
+        let revisions = incoming.iter().map(|revisions| revisions.newest.clone()).collect();
         let failure = NodeFailure { revisions, ..failure_of(rejection) };
         Self { failure, rejected_by: rejection.by, incoming }
     }
 
     pub fn hints(&self) -> Vec<String> {
-        let commands: Vec<String> =
-            self.incoming.iter().filter_map(IncomingRevisions::undo_command).collect();
-        let commands = commands.join(" and ");
-        let undo = match self.incoming.iter().filter_map(IncomingRevisions::count).sum::<u64>() {
-            0 => None,
-            1 => Some(format!("to undo it on all nodes, run {commands}")),
-            count => {
-                Some(format!("to undo the {count} new revisions on all nodes, run {commands}"))
+        vec![self.undo_hint(), self.retry_hint()]
+    }
+
+    fn undo_hint(&self) -> String {
+        let commands: Option<Vec<String>> =
+            self.incoming.iter().map(IncomingRevisions::undo_command).collect();
+        let count: u64 = self.incoming.iter().filter_map(IncomingRevisions::count).sum();
+        match (commands.map(|commands| commands.join(" and ")), count) {
+            (None, _) | (_, 0) => {
+                "to see whether other nodes have failed too, run `eccfg nodes --failed`".to_owned()
             }
-        };
-        let retry = "to try it again here, run `eccfg pull --retry`".to_owned();
-        undo.into_iter().chain([retry]).collect()
+            (Some(commands), 1) => format!("to undo it on all nodes, run {commands}"),
+            (Some(commands), _) => {
+                format!("to undo the {count} new revisions on all nodes, run {commands}")
+            }
+        }
+    }
+
+    /// Once a rollout has stopped, the server no longer assigns its revision, so a pull has nothing to retry.
+    fn retry_hint(&self) -> String {
+        match self.incoming.iter().find(|revisions| revisions.is_rolling_out) {
+            None => "to try it again here, run `eccfg pull --retry`".to_owned(),
+            Some(revisions) => {
+                let subcluster = &revisions.newest.subcluster;
+                format!(
+                    "to try it again, run `eccfg rollout retry --subcluster {subcluster}` if the rollout has \
+                 stopped, or else `eccfg pull --retry`"
+                )
+            }
+        }
     }
 }
 
 impl fmt::Display for UpdateRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let previous = self.incoming.iter().filter_map(|it| it.previous.as_ref());
+        let previous = self.incoming.iter().filter_map(|revisions| revisions.previous.as_ref());
         let previous = SubclusterRevision::describe(previous);
         let previous = previous.as_deref().unwrap_or("the previous revision");
         let note = match self.rejected_by {
