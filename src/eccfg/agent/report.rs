@@ -27,8 +27,8 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
     let rejected = record.rejected.as_ref();
     let part = |(index, head): (usize, Option<git2::Oid>)| ReportedSubcluster {
         commit: head.map(Into::into),
-        rejected: rejected.and_then(|it| it.commits.get(index).copied()),
-        attempt: rejected.and_then(|it| it.attempts.get(index).copied()).unwrap_or(0),
+        rejected: rejected.and_then(|release| release.commits.get(index).copied()),
+        attempt: rejected.and_then(|release| release.attempts.get(index).copied()).unwrap_or(0),
         ..ReportedSubcluster::default()
     };
     let reloads = reload::is_enabled(session)?;
@@ -52,8 +52,8 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
         edited: edits.map(line),
         differs: record
             .running_differences
-            .filter(|(of, _)| *of == commits)
-            .map(|(_, it)| line(it)),
+            .filter(|(compared, _)| *compared == commits)
+            .map(|(_, options)| line(options)),
         version: Some(ecconfigd_base::version::full().to_owned()),
     };
     Ok(report.to_query())

@@ -69,7 +69,9 @@ pub fn warn_after_update(session: &Session, working_copy: &WorkingCopy, change: 
         log_to_journal(&message);
     }
     let pending = Some(pending).filter(|pending| !pending.reasons().is_empty());
-    if let Err(error) = AgentState::update(&working_copy.paths.state, |it| it.restart = pending) {
+    if let Err(error) =
+        AgentState::update(&working_copy.paths.state, |record| record.restart = pending)
+    {
         let message = "cannot record the pending restart, so `eccfg nodes` will not show it";
         session.output.warn(format_args!("{message}: {error}"));
     }
@@ -107,7 +109,7 @@ impl PendingRestart {
         }
         // An update may have recorded a newer one meanwhile.
         AgentState::update_if_possible(&paths.state, |record| {
-            _ = record.restart.take_if(|it| *it == pending)
+            _ = record.restart.take_if(|stored| *stored == pending)
         });
         None
     }

@@ -106,7 +106,8 @@ pub struct RejectedRelease {
     pub commits: Vec<Id>,
     /// How often the rollout of each had been retried by then.
     pub attempts: Vec<u32>,
-    pub why: TreeRejection,
+    #[serde(rename = "why")]
+    pub cause: TreeRejection,
 }
 
 impl RejectedRelease {
@@ -146,7 +147,7 @@ mod tests {
             match probation.observe(Unhealthy("down"), pauses.iter().sum()) {
                 Wait { pause } => pauses.push(pause),
                 Revert { reason } => break reason,
-                Keep => panic!("it was never healthy"),
+                Keep => panic!("the mail server was never healthy"),
             }
         };
         assert_eq!(pauses, [100, 200, 400, 800, 1600, 2000, 2000, 2000].map(Duration::from_millis));
@@ -181,8 +182,8 @@ mod tests {
     #[test]
     fn rejected_release_is_blocked_until_a_new_revision_or_a_retry() {
         let [a, b, c] = [1, 2, 3].map(|byte| Id::from_bytes([byte; 20]));
-        let why = TreeRejection { by: RejectedBy::Check, reason: String::new(), failure: None };
-        let rejected = RejectedRelease { commits: vec![a, b], attempts: vec![1, 0], why };
+        let cause = TreeRejection { by: RejectedBy::Check, reason: String::new(), failure: None };
+        let rejected = RejectedRelease { commits: vec![a, b], attempts: vec![1, 0], cause };
         assert!(rejected.blocks(&[a, b], &[1, 0]) && rejected.blocks(&[a, b], &[0, 0]));
         assert!(rejected.blocks(&[a, b], &[]));
         assert!(!rejected.blocks(&[a, c], &[1, 0]) && !rejected.blocks(&[a, b], &[1, 1]));

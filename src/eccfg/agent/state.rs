@@ -155,7 +155,7 @@ impl AgentState {
             Some(RejectedRelease {
                 commits,
                 attempts,
-                why: TreeRejection { by, reason: why, failure: None },
+                cause: TreeRejection { by, reason: why, failure: None },
             })
         }
         fn commits(text: &str) -> Vec<Id> {
@@ -173,7 +173,7 @@ impl AgentState {
         marker("changed", &mut |text| {
             let known: BTreeSet<String> = self.hook_paths.iter().cloned().collect();
             self.hook_paths
-                .extend(text.lines().filter(|it| !known.contains(*it)).map(str::to_owned));
+                .extend(text.lines().filter(|path| !known.contains(*path)).map(str::to_owned));
         });
         marker("failure", &mut |text| {
             (self.failure, self.failure_details) = (Some(text.to_owned()), None)
@@ -286,7 +286,8 @@ mod tests {
     #[test]
     fn concurrent_changes_are_all_kept() {
         let dir = tempfile::tempdir().unwrap();
-        let add = || AgentState::update(dir.path(), |it| it.hook_paths.push("a".into())).unwrap();
+        let add =
+            || AgentState::update(dir.path(), |record| record.hook_paths.push("a".into())).unwrap();
         thread::scope(|scope| (0..4).for_each(|_| _ = scope.spawn(|| (0..10).for_each(|_| add()))));
         assert_eq!(AgentState::load(dir.path()).hook_paths.len(), 40);
     }

@@ -219,8 +219,8 @@ impl<'a> Update<'a> {
         {
             self.reload_and_run_hook(working_copy, self.is_reload_pending(working_copy))?;
             let incoming =
-                IncomingRevisions::between(working_copy, &working_copy.heads()?, &targets.commits);
-            let rejection = Box::new(UpdateRejection::new(&rejected.why, incoming));
+                IncomingRevisions::between(working_copy, &working_copy.heads()?, targets);
+            let rejection = Box::new(UpdateRejection::new(&rejected.cause, incoming));
             return Err(Error::Rejected { rejection, is_repeat: true });
         }
         if self.mode.is_automatic
@@ -237,11 +237,14 @@ impl<'a> Update<'a> {
             fetch_upstream(self.session, remote, working_copy, &targets.commits, accepts_older)?;
         if targets.is_withdrawn {
             let commits = checked_out(working_copy)?;
+            let is_stopped = |head: &&SubclusterHead| head.withdrawn.iter().any(|id| commits.contains(id));
+            let stopped = targets.heads.iter().find(is_stopped);
+            let subcluster = stopped.map_or(&working_copy.checkouts[0].subcluster, |head| &head.name);
             AgentState::update(&working_copy.paths.state, |record| record.withdrawn = commits)?;
-            self.session.output.warn(
-                "reverting this node's revision because its rollout was stopped\n\
-                 hint: to see why, run `eccfg rollout status`",
-            );
+            self.session.output.warn(format_args!(
+                "reverting this node's revision of {subcluster} because its rollout was stopped\n\
+                 hint: to see why, run `eccfg rollout status --subcluster {subcluster}`"
+            ));
         } else {
             warnings.iter().for_each(|warning| self.session.output.warn(warning));
         }
@@ -275,6 +278,10 @@ impl<'a> Update<'a> {
         let had_directory = working_copy.exists(node.as_bytes());
         let heads = working_copy.heads()?;
         let before: Vec<Oid> = heads.iter().copied().flatten().collect();
+        // Reverting a switch to another subcluster reopens the working copy, which forgets the switch.
+        let incoming_of_switch = working_copy
+            .is_moving()
+            .then(|| IncomingRevisions::between(working_copy, &heads, targets));
         let was_confirmed = is_confirmed(working_copy)?;
         let has_reloaded = self.reloads() && !was_pending;
         let acceptance = Acceptance::prepare(self.session, working_copy, has_reloaded)?;
@@ -286,7 +293,7 @@ impl<'a> Update<'a> {
         })?;
         let moment = Moment::now();
         let was_read = match &updated {
-            UpdateOutcome::Rejected { why, .. } => why.by == RejectedBy::MailServer,
+            UpdateOutcome::Rejected why.by => { cause, .. } => cause.by => why.by == RejectedBy::MailServer,
             UpdateOutcome::Conflicted(_) => false,
             UpdateOutcome::Updated(_) => true,
         };
@@ -294,20 +301,21 @@ impl<'a> Update<'a> {
             reload::set_pending(&working_copy.paths, false)?;
         }
         match updated {
-            UpdateOutcome::Rejected { why, set_aside } => {
+            UpdateOutcome::Rejected { cause, set_aside } => {
                 let (commits, attempts) = (ids(&targets.commits), targets.attempts.clone());
-                let mut stored = why.clone();
+                let mut stored = cause.clone();
                 stored.failure = stored.failure.map(|failure| Box::new(failure.truncated()));
-                let rejected = Some(RejectedRelease { commits, attempts, why: stored });
+                let rejected = Some(RejectedRelease { commits, attempts, cause: stored });
                 // The mail server must reload the previous files even if this cannot be written.
                 let recorded =
-                    AgentState::update(&working_copy.paths.state, |it| it.rejected = rejected);
+                    AgentState::update(&working_copy.paths.state, |record| record.rejected = rejected);
                 if was_read {
                     reload::reload_previous_files(self.session, &working_copy.paths)?;
                 }
                 changes::print_set_aside(output, &set_aside);
-                let incoming = IncomingRevisions::between(working_copy, &heads, &targets.commits);
-                let rejection = Box::new(UpdateRejection::new(&why, incoming));
+                let incoming = incoming_of_switch
+                    .unwrap_or_else(|| IncomingRevisions::between(working_copy, &heads, targets));
+                let rejection = Box::new(UpdateRejection::new(&cause, incoming));
                 let error = Error::Rejected { rejection, is_repeat: false };
                 // The timer stays silent about a revision that is already rejected, so this may be the only entry.
                 let line = Message::new(&error).one_line();
@@ -316,7 +324,7 @@ impl<'a> Update<'a> {
             }
             UpdateOutcome::Conflicted(conflicts) => {
                 changes::print_conflicts(output, &conflicts);
-                let incoming = IncomingRevisions::between(working_copy, &heads, &targets.commits);
+                let incoming = IncomingRevisions::between(working_copy, &heads, targets);
                 Err(Error::refused(
                     format!(
                         "pull aborted: local edits to {} conflict with {}\nnote: no files were changed",
@@ -391,8 +399,8 @@ impl<'a> Update<'a> {
                     conflicting_paths(&updated.conflicts)
                 ),
                 [
-                    "after fixing the conflicts in an editor, run `eccfg resolve --all`",
-                    "to keep one side, run `eccfg resolve --mine --all` or `eccfg resolve --theirs --all`",
+                    "after fixing the conflicts in an editor, run `eccfg resolve`",
+                    "to keep one side, run `eccfg resolve --mine` or `eccfg resolve --theirs`",
                 ],
             ));
         }
