@@ -39,9 +39,9 @@ impl Updater<'_> {
         validators: Validators<'_>,
     ) -> Result<UpdateOutcome, Error> {
         match self.update_if_accepted(targets, strategy, validators) {
-            Err(Error::Rejected(why)) => {
+            Err(Error::Rejected(cause)) => {
                 let set_aside = self.recover()?.set_aside;
-                Ok(UpdateOutcome::Rejected { why, set_aside })
+                Ok(UpdateOutcome::Rejected { cause, set_aside })
             }
             outcome => outcome,
         }
@@ -78,7 +78,7 @@ pub enum UpdateOutcome {
     /// The new tree failed validation, and the old one is in place.
     Rejected {
         /// The validator's reason.
-        why: TreeRejection,
+        cause: TreeRejection,
         /// The backup files created for conflicting concurrent edits.
         set_aside: Vec<Vec<u8>>,
     },
