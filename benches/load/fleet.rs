@@ -58,7 +58,7 @@ impl Node {
         );
         let request = connection.request(&path).method("POST").header(IF_NONE_MATCH, &self.etag);
         let request = request.header(USER_AGENT, format!("eccfg/{VERSION}"));
-        let response = connection.poll(request.body(Full::default())?).await?;
+        let response = connection.call(request.body(Full::default())?).await?;
         self.connection = Some(connection);
         if response.status() == 304 {
             return Ok(false);

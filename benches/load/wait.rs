@@ -63,8 +63,8 @@ impl Node {
 }
 
 fn etag_of(response: &Response<Bytes>) -> Result<String, Failure> {
-    let etag_of = response.headers().get(ETAG).ok_or("the response has no ETag")?;
-    Ok(etag_of.to_str()?.to_owned())
+    let etag = response.headers().get(ETAG).ok_or("the response has no ETag")?;
+    Ok(etag.to_str()?.to_owned())
 }
 
 /// Whether the server supports long polling.
