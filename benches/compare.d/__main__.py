@@ -12,7 +12,7 @@ import machine
 import table
 from bench import Bench
 from scale import FULL, SHORT
-from work import WORKS
+from work import BENCHMARKS
 
 
 def main():
@@ -22,25 +22,25 @@ def main():
     parser.add_argument("--result", type=Path, required=True)
     parser.add_argument("--against", nargs="+", type=Path, default=[], metavar="DIR")
     parser.add_argument("--short", action="store_true")
-    parser.add_argument("--only", nargs="+", choices=WORKS, default=list(WORKS), metavar="BENCHMARK")
+    parser.add_argument("--only", nargs="+", choices=BENCHMARKS, default=list(BENCHMARKS), metavar="BENCHMARK")
     args = parser.parse_args()
     # Stop the servers if the run is interrupted.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     # Both clients and servers open thousands of connections.
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    described = machine.describe(args.programs)
-    began = time.monotonic()
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+    description = machine.describe(args.programs)
+    started = time.monotonic()
     lines = []
     others = [programs.resolve() for programs in args.against]
     with Bench(SHORT if args.short else FULL, args.programs.resolve(), args.load.resolve(), others) as bench:
-        _tell("loading the servers", began)
+        _report_time("loading the servers", started)
         for name in args.only:
             start = time.monotonic()
             lines += _lines(name, bench)
-            _tell(name, start)
-    described["seconds"] = round(time.monotonic() - began)
-    table.write(args.result.with_suffix(".json"), described, lines)
+            _report_time(name, start)
+    description["seconds"] = round(time.monotonic() - started)
+    table.write(args.result.with_suffix(".json"), description, lines)
     text = table.text(lines)
     args.result.with_suffix(".md").write_text(text + "\n")
     print(text)
@@ -50,13 +50,13 @@ def main():
 def _lines(name, bench):
     """A failed benchmark becomes a row, so that the others still run."""
     try:
-        return WORKS[name](bench)
+        return BENCHMARKS[name](bench)
     except Exception as error:
         traceback.print_exc()
         return [table.Line(name, "", note=f"failed: {error}".splitlines()[0][:60], failed=True)]
 
 
-def _tell(what, start):
+def _report_time(what, start):
     print(f"{what}: {time.monotonic() - start:.0f} s", file=sys.stderr, flush=True)
 
 

@@ -22,10 +22,10 @@ class Bench:
         self.others = others
         """Directories with the programs of other versions."""
         self.load = Load(load)
-        self.place = Path(tempfile.mkdtemp(prefix="compare-"))
-        self.place.chmod(0o755)
+        self.directory = Path(tempfile.mkdtemp(prefix="compare-"))
+        self.directory.chmod(0o755)
         memory = "/dev/shm" if Path("/dev/shm").is_dir() else None
-        self.client_place = Path(tempfile.mkdtemp(prefix="compare-", dir=memory))
+        self.client_directory = Path(tempfile.mkdtemp(prefix="compare-", dir=memory))
         self.servers = []
         self._count = 0
 
@@ -40,21 +40,21 @@ class Bench:
     def __exit__(self, *_):
         for server in self.servers:
             server.process.stop()
-        shutil.rmtree(self.place, ignore_errors=True)
-        shutil.rmtree(self.client_place, ignore_errors=True)
+        shutil.rmtree(self.directory, ignore_errors=True)
+        shutil.rmtree(self.client_directory, ignore_errors=True)
 
     def _start(self):
-        self.history = self.place / "history"
+        self.history = self.directory / "history"
         histories.git(self.history, self.scale)
-        self.ours = self.add(Ecconfigd(self.place, self.programs, self.history))
+        self.ours = self.add(Ecconfigd(self.directory, self.programs, self.history))
         certificates = self.ours.certificates
-        self.svn = self.add(Svn(self.place, certificates, self.scale, self.client_place))
-        self.backend = self.add(HttpBackend(self.place, certificates, self.history))
-        self.nginx = self.add(Nginx(self.place, certificates, self.scale))
-        self.clients = Clients(self.client_place, certificates / "server.crt")
+        self.svn = self.add(Svn(self.directory, certificates, self.scale, self.client_directory))
+        self.backend = self.add(HttpBackend(self.directory, certificates, self.history))
+        self.nginx = self.add(Nginx(self.directory, certificates, self.scale))
+        self.clients = Clients(self.client_directory, certificates / "server.crt")
         self.head = self.clients.id("boot", self.history)
         self.head_before = self.clients.id("boot~1", self.history)
-        self.ours.process.rest()
+        self.ours.process.wait_until_idle()
 
     def add(self, server):
         """Registers a server to be stopped at the end."""
@@ -65,13 +65,13 @@ class Bench:
         self.servers.remove(server)
         server.process.stop()
 
-    def new_place(self):
+    def new_directory(self):
         """An unused path for a client's directory."""
         self._count += 1
-        return self.client_place / f"client{self._count}"
+        return self.client_directory / f"client{self._count}"
 
     def bare_clone(self, server):
         """A clone to commit from."""
-        clone = self.new_place()
+        clone = self.new_directory()
         self.clients.git("clone", "--quiet", "--bare", server.clone_url(), clone)
         return clone

@@ -7,13 +7,13 @@ import time
 
 class Clients:
     def __init__(self, home, certificate):
-        no_others = home / "no-authorities"
-        no_others.mkdir(parents=True, exist_ok=True)
+        empty_ca_path = home / "no-authorities"
+        empty_ca_path.mkdir(parents=True, exist_ok=True)
         self.environment = {
             **os.environ, "HOME": str(home), "LC_ALL": "C", "GIT_SSL_CAINFO": str(certificate),
             "GIT_CONFIG_NOSYSTEM": "1", "GIT_TERMINAL_PROMPT": "0", "ETCDCTL_API": "3",
             # Otherwise git would also load hundreds of system certificates for each connection.
-            "GIT_SSL_CAPATH": str(no_others),
+            "GIT_SSL_CAPATH": str(empty_ca_path),
         }
         for name in ["CURL_CA_BUNDLE", "SSL_CERT_FILE"]:
             self.environment.pop(name, None)
@@ -22,32 +22,32 @@ class Clients:
 
     def run(self, *command, **options):
         """Returns the elapsed seconds, and stores the command's output in `stdout`."""
-        began = time.monotonic()
+        started = time.monotonic()
         done = subprocess.run([str(word) for word in command], env=self.environment,
                               stdin=subprocess.DEVNULL, capture_output=True, text=True, **options)
-        took = time.monotonic() - began
+        elapsed = time.monotonic() - started
         if done.returncode:
             raise RuntimeError(f"{' '.join(map(str, command))}: {done.stdout}{done.stderr}")
-        self.said = done.stdout.strip()
-        return took
+        self.stdout = done.stdout.strip()
+        return elapsed
 
-    def git(self, *words, within=None):
-        return self.run("git", *(["-C", within] if within else []), *words)
+    def git(self, *args, cwd=None):
+        return self.run("git", *(["-C", cwd] if cwd else []), *args)
 
     def push(self, server, body):
         """Sends a prepared push with curl."""
-        took = self.run(
+        elapsed = self.run(
             "curl", "--silent", "--show-error", "--fail", "--cacert", server.certificates / "server.crt",
             "--header", "Content-Type: application/x-git-receive-pack-request",
             "--data-binary", f"@{body}", f"{server.clone_url()}/git-receive-pack")
-        if "ok refs/heads/boot" not in self.said:
-            raise RuntimeError(f"{body} was rejected: {self.said}")
-        return took
+        if "ok refs/heads/boot" not in self.stdout:
+            raise RuntimeError(f"{body} was rejected: {self.stdout}")
+        return elapsed
 
-    def svn(self, *words):
-        return self.run("svn", *words, "--non-interactive", "--no-auth-cache", "--quiet",
+    def svn(self, *args):
+        return self.run("svn", *args, "--non-interactive", "--no-auth-cache", "--quiet",
                         "--trust-server-cert-failures=unknown-ca,cn-mismatch,other")
 
-    def id(self, name, within):
-        self.git("rev-parse", name, within=within)
-        return self.said
+    def id(self, name, cwd):
+        self.git("rev-parse", name, cwd=cwd)
+        return self.stdout

@@ -11,36 +11,36 @@ from clients import Clients
 from peers.ecconfigd import Ecconfigd
 
 
-class OwnServer:
+class DedicatedServer:
     """Starts with the content for `scale` in each subcluster. Its files are deleted when the `with` block ends."""
 
     def __init__(self, bench, scale, subclusters=1):
         self.bench = bench
         self.files = next(content.revisions(scale))
-        self.source = bench.new_place()
+        self.source = bench.new_directory()
         histories.git(self.source, scale)
-        self.server = bench.add(Ecconfigd(Path(tempfile.mkdtemp(dir=bench.place)), bench.programs, self.source))
+        self.server = bench.add(Ecconfigd(Path(tempfile.mkdtemp(dir=bench.directory)), bench.programs, self.source))
         if subclusters > 1:
             self.server.process.stop()
             for number in range(1, subclusters):
                 copy = self.server.repository.with_name(f"subcluster{number}")
                 shutil.copytree(self.source, copy, ignore=shutil.ignore_patterns("hooks"))
             self.server.start()
-        self.clients = Clients(bench.new_place(), self.server.certificates / "server.crt")
+        self.clients = Clients(bench.new_directory(), self.server.certificates / "server.crt")
         # Keep the slow first password check out of the measurements.
         self.get("/config/")
-        self.rest()
+        self.wait_until_idle()
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
         self.bench.stop(self.server)
-        shutil.rmtree(self.server.place)
+        shutil.rmtree(self.server.directory)
         shutil.rmtree(self.source)
 
-    def rest(self):
-        self.server.process.rest(seconds=0.2, patience=20)
+    def wait_until_idle(self):
+        self.server.process.wait_until_idle(seconds=0.2, timeout=20)
 
     def get(self, path):
         """Milliseconds from sending the request to the end of the response."""
@@ -48,8 +48,8 @@ class OwnServer:
         self.clients.run("curl", "--silent", "--show-error", "--fail", "--cacert", server.certificates / "server.crt",
                          "--user", server.account, "--output", "/dev/null", "--write-out",
                          "%{time_pretransfer} %{time_total}", f"https://localhost:{server.port}{path}")
-        asked, answered = map(float, self.clients.said.split())
-        return (answered - asked) * 1e3
+        sent, received = map(float, self.clients.stdout.split())
+        return (received - sent) * 1e3
 
     def edited(self, paths):
         """Appends a line to each file and returns {path: content}."""
@@ -63,8 +63,8 @@ class OwnServer:
         stream += [b"M 100644 inline %s\ndata %d\n%s\n" % (path.encode(), len(data), data) for path, data in files.items()]
         subprocess.run(["git", "-C", self.source, "fast-import", "--quiet", "--date-format=now"],
                        input=b"".join(stream), check=True)
-        return self.clients.git("push", "--quiet", self.server.clone_url(), "boot", within=self.source) * 1e3
+        return self.clients.git("push", "--quiet", self.server.clone_url(), "boot", cwd=self.source) * 1e3
 
-    def clone(self, place):
+    def clone(self, directory):
         """Returns the duration of `git clone --bare` in milliseconds."""
-        return self.clients.git("clone", "--quiet", "--bare", self.server.clone_url(), place) * 1e3
+        return self.clients.git("clone", "--quiet", "--bare", self.server.clone_url(), directory) * 1e3

@@ -9,9 +9,9 @@ def free_port():
         return server.getsockname()[1]
 
 
-def wait_for(port, process, patience=20):
+def wait_for(port, process, timeout=20):
     """Waits until the port accepts connections."""
-    end = time.monotonic() + patience
+    end = time.monotonic() + timeout
     while time.monotonic() < end:
         process.check()
         try:
@@ -19,4 +19,4 @@ def wait_for(port, process, patience=20):
             return
         except OSError:
             time.sleep(0.05)
-    raise RuntimeError(f"nothing is listening on port {port} after {patience} s")
+    raise RuntimeError(f"nothing is listening on port {port} after {timeout} s")

@@ -48,12 +48,12 @@ class Process:
         """Bytes that its processes have written to disk so far."""
         return sum(_number(pid, "io", "write_bytes") for pid in self.tree())
 
-    def forget_peak(self):
+    def reset_peak(self):
         Path(f"/proc/{self.child.pid}/clear_refs").write_text("5")
 
-    def rest(self, seconds=0.5, patience=60):
+    def wait_until_idle(self, seconds=0.5, timeout=60):
         """Waits until the server is idle, so that background work does not affect the next measurement."""
-        end = time.monotonic() + patience
+        end = time.monotonic() + timeout
         while time.monotonic() < end:
             before = self.cpu()
             time.sleep(seconds)

@@ -3,11 +3,11 @@
 import statistics
 
 
-def in_turns(rounds, works):
+def interleave(rounds, workloads):
     """Runs each of `workloads` ({name: function}) once per round. Returns {name: [result of each round]}."""
-    results = {name: [] for name in works}
+    results = {name: [] for name in workloads}
     for _ in range(rounds):
-        for name, work in works.items():
+        for name, work in workloads.items():
             results[name].append(work())
     return results
 

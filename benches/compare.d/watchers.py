@@ -4,13 +4,13 @@ import json
 import subprocess
 from contextlib import contextmanager
 
-from own_server import OwnServer
+from dedicated_server import DedicatedServer
 
 
 @contextmanager
 def watchers(bench, count):
     """Yields the server, and a function that commits and returns the latencies once all nodes are polling again."""
-    with OwnServer(bench, bench.scale) as own:
+    with DedicatedServer(bench, bench.scale) as own:
         command = bench.load.command(own.server, count, "watchers", own.source)
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as nodes:
             def commit():

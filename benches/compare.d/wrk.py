@@ -22,29 +22,29 @@ class Request:
         login = {"Authorization": "Basic " + base64.b64encode(self.account.encode()).decode()}
         return {**(login if self.account else {}), **self.headers}
 
-    def ask(self):
+    def send(self):
         """Sends the request once. Returns the status, headers and body."""
         tls = ssl.create_default_context()
         tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
         request = urllib.request.Request(
             self.url, self.body or None, self.all_headers(), method=self.method)
         try:
-            with urllib.request.urlopen(request, context=tls) as answer:
-                return answer.status, answer.headers, answer.read()
+            with urllib.request.urlopen(request, context=tls) as response:
+                return response.status, response.headers, response.read()
         except urllib.error.HTTPError as error:
             return error.code, error.headers, error.read()
 
     def check(self, status, part=b""):
         """Verifies the response, so that the benchmark does not measure an error path."""
-        answered, headers, body = self.ask()
-        if answered != status or part not in body:
-            raise RuntimeError(f"{self.method} {self.url}: {answered} {body[:300]!r}")
+        actual, headers, body = self.send()
+        if actual != status or part not in body:
+            raise RuntimeError(f"{self.method} {self.url}: {actual} {body[:300]!r}")
         return headers
 
 
-def requests_per_second(request, scale, place, server):
+def requests_per_second(request, scale, directory, server):
     """Also measures the server's CPU time per request."""
-    body = Path(place, "wrk.body")
+    body = Path(directory, "wrk.body")
     body.write_bytes(request.body)
     headers = "".join(f"{name}: {value}\n" for name, value in request.all_headers().items())
     environment = {**os.environ, "METHOD": request.method, "HEADERS": headers}

@@ -16,18 +16,18 @@ COMMON = ["mpm_event", "authn_core", "authz_core", "socache_shmcb", "ssl", "env"
 class Apache:
     """One instance with one application."""
 
-    def __init__(self, place, certificates, modules, application, waits_for_children=True):
-        self.root = place
+    def __init__(self, directory, certificates, modules, application, waits_for_children=True):
+        self.root = directory
         self.port = free_port()
         self.certificates = certificates
-        configuration = place / "apache.conf"
+        configuration = directory / "apache.conf"
         configuration.write_text(self._configuration(COMMON + modules) + application)
         if os.geteuid() == 0:
             # Its workers will not run as root.
-            subprocess.run(["chown", "-R", "www-data", place], check=True)
+            subprocess.run(["chown", "-R", "www-data", directory], check=True)
         command = ["apache2", "-f", configuration, "-DFOREGROUND"]
-        environment = {**os.environ, "HOME": str(place)}
-        self.process = Process(command, place / "apache.log", waits_for_children, env=environment)
+        environment = {**os.environ, "HOME": str(directory)}
+        self.process = Process(command, directory / "apache.log", waits_for_children, env=environment)
         wait_for(self.port, self.process)
 
     def _configuration(self, modules):
@@ -64,15 +64,15 @@ class Svn(Apache):
 
     name = "mod_dav_svn"
 
-    def __init__(self, place, certificates, scale, scratch):
-        place = place / "svn"
-        place.mkdir()
-        histories.svn(place / "repository", scale, scratch)
-        super().__init__(place, certificates, ["dav", "dav_svn"], f"""
+    def __init__(self, directory, certificates, scale, scratch):
+        directory = directory / "svn"
+        directory.mkdir()
+        histories.svn(directory / "repository", scale, scratch)
+        super().__init__(directory, certificates, ["dav", "dav_svn"], f"""
 SVNInMemoryCacheSize 65536
 <Location /svn>
     DAV svn
-    SVNPath {place}/repository
+    SVNPath {directory}/repository
     SVNAllowBulkUpdates Prefer
     SVNCacheTextDeltas On
     SVNCacheFullTexts On
@@ -88,23 +88,23 @@ class HttpBackend(Apache):
 
     name = "git http-backend"
 
-    def __init__(self, place, certificates, history, is_measured=False):
-        place = place / "git"
-        place.mkdir(parents=True)
-        self.repository = place / "default"
+    def __init__(self, directory, certificates, history, measures_cpu=False):
+        directory = directory / "git"
+        directory.mkdir(parents=True)
+        self.repository = directory / "default"
         shutil.copytree(history, self.repository)
         for setting in ["http.receivepack=true", "core.fsync=all", "core.fsyncMethod=fsync"]:
             subprocess.run(["git", "-C", self.repository, "config", *setting.split("=")], check=True)
         program = subprocess.check_output(["git", "--exec-path"], text=True).strip()
-        super().__init__(place, certificates, ["cgi" if is_measured else "cgid", "alias"], f"""
+        super().__init__(directory, certificates, ["cgi" if measures_cpu else "cgid", "alias"], f"""
 <IfModule cgid_module>
-    ScriptSock {place}/cgid
+    ScriptSock {directory}/cgid
 </IfModule>
-SetEnv GIT_PROJECT_ROOT {place}
+SetEnv GIT_PROJECT_ROOT {directory}
 SetEnv GIT_HTTP_EXPORT_ALL
 SetEnvIf Git-Protocol ".*" GIT_PROTOCOL=$0
 ScriptAlias /git/ {program}/git-http-backend/
-""", waits_for_children=is_measured)
+""", waits_for_children=measures_cpu)
         self.url = f"https://localhost:{self.port}/git/default"
 
     def clone_url(self):

@@ -8,96 +8,96 @@ import time
 from clients import Clients
 from peers.ecconfigd import Ecconfigd
 
-PATIENCE_S = 60
+TIMEOUT_S = 60
 
 
 class Cluster:
     """The first member has the repository before the others join."""
 
-    def __init__(self, bench, place, count, programs=None):
+    def __init__(self, bench, directory, count, programs=None):
         self.bench, self.programs = bench, programs or bench.programs
-        self.members = [self._member(place / f"m{number}", number) for number in range(count)]
+        self.members = [self._member(directory / f"m{number}", number) for number in range(count)]
         first = self.members[0]
         self.clients = self.clients_of(first)
-        self._list()
+        self._list_members()
         for member in self.members[1:]:
             self._join(member, first)
         if count > 1:
-            self.wait_for_votes(count)
+            self.wait_for_voters(count)
 
-    def add_followers(self, place, count):
-        new = [self.bench.add(self._member(place / f"f{n}", len(self.members) + n)) for n in range(count)]
+    def add_read_replicas(self, directory, count):
+        new = [self.bench.add(self._member(directory / f"f{n}", len(self.members) + n)) for n in range(count)]
         self.members += new
-        self._list()
+        self._list_members()
         for member in new:
             member.arguments = ["--read-replica"]
             self._join(member, self.members[0])
-        end = time.monotonic() + PATIENCE_S + 10 * count
-        while sum(member.get("behind") == 0 for member in self.listed(self.members[0])) < len(self.members):
+        end = time.monotonic() + TIMEOUT_S + 10 * count
+        while sum(member.get("behind") == 0 for member in self.member_list(self.members[0])) < len(self.members):
             if time.monotonic() > end:
                 raise RuntimeError(f"{count} read replicas did not catch up")
             time.sleep(0.5)
 
-    def _member(self, place, number):
-        place.mkdir(parents=True)
-        boot = place / "ecconfigd/opt/msys/ecelerity/etc/cluster.boot"
+    def _member(self, directory, number):
+        directory.mkdir(parents=True)
+        boot = directory / "ecconfigd/opt/msys/ecelerity/etc/cluster.boot"
         boot.parent.mkdir(parents=True)
         boot.write_text(f"cluster_name=default\nnode_name=m{number}\n")
-        return Ecconfigd(place, self.programs, None if number else self.bench.history)
+        return Ecconfigd(directory, self.programs, None if number else self.bench.history)
 
     def clients_of(self, server):
         """Clients that trust the server's certificate."""
-        return Clients(self.bench.new_place(), server.certificates / "server.crt")
+        return Clients(self.bench.new_directory(), server.certificates / "server.crt")
 
     def bare_clone(self, server):
         """A clone to commit from."""
-        clone = self.bench.new_place()
+        clone = self.bench.new_directory()
         self.clients_of(server).git("clone", "--quiet", "--bare", server.clone_url(), clone)
         return clone
 
-    def _list(self):
+    def _list_members(self):
         lines = "".join(f'm{number} = "127.0.0.1:{member.port}"\n' for number, member in enumerate(self.members))
         self.commit_global("msgc_server.conf", f"msgc_server {{ peers = [\n{lines}] }}\n")
 
     def commit_global(self, name, content):
-        first, clone = self.members[0], self.bench.new_place()
+        first, clone = self.members[0], self.bench.new_directory()
         url = first.clone_url().replace("/default", "/global")
         self.clients.git("clone", "--quiet", url, clone)
         (clone / name).write_text(content)
-        self.clients.git("add", ".", within=clone)
-        self.clients.git("commit", "--quiet", "--message", f"Change {name}", within=clone)
-        self.clients.git("push", "--quiet", within=clone)
+        self.clients.git("add", ".", cwd=clone)
+        self.clients.git("commit", "--quiet", "--message", f"Change {name}", cwd=clone)
+        self.clients.git("push", "--quiet", cwd=clone)
 
     def _join(self, member, first):
         pem = first.certificates / "server.crt"
-        shown = subprocess.run(["openssl", "x509", "-noout", "-fingerprint", "-sha256", "-in", pem],
+        output = subprocess.run(["openssl", "x509", "-noout", "-fingerprint", "-sha256", "-in", pem],
                                capture_output=True, text=True, check=True).stdout
         subprocess.run(
             [self.programs / "eccfg", "--root", member.root, "--username", "admin", "join",
-             "--fingerprint", "SHA256:" + shown.strip().partition("=")[2], f"127.0.0.1:{first.port}"],
+             "--fingerprint", "SHA256:" + output.strip().partition("=")[2], f"127.0.0.1:{first.port}"],
             env={**os.environ, "ECCFG_PASSWORD": first.passwords["admin"]}, check=True,
             stdin=subprocess.DEVNULL, capture_output=True)
         member.process.stop()
         member.start()
         member.account = first.account
 
-    def listed(self, member):
+    def member_list(self, member):
         """The member list as this member sees it."""
         done = subprocess.run(
             ["curl", "--silent", "--cacert", member.certificates / "server.crt", "--user", member.account,
              f"https://localhost:{member.port}/members"], capture_output=True, text=True)
         return json.loads(done.stdout)["members"] if done.stdout.startswith("{") else []
 
-    def wait_for_votes(self, count):
-        end = time.monotonic() + PATIENCE_S
-        while sum(member["role"] in ("leader", "follower") for member in self.listed(self.members[0])) < count:
+    def wait_for_voters(self, count):
+        end = time.monotonic() + TIMEOUT_S
+        while sum(member["role"] in ("leader", "follower") for member in self.member_list(self.members[0])) < count:
             if time.monotonic() > end:
                 raise RuntimeError(f"the cluster did not reach {count} voters")
             time.sleep(0.1)
 
     def leader(self):
         for member in self.members:
-            for told in self.listed(member):
-                if told["role"] == "leader":
-                    return next(m for m in self.members if told["address"].endswith(f":{m.port}"))
+            for entry in self.member_list(member):
+                if entry["role"] == "leader":
+                    return next(m for m in self.members if entry["address"].endswith(f":{m.port}"))
         return None

@@ -10,11 +10,11 @@ class Ecconfigd:
     name = "ecconfigd"
     arguments = ()
 
-    def __init__(self, place, programs, history=None):
+    def __init__(self, directory, programs, history=None):
         """`history` is the initial bare repository."""
-        self.place = place
+        self.directory = directory
         self.programs = programs
-        self.root = place / "ecconfigd"
+        self.root = directory / "ecconfigd"
         self.state = self.root / "var/ecconfigd"
         self.repository = self.state / "repo/default"
         self.certificates = self.state / "apache"
@@ -31,7 +31,7 @@ class Ecconfigd:
         return [self.programs / "ecconfigd", "--root", self.root, "--listen", f"127.0.0.1:{self.port}", *self.arguments]
 
     def start(self):
-        self.process = Process(self.command(), self.place / "ecconfigd.log")
+        self.process = Process(self.command(), self.directory / "ecconfigd.log")
         wait_for(self.port, self.process)
 
     def clone_url(self):

@@ -9,22 +9,22 @@ from process import Process
 class Etcd:
     name = "etcd"
 
-    def __init__(self, place, certificates, name="bench", peer=None, cluster=None):
+    def __init__(self, directory, certificates, name="bench", peer=None, cluster=None):
         """`cluster` maps the name of each member to its peer address."""
-        place = place / f"etcd-{name}"
-        place.mkdir(mode=0o700)
+        directory = directory / f"etcd-{name}"
+        directory.mkdir(mode=0o700)
         self.port = free_port()
         peer = peer or f"https://127.0.0.1:{free_port()}"
         cluster = cluster or {name: peer}
         self.certificates = certificates
         self.url = f"https://localhost:{self.port}"
         self.process = Process([
-            "etcd", "--name", name, "--data-dir", place / "data", "--log-level", "error",
+            "etcd", "--name", name, "--data-dir", directory / "data", "--log-level", "error",
             "--listen-client-urls", f"https://127.0.0.1:{self.port}", "--advertise-client-urls", self.url,
             "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--peer-auto-tls",
             "--initial-cluster", ",".join(f"{name}={peer}" for name, peer in cluster.items()),
             "--cert-file", certificates / "server.crt", "--key-file", certificates / "server.key",
-        ], place / "log")
+        ], directory / "log")
         if len(cluster) == 1:
             self.wait()
 
@@ -37,7 +37,7 @@ class Etcd:
         self.put(clients, "elected")
         clients.run("etcdctl", "--endpoints", self.url, "--cacert", self.certificates / "server.crt",
                     "endpoint", "status", "--write-out", "json")
-        status = json.loads(clients.said)[0]["Status"]
+        status = json.loads(clients.stdout)[0]["Status"]
         return status["leader"] == status["header"]["member_id"]
 
     def wait(self):
@@ -45,10 +45,10 @@ class Etcd:
         wait_for(self.port, self.process)
 
 
-def etcds(place, certificates, count):
+def etcd_cluster(directory, certificates, count):
     """Starts an etcd cluster."""
     cluster = {f"e{number}": f"https://127.0.0.1:{free_port()}" for number in range(count)}
-    members = [Etcd(place, certificates, name, peer, cluster) for name, peer in cluster.items()]
+    members = [Etcd(directory, certificates, name, peer, cluster) for name, peer in cluster.items()]
     for member in members:
         member.wait()
     return members

@@ -4,7 +4,7 @@ from . import (
     big, branches, clones, commits, concurrent_fetches, console, contention, files, fleet, git_client, memory, notify,
     parallel, poll, pulls, pushes, replication, saves, sites, standalone, start, update, validated_push, versions, watch)
 
-WORKS = {
+BENCHMARKS = {
     "poll": poll.measure,
     "files": files.measure,
     "update": update.measure,

@@ -6,7 +6,7 @@ import statistics
 from dataclasses import replace
 
 from node import Node
-from own_server import OwnServer
+from dedicated_server import DedicatedServer
 from table import Line
 
 FACTOR = 5
@@ -14,17 +14,17 @@ FACTOR = 5
 
 def files(bench):
     """All files are in one directory, so every change rewrites a huge tree."""
-    return _at_two_sizes(bench.scale.wide, "files", lambda count: _daily_work(
+    return _at_two_sizes(bench.scale.wide, "files", lambda count: _typical_operations(
         bench, _content(bench, files=count), "/config/default/boot/node00/part0/"))
 
 
 def revisions(bench):
-    return _at_two_sizes(bench.scale.long_history, "revisions", lambda count: _daily_work(
+    return _at_two_sizes(bench.scale.long_history, "revisions", lambda count: _typical_operations(
         bench, _content(bench, revisions=count), "/config/default/boot/node00/part0/"))
 
 
 def subclusters(bench):
-    return _at_two_sizes(bench.scale.many_subclusters, "subclusters", lambda count: _daily_work(
+    return _at_two_sizes(bench.scale.many_subclusters, "subclusters", lambda count: _typical_operations(
         bench, _content(bench), "/subclusters", count))
 
 
@@ -42,9 +42,9 @@ def _at_two_sizes(size, what, measure):
             for (work, unit, figure), (_, _, smaller) in zip(big, small)]
 
 
-def _daily_work(bench, scale, listing, subclusters=1):
-    with OwnServer(bench, scale, subclusters) as own:
-        clone, paths, process = bench.new_place(), sorted(own.files), own.server.process
+def _typical_operations(bench, scale, listing, subclusters=1):
+    with DedicatedServer(bench, scale, subclusters) as own:
+        clone, paths, process = bench.new_directory(), sorted(own.files), own.server.process
         yield "idle server memory", "MB", process.memory() / 1e6
         yield "listing", "ms", statistics.median(own.get(listing) for _ in range(scale.rounds))
         yield "first clone", "ms", own.clone(clone)
@@ -63,21 +63,21 @@ def _daily_work(bench, scale, listing, subclusters=1):
 
 def _one_file(own, node, clone, path):
     edited = own.edited([path])
-    return own.push(edited), own.clients.git("fetch", "--quiet", "origin", "boot:boot", within=clone) * 1e3, node.pull(edited)
+    return own.push(edited), own.clients.git("fetch", "--quiet", "origin", "boot:boot", cwd=clone) * 1e3, node.pull(edited)
 
 
 def _big_push(bench, megabytes):
     """Pushes incompressible files of 1 MB."""
-    chance, clone = random.Random(1), bench.new_place()
-    with OwnServer(bench, _content(bench)) as own:
+    rng, clone = random.Random(1), bench.new_directory()
+    with DedicatedServer(bench, _content(bench)) as own:
         process = own.server.process
         # Otherwise the client's delta search and compression would dominate.
-        own.clients.git("config", "core.bigFileThreshold", "100k", within=own.source)
-        own.clients.git("config", "core.compression", "0", within=own.source)
-        process.forget_peak()
-        yield "push", "ms", own.push({f"data/{number}.bin": chance.randbytes(10**6) for number in range(megabytes)})
+        own.clients.git("config", "core.bigFileThreshold", "100k", cwd=own.source)
+        own.clients.git("config", "core.compression", "0", cwd=own.source)
+        process.reset_peak()
+        yield "push", "ms", own.push({f"data/{number}.bin": rng.randbytes(10**6) for number in range(megabytes)})
         yield "peak server memory during the push", "MB", process.memory("VmHWM") / 1e6
-        process.forget_peak()
+        process.reset_peak()
         yield "clone right after the push", "ms", own.clone(clone)
         yield "peak server memory during the clone", "MB", process.memory("VmHWM") / 1e6
         yield "server memory afterward, excluding mapped files", "MB", process.memory("RssAnon") / 1e6

@@ -5,7 +5,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from clients import Clients
-from own_server import OwnServer
+from dedicated_server import DedicatedServer
 from peers.apache import HttpBackend
 from peers.ecconfigd import Ecconfigd
 from table import Line
@@ -14,36 +14,36 @@ PUSHES = 5
 
 
 def measure(bench):
-    place, clone, count = bench.place / "branches", _with_branches(bench), bench.scale.branches
-    place.mkdir()
-    server = bench.add(Ecconfigd(place, bench.programs, bench.history))
-    backend = bench.add(HttpBackend(place, server.certificates, bench.history))
-    clients = Clients(bench.new_place(), server.certificates / "server.crt")
+    directory, clone, count = bench.directory / "branches", _with_branches(bench), bench.scale.branches
+    directory.mkdir()
+    server = bench.add(Ecconfigd(directory, bench.programs, bench.history))
+    backend = bench.add(HttpBackend(directory, server.certificates, bench.history))
+    clients = Clients(bench.new_directory(), server.certificates / "server.crt")
     (ours, cpu), (theirs, _) = (_times(bench, clients, clone, one) for one in (server, backend))
     memory = server.process.memory("VmHWM") / 1e6
     bench.stop(server)
     bench.stop(backend)
-    works = [(f"first push of {count:,} branches", 2), (f"fifth push of {count:,} branches", 2),
+    workloads = [(f"first push of {count:,} branches", 2), (f"fifth push of {count:,} branches", 2),
              (f"first clone of {PUSHES * count:,} branches", 1), (f"second clone of {PUSHES * count:,} branches", 1)]
-    lines = [Line(work, "s", one, backend.name, other, at_least=goal) for (work, goal), one, other in zip(works, ours, theirs)]
+    lines = [Line(work, "s", one, backend.name, other, at_least=goal) for (work, goal), one, other in zip(workloads, ours, theirs)]
     return [*lines, Line("server CPU per push of branches", "s", cpu), Line("peak server memory with these branches", "MB", memory)]
 
 
 def client(bench):
     """Isolates git's share of such a push by repeating it as an atomic push, as a dry run and without a server."""
     count, clone, lines = bench.scale.branches, _with_branches(bench), []
-    for way, options in {"with default options": [], "with --atomic": ["--atomic"], "as a dry run": ["--dry-run"]}.items():
-        with OwnServer(bench, bench.scale) as own:
-            lines.append(Line(f"push of {count:,} branches {way}", "s", _push(own.clients, clone, own.server.clone_url(), 0, *options)))
-    local = bench.new_place()
+    for variant, options in {"with default options": [], "with --atomic": ["--atomic"], "as a dry run": ["--dry-run"]}.items():
+        with DedicatedServer(bench, bench.scale) as own:
+            lines.append(Line(f"push of {count:,} branches {variant}", "s", _push(own.clients, clone, own.server.clone_url(), 0, *options)))
+    local = bench.new_directory()
     bench.clients.git("clone", "--quiet", "--bare", bench.history, local)
     return [*lines, Line(f"push of {count:,} branches to a local repository on tmpfs", "s", _push(bench.clients, clone, local, 0))]
 
 
 def interference(bench):
     """Commits to one subcluster while large atomic pushes of branches go to another."""
-    clone, own_clone, times = _with_branches(bench), bench.new_place(), []
-    with OwnServer(bench, bench.scale, subclusters=2) as own, ThreadPoolExecutor(1) as pool:
+    clone, own_clone, times = _with_branches(bench), bench.new_directory(), []
+    with DedicatedServer(bench, bench.scale, subclusters=2) as own, ThreadPoolExecutor(1) as pool:
         own.clone(own_clone)
         url = own.server.clone_url().replace("/default", "/subcluster1")
         pushes = pool.submit(lambda: [_push(own.clients, clone, url, n, "--atomic") for n in range(PUSHES)])
@@ -56,7 +56,7 @@ def interference(bench):
 
 def _with_branches(bench):
     """A bare clone with all the branches."""
-    clone, count = bench.new_place(), bench.scale.branches
+    clone, count = bench.new_directory(), bench.scale.branches
     bench.clients.git("clone", "--quiet", "--bare", bench.history, clone)
     stream = "".join(_branch(number, count) for number in range(PUSHES * count))
     subprocess.run(["git", "-C", clone, "fast-import", "--quiet"], input=stream, text=True, check=True)
@@ -64,7 +64,7 @@ def _with_branches(bench):
 
 
 def _push(clients, clone, url, number, *options):
-    return clients.git("push", "--quiet", *options, url, f"refs/heads/topic{number}/*:refs/heads/topic{number}/*", within=clone)
+    return clients.git("push", "--quiet", *options, url, f"refs/heads/topic{number}/*:refs/heads/topic{number}/*", cwd=clone)
 
 
 def _branch(number, count):
@@ -78,5 +78,5 @@ def _times(bench, clients, clone, server):
     url, before = server.clone_url(), server.process.cpu()
     pushes = [_push(clients, clone, url, n) for n in range(PUSHES)]
     cpu = (server.process.cpu() - before) / PUSHES
-    clones = [clients.git("clone", "--quiet", "--bare", url, bench.new_place()) for _ in range(2)]
+    clones = [clients.git("clone", "--quiet", "--bare", url, bench.new_directory()) for _ in range(2)]
     return [pushes[0], pushes[-1], *clones], cpu

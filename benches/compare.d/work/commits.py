@@ -3,28 +3,28 @@
 import statistics
 
 from table import Line
-from turns import in_turns
+from rounds import interleave
 
 
 def measure(bench):
     clients, scale = bench.clients, bench.scale
     ours, backend, svn = bench.ours, bench.backend, bench.svn
-    results = in_turns(scale.rounds, {
+    results = interleave(scale.rounds, {
         ours.name: _git(bench, ours), backend.name: _git(bench, backend), svn.name: _svn(bench)})
 
-    def middle(name):
-        return statistics.median(time for turn in results[name] for time in turn["ms"])
+    def median_ms(name):
+        return statistics.median(time for result in results[name] for time in result["ms"])
 
     return [
-        Line("commit of one file with git push", "ms", middle(ours.name), against.name, middle(against.name),
+        Line("commit of one file with git push", "ms", median_ms(ours.name), against.name, median_ms(against.name),
              at_least=2.5 if against is bench.backend else 2, details={"ours": results[ours.name], "theirs": results[against.name]})
         for against in (backend, svn)
     ]
 
 
-def _turn(bench, server, change, commit):
+def _round(bench, server, change, commit):
     def commits():
-        server.process.rest(0.2)
+        server.process.wait_until_idle(0.2)
         before, times = server.process.cpu(), []
         for number in range(bench.scale.commits):
             change(number)
@@ -34,29 +34,29 @@ def _turn(bench, server, change, commit):
 
 
 def _git(bench, server):
-    clients, place = bench.clients, bench.new_place()
-    clients.git("clone", "--quiet", server.clone_url(), place)
+    clients, directory = bench.clients, bench.new_directory()
+    clients.git("clone", "--quiet", server.clone_url(), directory)
 
     def change(number):
-        _append(_file(place, number))
-        clients.git("commit", "--quiet", "--all", "--message=Change a file", within=place)
+        _append(_file(directory, number))
+        clients.git("commit", "--quiet", "--all", "--message=Change a file", cwd=directory)
 
-    return _turn(bench, server, change, lambda: clients.git("push", "--quiet", within=place))
+    return _round(bench, server, change, lambda: clients.git("push", "--quiet", cwd=directory))
 
 
 def _svn(bench):
-    clients, svn, place = bench.clients, bench.svn, bench.new_place()
-    clients.svn("checkout", f"{svn.url}/boot", place)
+    clients, svn, directory = bench.clients, bench.svn, bench.new_directory()
+    clients.svn("checkout", f"{svn.url}/boot", directory)
 
     def change(number):
-        change.file = _file(place, number)
+        change.file = _file(directory, number)
         _append(change.file)
 
-    return _turn(bench, svn, change, lambda: clients.svn("commit", "--message=Change a file", change.file))
+    return _round(bench, svn, change, lambda: clients.svn("commit", "--message=Change a file", change.file))
 
 
-def _file(place, number):
-    files = sorted(place.glob("node*/*/*.conf"))
+def _file(directory, number):
+    files = sorted(directory.glob("node*/*/*.conf"))
     return files[number * 7 % len(files)]
 
 

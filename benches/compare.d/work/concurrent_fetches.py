@@ -1,27 +1,27 @@
 """Many nodes fetch the same revision simultaneously, before the server has cached it."""
 
 from table import Line
-from turns import in_turns, median
+from rounds import interleave, median
 
 MB = 1e6
 
 
 def measure(bench):
-    return _fetches(bench, "concurrent fetches of a new revision", 20, knows_the_last=True) + _fetches(
-        bench, "concurrent clones", 5, knows_the_last=False)
+    return _fetches(bench, "concurrent fetches of a new revision", 20, has_parent=True) + _fetches(
+        bench, "concurrent clones", 5, has_parent=False)
 
 
-def _fetches(bench, work, at_least, knows_the_last):
+def _fetches(bench, work, at_least, has_parent):
     count = bench.scale.nodes
 
-    def turn(server):
+    def run_round(server):
         clone = bench.bare_clone(server)
 
         def fetches():
             new = bench.load.run(server, 1, "commits", clone)[0]
-            server.process.rest(0.2)
-            server.process.forget_peak()
-            have = [new["parent"]] if knows_the_last else []
+            server.process.wait_until_idle(0.2)
+            server.process.reset_peak()
+            have = [new["parent"]] if has_parent else []
             before = server.process.cpu()
             done = bench.load.run(server, count, "fetch", new["commit"], *have)
             return {
@@ -33,11 +33,11 @@ def _fetches(bench, work, at_least, knows_the_last):
         return fetches
 
     ours, backend = bench.ours, bench.backend
-    results = in_turns(bench.scale.rounds, {server.name: turn(server) for server in (ours, backend)})
-    mine, theirs = results[ours.name], results[backend.name]
-    details = {"ours": mine, "theirs": theirs}
-    lines = [Line(f"{count} {work}", "ms", median(mine, "last_ms"), backend.name, median(theirs, "last_ms"),
+    results = interleave(bench.scale.rounds, {server.name: run_round(server) for server in (ours, backend)})
+    our_results, theirs = results[ours.name], results[backend.name]
+    details = {"ours": our_results, "theirs": theirs}
+    lines = [Line(f"{count} {work}", "ms", median(our_results, "last_ms"), backend.name, median(theirs, "last_ms"),
                   at_least=at_least, details=details)]
-    if not knows_the_last:
-        lines.append(Line(f"{count} {work}, memory", "MB", median(mine, "peak_mb"), at_most=150))
+    if not has_parent:
+        lines.append(Line(f"{count} {work}, memory", "MB", median(our_results, "peak_mb"), at_most=150))
     return lines

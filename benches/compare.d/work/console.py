@@ -8,24 +8,24 @@ import histories
 from peers.ecconfigd import Ecconfigd
 from table import Line
 
-from .fleet import nodes_at, order
+from .fleet import start_nodes, send_command
 
 
 def measure(bench):
-    scale, place = bench.scale, bench.place / "console"
-    place.mkdir()
+    scale, directory = bench.scale, bench.directory / "console"
+    directory.mkdir()
     flat = replace(scale, directories=1, subdirectories=1)
-    histories.git(place / "history", replace(flat, files=50, revisions=scale.long_history))
-    server = Ecconfigd(place, bench.programs, place / "history")
+    histories.git(directory / "history", replace(flat, files=50, revisions=scale.long_history))
+    server = Ecconfigd(directory, bench.programs, directory / "history")
     server.process.stop()
     for number in range(1, scale.subclusters):
-        shutil.copytree(place / "history", server.repository.with_name(f"subcluster{number}"))
+        shutil.copytree(directory / "history", server.repository.with_name(f"subcluster{number}"))
     histories.git(wide := server.repository.with_name("wide"), replace(flat, files=scale.wide, revisions=1))
     server.start()
     bench.add(server)
-    with nodes_at(bench, server) as nodes:
-        order(nodes, "connect")
-        order(nodes, "poll")
+    with start_nodes(bench, server) as nodes:
+        send_command(nodes, "connect")
+        send_command(nodes, "poll")
     file, directory = _first_file(server.repository), _first_file(wide).rpartition("/")[0]
     pages = [
         (f"overview, {scale.fleet:,} nodes, {scale.subclusters} subclusters", "/", 10),
@@ -45,7 +45,7 @@ def _first_file(repository):
 
 
 def _cpu(server, path, count):
-    server.process.rest()
+    server.process.wait_until_idle()
     before = server.process.cpu()
     subprocess.check_output(["curl", "--silent", "--fail", "--cacert", server.certificates / "server.crt", "--user",
                              server.account, *[f"https://localhost:{server.port}{path}"] * count])

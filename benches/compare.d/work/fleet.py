@@ -14,31 +14,31 @@ ROUNDS = 20
 
 def measure(bench):
     count = bench.scale.fleet
-    cluster = Cluster(bench, bench.place / "fleet", MEMBERS)
+    cluster = Cluster(bench, bench.directory / "fleet", MEMBERS)
     for member in cluster.members:
         bench.add(member)
     cluster.commit_global("ecconfigd.conf", f'rollout {{ waves = ( "1%" "10%" "50%" ) bake = 0 at_once = {count} }}\n')
     server = cluster.members[-1]
     clone = cluster.bare_clone(server)
-    with nodes_at(bench, server) as nodes:
+    with start_nodes(bench, server) as nodes:
         by_password = _idle_cost(server, nodes, count)
-    with nodes_at(bench, server, "--keys") as nodes:
+    with start_nodes(bench, server, "--keys") as nodes:
         by_key = _idle_cost(server, nodes, count)
         server.process.stop()
         server.start()
-        handshakes = order(nodes, "connect")[-1] / 1e6
-        cluster.wait_for_votes(MEMBERS)
-        listed = max(statistics.median(_time_of_list(member) for _ in range(5)) for member in cluster.members)
+        handshakes = send_command(nodes, "connect")[-1] / 1e6
+        cluster.wait_for_voters(MEMBERS)
+        member_list = max(statistics.median(_time_node_list(member) for _ in range(5)) for member in cluster.members)
         resident = max(member.process.memory() for member in cluster.members) / 1e6
         bench.load.run(server, 1, "commits", clone)
-        times = order(nodes, "follow")
+        times = send_command(nodes, "follow")
         memory = max(member.process.memory("VmHWM") for member in cluster.members) / 1e6
     for member in cluster.members:
         bench.stop(member)
     return [
         Line("idle node with a key, CPU per poll", "us", by_key, "with a password", by_password, at_least=0.77),
         Line(f"{count:,} nodes with keys reconnect after a restart", "s", handshakes, at_most=5),
-        Line(f"GET /nodes with {count:,} nodes, slowest member", "ms", listed, at_most=100),
+        Line(f"GET /nodes with {count:,} nodes, slowest member", "ms", member_list, at_most=100),
         Line("memory of the member that serves all nodes", "MB", resident, at_most=150),
         Line(f"{count // 2:,} nodes notified in waves", "s", times["notified"][-1] / 1e6),
         Line("node failure -> updated nodes notified to revert, p99", "s",
@@ -47,26 +47,26 @@ def measure(bench):
     ]
 
 
-def nodes_at(bench, server, *options):
+def start_nodes(bench, server, *options):
     command = bench.load.command(server, bench.scale.fleet, "fleet", *options)
     return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
 
-def order(nodes, word):
+def send_command(nodes, word):
     print(word, file=nodes.stdin, flush=True)
     return json.loads(nodes.stdout.readline())
 
 
 def _idle_cost(server, nodes, count):
-    order(nodes, "connect")
-    server.process.rest(patience=5)
+    send_command(nodes, "connect")
+    server.process.wait_until_idle(timeout=5)
     before = server.process.cpu()
     for _ in range(ROUNDS):
-        order(nodes, "poll")
+        send_command(nodes, "poll")
     return server.process.cpu_since(before, ROUNDS * count) * 1e3
 
 
-def _time_of_list(member):
+def _time_node_list(member):
     curl = ["curl", "--silent", "--fail", "--cacert", member.certificates / "server.crt", "--user", member.account,
             "--output", "/dev/null", "--write-out", "%{time_total}", f"https://localhost:{member.port}/nodes"]
     return float(subprocess.check_output(curl)) * 1e3

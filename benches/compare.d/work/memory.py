@@ -2,20 +2,20 @@
 
 import time
 
-from load import NOT_THERE
+from load import UNSUPPORTED
 from table import Line
 from watchers import watchers
 
 GOALS_MB = (60, 250)
-LOOK_S = 2
+INTERVAL_S = 2
 
 
 def measure(bench):
     lines = [_line(bench, count, goal) for count, goal in zip(bench.scale.waiting, GOALS_MB)]
-    return [*lines, _of_watchers(bench, bench.scale.waiting[-1], GOALS_MB[-1])]
+    return [*lines, _measure_watchers(bench, bench.scale.waiting[-1], GOALS_MB[-1])]
 
 
-def _of_watchers(bench, count, goal):
+def _measure_watchers(bench, count, goal):
     """Measured after a commit, so that all buffers have been used."""
     with watchers(bench, count) as (server, commit):
         commit()
@@ -28,12 +28,12 @@ def _line(bench, count, goal):
     server.process.stop()
     server.start()
     line = Line(f"memory for {count:,} long-polling nodes", "MB", at_most=goal)
-    with bench.load.waiting(server, count) as is_there:
-        if not is_there:
-            line.note = NOT_THERE
+    with bench.load.waiting(server, count) as is_supported:
+        if not is_supported:
+            line.note = UNSUPPORTED
             return line
         line.ours = server.process.memory() / 1e6
         before = server.process.cpu()
-        time.sleep(LOOK_S)
-        line.details["cpu_percent_while_waiting"] = (server.process.cpu() - before) / LOOK_S * 100
+        time.sleep(INTERVAL_S)
+        line.details["cpu_percent_while_waiting"] = (server.process.cpu() - before) / INTERVAL_S * 100
     return line

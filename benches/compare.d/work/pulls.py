@@ -3,14 +3,14 @@
 import statistics
 
 from node import Node
-from own_server import OwnServer
+from dedicated_server import DedicatedServer
 from table import Line
 
 CHANGED = 20
 
 
 def measure(bench):
-    with OwnServer(bench, bench.scale) as own:
+    with DedicatedServer(bench, bench.scale) as own:
         node, paths = Node(bench, own.server), sorted(own.files)[1:]
         count = min(CHANGED, len(paths))
         changes = [

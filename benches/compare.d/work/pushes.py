@@ -5,27 +5,27 @@ import statistics
 from peers.ecconfigd import Ecconfigd
 from table import Line
 
-SOME = 20
+SAMPLE = 20
 """Number of pushes to compare at each end."""
 
 
 def measure(bench):
-    turns = [_turn(bench, number) for number in range(bench.scale.rounds)]
-    first, last, ratio = (statistics.median(turn[key] for turn in turns) for key in ("first", "last", "ratio"))
+    rounds = [_round(bench, number) for number in range(bench.scale.rounds)]
+    first, last, ratio = (statistics.median(result[key] for result in rounds) for key in ("first", "last", "ratio"))
     return [Line(f"{bench.scale.pushes} sequential pushes, last relative to first", "x", ratio, at_most=1.2,
-                 details={"first_ms": first, "last_ms": last, "turns": turns})]
+                 details={"first_ms": first, "last_ms": last, "turns": rounds})]
 
 
-def _turn(bench, number):
+def _round(bench, number):
     """Uses a fresh server whose repository has never received a push."""
-    place = bench.place / f"pushes{number}"
-    place.mkdir()
-    server = bench.add(Ecconfigd(place, bench.programs, bench.history))
-    clone = bench.new_place()
+    directory = bench.directory / f"pushes{number}"
+    directory.mkdir()
+    server = bench.add(Ecconfigd(directory, bench.programs, bench.history))
+    clone = bench.new_directory()
     bench.clients.git("clone", "--quiet", "--bare", bench.history, clone)
-    server.process.rest()
+    server.process.wait_until_idle()
     times = [push["micros"] / 1e3 for push in bench.load.run(server, bench.scale.pushes, "commits", clone)]
     bench.stop(server)
-    some = min(SOME, len(times) // 2)
-    first, last = statistics.median(times[:some]), statistics.median(times[-some:])
+    sample = min(SAMPLE, len(times) // 2)
+    first, last = statistics.median(times[:sample]), statistics.median(times[-sample:])
     return {"first": first, "last": last, "ratio": last / first, "slowest": max(times)}

@@ -1,7 +1,7 @@
 """Throughput of repeated requests, and the table rows for it."""
 
 from table import Line
-from turns import in_turns, median
+from rounds import interleave, median
 from wrk import Request, requests_per_second
 
 GIT = {"Git-Protocol": "version=2", "Content-Type": "application/x-git-upload-pack-request"}
@@ -27,11 +27,11 @@ def update_report(svn, begin, target):
 
 def compare(bench, work, requests, goals):
     """`requests` is {server: request}, with ours first. `goals` is {server: minimum ratio}."""
-    def turn(server, request):
-        return lambda: requests_per_second(request, bench.scale, bench.place, server)
+    def run_round(server, request):
+        return lambda: requests_per_second(request, bench.scale, bench.directory, server)
 
-    results = in_turns(bench.scale.rounds, {
-        server.name: turn(server, request) for server, request in requests.items()})
+    results = interleave(bench.scale.rounds, {
+        server.name: run_round(server, request) for server, request in requests.items()})
     ours = median(results[bench.ours.name], "per_second")
     return [
         Line(work, "/s", ours, server.name, median(results[server.name], "per_second"),

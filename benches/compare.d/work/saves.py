@@ -17,27 +17,27 @@ OPTIONS = "".join(f"option_{number} = {number * 7919}\n" for number in range(100
 
 
 def measure(bench):
-    cluster, count = Cluster(bench, bench.place / "saves", 3), bench.scale.fleet
+    cluster, count = Cluster(bench, bench.directory / "saves", 3), bench.scale.fleet
     for member in cluster.members:
         bench.add(member)
-    server, some = cluster.leader(), count // 10
+    server, sample = cluster.leader(), count // 10
     tls = ssl.create_default_context(cafile=server.certificates / "server.crt")
     login = {"Authorization": "Basic " + base64.b64encode(f"ecuser:{cluster.members[0].passwords['ecuser']}".encode()).decode()}
 
-    def turn(nodes, version, at_once, pause=0):
+    def run_round(nodes, version, concurrency, pause=0):
         """Returns the seconds, and the server's CPU load in percent if every node saves once in five minutes."""
-        server.process.rest()
-        began, before = time.monotonic(), server.process.cpu()
-        with profiles.recorded(f"saves-{version}", [server], nodes), ThreadPoolExecutor(at_once) as pool:
+        server.process.wait_until_idle()
+        started, before = time.monotonic(), server.process.cpu()
+        with profiles.recorded(f"saves-{version}", [server], nodes), ThreadPoolExecutor(concurrency) as pool:
             arrivals = (time.sleep(pause) or node for node in range(nodes))
             list(pool.map(lambda node: _save(server.port, tls, login, node, version), arrivals))
-        return time.monotonic() - began, (server.process.cpu() - before) / nodes * count / PERIOD_S * 100
+        return time.monotonic() - started, (server.process.cpu() - before) / nodes * count / PERIOD_S * 100
 
-    at_once, _ = turn(some, 2, some)
-    turn(count, 0, 200)
-    lines = [Line(f"{count:,} put running in five minutes, unchanged", "%", turn(count, 0, 1)[1], at_most=2),
-             Line("the same with all files changed, ten per second", "%", turn(2 * some, 1, 100, 0.1)[1], at_most=2),
-             Line(f"{some} concurrent put running, without retries", "s", at_once, at_most=2)]
+    concurrency, _ = run_round(sample, 2, sample)
+    run_round(count, 0, 200)
+    lines = [Line(f"{count:,} put running in five minutes, unchanged", "%", run_round(count, 0, 1)[1], at_most=2),
+             Line("the same with all files changed, ten per second", "%", run_round(2 * sample, 1, 100, 0.1)[1], at_most=2),
+             Line(f"{sample} concurrent put running, without retries", "s", concurrency, at_most=2)]
     for member in cluster.members:
         bench.stop(member)
     return lines
@@ -48,12 +48,12 @@ def _save(port, tls, login, node, version):
     tag = hashlib.sha1(b"blob %d\0%s" % (len(content), content)).hexdigest()
     connection = http.client.HTTPSConnection("localhost", port, context=tls, timeout=60)
 
-    def ask(method, body, headers):
+    def send(method, body, headers):
         connection.request(method, path, body, login | headers)
-        with connection.getresponse() as answer:
-            answer.read()
-            return answer.status
+        with connection.getresponse() as response:
+            response.read()
+            return response.status
 
-    if ask("HEAD", None, {"If-None-Match": f'"{tag}"'}) != 304 and (status := ask("PUT", content, {})) != 200:
+    if send("HEAD", None, {"If-None-Match": f'"{tag}"'}) != 304 and (status := send("PUT", content, {})) != 200:
         raise RuntimeError(f"{path} returned {status}")
     connection.close()

@@ -4,16 +4,16 @@ import time
 
 from peers.cluster import Cluster
 from table import Line
-from turns import percentile
+from rounds import percentile
 
 
 def measure(bench):
-    place, scale = bench.place / "sites", bench.scale
-    cluster = Cluster(bench, place, 3)
+    directory, scale = bench.directory / "sites", bench.scale
+    cluster = Cluster(bench, directory, 3)
     for member in cluster.members:
         bench.add(member)
     lines = _leader(bench, cluster, "leader of three")
-    cluster.add_followers(place, scale.sites)
+    cluster.add_read_replicas(directory, scale.sites)
     lines += _leader(bench, cluster, f"leader with {scale.sites} sites")
     # In a real deployment, the other sites would not share this site's CPUs.
     *others, site = cluster.members[3:]
@@ -28,7 +28,7 @@ def measure(bench):
 def _leader(bench, cluster, what):
     leader, count = cluster.leader(), 4 * bench.scale.commits
     clone, process = cluster.bare_clone(leader), leader.process
-    process.rest(patience=5)
+    process.wait_until_idle(timeout=5)
     before = process.cpu()
     time.sleep(bench.scale.seconds)
     idle, before = (process.cpu() - before) / bench.scale.seconds, process.cpu()
@@ -42,8 +42,8 @@ def _site(bench, cluster, site):
     count = bench.scale.site_nodes
     cluster.clients_of(site).run("curl", "--silent", "--fail", "--cacert", site.certificates / "server.crt",
                                  f"{site.clone_url()}/boot/?consistent")
-    told = bench.load.run(site, count, "notify", cluster.bare_clone(site), bench.scale.changes)
+    notified = bench.load.run(site, count, "notify", cluster.bare_clone(site), bench.scale.changes)
     with bench.load.waiting(site, count):
         memory = site.process.memory() / 1e6
-    return [Line(f"commit -> {count:,} nodes of one site notified, p99", "ms", percentile(told, 99) / 1e3),
+    return [Line(f"commit -> {count:,} nodes of one site notified, p99", "ms", percentile(notified, 99) / 1e3),
             Line("memory of that site's read replica", "MB", memory)]

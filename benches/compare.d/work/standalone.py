@@ -7,32 +7,32 @@ GOAL_MB = 25
 
 
 def measure(bench):
-    place = bench.place / "standalone"
-    place.mkdir()
-    server = bench.add(Ecconfigd(place, bench.programs, bench.history))
-    server.process.rest()
+    directory = bench.directory / "standalone"
+    directory.mkdir()
+    server = bench.add(Ecconfigd(directory, bench.programs, bench.history))
+    server.process.wait_until_idle()
     # Restart, because the process keeps the memory that the first start allocated.
     server.process.stop()
     server.start()
-    server.process.rest()
+    server.process.wait_until_idle()
     at_start = server.process.memory()
-    clone = bench.new_place()
+    clone = bench.new_directory()
     bench.clients.git("clone", "--quiet", "--bare", bench.history, clone)
-    some = bench.scale.pushes // 3
-    _commit(bench, server, clone, some)
-    after_some = server.process.memory()
-    before, rest = server.process.written(), bench.scale.pushes - some
-    _commit(bench, server, clone, rest)
-    written = (server.process.written() - before) / rest
+    sample = bench.scale.pushes // 3
+    _commit(bench, server, clone, sample)
+    after_sample = server.process.memory()
+    before, wait_until_idle = server.process.written(), bench.scale.pushes - sample
+    _commit(bench, server, clone, wait_until_idle)
+    written = (server.process.written() - before) / wait_until_idle
     bench.stop(server)
     return [
         Line("standalone server, memory after startup", "MB", at_start / 1e6, at_most=GOAL_MB),
-        Line(f"standalone server, memory after {some} commits", "MB", after_some / 1e6),
-        Line("disk writes per commit", "kB", written / 1e3, details={"commits": rest}),
+        Line(f"standalone server, memory after {sample} commits", "MB", after_sample / 1e6),
+        Line("disk writes per commit", "kB", written / 1e3, details={"commits": wait_until_idle}),
     ]
 
 
 def _commit(bench, server, clone, count):
     """Also waits for the server's background work."""
     bench.load.run(server, count, "commits", clone)
-    server.process.rest(seconds=2)
+    server.process.wait_until_idle(seconds=2)

@@ -4,28 +4,28 @@ import os
 import subprocess
 import time
 
-from load import NOT_THERE
+from load import UNSUPPORTED
 from node import Node
 from process import Process
 from table import Line
-from turns import percentile
+from rounds import percentile
 
-LOOK_S = 0.01
-PATIENCE_S = 60
+INTERVAL_S = 0.01
+TIMEOUT_S = 60
 
 
 def measure(bench):
     count = bench.scale.working_copies
     line = Line(f"commit -> {count} working copies updated by eccfg watch, p99", "s", against="cron: every 60 s", at_most=2)
     if subprocess.run([bench.programs / "eccfg", "watch", "--help"], capture_output=True).returncode:
-        line.note = NOT_THERE
+        line.note = UNSUPPORTED
         return [line]
     nodes = [_Node(bench) for _ in range(count)]
     try:
         # Wait until all nodes are long polling.
         time.sleep(3)
         clone = bench.bare_clone(bench.ours)
-        times = [took for _ in range(bench.scale.swaps) for took in _swap(bench, nodes, clone)]
+        times = [elapsed for _ in range(bench.scale.swaps) for elapsed in _swap(bench, nodes, clone)]
     finally:
         for node in nodes:
             node.process.stop()
@@ -44,23 +44,23 @@ class _Node(Node):
 
 def _swap(bench, nodes, clone):
     """Seconds from sending the commit until each node has the new file."""
-    began = time.monotonic()
+    started = time.monotonic()
     new = bench.load.run(bench.ours, 1, "commits", clone)[0]
-    bench.clients.git("diff", "--name-only", new["parent"], new["commit"], within=clone)
-    path = bench.clients.said
-    bench.clients.git("cat-file", "-s", f"{new['commit']}:{path}", within=clone)
-    size = int(bench.clients.said)
+    bench.clients.git("diff", "--name-only", new["parent"], new["commit"], cwd=clone)
+    path = bench.clients.stdout
+    bench.clients.git("cat-file", "-s", f"{new['commit']}:{path}", cwd=clone)
+    size = int(bench.clients.stdout)
     waiting, times = [node.conf / path for node in nodes], []
     while waiting:
-        now = time.monotonic() - began
+        now = time.monotonic() - started
         for node in nodes:
             node.process.check()
-        if now > PATIENCE_S:
-            raise RuntimeError(f"{len(waiting)} working copies did not receive {path} within {PATIENCE_S} s")
+        if now > TIMEOUT_S:
+            raise RuntimeError(f"{len(waiting)} working copies did not receive {path} within {TIMEOUT_S} s")
         left = [file for file in waiting if _size(file) != size]
         times += [now] * (len(waiting) - len(left))
         waiting = left
-        time.sleep(LOOK_S)
+        time.sleep(INTERVAL_S)
     return times
 
 
