@@ -19,7 +19,7 @@ struct Crate {
     is_pure: bool,
 }
 
-/// The table is the one home of the layering, so the map cannot go stale.
+/// The table is the only definition of the layers, so it cannot go stale.
 fn crates() -> Vec<Crate> {
     let rows = include_str!("../src/lib.rs").lines().filter_map(|line| line.strip_prefix("//! |"));
     let mut layer = 0;
@@ -58,7 +58,7 @@ fn everything_below(dir: &Path) -> Vec<PathBuf> {
     entries(dir).into_iter().flat_map(below).collect()
 }
 
-/// Every Rust file of the product, without its unit tests.
+/// Every Rust source file in src/, without its unit tests.
 fn sources() -> Vec<(PathBuf, String)> {
     let is_test = |path: &Path| path.iter().any(|part| part == "tests" || part == "tests.rs");
     let files = everything_below(Path::new("src")).into_iter();
@@ -71,7 +71,7 @@ fn sources() -> Vec<(PathBuf, String)> {
 }
 
 #[test]
-fn the_map_lists_every_crate() {
+fn crate_map_lists_every_crate() {
     let listed: BTreeSet<_> = crates().iter().map(|it| manifest(it.name)).collect();
     let present = entries(Path::new("src")).into_iter().map(|dir| dir.join("Cargo.toml"));
     assert_eq!(listed, present.filter(|file| file.exists()).collect());
@@ -127,7 +127,7 @@ fn every_crate_states_its_invariant() {
 
 /// `src/` itself has one folder per crate, and the map explains it.
 #[test]
-fn no_folder_is_crowded() {
+fn no_folder_has_too_many_entries() {
     for dir in everything_below(Path::new("src")).into_iter().filter(|it| it.is_dir()) {
         let count = entries(&dir).len();
         assert!(count <= MAX_FOLDER_ENTRIES, "{} has {count} entries", dir.display());

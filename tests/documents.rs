@@ -1,4 +1,4 @@
-//! What is written about the program, compared with the program.
+//! Checks the documentation against the programs.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,23 +17,23 @@ const LOGGING: &str = include_str!("../docs/logging.md");
 const CATALOGUE: &str = include_str!("../systemd/ecconfigd.catalog");
 const EVENTS: &str = include_str!("../src/base/events.rs");
 
-/// The ids in src/base/events.rs.
+/// The message IDs in src/base/events.rs.
 fn event_ids() -> BTreeSet<&'static str> {
     let values = EVENTS.lines().filter_map(|line| line.split_once(": &str = \""));
     values.map(|(_, value)| value.trim_end_matches("\";")).collect()
 }
 
 #[test]
-fn every_event_has_its_explanation_in_the_catalogue() {
+fn journal_catalog_explains_every_event() {
     let explained: BTreeSet<&str> =
         CATALOGUE.lines().filter_map(|line| line.strip_prefix("-- ")).collect();
     assert_eq!(explained, event_ids());
     assert!(event_ids().iter().all(|id| id.len() == 32));
 }
 
-/// `Error` is the exception, as in the standard library: each floor has its own.
+/// Lets documents refer to a type by name alone. `Error` is exempt: each crate has its own, as in the standard library.
 #[test]
-fn a_name_that_documents_use_stands_for_one_type() {
+fn public_type_names_are_unique() {
     let mut seen = BTreeSet::new();
     for file in sources(Path::new("src")) {
         for line in fs::read_to_string(&file).unwrap().lines().filter(|it| it.starts_with("pub")) {
@@ -47,20 +47,20 @@ fn a_name_that_documents_use_stands_for_one_type() {
 }
 
 #[test]
-fn the_page_on_logging_lists_every_event() {
+fn logging_page_lists_every_event() {
     let ids = first_cells("| `").into_iter().filter(|cell| cell.len() == 32);
     assert_eq!(ids.collect::<BTreeSet<_>>(), event_ids());
 }
 
 #[test]
-fn the_page_on_logging_lists_every_field_and_no_other() {
+fn logging_page_lists_exactly_the_logged_fields() {
     let listed: BTreeSet<String> = first_cells("| `")
         .into_iter()
         .filter(|cell| cell.chars().all(|c| c.is_ascii_uppercase() || c == '_'))
         .map(str::to_lowercase)
         .collect();
     let mut logged = BTreeSet::new();
-    // eccfg tells people at a terminal, not the journal.
+    // eccfg logs to the terminal, not to the journal.
     let of_eccfg = ["src/eccfg", "src/client", "src/worktree"];
     let server = sources(Path::new("src")).into_iter();
     for file in server.filter(|file| !of_eccfg.iter().any(|it| file.starts_with(it))) {
@@ -74,7 +74,7 @@ fn the_page_on_logging_lists_every_field_and_no_other() {
 }
 
 #[test]
-fn the_catalogue_speaks_only_of_fields_that_there_are() {
+fn journal_catalog_uses_only_documented_fields() {
     let known: BTreeSet<&str> = first_cells("| `").into_iter().collect();
     for field in CATALOGUE.split('@').skip(1).step_by(2) {
         assert!(known.contains(field), "{field}");
@@ -82,7 +82,7 @@ fn the_catalogue_speaks_only_of_fields_that_there_are() {
 }
 
 #[test]
-fn every_option_is_in_the_manual_page_and_no_other() {
+fn manual_pages_list_exactly_the_options_in_help() {
     let ecconfigd = env!("CARGO_BIN_EXE_ecconfigd");
     let commands = ecconfigd::daemon::command();
     let helps = commands.get_subcommands().map(|command| format!("{} --help", command.get_name()));
@@ -107,10 +107,10 @@ fn every_option_is_in_the_manual_page_and_no_other() {
 }
 
 #[test]
-fn every_exit_code_is_in_the_manual_page_and_no_other() {
+fn manual_pages_list_exactly_the_exit_codes_in_use() {
     let failures = include_str!("../src/daemon/failure.rs").lines();
     let codes = failures.filter_map(|line| line.split_once(": u8 = ")).map(|(_, code)| code);
-    // Commands that look after something end with 1 if it is not well.
+    // Commands that check something exit with status 1 if they find a problem.
     assert_eq!(exit_codes("ecconfigd"), numbers(codes.chain(["1;"])));
     let sources = [include_str!("../src/eccfg/error.rs"), include_str!("../src/client/error.rs")];
     let codes = sources.iter().flat_map(|source| {
@@ -125,7 +125,7 @@ fn every_exit_code_is_in_the_manual_page_and_no_other() {
 }
 
 #[test]
-fn every_file_of_the_server_is_in_its_manual_page() {
+fn manual_page_lists_every_server_file() {
     let layout = ecconfigd_base::layout::Layout::new("/");
     let paths = [
         layout.state(),
@@ -148,7 +148,7 @@ fn every_file_of_the_server_is_in_its_manual_page() {
 }
 
 #[test]
-fn every_action_of_the_scripts_is_in_their_manual_page_and_no_other() {
+fn manual_page_lists_the_actions_of_the_control_scripts() {
     let script = include_str!("../compat/ecconfigd_ctl");
     let page = page_of("ecconfigd_ctl");
     let told = page.lines().filter_map(|line| line.strip_prefix(".SS \"ecconfigd_ctl "));
@@ -167,7 +167,7 @@ fn pages() -> Vec<PathBuf> {
 }
 
 #[test]
-fn the_reference_of_settings_is_up_to_date() {
+fn settings_reference_is_up_to_date() {
     const MARK: &str =
         "<!-- The rest of this page is generated from src/settings/stanzas.rs. -->\n";
     let page = fs::read_to_string("docs/settings.md").unwrap();
@@ -197,7 +197,7 @@ fn the_index_and_the_book_list_every_page_in_the_same_order() {
 }
 
 #[test]
-fn every_link_leads_to_a_file_and_a_heading() {
+fn links_point_to_existing_files_and_headings() {
     for page in pages() {
         let text = fs::read_to_string(&page).unwrap();
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
@@ -401,9 +401,9 @@ fn eccfg_command(line: &str) -> Option<String> {
 }
 
 #[test]
-fn groff_has_nothing_to_say_about_the_manual_pages() {
+fn manual_pages_render_without_groff_warnings() {
     if Command::new("groff").arg("--version").output().is_err() {
-        return eprintln!("not tested: there is no groff");
+        return eprintln!("skipped: groff is not installed");
     }
     let dir = tempfile::tempdir().unwrap();
     for (command, by_hand) in commands::all() {
@@ -415,7 +415,7 @@ fn groff_has_nothing_to_say_about_the_manual_pages() {
 }
 
 #[test]
-fn every_document_that_the_manual_and_the_journal_point_to_is_in_the_packages() {
+fn documents_named_in_manual_pages_and_catalog_exist() {
     let texts =
         [CATALOGUE.to_owned(), unescaped(&page_of("ecconfigd")), unescaped(&page_of("eccfg"))];
     let texts = texts.concat();
@@ -443,14 +443,14 @@ fn help(program: &str, words: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// The long options of a text.
+/// The long options that appear in a text.
 fn options(text: &str) -> BTreeSet<String> {
     let is_of_option = |c: char| c.is_ascii_lowercase() || c == '-';
     let words = text.split(|c| !is_of_option(c));
     words.filter(|word| word.starts_with("--")).map(str::to_owned).collect()
 }
 
-/// The long options that a page speaks of, but those of other programs in its examples.
+/// The long options on a manual page, excluding those of other programs in its examples.
 fn page_options(name: &str) -> BTreeSet<String> {
     let others = ["git ", "journalctl ", "systemctl ", "tar "];
     let page = unescaped(&page_of(name));
@@ -458,7 +458,7 @@ fn page_options(name: &str) -> BTreeSet<String> {
     lines.flat_map(options).collect()
 }
 
-/// The codes that a page explains, but success.
+/// The nonzero exit codes on a manual page.
 fn exit_codes(name: &str) -> BTreeSet<u8> {
     let page = page_of(name);
     let section = page.split(".SH ").find(|section| section.starts_with("EXIT STATUS")).unwrap();
@@ -471,7 +471,7 @@ fn numbers<'a>(codes: impl Iterator<Item = &'a str>) -> BTreeSet<u8> {
     codes.map(|code| code.trim_end_matches([';', ',']).parse().unwrap()).collect()
 }
 
-/// The actions in a script's line on its usage.
+/// The actions in a script's usage line.
 fn actions<'a>(script: &'a str, start: &str) -> BTreeSet<&'a str> {
     let (_, rest) = script.split_once(start).unwrap();
     let word = rest.split(|c| !(is_of_action(c) || c == '|')).next().unwrap();
@@ -482,7 +482,7 @@ fn is_of_action(c: char) -> bool {
     c.is_ascii_lowercase() || c == '-'
 }
 
-/// What stands in the first cell of the tables' rows.
+/// The first cell of each table row in docs/logging.md that begins with `start`.
 fn first_cells(start: &str) -> Vec<&'static str> {
     let rows = LOGGING.lines().filter_map(|line| line.strip_prefix(start));
     rows.filter_map(|row| row.split('`').next()).collect()
@@ -502,7 +502,7 @@ fn is_log_call(call: &str) -> bool {
     ["error!(", "warn!(", "info!(", "debug!(", "trace!("].iter().any(|name| call.starts_with(name))
 }
 
-/// The names of the fields before the sentence.
+/// The field names that precede the message in a log call.
 fn fields(call: &str) -> Vec<String> {
     let arguments = call.split_once('(').unwrap().1;
     let before_sentence = arguments.split('"').next().unwrap();

@@ -1,8 +1,8 @@
-//! The commands that have a manual page, with the sections that are written by hand.
+//! The programs that have a manual page.
 
 use clap::{Command, CommandFactory};
 
-/// All of them.
+/// Each program's command line, and the handwritten sections of its page.
 pub fn all() -> [(Command, &'static str); 4] {
     ecconfigd_base::version::init(env!("ECCONFIGD_VERSION"));
     [

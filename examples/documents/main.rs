@@ -1,4 +1,4 @@
-//! Writes what is made from the command lines' definitions: manual pages and completions.
+//! Generates manual pages and shell completions from the command-line definitions.
 //!
 //! `cargo run --example documents -- DIRECTORY`
 
@@ -12,9 +12,9 @@ use clap_complete::env::{Bash, EnvCompleter, Fish, Zsh};
 use clap_complete::{Shell, generate};
 use ecconfigd_eccfg::COMPLETION_VARIABLE;
 
-/// Where the packages have eccfg, which the shell asks for completions.
+/// The installed path of eccfg, which the shell runs to get completions.
 const ECCFG: &str = "/opt/msys/ecelerity/bin/eccfg";
-/// zsh calls the file as a function when it needs it for the first time.
+/// zsh autoloads the file on first use, so that call must also run the completer.
 const ZSH_FIRST_CALL: &str =
     "[ \"${funcstack[1]}\" = _eccfg ] && _clap_dynamic_completer_eccfg \"$@\"\n";
 
@@ -34,7 +34,7 @@ fn pages(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// A directory for each shell, with the names under which it looks for them.
+/// Writes one directory per shell, with the file names that the shell expects.
 fn completions(directory: &Path) -> io::Result<()> {
     for (mut command, _) in commands::all() {
         let name = command.get_name().to_owned();
@@ -55,7 +55,7 @@ fn completions(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// A script with which the shell asks eccfg how a command line can go on.
+/// A script that makes the shell run eccfg for completions.
 fn questions_to_eccfg(shell: Shell) -> io::Result<Vec<u8>> {
     let completer: &dyn EnvCompleter = match shell {
         Shell::Fish => &Fish,

@@ -1,4 +1,4 @@
-//! A manual page: what clap knows of a command, and behind it the sections written by hand.
+//! Renders a manual page from a clap definition, followed by the handwritten sections.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use ecconfigd_base::help::{self, EXAMPLES, EXIT_STATUS};
 
 const MANUAL: &str = "Momentum Administration";
 
-/// The page in section 8.
+/// Renders the page for section 8 of the manual.
 pub fn page(command: Command, by_hand: &str) -> io::Result<Vec<u8>> {
     let name = command.get_name().to_uppercase();
     let mut command = command.disable_help_subcommand(true);
@@ -17,14 +17,13 @@ pub fn page(command: Command, by_hand: &str) -> io::Result<Vec<u8>> {
     subcommands.sort_by_key(|subcommand| subcommand.get_display_order());
     let subcommands: Vec<Command> = subcommands.into_iter().flat_map(leaves).cloned().collect();
     let usage = usage(&command, &subcommands);
-    // An empty date would be left out, and the words behind it would move up.
+    // An empty date would be omitted, which would shift the following fields of the title line.
     let man = Man::new(command.clone().override_usage(usage)).title(name).section("8").date(" ");
     let man = man.manual(MANUAL);
 
     let mut page = Vec::new();
     man.render_title(&mut page)?;
-    // Paths and commands are copied from here: no hyphens that are not theirs. Some of man's macros
-    // go back to what HY says.
+    // Turn off hyphenation, because readers copy paths and commands. Some man macros restore it from the HY register.
     page.extend_from_slice(b".nr HY 0\n.nh\n");
     man.render_name_section(&mut page)?;
     man.render_synopsis_section(&mut page)?;
@@ -45,15 +44,14 @@ pub fn page(command: Command, by_hand: &str) -> io::Result<Vec<u8>> {
     Ok(tidy(&page))
 }
 
-/// The command itself, if it can stand alone, and the ones that it is a group of.
+/// The command itself, unless it requires a subcommand, and its subcommands.
 fn leaves(command: &Command) -> Vec<&Command> {
     let alone = Some(command).filter(|command| !command.is_subcommand_required_set());
     let others = command.get_subcommands().filter(|sub| sub.get_name() != "help");
     alone.into_iter().chain(others).collect()
 }
 
-/// Without empty lines, which have no place in roff, and with only the first of the definitions
-/// that clap_mangen repeats in each section.
+/// Removes empty lines, which roff does not ignore, and the definitions that clap_mangen repeats in each section.
 fn tidy(page: &[u8]) -> Vec<u8> {
     let is_definition = |line: &[u8]| line.starts_with(b".ie ") || line.starts_with(b".el ");
     let lines = page.split_inclusive(|&byte| byte == b'\n').enumerate();
@@ -62,7 +60,7 @@ fn tidy(page: &[u8]) -> Vec<u8> {
     wanted.flat_map(|(_, line)| line).copied().collect()
 }
 
-/// The part on a subcommand. clap_mangen would make a page of its own for each.
+/// Appends a subcommand's subsection. clap_mangen would generate a separate page for it.
 fn section(subcommand: &Command, page: &mut Vec<u8>) -> io::Result<()> {
     page.extend_from_slice(format!(".SS \"{}\"\n", escaped(&form(subcommand))).as_bytes());
     let about = subcommand.get_long_about().or(subcommand.get_about()).unwrap_or_default();
@@ -96,7 +94,7 @@ fn exit_status(command: &Command, page: &mut Vec<u8>) {
     }
 }
 
-/// Adds a section without its heading.
+/// Appends a section without its heading.
 fn body(
     page: &mut Vec<u8>,
     render: impl FnOnce(&mut dyn io::Write) -> io::Result<()>,
@@ -108,13 +106,13 @@ fn body(
     Ok(())
 }
 
-/// One line for the command, if it can stand alone, and one for each subcommand.
+/// One synopsis line per subcommand, and one for the command itself unless it requires a subcommand.
 fn usage(command: &Command, subcommands: &[Command]) -> String {
     let alone = Some(command).filter(|command| !command.is_subcommand_required_set());
     alone.into_iter().chain(subcommands).map(form).collect::<Vec<_>>().join("\n")
 }
 
-/// How a command is called: `ecconfigd passwd [--role ROLE] NAME`.
+/// Such as `ecconfigd passwd [--role ROLE] NAME`.
 fn form(command: &Command) -> String {
     let name = command.get_bin_name().unwrap_or(command.get_name()).to_owned();
     let is_shown = |arg: &&Arg| !arg.is_positional() && !arg.is_hide_set();
@@ -133,7 +131,7 @@ fn word(arg: &Arg) -> String {
     if arg.is_required_set() { word } else { format!("[{word}]") }
 }
 
-/// The arguments of the command itself: no help, and none that its subcommands inherit from it.
+/// The command's arguments, excluding help, version and inherited global options.
 fn own(command: &Command) -> impl Iterator<Item = &Arg> {
     let is_subcommand = command.get_bin_name().is_some_and(|name| name.contains(' '));
     command.get_arguments().filter(move |arg| {
@@ -142,7 +140,7 @@ fn own(command: &Command) -> impl Iterator<Item = &Arg> {
     })
 }
 
-/// A hyphen that is typed is `\-` in roff.
+/// Literal hyphens must be written as `\-` in roff.
 fn escaped(text: &str) -> String {
     text.replace('-', "\\-")
 }

@@ -1,4 +1,4 @@
-//! Fuzzes ecelerity.conf and its family.
+//! Fuzzes ecelerity.conf and other files with its syntax.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Fuzzes files of all formats that are checked before they go live.
+//! Fuzzes every file format that is validated before deployment.
 
 #![no_main]
 

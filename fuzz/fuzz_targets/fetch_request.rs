@@ -1,4 +1,4 @@
-//! Fuzzes requests to `git-upload-pack`, version 0 and 2, and the negotiation.
+//! Fuzzes `git-upload-pack` requests in protocol versions 0 and 2, including negotiation.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Fuzzes addresses, queries and conditional headers of the server.
+//! Fuzzes URL paths, queries and conditional headers.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Fuzzes JSON that the members of a cluster exchange.
+//! Fuzzes JSON messages between cluster members.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Fuzzes a pushed pack, as bytes.
+//! Fuzzes the raw bytes of a pushed pack.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Fuzzes the objects of a pushed pack, with valid checksums, as far as libgit2's index.
+//! Fuzzes the objects of a pushed pack with valid checksums, through to indexing by libgit2.
 
 #![no_main]
 

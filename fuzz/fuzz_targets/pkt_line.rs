@@ -1,4 +1,4 @@
-//! Fuzzes packet lines of git's protocol.
+//! Fuzzes packet lines of the git protocol.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Fuzzes dumps of Subversion with their deltas, and the files that they make.
+//! Fuzzes Subversion dumps, including deltas and the resulting files.
 
 #![no_main]
 
