@@ -50,9 +50,9 @@ fn entries(dir: &Path) -> Vec<PathBuf> {
     fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect()
 }
 
-fn everything_below(dir: &Path) -> Vec<PathBuf> {
+fn walk(dir: &Path) -> Vec<PathBuf> {
     let below = |path: PathBuf| match path.is_dir() {
-        true => [everything_below(&path), vec![path]].concat(),
+        true => [walk(&path), vec![path]].concat(),
         false => vec![path],
     };
     entries(dir).into_iter().flat_map(below).collect()
@@ -61,7 +61,7 @@ fn everything_below(dir: &Path) -> Vec<PathBuf> {
 /// Every Rust source file in src/, without its unit tests.
 fn sources() -> Vec<(PathBuf, String)> {
     let is_test = |path: &Path| path.iter().any(|part| part == "tests" || part == "tests.rs");
-    let files = everything_below(Path::new("src")).into_iter();
+    let files = walk(Path::new("src")).into_iter();
     let files = files.filter(|it| it.extension().is_some_and(|it| it == "rs") && !is_test(it));
     let read = |path: PathBuf| {
         let text = fs::read_to_string(&path).unwrap();
@@ -128,7 +128,7 @@ fn every_crate_states_its_invariant() {
 /// `src/` itself has one folder per crate, and the map explains it.
 #[test]
 fn no_folder_has_too_many_entries() {
-    for dir in everything_below(Path::new("src")).into_iter().filter(|it| it.is_dir()) {
+    for dir in walk(Path::new("src")).into_iter().filter(|it| it.is_dir()) {
         let count = entries(&dir).len();
         assert!(count <= MAX_FOLDER_ENTRIES, "{} has {count} entries", dir.display());
     }

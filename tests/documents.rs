@@ -14,7 +14,7 @@ mod commands;
 mod page;
 
 const LOGGING: &str = include_str!("../docs/logging.md");
-const CATALOGUE: &str = include_str!("../systemd/ecconfigd.catalog");
+const CATALOG: &str = include_str!("../systemd/ecconfigd.catalog");
 const EVENTS: &str = include_str!("../src/base/events.rs");
 
 /// The message IDs in src/base/events.rs.
@@ -26,7 +26,7 @@ fn event_ids() -> BTreeSet<&'static str> {
 #[test]
 fn journal_catalog_explains_every_event() {
     let explained: BTreeSet<&str> =
-        CATALOGUE.lines().filter_map(|line| line.strip_prefix("-- ")).collect();
+        CATALOG.lines().filter_map(|line| line.strip_prefix("-- ")).collect();
     assert_eq!(explained, event_ids());
     assert!(event_ids().iter().all(|id| id.len() == 32));
 }
@@ -61,9 +61,9 @@ fn logging_page_lists_exactly_the_logged_fields() {
         .collect();
     let mut logged = BTreeSet::new();
     // eccfg logs to the terminal, not to the journal.
-    let of_eccfg = ["src/eccfg", "src/client", "src/worktree"];
+    let eccfg_crates = ["src/eccfg", "src/client", "src/worktree"];
     let server = sources(Path::new("src")).into_iter();
-    for file in server.filter(|file| !of_eccfg.iter().any(|it| file.starts_with(it))) {
+    for file in server.filter(|file| !eccfg_crates.iter().any(|it| file.starts_with(it))) {
         let source = fs::read_to_string(file).unwrap();
         for call in source.split("tracing::").skip(1).filter(|call| is_log_call(call)) {
             logged.extend(fields(call));
@@ -76,7 +76,7 @@ fn logging_page_lists_exactly_the_logged_fields() {
 #[test]
 fn journal_catalog_uses_only_documented_fields() {
     let known: BTreeSet<&str> = first_cells("| `").into_iter().collect();
-    for field in CATALOGUE.split('@').skip(1).step_by(2) {
+    for field in CATALOG.split('@').skip(1).step_by(2) {
         assert!(known.contains(field), "{field}");
     }
 }
@@ -87,12 +87,12 @@ fn manual_pages_list_exactly_the_options_in_help() {
     let commands = ecconfigd::daemon::command();
     let helps = commands.get_subcommands().map(|command| format!("{} --help", command.get_name()));
     let helps = helps.chain(["--help".to_owned()]);
-    let told = helps.flat_map(|words| options(&help(ecconfigd, &words))).collect();
-    assert_eq!(page_options("ecconfigd"), told);
+    let listed = helps.flat_map(|words| options(&help(ecconfigd, &words))).collect();
+    assert_eq!(page_options("ecconfigd"), listed);
     let eccfg = env!("CARGO_BIN_EXE_eccfg");
     let commands = ecconfigd_eccfg::command();
     let helps = commands.get_subcommands().map(|command| format!("{} --help", command.get_name()));
-    let told = helps.chain([
+    let listed = helps.chain([
         "--help".to_owned(),
         "subcluster copy --help".to_owned(),
         "subcluster slaves --help".to_owned(),
@@ -100,10 +100,10 @@ fn manual_pages_list_exactly_the_options_in_help() {
     ]);
     assert_eq!(
         page_options("eccfg"),
-        told.flat_map(|words| options(&help(eccfg, &words))).collect()
+        listed.flat_map(|words| options(&help(eccfg, &words))).collect()
     );
-    let told = options(&help(env!("CARGO_BIN_EXE_create_ssl_cert"), "--help"));
-    assert_eq!(page_options("create_ssl_cert"), told);
+    let listed = options(&help(env!("CARGO_BIN_EXE_create_ssl_cert"), "--help"));
+    assert_eq!(page_options("create_ssl_cert"), listed);
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn manual_page_lists_every_server_file() {
         layout.nodes(),
         layout.node_keys(),
     ];
-    let page = unescaped(&page_of("ecconfigd"));
+    let page = unescaped(&manual_page("ecconfigd"));
     for path in paths {
         assert!(page.contains(&format!(".I {}\n", path.display())), "{}", path.display());
     }
@@ -150,12 +150,12 @@ fn manual_page_lists_every_server_file() {
 #[test]
 fn manual_page_lists_the_actions_of_the_control_scripts() {
     let script = include_str!("../compat/ecconfigd_ctl");
-    let page = page_of("ecconfigd_ctl");
-    let told = page.lines().filter_map(|line| line.strip_prefix(".SS \"ecconfigd_ctl "));
-    let told: BTreeSet<&str> = told.map(|rest| rest.trim_end_matches('"')).collect();
-    assert_eq!(told, actions(script, "Usage: ecconfigd_ctl "));
+    let page = manual_page("ecconfigd_ctl");
+    let listed = page.lines().filter_map(|line| line.strip_prefix(".SS \"ecconfigd_ctl "));
+    let listed: BTreeSet<&str> = listed.map(|rest| rest.trim_end_matches('"')).collect();
+    assert_eq!(listed, actions(script, "Usage: ecconfigd_ctl "));
     let page = unescaped(&page);
-    let words: BTreeSet<&str> = page.split(|c| !is_of_action(c)).collect();
+    let words: BTreeSet<&str> = page.split(|c| !is_action_char(c)).collect();
     let script = include_str!("../compat/init.d/ecconfigd");
     assert!(words.is_superset(&actions(script, "Usage: /etc/init.d/ecconfigd ")));
 }
@@ -392,7 +392,7 @@ fn eccfg_command(line: &str) -> Option<String> {
         words.next_if(|_| ["-u", "--username", "--wc", "--root"].contains(&option));
     }
     let is_command = |word: &&str| {
-        word.starts_with(|c: char| c.is_ascii_lowercase()) && word.chars().all(is_of_action)
+        word.starts_with(|c: char| c.is_ascii_lowercase()) && word.chars().all(is_action_char)
     };
     match words.next().filter(is_command)? {
         "subcluster" => Some(format!("subcluster {}", words.next().filter(is_command)?)),
@@ -406,9 +406,9 @@ fn manual_pages_render_without_groff_warnings() {
         return eprintln!("skipped: groff is not installed");
     }
     let dir = tempfile::tempdir().unwrap();
-    for (command, by_hand) in commands::all() {
+    for (command, handwritten) in commands::all() {
         let file = dir.path().join(command.get_name());
-        fs::write(&file, page::page(command, by_hand).unwrap()).unwrap();
+        fs::write(&file, page::page(command, handwritten).unwrap()).unwrap();
         let groff = Command::new("groff").args(["-ww", "-man", "-Tutf8", "-z"]).arg(&file).output();
         assert_eq!(String::from_utf8(groff.unwrap().stderr).unwrap(), "");
     }
@@ -416,11 +416,14 @@ fn manual_pages_render_without_groff_warnings() {
 
 #[test]
 fn documents_named_in_manual_pages_and_catalog_exist() {
-    let texts =
-        [CATALOGUE.to_owned(), unescaped(&page_of("ecconfigd")), unescaped(&page_of("eccfg"))];
+    let texts = [
+        CATALOG.to_owned(),
+        unescaped(&manual_page("ecconfigd")),
+        unescaped(&manual_page("eccfg")),
+    ];
     let texts = texts.concat();
-    let is_of_name = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
-    let words = texts.split(|c| !is_of_name(c));
+    let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
+    let words = texts.split(|c| !is_name_char(c));
     let named: BTreeSet<&str> = words.filter(|word| word.ends_with(".md")).collect();
     assert!(named.contains("cluster.md") && named.contains("limits.md"), "{named:?}");
     for name in named {
@@ -428,10 +431,10 @@ fn documents_named_in_manual_pages_and_catalog_exist() {
     }
 }
 
-fn page_of(name: &str) -> String {
-    let (command, by_hand) =
+fn manual_page(name: &str) -> String {
+    let (command, handwritten) =
         commands::all().into_iter().find(|(command, _)| command.get_name() == name).unwrap();
-    String::from_utf8(page::page(command, by_hand).unwrap()).unwrap()
+    String::from_utf8(page::page(command, handwritten).unwrap()).unwrap()
 }
 
 fn unescaped(page: &str) -> String {
@@ -445,22 +448,22 @@ fn help(program: &str, words: &str) -> String {
 
 /// The long options that appear in a text.
 fn options(text: &str) -> BTreeSet<String> {
-    let is_of_option = |c: char| c.is_ascii_lowercase() || c == '-';
-    let words = text.split(|c| !is_of_option(c));
+    let is_option_char = |c: char| c.is_ascii_lowercase() || c == '-';
+    let words = text.split(|c| !is_option_char(c));
     words.filter(|word| word.starts_with("--")).map(str::to_owned).collect()
 }
 
 /// The long options on a manual page, excluding those of other programs in its examples.
 fn page_options(name: &str) -> BTreeSet<String> {
     let others = ["git ", "journalctl ", "systemctl ", "tar "];
-    let page = unescaped(&page_of(name));
+    let page = unescaped(&manual_page(name));
     let lines = page.lines().filter(|line| !others.iter().any(|other| line.contains(other)));
     lines.flat_map(options).collect()
 }
 
 /// The nonzero exit codes on a manual page.
 fn exit_codes(name: &str) -> BTreeSet<u8> {
-    let page = page_of(name);
+    let page = manual_page(name);
     let section = page.split(".SH ").find(|section| section.starts_with("EXIT STATUS")).unwrap();
     let codes = section.lines().filter_map(|line| line.strip_prefix(".B "));
     let codes = codes.filter_map(|code| code.parse().ok());
@@ -474,11 +477,11 @@ fn numbers<'a>(codes: impl Iterator<Item = &'a str>) -> BTreeSet<u8> {
 /// The actions in a script's usage line.
 fn actions<'a>(script: &'a str, start: &str) -> BTreeSet<&'a str> {
     let (_, rest) = script.split_once(start).unwrap();
-    let word = rest.split(|c| !(is_of_action(c) || c == '|')).next().unwrap();
+    let word = rest.split(|c| !(is_action_char(c) || c == '|')).next().unwrap();
     word.split('|').collect()
 }
 
-fn is_of_action(c: char) -> bool {
+fn is_action_char(c: char) -> bool {
     c.is_ascii_lowercase() || c == '-'
 }
 
@@ -505,8 +508,8 @@ fn is_log_call(call: &str) -> bool {
 /// The field names that precede the message in a log call.
 fn fields(call: &str) -> Vec<String> {
     let arguments = call.split_once('(').unwrap().1;
-    let before_sentence = arguments.split('"').next().unwrap();
-    let words = before_sentence.split(',').map(|field| field.split('=').next().unwrap().trim());
+    let before_message = arguments.split('"').next().unwrap();
+    let words = before_message.split(',').map(|field| field.split('=').next().unwrap().trim());
     words
         .map(|word| word.trim_start_matches(['%', '?']).to_owned())
         .filter(|word| !word.is_empty() && word.chars().all(|c| c.is_ascii_lowercase() || c == '_'))

@@ -27,9 +27,9 @@ fn main() -> io::Result<()> {
 
 fn pages(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
-    for (command, by_hand) in commands::all() {
+    for (command, handwritten) in commands::all() {
         let name = format!("{}.8", command.get_name());
-        fs::write(directory.join(name), page::page(command, by_hand)?)?;
+        fs::write(directory.join(name), page::page(command, handwritten)?)?;
     }
     Ok(())
 }
@@ -47,7 +47,7 @@ fn completions(directory: &Path) -> io::Result<()> {
             let path = directory.join(file);
             fs::create_dir_all(path.parent().expect("each shell has a directory"))?;
             match name.as_str() {
-                "eccfg" => fs::write(path, questions_to_eccfg(shell)?)?,
+                "eccfg" => fs::write(path, dynamic_completion_script(shell)?)?,
                 _ => generate(shell, &mut command, &name, &mut fs::File::create(path)?),
             }
         }
@@ -56,7 +56,7 @@ fn completions(directory: &Path) -> io::Result<()> {
 }
 
 /// A script that makes the shell run eccfg for completions.
-fn questions_to_eccfg(shell: Shell) -> io::Result<Vec<u8>> {
+fn dynamic_completion_script(shell: Shell) -> io::Result<Vec<u8>> {
     let completer: &dyn EnvCompleter = match shell {
         Shell::Fish => &Fish,
         Shell::Zsh => &Zsh,

@@ -9,7 +9,7 @@ use ecconfigd_base::help::{self, EXAMPLES, EXIT_STATUS};
 const MANUAL: &str = "Momentum Administration";
 
 /// Renders the page for section 8 of the manual.
-pub fn page(command: Command, by_hand: &str) -> io::Result<Vec<u8>> {
+pub fn page(command: Command, handwritten: &str) -> io::Result<Vec<u8>> {
     let name = command.get_name().to_uppercase();
     let mut command = command.disable_help_subcommand(true);
     command.build();
@@ -34,10 +34,10 @@ pub fn page(command: Command, by_hand: &str) -> io::Result<Vec<u8>> {
         page.extend_from_slice(b".SH COMMANDS\n");
         subcommands.iter().try_for_each(|subcommand| section(subcommand, &mut page))?;
     }
-    let (by_hand, see_also) =
-        by_hand.split_at(by_hand.find(".SH SEE ALSO").unwrap_or(by_hand.len()));
-    page.extend_from_slice(by_hand.as_bytes());
-    if !by_hand.contains(".SH EXIT STATUS") {
+    let (handwritten, see_also) =
+        handwritten.split_at(handwritten.find(".SH SEE ALSO").unwrap_or(handwritten.len()));
+    page.extend_from_slice(handwritten.as_bytes());
+    if !handwritten.contains(".SH EXIT STATUS") {
         exit_status(&command, &mut page);
     }
     page.extend_from_slice(see_also.as_bytes());
@@ -46,9 +46,9 @@ pub fn page(command: Command, by_hand: &str) -> io::Result<Vec<u8>> {
 
 /// The command itself, unless it requires a subcommand, and its subcommands.
 fn leaves(command: &Command) -> Vec<&Command> {
-    let alone = Some(command).filter(|command| !command.is_subcommand_required_set());
+    let itself = Some(command).filter(|command| !command.is_subcommand_required_set());
     let others = command.get_subcommands().filter(|sub| sub.get_name() != "help");
-    alone.into_iter().chain(others).collect()
+    itself.into_iter().chain(others).collect()
 }
 
 /// Removes empty lines, which roff does not ignore, and the definitions that clap_mangen repeats in each section.
@@ -62,11 +62,11 @@ fn tidy(page: &[u8]) -> Vec<u8> {
 
 /// Appends a subcommand's subsection. clap_mangen would generate a separate page for it.
 fn section(subcommand: &Command, page: &mut Vec<u8>) -> io::Result<()> {
-    page.extend_from_slice(format!(".SS \"{}\"\n", escaped(&form(subcommand))).as_bytes());
+    page.extend_from_slice(format!(".SS \"{}\"\n", escaped(&synopsis(subcommand))).as_bytes());
     let about = subcommand.get_long_about().or(subcommand.get_about()).unwrap_or_default();
     let about = Command::new("about").long_about(about.clone());
-    let own = own(subcommand).cloned();
-    let options = Command::new("options").disable_help_flag(true).args(own);
+    let own_arguments = own_arguments(subcommand).cloned();
+    let options = Command::new("options").disable_help_flag(true).args(own_arguments);
     body(page, |text| Man::new(about).render_description_section(text))?;
     body(page, |text| Man::new(options).render_options_section(text))?;
     examples(subcommand, page);
@@ -108,15 +108,15 @@ fn body(
 
 /// One synopsis line per subcommand, and one for the command itself unless it requires a subcommand.
 fn usage(command: &Command, subcommands: &[Command]) -> String {
-    let alone = Some(command).filter(|command| !command.is_subcommand_required_set());
-    alone.into_iter().chain(subcommands).map(form).collect::<Vec<_>>().join("\n")
+    let itself = Some(command).filter(|command| !command.is_subcommand_required_set());
+    itself.into_iter().chain(subcommands).map(synopsis).collect::<Vec<_>>().join("\n")
 }
 
 /// Such as `ecconfigd passwd [--role ROLE] NAME`.
-fn form(command: &Command) -> String {
+fn synopsis(command: &Command) -> String {
     let name = command.get_bin_name().unwrap_or(command.get_name()).to_owned();
     let is_shown = |arg: &&Arg| !arg.is_positional() && !arg.is_hide_set();
-    let options = own(command).filter(is_shown).map(word);
+    let options = own_arguments(command).filter(is_shown).map(word);
     let positionals = command.get_positionals().map(word);
     [name].into_iter().chain(options).chain(positionals).collect::<Vec<_>>().join(" ")
 }
@@ -132,7 +132,7 @@ fn word(arg: &Arg) -> String {
 }
 
 /// The command's arguments, excluding help, version and inherited global options.
-fn own(command: &Command) -> impl Iterator<Item = &Arg> {
+fn own_arguments(command: &Command) -> impl Iterator<Item = &Arg> {
     let is_subcommand = command.get_bin_name().is_some_and(|name| name.contains(' '));
     command.get_arguments().filter(move |arg| {
         let name = arg.get_id().as_str();
