@@ -237,9 +237,11 @@ impl<'a> Update<'a> {
             fetch_upstream(self.session, remote, working_copy, &targets.commits, accepts_older)?;
         if targets.is_withdrawn {
             let commits = checked_out(working_copy)?;
-            let is_stopped = |head: &&SubclusterHead| head.withdrawn.iter().any(|id| commits.contains(id));
+            let is_stopped =
+                |head: &&SubclusterHead| head.withdrawn.iter().any(|id| commits.contains(id));
             let stopped = targets.heads.iter().find(is_stopped);
-            let subcluster = stopped.map_or(&working_copy.checkouts[0].subcluster, |head| &head.name);
+            let subcluster =
+                stopped.map_or(&working_copy.checkouts[0].subcluster, |head| &head.name);
             AgentState::update(&working_copy.paths.state, |record| record.withdrawn = commits)?;
             self.session.output.warn(format_args!(
                 "reverting this node's revision of {subcluster} because its rollout was stopped\n\
@@ -293,7 +295,7 @@ impl<'a> Update<'a> {
         })?;
         let moment = Moment::now();
         let was_read = match &updated {
-            UpdateOutcome::Rejected why.by => { cause, .. } => cause.by => why.by == RejectedBy::MailServer,
+            UpdateOutcome::Rejected { cause, .. } => cause.by == RejectedBy::MailServer,
             UpdateOutcome::Conflicted(_) => false,
             UpdateOutcome::Updated(_) => true,
         };
@@ -307,8 +309,9 @@ impl<'a> Update<'a> {
                 stored.failure = stored.failure.map(|failure| Box::new(failure.truncated()));
                 let rejected = Some(RejectedRelease { commits, attempts, cause: stored });
                 // The mail server must reload the previous files even if this cannot be written.
-                let recorded =
-                    AgentState::update(&working_copy.paths.state, |record| record.rejected = rejected);
+                let recorded = AgentState::update(&working_copy.paths.state, |record| {
+                    record.rejected = rejected
+                });
                 if was_read {
                     reload::reload_previous_files(self.session, &working_copy.paths)?;
                 }

@@ -154,7 +154,7 @@ fn manual_leaves_conflict_markers_and_blocks_commits() {
         assert_eq!(printed.matches(&format!("C    {path}")).count(), 1, "{path}: {printed}");
     }
     assert!(
-        printed.contains("`eccfg resolve --all`") && printed.contains("was not reloaded"),
+        printed.contains("`eccfg resolve`") && printed.contains("was not reloaded"),
         "{printed}"
     );
     assert!(!printed.contains("OK"), "{printed}");
