@@ -65,8 +65,8 @@ fn section(subcommand: &Command, page: &mut Vec<u8>) -> io::Result<()> {
     page.extend_from_slice(format!(".SS \"{}\"\n", escaped(&synopsis(subcommand))).as_bytes());
     let about = subcommand.get_long_about().or(subcommand.get_about()).unwrap_or_default();
     let about = Command::new("about").long_about(about.clone());
-    let own_arguments = own_arguments(subcommand).cloned();
-    let options = Command::new("options").disable_help_flag(true).args(own_arguments);
+    let arguments = own_arguments(subcommand).cloned();
+    let options = Command::new("options").disable_help_flag(true).args(arguments);
     body(page, |text| Man::new(about).render_description_section(text))?;
     body(page, |text| Man::new(options).render_options_section(text))?;
     examples(subcommand, page);

@@ -36,8 +36,8 @@ def measure(bench):
 
     bench.stop(measured)
 
-    def line(work, key, against, rounds, at_least):
-        our_results, theirs = results[ours.name], results[rounds]
+    def line(work, key, against, their_name, at_least):
+        our_results, theirs = results[ours.name], results[their_name]
         return Line(work, "ms", median(our_results, key), against.name, median(theirs, key), at_least=at_least,
                     details={"ours": our_results, "theirs": theirs})
 

@@ -7,7 +7,7 @@ from rounds import interleave
 
 
 def measure(bench):
-    clients, scale = bench.clients, bench.scale
+
     ours, backend, svn = bench.ours, bench.backend, bench.svn
     results = interleave(scale.rounds, {
         ours.name: _git(bench, ours), backend.name: _git(bench, backend), svn.name: _svn(bench)})

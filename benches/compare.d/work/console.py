@@ -26,13 +26,13 @@ def measure(bench):
     with start_nodes(bench, server) as nodes:
         send_command(nodes, "connect")
         send_command(nodes, "poll")
-    file, directory = _first_file(server.repository), _first_file(wide).rpartition("/")[0]
+    file, wide_directory = _first_file(server.repository), _first_file(wide).rpartition("/")[0]
     pages = [
         (f"overview, {scale.fleet:,} nodes, {scale.subclusters} subclusters", "/", 10),
         ("/metrics at the same size", "/metrics", None),
         (f"history of a file in {scale.long_history:,} revisions", f"/console/history?s=default&path={file}", None),
         ("blame of the same file", f"/console/blame?s=default&path={file}", None),
-        (f"directory of {scale.wide:,} files", f"/console/files?s=wide&path={directory}", None),
+        (f"directory of {scale.wide:,} files", f"/console/files?s=wide&path={wide_directory}", None),
     ]
     lines = [Line(f"{what}, CPU", "ms", _cpu(server, path, 10 * scale.rounds), at_most=goal) for what, path, goal in pages]
     bench.stop(server)

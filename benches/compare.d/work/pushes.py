@@ -13,7 +13,7 @@ def measure(bench):
     rounds = [_round(bench, number) for number in range(bench.scale.rounds)]
     first, last, ratio = (statistics.median(result[key] for result in rounds) for key in ("first", "last", "ratio"))
     return [Line(f"{bench.scale.pushes} sequential pushes, last relative to first", "x", ratio, at_most=1.2,
-                 details={"first_ms": first, "last_ms": last, "turns": rounds})]
+                 details={"first_ms": first, "last_ms": last, "rounds": rounds})]
 
 
 def _round(bench, number):

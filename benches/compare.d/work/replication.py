@@ -40,7 +40,7 @@ def measure(bench):
     }
     results = interleave(bench.scale.rounds, {name: _when_idle(servers, work) for name, work in workloads.items()})
     elapsed = {name: statistics.median(rounds) for name, rounds in results.items()}
-    details = {"turns": results}
+    details = {"rounds": results}
     failover = _failover_time(bench, cluster, leader)
     for server in servers:
         bench.stop(server)

@@ -21,14 +21,14 @@ def measure(bench):
     sample = bench.scale.pushes // 3
     _commit(bench, server, clone, sample)
     after_sample = server.process.memory()
-    before, wait_until_idle = server.process.written(), bench.scale.pushes - sample
-    _commit(bench, server, clone, wait_until_idle)
-    written = (server.process.written() - before) / wait_until_idle
+    before, remaining = server.process.written(), bench.scale.pushes - sample
+    _commit(bench, server, clone, remaining)
+    written = (server.process.written() - before) / remaining
     bench.stop(server)
     return [
         Line("standalone server, memory after startup", "MB", at_start / 1e6, at_most=GOAL_MB),
         Line(f"standalone server, memory after {sample} commits", "MB", after_sample / 1e6),
-        Line("disk writes per commit", "kB", written / 1e3, details={"commits": wait_until_idle}),
+        Line("disk writes per commit", "kB", written / 1e3, details={"commits": remaining}),
     ]
 
 

@@ -41,7 +41,7 @@ def _compare_versions(bench, kind, workloads):
     for work, (unit, measure) in workloads.items():
         results = interleave(2 * bench.scale.rounds - 1, {n: lambda one=one: measure(one) for n, one in enumerate(versions)})
         ours, *theirs = map(statistics.median, results.values())
-        lines += [Line(work, unit, ours, programs.name, other, more_is_better=unit == "/s", details={"turns": results})
+        lines += [Line(work, unit, ours, programs.name, other, more_is_better=unit == "/s", details={"rounds": results})
                   for programs, other in zip(bench.others, theirs)]
     for server in [server for server in bench.servers if server not in servers_before]:
         bench.stop(server)
