@@ -7,9 +7,8 @@ from rounds import interleave
 
 
 def measure(bench):
-
     ours, backend, svn = bench.ours, bench.backend, bench.svn
-    results = interleave(scale.rounds, {
+    results = interleave(bench.scale.rounds, {
         ours.name: _git(bench, ours), backend.name: _git(bench, backend), svn.name: _svn(bench)})
 
     def median_ms(name):
