@@ -266,7 +266,7 @@ mod tests {
         let add = |parent: Option<Oid>, name: &str| {
             let parent = parent.map(|id| repository.find_commit(id).unwrap());
             let mut tree = repository
-                .treebuilder(parent.as_ref().map(|it| it.tree().unwrap()).as_ref())
+                .treebuilder(parent.as_ref().map(|commit| commit.tree().unwrap()).as_ref())
                 .unwrap();
             tree.insert(name, repository.blob(b"").unwrap(), 0o100644).unwrap();
             let tree = repository.find_tree(tree.write().unwrap()).unwrap();

@@ -22,7 +22,7 @@ pub fn print_next_steps(
     options: &DeployOptions,
     revisions: Vec<(String, u64)>,
 ) {
-    if output.is_quiet {
+    if output.is_quiet || revisions.is_empty() {
         return;
     }
     let has_custom_waves = options.waves.is_some();
