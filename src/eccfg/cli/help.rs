@@ -148,7 +148,7 @@ mod tests {
                     panic!("{example}: {error}");
                 }
             }
-            for subcommand in command.get_subcommands().filter(|it| !it.is_hide_set()) {
+            for subcommand in command.get_subcommands().filter(|command| !command.is_hide_set()) {
                 check(subcommand, &[path, &[subcommand.get_name()]].concat());
             }
         }

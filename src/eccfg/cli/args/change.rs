@@ -45,13 +45,13 @@ pub struct DeployOptions {
 impl DeployOptions {
     /// Formats these options for a suggested command, each preceded by a space.
     pub fn to_arguments(&self) -> String {
-        let typed = |option: String| match option.split_once('=') {
+        let to_argument = |option: String| match option.split_once('=') {
             Some((name, value)) => {
                 format!(" --{name} {}", shlex::try_quote(value).unwrap_or_default())
             }
             None => format!(" --{option}"),
         };
-        self.push_options().into_iter().map(typed).collect()
+        self.push_options().into_iter().map(to_argument).collect()
     }
 
     /// These options in the form that `git push -o` sends.

@@ -392,7 +392,7 @@ pub struct PullOptions {
     /// Keep the server's side of each conflict.
     #[arg(long, conflicts_with = "manual")]
     pub theirs: bool,
-    /// Leave conflict markers in the files, to resolve by hand.
+    /// Leave conflict markers in the files, to resolve manually.
     #[arg(long)]
     pub manual: bool,
 }

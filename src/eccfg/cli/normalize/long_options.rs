@@ -39,8 +39,8 @@ pub fn find<'a>(options: &[&'a Arg], typed: &str) -> Option<&'a Arg> {
 }
 
 /// The matching option, if there is exactly one.
-fn unique_match<'a>(options: &[&'a Arg], is_wanted: impl Fn(&str) -> bool) -> Option<&'a Arg> {
-    let mut found = options.iter().filter(|option| names(option).any(&is_wanted));
+fn unique_match<'a>(options: &[&'a Arg], is_match: impl Fn(&str) -> bool) -> Option<&'a Arg> {
+    let mut found = options.iter().filter(|option| names(option).any(&is_match));
     found.next().copied().filter(|_| found.next().is_none())
 }
 

@@ -116,11 +116,11 @@ impl ArgumentReader<'_> {
     /// Interprets an argument that starts with a single hyphen.
     fn letters(&mut self, letters: &[u8]) -> Option<Vec<OsString>> {
         let command = self.command.get_name();
-        let own = SHORT_OVERRIDES
+        let short_override = SHORT_OVERRIDES
             .iter()
             .find(|(name, letter, _)| *name == command && letters == [*letter]);
         match letters {
-            _ if own.is_some() => self.long_option(own?.2.as_bytes()),
+            _ if short_override.is_some() => self.long_option(short_override?.2.as_bytes()),
             b"v" => self.long_option(self.meaning_of_v()),
             // git's `-a` commits all tracked files and no others, which is what eccfg does by default.
             [b'a', rest @ ..] if command == "commit" && rest.starts_with(b"m") => {

@@ -102,7 +102,7 @@ fn common_svn_commands_have_an_equivalent() {
         "update", "up", "st", "stat", "ci", "di", "annotate", "ann", "praise", "list", "checkout",
         "co", "rm", "del", "remove", "resolved",
     ] {
-        let expected = aliases::lookup(word, &eccfg);
-        assert!(matches!(expected, Some(AliasTarget::Command(_))), "{word}: {expected:?}");
+        let target = aliases::lookup(word, &eccfg);
+        assert!(matches!(target, Some(AliasTarget::Command(_))), "{word}: {target:?}");
     }
 }
