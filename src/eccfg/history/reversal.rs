@@ -81,16 +81,17 @@ impl<'r> Reversal<'r> {
     ) -> Result<Vec<usize>, Error> {
         let record = AgentState::load(&working_copy.paths.state);
         let rejected = record.rejected.into_iter().flat_map(|rejected| rejected.commits);
-        let mut here = BTreeSet::new();
+        let mut pulled = BTreeSet::new();
         for newest in
             rejected.chain(record.withdrawn).map(Oid::from).chain([working_copy.head(checkout)?])
         {
             if checkout.repository.find_commit(newest).is_ok() {
-                here.extend(revisions(&checkout.repository, newest)?);
+                pulled.extend(revisions(&checkout.repository, newest)?);
             }
         }
-        let unknown = self.undone.iter().filter(|revision| !here.contains(&revision.commit.id()));
-        Ok(unknown.map(|revision| revision.number).collect())
+        let unpulled =
+            self.undone.iter().filter(|revision| !pulled.contains(&revision.commit.id()));
+        Ok(unpulled.map(|revision| revision.number).collect())
     }
 
     /// One line per undone revision and changed file.
@@ -98,11 +99,11 @@ impl<'r> Reversal<'r> {
         let name = &checkout.subcluster;
         let mut lines = vec![format!("Revisions of {name} to undo:")];
         lines.extend(self.undone.iter().map(|revision| {
-            let is_unknown = unpulled.contains(&revision.number);
+            let is_unpulled = unpulled.contains(&revision.number);
             format!(
                 "    {}{}",
                 summary(revision),
-                if is_unknown { " | not pulled yet" } else { "" }
+                if is_unpulled { " | not pulled yet" } else { "" }
             )
         }));
         lines.push("Files to change (A restored, D deleted, M modified):".to_owned());

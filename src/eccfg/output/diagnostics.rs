@@ -40,7 +40,9 @@ pub fn print_server_messages<T>(
 /// The paragraphs of `server_output` that are not in `shown`. Omits the revision and author, which eccfg prints itself.
 fn unseen_paragraphs(server_output: &str, shown: &str) -> String {
     let is_revision_line = |line: &&str| {
-        ["Committed revision ", "Author: ", "Authors: "].iter().any(|it| line.starts_with(it))
+        ["Committed revision ", "Author: ", "Authors: "]
+            .iter()
+            .any(|prefix| line.starts_with(prefix))
     };
     let lines: Vec<&str> = server_output.lines().filter(|line| !is_revision_line(line)).collect();
     let lines = lines.join("\n");
@@ -58,7 +60,7 @@ mod tests {
         let one = "warning[comma]: one\n  --> a.conf:1:1\n";
         let two = "error[comma]: two\n  --> b.conf:1:1\n";
         let server_output =
-            format!("{one}\n{two}\nCommitted revision 2.\nAuthor: Jane (via admin)\n");
+            format!("{one}\n{two}\nCommitted revision 2.\nAuthor: postmaster (via admin)\n");
         assert_eq!(unseen_paragraphs(&server_output, ""), format!("{one}\n{two}").trim_end());
         assert_eq!(
             unseen_paragraphs(&server_output, &format!("{one}\n1 warning in 1 file\n")),

@@ -159,18 +159,19 @@ mod tests {
         let layout = Layout::new(root.path());
         let open = || LoginCache::open(&layout).unwrap();
         assert_eq!(open().account(), None);
-        open().store("jane", " secret ").unwrap();
-        assert_eq!(open().password("jane"), Some(" secret "));
-        assert_eq!(open().password("joe"), None);
-        open().store("joe", "s").unwrap();
-        assert_eq!((open().account(), open().password("jane")), (Some("joe"), None));
+        open().store("postmaster", " secret ").unwrap();
+        assert_eq!(open().password("postmaster"), Some(" secret "));
+        assert_eq!(open().password("editor"), None);
+        open().store("editor", "s").unwrap();
+        assert_eq!((open().account(), open().password("postmaster")), (Some("editor"), None));
         open().discard_password().unwrap();
-        assert_eq!((open().account(), open().password("joe")), (Some("joe"), None));
+        assert_eq!((open().account(), open().password("editor")), (Some("editor"), None));
     }
 
     #[test]
     fn password_expires_on_time_or_when_the_clock_is_set_back() {
-        let known = |until: u64| LastLogin::parse(&format!("jane\n{until}\nsecret\n")).password;
+        let known =
+            |until: u64| LastLogin::parse(&format!("postmaster\n{until}\nsecret\n")).password;
         assert_eq!(known(now() + 60).as_deref(), Some("secret"));
         for until in [0, now() - 1, now() + PASSWORD_LIFETIME.as_secs() + 60] {
             assert_eq!(known(until), None);
