@@ -1,4 +1,4 @@
-//! The one layout of errors and warnings, modeled on rustc's and git's:
+//! The common format of errors and warnings, modeled on rustc's and git's:
 //!
 //! ```text
 //! error: revision 14 failed its health check on this node
@@ -7,8 +7,8 @@
 //! hint: to try it again here, run `eccfg pull --retry`
 //! ```
 //!
-//! The `Display` of an error is such a text without the first label and without indentation. An error that wraps
-//! another one puts the cause last, so that the hints of the cause keep their own lines.
+//! An error's `Display` uses this format, without the first label or indentation. An error that wraps another puts
+//! the cause last, so that the cause's hints stay on their own lines.
 
 use std::env;
 use std::fmt::{self, Display};
@@ -54,23 +54,23 @@ impl Label {
     }
 }
 
-/// A message divided into its parts, so that each view can choose what to show. No part contains a line break or
-/// another control character.
+/// A message split into its parts, so that each view can choose what to show. No part contains a line break or any
+/// other control character.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
     /// What happened, and to what.
     pub summary: String,
     /// The cause, or the output of a command.
     pub details: Vec<String>,
-    /// What state things are in now.
+    /// The resulting state, or background information.
     pub notes: Vec<String>,
     /// What to do next.
     pub hints: Vec<String>,
 }
 
 impl Message {
-    /// Divides a text at its line breaks. Lines after the first are details, unless they begin with `note: ` or
-    /// `hint: `. Use [`quote`] for text from another program.
+    /// Parses a message. Lines after the first are details, unless they begin with `note: ` or `hint: `. Use [`quote`]
+    /// for text from another program.
     pub fn new(text: impl Display) -> Self {
         let clean =
             |line: &str| line.replace('\t', " ").chars().map(printable_char).collect::<String>();
@@ -88,7 +88,7 @@ impl Message {
         message
     }
 
-    /// The lines for a terminal or a pipe, without a final line break.
+    /// Formats the message for a terminal or a pipe, without a trailing newline.
     pub fn render(&self, label: Label, use_color: bool) -> String {
         let paint = |label: Label| match use_color {
             true => format!("\x1b[{}m{}\x1b[m", label.style(), label.prefix()),
@@ -97,7 +97,7 @@ impl Message {
         format!("{} {}", paint(label), self.lines(paint))
     }
 
-    /// The summary, details and notes on one line, for a field or a protocol that allows no more.
+    /// Joins the summary, details and notes, for a field or protocol that allows only one line.
     pub fn one_line(&self) -> String {
         let details =
             self.details.iter().map(|detail| detail.trim()).collect::<Vec<_>>().join(", ");
@@ -115,7 +115,7 @@ impl Message {
     }
 }
 
-/// The text without the first label, which [`Message::new`] reads back.
+/// The text without the first label, in a form that [`Message::new`] can parse.
 impl Display for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.lines(|label| label.prefix().to_owned()))

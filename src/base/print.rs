@@ -1,5 +1,5 @@
-//! Output of the commands. If the reader has closed the pipe (`ecconfigd members | head -1`), the output is dropped
-//! and the command continues.
+//! Command output. If the reader has closed the pipe (`ecconfigd members | head -1`), the output is dropped and the
+//! command continues.
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write, stderr, stdout};
@@ -9,7 +9,7 @@ use clap::ValueEnum;
 
 use crate::message::{Label, Message, use_color};
 
-/// The value of the option `--format`.
+/// The value of `--format`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
     /// Human-readable text.
@@ -37,7 +37,7 @@ pub fn line(line: impl Display) {
     }
 }
 
-/// Prints a text that already contains its line breaks.
+/// Prints multi-line text to standard output.
 pub fn text(text: &str) {
     text.lines().for_each(line);
 }
@@ -77,12 +77,12 @@ pub fn printable(text: &[u8]) -> impl Display {
     String::from_utf8_lossy(text).chars().map(printable_char).collect::<String>()
 }
 
-/// Several paths, separated by commas.
+/// Formats paths as a comma-separated list.
 pub fn printable_list<'a>(paths: impl Iterator<Item = &'a [u8]>) -> String {
     paths.map(|path| printable(path).to_string()).collect::<Vec<_>>().join(", ")
 }
 
-/// The first `count` of these paths, separated by commas, and how many more there are.
+/// Like [`printable_list`], but lists only the first `count` paths, followed by the number omitted.
 pub fn printable_truncated_list(paths: &[Vec<u8>], count: usize) -> String {
     let listed = printable_list(paths.iter().take(count).map(Vec::as_slice));
     match paths.len().saturating_sub(count) {

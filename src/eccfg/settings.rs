@@ -23,7 +23,11 @@ pub fn settings_at(global: &Repository, commit: Oid) -> Settings {
 
 /// The settings at these commits, one per checkout.
 pub fn settings_in(working_copy: &WorkingCopy, commits: &[Oid]) -> Settings {
-    let global = working_copy.checkouts.iter().zip(commits).find(|(it, _)| it.subcluster == GLOBAL);
+    let global = working_copy
+        .checkouts
+        .iter()
+        .zip(commits)
+        .find(|(checkout, _)| checkout.subcluster == GLOBAL);
     global.map(|(global, commit)| settings_at(&global.repository, *commit)).unwrap_or_default()
 }
 

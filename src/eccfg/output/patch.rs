@@ -118,7 +118,7 @@ pub fn remote_patch(patch: &str, colors: Colors) -> Vec<u8> {
     let mut shown = Vec::new();
     for line in patch.lines() {
         let parts: Vec<String> =
-            line.split('\t').map(|it| printable(it.as_bytes()).to_string()).collect();
+            line.split('\t').map(|part| printable(part.as_bytes()).to_string()).collect();
         let text = format!("{}\n", parts.join("\t")).into_bytes();
         match text[0] {
             b'+' => colors.paint(Highlight::Added, &text, &mut shown),

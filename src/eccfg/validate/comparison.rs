@@ -36,8 +36,9 @@ impl<'r> Comparison<'r> {
             after.extend(part.files(&part.after));
         }
         let global = parts.iter().find(|part| part.prefix == GLOBAL_PREFIX);
-        let settings =
-            global.and_then(|it| Some(settings_at(it.repository, it.base?))).unwrap_or_default();
+        let settings = global
+            .and_then(|part| Some(settings_at(part.repository, part.base?)))
+            .unwrap_or_default();
         Self { subcluster: subcluster.to_owned(), settings, before, after }
     }
 
@@ -120,12 +121,13 @@ impl<'r> Comparison<'r> {
     /// The settings after the change, or `None` if the settings file is unchanged.
     fn changed_settings(&self) -> Result<Option<Result<Settings, InvalidSettings>>, Error> {
         let version =
-            |files: &FilesByPath<'_>| files.get(SETTINGS_FILE).map(|it| (it.id, it.is_link));
+            |files: &FilesByPath<'_>| files.get(SETTINGS_FILE).map(|file| (file.id, file.is_link));
         if version(&self.before) == version(&self.after) {
             return Ok(None);
         }
-        let is_below =
-            |path: &String| path.strip_prefix(SETTINGS_FILE).is_some_and(|it| it.starts_with('/'));
+        let is_below = |path: &String| {
+            path.strip_prefix(SETTINGS_FILE).is_some_and(|rest| rest.starts_with('/'))
+        };
         let file = match self.after.get(SETTINGS_FILE) {
             Some(file) if !file.is_link => CommittedFile::Content(file.content()?),
             None if !self.after.keys().any(is_below) => CommittedFile::Missing,

@@ -77,7 +77,7 @@ impl validation::Files for ExaminedSide<'_> {
     }
 
     fn is_searched(&self, directory: &str) -> bool {
-        self.searched.is_none_or(|searched| searched.iter().any(|it| it == directory))
+        self.searched.is_none_or(|searched| searched.iter().any(|entry| entry == directory))
     }
 
     fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {

@@ -1,5 +1,5 @@
 //! Validates the configuration locally: in a node's working copy, in a git clone (`clone`), or as a single file.
-//! `comparison` validates a change, `examinations` parses its files in parallel, and `changed_options` quickly tests
+//! `comparison` validates a change, `parsed_files` parses its files in parallel, and `changed_options` quickly tests
 //! whether it might need a mail server restart.
 
 mod changed_options;
