@@ -10,7 +10,7 @@ use ecconfigd_validation::{
 use ecconfigd_worktree::{Checkout, GLOBAL, LocalChange, TreeFiles, WorkingCopy, with_edits};
 use git2::{Oid, Repository};
 
-use super::examinations::{Examinations, ExaminedSide};
+use super::parsed_files::{ComparisonSide, ParsedFiles};
 use super::without_includes;
 use crate::Error;
 use crate::settings::settings_at;
@@ -52,8 +52,8 @@ impl<'r> Comparison<'r> {
         if policy.is_off() && self.changed_settings()?.is_none() {
             return Ok(Report::default());
         }
-        let examinations = Examinations::of(&[&self.before, &self.after])?;
-        let site = |files| site(files, &examinations, None);
+        let parsed_files = ParsedFiles::of(&[&self.before, &self.after])?;
+        let site = |files| site(files, &parsed_files, None);
         Ok(self.reported(validate_change(&site(&self.before)?, &site(&self.after)?, policy)))
     }
 
@@ -62,10 +62,10 @@ impl<'r> Comparison<'r> {
     /// # Errors
     /// [`Error::Worktree`] if a file cannot be read.
     pub fn validate_all(&self) -> Result<Report, Error> {
-        let examinations = Examinations::of(&[&self.after])?;
+        let parsed_files = ParsedFiles::of(&[&self.after])?;
         let changed = self.changed_settings()?.and_then(Result::ok);
         let policy = changed.as_ref().unwrap_or(&self.settings).validation.of(&self.subcluster);
-        Ok(self.reported(validate_all(&site(&self.after, &examinations, None)?, policy)))
+        Ok(self.reported(validate_all(&site(&self.after, &parsed_files, None)?, policy)))
     }
 
     /// The changed options that need a restart of a mail server whose search path is `searched`.
@@ -77,8 +77,8 @@ impl<'r> Comparison<'r> {
         if policy.is_off() {
             return Ok(Vec::new());
         }
-        let examinations = Examinations::of(&[&self.before, &self.after])?;
-        let site = |files| site(files, &examinations, Some(searched));
+        let parsed_files = ParsedFiles::of(&[&self.before, &self.after])?;
+        let site = |files| site(files, &parsed_files, Some(searched));
         let mut needed = restarts(&site(&self.before)?, &site(&self.after)?);
         needed.retain(|option| !policy.ignores(&option.file));
         Ok(needed)
@@ -150,10 +150,10 @@ impl<'r> Comparison<'r> {
 
 fn site(
     files: &FilesByPath<'_>,
-    examinations: &Examinations,
+    parsed_files: &ParsedFiles,
     searched: Option<&[String]>,
 ) -> Result<Site, Error> {
-    let files = ExaminedSide { files, examinations, searched };
+    let files = ComparisonSide { files, parsed_files, searched };
     Site::read(&files).map_err(Error::file("the configuration".as_ref()))
 }
 

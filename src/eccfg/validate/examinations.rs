@@ -19,11 +19,11 @@ type Contents = HashMap<(Oid, Format), Vec<u8>>;
 
 /// Parse results by blob ID, so that identical files are parsed once.
 #[derive(Default)]
-pub struct Examinations {
+pub struct ParsedFiles {
     analysis: RefCell<HashMap<(Oid, Format), Arc<FileAnalysis>>>,
 }
 
-impl Examinations {
+impl ParsedFiles {
     /// Parses every file that has a known format.
     ///
     /// # Errors
@@ -36,42 +36,42 @@ impl Examinations {
                 entry.insert(file.content()?);
             }
         }
-        Ok(Self { analysis: RefCell::new(examine_all(contents)) })
+        Ok(Self { analysis: RefCell::new(analyze_all(contents)) })
     }
 }
 
-fn examine_all(contents: Contents) -> HashMap<(Oid, Format), Arc<FileAnalysis>> {
+fn analyze_all(contents: Contents) -> HashMap<(Oid, Format), Arc<FileAnalysis>> {
     let contents: Vec<_> = contents.into_iter().collect();
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    let share = contents.len().div_ceil(cores).max(MIN_FILES_PER_THREAD);
+    let chunk = contents.len().div_ceil(cores).max(MIN_FILES_PER_THREAD);
     thread::scope(|scope| {
-        let examine_share = |share: &[((Oid, Format), Vec<u8>)]| {
+        let analyze_chunk = |chunk: &[((Oid, Format), Vec<u8>)]| {
             let analysis =
-                share.iter().map(|(key, content)| (*key, analyze(key.1, content).into()));
+                chunk.iter().map(|(key, content)| (*key, analyze(key.1, content).into()));
             analysis.collect::<Vec<_>>()
         };
-        let shares = contents.chunks(share);
-        let start = |share| {
-            (share, thread::Builder::new().spawn_scoped(scope, move || examine_share(share)))
+        let chunks = contents.chunks(chunk);
+        let start = |chunk| {
+            (chunk, thread::Builder::new().spawn_scoped(scope, move || analyze_chunk(chunk)))
         };
-        let threads: Vec<_> = shares.map(start).collect();
-        let analysis = threads.into_iter().flat_map(|(share, thread)| match thread {
+        let threads: Vec<_> = chunks.map(start).collect();
+        let analysis = threads.into_iter().flat_map(|(chunk, thread)| match thread {
             Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
-            Err(_) => examine_share(share),
+            Err(_) => analyze_chunk(chunk),
         });
         analysis.collect()
     })
 }
 
 /// One side of a comparison, in the form that validation needs.
-pub struct ExaminedSide<'f> {
+pub struct ComparisonSide<'f> {
     pub files: &'f FilesByPath<'f>,
-    pub examinations: &'f Examinations,
+    pub parsed_files: &'f ParsedFiles,
     /// The mail server's search path, when validating for one specific node.
     pub searched: Option<&'f [String]>,
 }
 
-impl validation::Files for ExaminedSide<'_> {
+impl validation::Files for ComparisonSide<'_> {
     fn paths(&self) -> Vec<String> {
         self.files.keys().cloned().collect()
     }
@@ -86,7 +86,7 @@ impl validation::Files for ExaminedSide<'_> {
             return Ok(Arc::default());
         };
         // An included file is configuration whatever its name, so it may not have been parsed yet.
-        Ok(match self.examinations.analysis.borrow_mut().entry((file.id, format)) {
+        Ok(match self.parsed_files.analysis.borrow_mut().entry((file.id, format)) {
             Entry::Occupied(known) => known.get().clone(),
             Entry::Vacant(new) => {
                 let content = file.content().map_err(io::Error::other)?;

@@ -5,7 +5,7 @@
 mod changed_options;
 mod clone;
 mod comparison;
-mod examinations;
+mod parsed_files;
 
 use std::io;
 use std::sync::Arc;
