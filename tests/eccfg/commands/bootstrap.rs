@@ -93,7 +93,7 @@ fn bootstrap_creates_the_paths_that_enable_timers_and_cron() {
 }
 
 #[test]
-fn an_unknown_subcluster_changes_nothing() {
+fn unknown_subcluster_changes_nothing() {
     let server = Server::start();
     let machine = Machine::new(&server);
     let line = format!(
@@ -210,6 +210,19 @@ fn listed_server_that_was_never_started_gets_instructions_to_join() {
             "{printed}"
         );
     }
+}
+
+#[test]
+fn server_remains_standalone_if_the_account_may_not_admit_it() {
+    let (server, local_server) = (Server::start(), Server::start());
+    let machine = Machine::new(&server);
+    let layout = ecconfigd_base::layout::Layout::new(&machine.root);
+    fs::create_dir_all(layout.certificates()).unwrap();
+    fs::copy(local_server.certificate(), layout.certificates().join("server.crt")).unwrap();
+    let printed = machine.bootstrap(&format!("-u ecuser -p {}", server.password("ecuser")));
+    assert!(printed.contains("remains standalone: permission denied for ecuser"), "{printed}");
+    assert!(printed.contains(&format!("run `eccfg join {}`", machine.server)), "{printed}");
+    assert!(machine.has("default/ecelerity.conf") && !layout.introduction().exists());
 }
 
 #[test]

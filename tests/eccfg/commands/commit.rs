@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
-use crate::fixture::Server;
+use crate::fixture::{Server, succeeds};
 use crate::machine::Machine;
 
 #[test]
@@ -56,6 +56,15 @@ fn commit_reports_waves_and_freezes_that_the_node_has_not_pulled() {
         let (_, next_step) = printed.split_once("Committed revision 2.\n").unwrap();
         assert!(next_step.contains(expected), "{rollout} {options}: {printed}");
     }
+}
+
+#[test]
+fn commit_that_starts_a_freeze_is_not_reported_as_frozen() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.write("global/ecconfigd.conf", "rollout { freeze = yes }\n");
+    let printed = succeeds(machine.run("commit -m Freeze"));
+    assert!(printed.ends_with("on their next pull (see `eccfg nodes`).\n"), "{printed}");
 }
 
 #[test]
@@ -136,8 +145,8 @@ fn only_named_files_are_committed() {
          Committed revision 2.\n\
          Other nodes will apply the change on their next pull (see `eccfg nodes`).\n"
     );
-    let left = "M    default/ecelerity.conf\n?    default/other.conf\n?    global/all.conf\n";
-    assert_eq!(machine.ok("status"), left);
+    let remaining = "M    default/ecelerity.conf\n?    default/other.conf\n?    global/all.conf\n";
+    assert_eq!(machine.ok("status"), remaining);
     machine.ok("commit -m Rest --add-all default");
     assert_eq!(machine.ok("status"), "?    global/all.conf\n");
     assert_eq!(machine.ok("commit default/common.conf"), "Nothing to commit\n");
@@ -455,14 +464,14 @@ fn commit_made_with_git_remains_a_local_change() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     two.write("default/common.conf", "changed\n");
-    two.git(".", &["commit", "--quiet", "--all", "-m", "By hand"]);
+    two.git(".", &["commit", "--quiet", "--all", "-m", "Manual commit"]);
     two.git(".", &["switch", "--quiet", "-c", "topic"]);
     assert_eq!(two.ok("status"), "M    default/common.conf\n");
     one.commit_file("new.conf", "new\n");
     two.ok("pull");
     assert_eq!(two.read("default/common.conf"), "changed\n");
     assert_eq!(two.ok("status"), "M    default/common.conf\n");
-    two.ok("commit -m 'As it should be'");
+    two.ok("commit -m 'Commit with eccfg'");
     two.assert_clean();
     one.ok("pull");
     assert_eq!(one.read("default/common.conf"), "changed\n");

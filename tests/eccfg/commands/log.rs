@@ -10,7 +10,7 @@ fn log_shows_author_date_paths_and_message() {
     machine.commit_file("default/new.conf", "1\n");
     machine.write("default/new.conf", "2\n");
     machine.remove("default/common.conf");
-    machine.ok("commit --delete-all -m 'First line\n\nMore of it'");
+    machine.ok("commit --delete-all -m 'First line\n\nMore details'");
     let log = machine.ok("log");
     let entries: Vec<&str> = log.split(LINE).collect();
     assert_eq!(entries.len(), 5, "{log}");
@@ -21,7 +21,7 @@ fn log_shows_author_date_paths_and_message() {
     assert_eq!(fields[2], date.trim());
     assert_eq!(
         rest,
-        "Changed paths:\n   D default/common.conf\n   M default/new.conf\n\nFirst line\n\nMore of it\n"
+        "Changed paths:\n   D default/common.conf\n   M default/new.conf\n\nFirst line\n\nMore details\n"
     );
     assert!(entries[2].contains("r2 | admin") && entries[3].contains("r1 | "), "{log}");
 }
@@ -80,7 +80,7 @@ fn log_accepts_git_and_svn_ranges_and_filters() {
     }
     for line in [
         "log --since 2999-01-01",
-        "log --author jane",
+        "log --author auditor",
         "log -r 9",
         "log -r {2001-01-01}",
         "log --until 2.years",
