@@ -59,23 +59,26 @@ fn exit_status_is_1_until_a_lagging_node_has_pulled() {
     one.ok("pull");
     let printed = one.fails(1, "nodes default");
     assert!(printed.contains("1 of 2 nodes is not running the newest revision"), "{printed}");
-    let late = printed.lines().find(|line| line.starts_with("mta2")).unwrap();
-    assert_eq!(late.split_whitespace().collect::<Vec<_>>()[2..5], ["1", "of", "2"]);
-    assert!(late.ends_with("behind"), "{late}");
+    let row = printed.lines().find(|line| line.starts_with("mta2")).unwrap();
+    assert_eq!(row.split_whitespace().collect::<Vec<_>>()[2..5], ["1", "of", "2"]);
+    assert!(row.ends_with("behind"), "{row}");
     two.ok("pull");
     // The pull itself reports its result to the server.
     one.ok("nodes");
 }
 
 #[test]
-fn single_node_can_be_shown_and_the_count_is_of_nodes_not_rows() {
+fn single_node_can_be_shown_and_totals_count_nodes_not_rows() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.ok("pull");
     two.ok("pull");
     one.commit_file("new.conf", "new\n");
     one.commit_file("global/new.conf", "new\n");
-    assert!(one.fails(1, "nodes").contains("2 of 2 nodes are not running"), "not rows");
+    assert!(
+        one.fails(1, "nodes").contains("2 of 2 nodes are not running"),
+        "counts nodes, not rows"
+    );
     one.ok("pull");
     let printed = one.fails(1, "nodes MTA2");
     assert!(printed.starts_with("Node:         mta2\n") && !printed.contains("mta1"), "{printed}");
@@ -95,7 +98,7 @@ fn resolved_conflict_is_cleared_immediately() {
     two.ok("resolve --mine --all");
     assert!(
         !one.fails(1, "nodes mta2").contains("merge conflict in both.conf"),
-        "it has yet to reload"
+        "the conflict is cleared, although a reload is still pending"
     );
     two.ok("revert both.conf");
     two.ok("pull");
@@ -131,9 +134,9 @@ fn failed_reload_is_shown_until_it_succeeds() {
     one.commit_file("new.conf", "new\n");
     assert_eq!(two.pull_while_down("echo no memory; false").status.code(), Some(7));
     let printed = one.fails(1, "nodes default");
-    let late = printed.lines().find(|line| line.starts_with("mta2")).unwrap();
-    assert_eq!(late.split_whitespace().nth(2), Some("2"));
-    assert!(late.ends_with("  failed") && !late.contains(" of "), "{late}");
+    let row = printed.lines().find(|line| line.starts_with("mta2")).unwrap();
+    assert_eq!(row.split_whitespace().nth(2), Some("2"));
+    assert!(row.ends_with("  failed") && !row.contains(" of "), "{row}");
     assert!(printed.contains("\nmta2: reload failed\n  no memory\n"), "{printed}");
     let details = one.fails(1, "nodes mta2");
     let failure = "Command:      echo no memory; false\nResult:       exited with status 1\nOutput:\n  no memory\n";

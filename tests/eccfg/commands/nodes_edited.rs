@@ -34,7 +34,7 @@ fn age_last_scan(machine: &Machine) {
 }
 
 /// Forces a scan for local changes, and returns whether it had to compare all files.
-fn look(machine: &Machine) -> bool {
+fn scan_compares_all_files(machine: &Machine) -> bool {
     age_last_scan(machine);
     text(&machine.run("--debug pull")).contains("comparing all files")
 }
@@ -63,9 +63,9 @@ fn quick_scan_suffices_for_a_clean_tree_and_detects_every_kind_of_change() {
     for (number, change) in changes.iter().enumerate() {
         let machine = Machine::named(&server, &format!("mta{number}"));
         machine.write("new.txt", "new\n");
-        assert!(!look(&machine));
+        assert!(!scan_compares_all_files(&machine));
         change(&machine);
-        assert!(look(&machine), "change {number}");
+        assert!(scan_compares_all_files(&machine), "change {number}");
         assert_eq!(
             machine.ok("nodes default").matches(": uncommitted changes").count(),
             number + 1

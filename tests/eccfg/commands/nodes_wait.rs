@@ -14,12 +14,12 @@ fn returns_when_the_last_node_runs_the_revision() {
     assert_eq!(one.ok("nodes wait 1"), "All 2 nodes of default are running revision 1.\n");
     one.commit_file("new.conf", "new\n");
     one.ok("pull");
-    let late = one.fails(1, "nodes wait --timeout 0");
+    let printed = one.fails(1, "nodes wait --timeout 0");
     assert!(
-        late.contains("timed out waiting for 1 of 2 nodes to run revision 2 of default"),
-        "{late}"
+        printed.contains("timed out waiting for 1 of 2 nodes to run revision 2 of default"),
+        "{printed}"
     );
-    assert!(late.contains("mta2 ") && !late.contains("mta1 "), "{late}");
+    assert!(printed.contains("mta2 ") && !printed.contains("mta1 "), "{printed}");
     let mut waiting = one.eccfg(&["nodes", "wait", "2"]);
     let waiting = waiting.stdout(Stdio::piped()).spawn().unwrap();
     two.ok("pull");
@@ -79,7 +79,7 @@ fn invalid_arguments_fail_immediately() {
 }
 
 #[test]
-fn a_node_runs_a_revision_only_while_its_mail_server_is_healthy() {
+fn node_counts_as_running_a_revision_only_while_its_mail_server_is_healthy() {
     let server = Server::start();
     let node = Machine::named(&server, "mta1");
     server.git().clone_of("default").push_file("a.conf", "a\n");
@@ -97,5 +97,5 @@ fn a_node_runs_a_revision_only_while_its_mail_server_is_healthy() {
         assert_eq!(node.node_states("nodes default"), ["ok"]);
         node.ok("nodes wait --timeout 0");
     }
-    assert_eq!(node.reloads(), 0, "it had reloaded these files");
+    assert_eq!(node.reloads(), 0, "these files were already reloaded");
 }

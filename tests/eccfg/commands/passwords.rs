@@ -13,8 +13,8 @@ fn password_is_prompted_for_once_and_not_echoed() {
     let mut machine = Machine::of(&server).without_key();
     let password = std::mem::take(&mut machine.password);
     machine.write("default/common.conf", "changed\n");
-    let asked = [("Password for admin: ", &*password)];
-    let (code, shown) = machine.interact("commit -m Why", &asked);
+    let replies = [("Password for admin: ", &*password)];
+    let (code, shown) = machine.interact("commit -m Why", &replies);
     assert_eq!(code, Some(0), "{shown}");
     assert!(shown.contains("Committed revision 2.\n") && !shown.contains(&password), "{shown}");
     let (code, shown) = machine.interact("rollback 1", &[("Undo these changes? (y/n) ", "y")]);

@@ -43,9 +43,9 @@ fn lists_changed_files_and_reloads_once() {
     two.assert_clean();
     assert_eq!((two.reloads(), one.reloads()), (1, 0));
     two.ok("pull");
-    assert_eq!(two.reloads(), 1, "nothing was new");
+    assert_eq!(two.reloads(), 1, "the second pull changed nothing");
     one.ok("pull");
-    assert_eq!(one.reloads(), 0, "it had these files already");
+    assert_eq!(one.reloads(), 0, "the committing node already had these files");
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn mine_keeps_the_local_side() {
 }
 
 #[test]
-fn theirs_takes_the_new_side() {
+fn theirs_keeps_the_upstream_side() {
     let pair = ConflictingPair::new();
     let two = &pair.two;
     two.ok("pull -theirs");
@@ -238,7 +238,7 @@ fn next_pull_retries_a_failed_reload() {
     let clone = server.git().clone_of("default");
     clone.push_file("new.conf", "new\n");
     let fails = || machine.pull_while_down("false").status.code();
-    assert_eq!((fails(), fails()), (Some(7), Some(7)), "not hidden by the second one");
+    assert_eq!((fails(), fails()), (Some(7), Some(7)), "the second pull also reports the failure");
     machine.ok("pull");
     assert_eq!(machine.reloads(), 1);
     machine.ok("pull");
@@ -247,7 +247,7 @@ fn next_pull_retries_a_failed_reload() {
     assert_eq!(fails(), Some(7));
     machine.write_etc("cluster.boot", "cluster_name=default\nreload_config_on_update=false\n");
     machine.ok("pull");
-    assert_eq!(machine.reloads(), 1, "cluster.boot forbids it");
+    assert_eq!(machine.reloads(), 1, "cluster.boot disables the reload");
 }
 
 #[test]
@@ -277,7 +277,7 @@ fn reload_command_is_read_from_the_environment_file() {
 }
 
 #[test]
-fn cluster_boot_may_forbid_the_reload() {
+fn cluster_boot_can_disable_the_reload() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nreload_config_on_update=false\n");
@@ -548,7 +548,7 @@ fn manual_keeps_the_local_side_of_binary_files_and_symlinks_and_marks_them() {
 }
 
 #[test]
-fn a_node_moves_to_the_subcluster_that_cluster_boot_names() {
+fn node_switches_to_the_subcluster_in_cluster_boot() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "mine\n");
@@ -556,7 +556,7 @@ fn a_node_moves_to_the_subcluster_that_cluster_boot_names() {
     machine.write_etc("cluster.boot", "cluster_name=west\n");
     assert!(machine.fails(1, "pull").contains("west"), "it does not exist yet");
     machine.ok("subcluster copy --with-history default west");
-    // The same commits, and then others.
+    // The subclusters share their history at first, and then diverge.
     machine.ok("pull");
     assert!(machine.ok("info").contains("Subcluster: west\n"));
     let west = server.git().clone_of("west");
@@ -580,7 +580,7 @@ fn a_node_moves_to_the_subcluster_that_cluster_boot_names() {
 }
 
 #[test]
-fn a_move_to_another_subcluster_overwrites_no_local_change() {
+fn switching_subclusters_preserves_local_changes() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.ok("subcluster create west");
@@ -599,7 +599,7 @@ fn a_move_to_another_subcluster_overwrites_no_local_change() {
 }
 
 #[test]
-fn node_does_not_switch_to_global_by_itself() {
+fn node_does_not_switch_to_global_automatically() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=global\n");
@@ -638,7 +638,7 @@ fn file_and_directory_with_the_same_name_conflict() {
 }
 
 #[test]
-fn a_dry_run_shows_what_would_change_and_changes_nothing() {
+fn dry_run_shows_what_would_change_and_changes_nothing() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     assert_eq!(two.ok("pull --dry-run"), "Already up to date.\n");

@@ -10,7 +10,7 @@ fn pushing_account_is_shown_wherever_the_author_is() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.write("new.conf", "1\n");
-    clone.commit("Of Jane");
+    clone.commit("First change");
     clone.write("new.conf", "2\n");
     clone.git(&["add", "."]);
     succeeds(clone.git(&["commit", "--quiet", "--author=Joe <joe@example.com>", "-m", "Of Joe"]));
@@ -99,13 +99,13 @@ fn log_shows_the_reason_for_force_invalid() {
     let clone = server.git().clone_of("default");
     clone.write("default/listener.conf", "Listener {\n");
     clone.commit("A listener");
-    succeeds(clone.git(&["push", "-o", "force-invalid=the site begins"]));
+    succeeds(clone.git(&["push", "-o", "force-invalid=initial setup"]));
     let machine = Machine::of(&server);
-    let expected = "\nValidation overridden: the site begins\n";
+    let expected = "\nValidation overridden: initial setup\n";
     eventually("the reason is recorded", || machine.ok("log").matches(expected).count() == 1);
     let revisions = checked_json("eccfg log", &machine.ok("log --format json"));
     let forced = [0, 1].map(|index| revisions[index]["forced"].clone());
-    assert_eq!(forced, [json!("the site begins"), json!(null)]);
+    assert_eq!(forced, [json!("initial setup"), json!(null)]);
 }
 
 /// The directory listing that a browser receives.

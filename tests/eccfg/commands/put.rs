@@ -62,8 +62,9 @@ fn running_configuration_is_saved_only_if_it_changed() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
-    let put =
-        |what: &str| machine.ok(&format!("put running --running-command 'echo {what}' -u admin"));
+    let put = |content: &str| {
+        machine.ok(&format!("put running --running-command 'echo {content}' -u admin"))
+    };
     assert!(put("one").starts_with("Committed "));
     assert_eq!(put("one"), "Nothing to commit\n");
     assert!(put("two").starts_with("Committed "));
@@ -98,8 +99,8 @@ fn unattended_put_logs_in_as_the_service_account() {
     };
     // With a message, the node creates the commit itself.
     for options in [&[][..], &["-m", "Why"]] {
-        let refused = text(&put(options));
-        assert!(refused.contains("because it has its own key"), "{refused}");
+        let printed = text(&put(options));
+        assert!(printed.contains("because it has its own key"), "{printed}");
     }
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta5\n");
     assert_eq!(succeeds(put(&[])), "");

@@ -75,12 +75,15 @@ fn configured_command_must_exist_but_ec_console_is_optional() {
         assert_eq!(machine.node_states("nodes"), ["failed"]);
         assert!(machine.node_details().contains(reason), "{}", machine.node_details());
     }
-    assert!(Command::new("ec_console").output().is_err(), "this machine has a mail server");
+    assert!(
+        Command::new("ec_console").output().is_err(),
+        "this test requires a machine without ec_console"
+    );
     for expects_warning in [true, false] {
         let output = pull(&server, &machine, None);
         assert_eq!(output.status.code(), Some(0), "{}", text(&output));
         let has_warning = text(&output).contains("ec_console is not installed");
-        assert_eq!(has_warning, expects_warning, "once: {}", text(&output));
+        assert_eq!(has_warning, expects_warning, "only the first pull warns: {}", text(&output));
         machine.ok("nodes");
         assert_eq!(machine.node_states("nodes"), ["no-reload"]);
     }
