@@ -13,65 +13,71 @@ fn pushing_account_is_shown_wherever_the_author_is() {
     clone.commit("First change");
     clone.write("new.conf", "2\n");
     clone.git(&["add", "."]);
-    succeeds(clone.git(&["commit", "--quiet", "--author=Joe <joe@example.com>", "-m", "Of Joe"]));
+    succeeds(clone.git(&[
+        "commit",
+        "--quiet",
+        "--author=Editor <editor@example.com>",
+        "-m",
+        "Second change",
+    ]));
     let printed = text(&clone.git(&["push"]));
     assert!(printed.contains("remote: Committed revision 3."), "{printed}");
-    assert!(printed.contains("remote: Authors: Jane, Joe (via admin)"), "{printed}");
+    assert!(printed.contains("remote: Authors: Jane, Editor (via admin)"), "{printed}");
 
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
     machine.bootstrap("");
     machine.ok("pull");
     let log = machine.ok("log");
-    assert!(log.contains("r3 | Joe (via admin) | ") && log.contains("r2 | Jane (via admin) | "));
+    assert!(log.contains("r3 | Editor (via admin) | ") && log.contains("r2 | Jane (via admin) | "));
     assert!(!log.lines().any(|line| line.starts_with("r1 ") && line.contains("(via ")), "{log}");
     assert!(machine.ok("log -r 2").contains("r2 | Jane (via admin) | "));
-    assert!(machine.ok("log --oneline -1").contains(" Joe (via admin): Of Joe\n"));
+    assert!(machine.ok("log --oneline -1").contains(" Editor (via admin): Second change\n"));
     let revisions = checked_json("eccfg log", &machine.ok("log --format json"));
     let pushed_by = [0, 1, 2].map(|index| revisions[index]["pushed_by"].clone());
     assert_eq!(pushed_by, [json!("admin"), json!("admin"), json!(null)]);
-    assert!(machine.ok("nodes mta1").contains(" 3 by Joe (via admin), "));
+    assert!(machine.ok("nodes mta1").contains(" 3 by Editor (via admin), "));
     let nodes = checked_json("eccfg nodes", &machine.ok("nodes default --format json"));
-    assert_eq!([&nodes[0]["author"], &nodes[0]["pushed_by"]], ["Joe", "admin"]);
-    assert!(page(&server, "default", "").contains("<p>Revision 3: Joe (via admin)</p>"));
+    assert_eq!([&nodes[0]["author"], &nodes[0]["pushed_by"]], ["Editor", "admin"]);
+    assert!(page(&server, "default", "").contains("<p>Revision 3: Editor (via admin)</p>"));
     assert!(page(&server, "default", "?r=2").contains("<p>Revision 2: Jane (via admin)</p>"));
 
     let server = server.restart();
-    assert!(page(&server, "default", "").contains("<p>Revision 3: Joe (via admin)</p>"));
+    assert!(page(&server, "default", "").contains("<p>Revision 3: Editor (via admin)</p>"));
 }
 
 #[test]
 fn commits_by_eccfg_and_the_server_show_only_the_account() {
     let server = Server::start();
     succeeds(server.ecconfigd(
-        &["passwd", "--create", "--force", "--role", "administrator", "joe"],
-        "secret of joe\n",
+        &["passwd", "--create", "--force", "--role", "administrator", "editor"],
+        "editor secret\n",
     ));
     let machine = Machine::of(&server);
-    let as_joe = |line: &str| machine.ok(&format!("{line} -u joe -p 'secret of joe'"));
+    let as_editor = |line: &str| machine.ok(&format!("{line} -u editor -p 'editor secret'"));
     machine.write("new.conf", "1\n");
-    as_joe("commit --add-all -m One");
+    as_editor("commit --add-all -m One");
     machine.commit_file("new.conf", "2\n");
-    as_joe("rollback --yes 2");
-    as_joe("clone default other");
+    as_editor("rollback --yes 2");
+    as_editor("clone default other");
     let log = machine.ok("log --oneline");
     let authors: Vec<&str> = log.lines().map(|line| line.split(' ').nth(3).unwrap()).collect();
-    assert_eq!(authors[..4], ["joe:", "joe:", "admin:", "joe:"], "{log}");
+    assert_eq!(authors[..4], ["editor:", "editor:", "admin:", "editor:"], "{log}");
 
     assert_eq!(request(&server, "/subclusters/west").method("PUT").status, 201);
-    assert!(page(&server, "west", "").contains("<p>Revision 1: joe</p>"));
+    assert!(page(&server, "west", "").contains("<p>Revision 1: editor</p>"));
     assert_eq!(copy(&server, "west", false).status, 200);
-    assert!(page(&server, "west", "").contains("<p>Revision 2: joe</p>"));
+    assert!(page(&server, "west", "").contains("<p>Revision 2: editor</p>"));
 }
 
 #[test]
 fn copy_with_history_keeps_the_pushing_accounts() {
     let server = Server::start();
     succeeds(server.ecconfigd(
-        &["passwd", "--create", "--force", "--role", "administrator", "joe"],
-        "secret of joe\n",
+        &["passwd", "--create", "--force", "--role", "administrator", "editor"],
+        "editor secret\n",
     ));
-    server.git().clone_of("default").push_file("new.conf", "of Jane\n");
+    server.git().clone_of("default").push_file("new.conf", "new\n");
     let expected = "<p>Revision 2: Jane (via admin)</p>";
     eventually("the push is recorded", || page(&server, "default", "").contains(expected));
     assert_eq!(copy(&server, "east", true).status, 201);
@@ -81,7 +87,7 @@ fn copy_with_history_keeps_the_pushing_accounts() {
 #[test]
 fn pushed_by_query_accepts_only_commit_ids() {
     let server = Server::start();
-    let commit = server.git().clone_of("default").push_file("new.conf", "of Jane\n");
+    let commit = server.git().clone_of("default").push_file("new.conf", "new\n");
     let get = |query: &str| server.curl(&format!("/subclusters/default{query}")).send();
     let other = "0".repeat(40);
     eventually("the push is recorded", || {
@@ -113,9 +119,9 @@ fn page(server: &Server, subcluster: &str, query: &str) -> String {
     server.curl(&format!("/config/{subcluster}/boot/{query}")).send().text()
 }
 
-/// A request authenticated as joe.
+/// A request authenticated as editor.
 fn request(server: &Server, path: &str) -> crate::fixture::Curl {
-    server.curl_anonymous(path).args(["--user", "joe:secret of joe"])
+    server.curl_anonymous(path).args(["--user", "editor:editor secret"])
 }
 
 fn copy(server: &Server, to: &str, history: bool) -> Reply {
