@@ -22,8 +22,8 @@ fn resolved_file_is_an_ordinary_change() {
     );
     node.ok("commit -m Fixed");
     node.assert_clean();
-    assert_eq!(pair.at_server("both.conf"), "fixed\n");
-    assert_eq!(pair.at_server("gone.conf"), "mine\n");
+    assert_eq!(pair.read_from_server("both.conf"), "fixed\n");
+    assert_eq!(pair.read_from_server("gone.conf"), "mine\n");
 }
 
 #[test]
@@ -136,7 +136,7 @@ impl InConflict {
         Self { node, server }
     }
 
-    fn at_server(&self, path: &str) -> String {
+    fn read_from_server(&self, path: &str) -> String {
         self.server.curl(&format!("/config/default/boot/{path}")).send().text()
     }
 }

@@ -41,13 +41,13 @@ fn rollback_shows_its_plan_and_needs_confirmation() {
     machine.commit_file("default/new.conf", "1\n");
     machine.write("default/new.conf", "2\n");
     machine.remove("default/common.conf");
-    machine.ok("commit --delete-all -m 'Say why\n\nand more'");
+    machine.ok("commit --delete-all -m 'Subject line\n\nand more'");
     let printed = machine.fails(1, "rollback 1");
     let shown: Vec<&str> = printed.lines().collect();
     assert_eq!(shown[0], "Revisions of default to undo:");
     assert!(shown[1].starts_with("    r3 | admin | 2"), "{printed}");
     assert!(
-        shown[1].ends_with(" | Say why") && shown[2].contains("    r2 | admin | "),
+        shown[1].ends_with(" | Subject line") && shown[2].contains("    r2 | admin | "),
         "{printed}"
     );
     assert_eq!(shown[4..6], ["    A    default/common.conf", "    D    default/new.conf"]);
@@ -160,6 +160,7 @@ fn revert_revision_fails_if_later_revisions_conflict() {
     let printed = machine.fails(1, "revert-revision --yes 3");
     assert!(printed.starts_with("C    a.conf\n"), "{printed}");
     assert!(printed.contains("later revisions changed the same lines"), "{printed}");
+    assert!(printed.contains("run `eccfg revert-revision --manual 3`"), "{printed}");
     assert_eq!((server.revision("default"), machine.read("a.conf")), (4, "3\n".into()));
 }
 
@@ -197,7 +198,7 @@ fn failed_pull_after_a_rollback_reports_that_the_commit_succeeded() {
     machine.commit_file("default/new.conf", "1\n");
     let conf = machine.conf.clone();
     let edit = |_: &str| std::fs::write(conf.join("default/new.conf"), "mine\n").unwrap();
-    let (code, shown) = machine.interact_while("rollback 1", &[(QUESTION, "y")], edit);
+    let (code, shown) = machine.interact_while("rollback --quiet 1", &[(QUESTION, "y")], edit);
     assert_eq!(code, Some(1), "{shown}");
     assert!(
         shown.contains("will reach the other nodes, but this node could not pull it"),

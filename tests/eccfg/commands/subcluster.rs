@@ -107,7 +107,7 @@ fn deletion_needs_the_name_typed_and_can_be_undone() {
 }
 
 #[test]
-fn a_new_subcluster_can_be_bootstrapped() {
+fn new_subcluster_can_be_bootstrapped() {
     let server = Server::start();
     let one = Machine::of(&server);
     one.ok("subcluster create west");

@@ -25,13 +25,13 @@ fn two_nodes_share_a_configuration() {
     assert_eq!(two.reloads(), 1);
 
     // Edit both repositories: the node's directory and global.
-    boot.write("boot/ecelerity.conf", "# Of the node boot.\n");
-    boot.write("global/msgc_server.conf", "# Of all.\n");
-    let printed = boot.ok("commit --add-all -m 'Own and all'");
+    boot.write("boot/ecelerity.conf", "# Node boot only.\n");
+    boot.write("global/msgc_server.conf", "# All nodes.\n");
+    let printed = boot.ok("commit --add-all -m 'Node and global'");
     assert!(printed.contains("Committed revision 3.\n"), "{printed}");
     assert!(printed.contains("Committed revision 2 of global.\n"), "{printed}");
     two.ok("pull");
-    assert_eq!(two.read("global/msgc_server.conf"), "# Of all.\n");
+    assert_eq!(two.read("global/msgc_server.conf"), "# All nodes.\n");
 
     // Both nodes edit the same line. There are three ways to resolve the conflict.
     for (round, strategy) in ["--mine", "--theirs", "--manual"].into_iter().enumerate() {
@@ -51,7 +51,7 @@ fn two_nodes_share_a_configuration() {
             "--mine" => {
                 two.ok("pull --mine");
                 assert_eq!(two.read("default/ecelerity.conf"), line("two"));
-                two.ok("commit -m 'Of two'");
+                two.ok("commit -m 'Keep mine'");
             }
             "--theirs" => {
                 two.ok("pull --theirs");
@@ -62,7 +62,7 @@ fn two_nodes_share_a_configuration() {
                 assert!(two.read("default/ecelerity.conf").starts_with("<<<<<<< local\n# two 2\n"));
                 two.write("default/ecelerity.conf", line("both"));
                 two.ok("resolve default/ecelerity.conf");
-                two.ok("commit -m 'Of both'");
+                two.ok("commit -m 'Merge both'");
             }
         }
         two.assert_clean();
@@ -84,7 +84,7 @@ fn two_nodes_share_a_configuration() {
         printed.contains("restart the mail server to apply the new node directory two"),
         "{printed}"
     );
-    assert_eq!(two.read("two/ecelerity.conf"), "# Of the node boot.\n");
+    assert_eq!(two.read("two/ecelerity.conf"), "# Node boot only.\n");
     two.commit_file("two/own.conf", "own\n");
     boot.ok("pull");
     boot.commit_file("boot/more.conf", "more\n");
@@ -98,8 +98,8 @@ fn two_nodes_share_a_configuration() {
     // Running configurations are saved on a separate branch.
     for (node, name) in [(&boot, "boot"), (&two, "two")] {
         node.ok(&format!("put running -u admin --running-command 'echo {name}'"));
-        let kept = server.bare("default", &["show", &format!("running:{name}/running.conf")]);
-        assert_eq!(kept, format!("{name}\n"));
+        let saved = server.bare("default", &["show", &format!("running:{name}/running.conf")]);
+        assert_eq!(saved, format!("{name}\n"));
         node.ok("pull");
         node.assert_clean();
     }

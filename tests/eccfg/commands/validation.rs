@@ -70,7 +70,7 @@ fn rollback_to_an_invalid_revision_is_allowed() {
     let server = Server::start_with_checks();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", UNCLOSED);
-    machine.warns("commit -m Listen --force-invalid 'it must'");
+    machine.warns("commit -m Listen --force-invalid 'urgent'");
     machine.commit_file("default/common.conf", "Relay_Hosts = ( \"10.0.0.0/8\" )\n");
     let shown = machine.warns("rollback --yes 2");
     assert_eq!(count(&shown, "unclosed-bracket"), 1, "{shown}");

@@ -19,7 +19,7 @@ fn each_commit_is_pulled_and_reloaded_automatically() {
     for number in 1..4 {
         server.wait_for_log_times("waiting for a change", number);
         clone.push_file("new.conf", format!("{number}\n"));
-        eventually("the change is here", || machine.reloads() == number);
+        eventually("the change is applied", || machine.reloads() == number);
         assert_eq!(machine.read("new.conf"), format!("{number}\n"));
     }
     server.wait_for_log_times("waiting for a change", 4);
@@ -41,7 +41,7 @@ fn catches_up_at_startup_and_follows_global() {
     server.wait_for_log("waiting for a change");
     assert_eq!(machine.read("new.conf"), "new\n");
     server.git().clone_of("global").push_file("all.conf", "all\n");
-    eventually("the change is here", || machine.has("global/all.conf"));
+    eventually("the change is applied", || machine.has("global/all.conf"));
 }
 
 #[test]
@@ -55,8 +55,8 @@ fn uses_a_single_connection() {
         clone.push_file("new.conf", format!("{number}\n"));
     }
     server.wait_for_log_times("waiting for a change", 4);
-    let stdout = fs::read_to_string(machine.root.join("watch.err")).unwrap();
-    assert_eq!(stdout.matches("TLS handshake complete").count(), 1, "{stdout}");
+    let stderr = fs::read_to_string(machine.root.join("watch.err")).unwrap();
+    assert_eq!(stderr.matches("TLS handshake complete").count(), 1, "{stderr}");
     drop(watch);
 }
 
@@ -73,7 +73,7 @@ fn exits_with_status_0_on_sigterm_and_sigint() {
 }
 
 #[test]
-fn it_exits_when_its_directory_is_replaced() {
+fn exits_when_its_directory_is_replaced() {
     let server = Server::start();
     let machine = machine(&server);
     let mut watch = Watch::start(&machine);
@@ -125,7 +125,7 @@ fn reconnects_and_reports_an_outage_once() {
     eventually("the outage is reported", || watch.errors().contains("connection refused"));
     let server = server.start_again(listening(&address));
     git.clone_of("default").push_file("new.conf", "new\n");
-    eventually("the change is here", || machine.has("new.conf"));
+    eventually("the change is applied", || machine.has("new.conf"));
     let stdout = watch.stdout();
     assert!(stdout.starts_with(&format!("Reconnected to {address}.\n")), "{stdout}");
     assert_eq!(watch.errors().matches("connection refused").count(), 1);
@@ -141,7 +141,7 @@ fn fails_over_to_the_next_server() {
     let _watch = Watch::start(&machine);
     server.wait_for_log("waiting for a change");
     server.git().clone_of("default").push_file("new.conf", "new\n");
-    eventually("the change is here", || machine.has("new.conf"));
+    eventually("the change is applied", || machine.has("new.conf"));
     assert!(server.stop().success());
 }
 
@@ -183,11 +183,11 @@ fn reports_a_failed_check_once_and_tries_the_next_revision() {
     server.wait_for_log_times("waiting for a change", 3);
     assert_eq!(watch.errors(), "", "it was already reported");
     clone.push_file("new.conf", "new\n");
-    eventually("the change is here", || machine.has("new.conf"));
+    eventually("the change is applied", || machine.has("new.conf"));
 }
 
 #[test]
-fn it_waits_until_the_machine_is_bootstrapped() {
+fn waits_until_the_machine_is_bootstrapped() {
     let server = Server::start();
     let machine = Machine::new(&server);
     fs::create_dir_all(&machine.root).unwrap();
@@ -253,8 +253,8 @@ impl<'a> Watch<'a> {
     }
 
     fn errors(&self) -> String {
-        let stdout = fs::read_to_string(self.machine.root.join("watch.err")).unwrap();
-        stdout
+        let stderr = fs::read_to_string(self.machine.root.join("watch.err")).unwrap();
+        stderr
             .lines()
             .filter(|line| line.starts_with("error: ") || line.starts_with("warning: "))
             .map(|line| format!("{line}\n"))
