@@ -176,7 +176,7 @@ fn help_pages() {
         };
         writeln!(pages, "$ {} --help", path.join(" ")).unwrap();
         page.lines().chain([""]).for_each(|line| writeln!(pages, "{}", line.trim_end()).unwrap());
-        for subcommand in command.get_subcommands().filter(|it| !it.is_hide_set()) {
+        for subcommand in command.get_subcommands().filter(|command| !command.is_hide_set()) {
             render(subcommand, &[path, &[subcommand.get_name()]].concat(), pages);
         }
     }
