@@ -53,6 +53,14 @@ fn commit_becomes_a_proposal_that_only_another_administrator_can_approve() {
 }
 
 #[test]
+fn new_proposal_shows_how_many_approvals_it_requires() {
+    let (_server, node) = site("approval { required = 2 }");
+    node.write("a.txt", "new\n");
+    let printed = node.fails(11, "commit --add-all -m New");
+    assert!(printed.contains(" for default (0 of 2 approvals). "), "{printed}");
+}
+
+#[test]
 fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     let (server, node) = site("approval { required = 2 }");
     let clone = server.git().clone_of("default");

@@ -48,6 +48,15 @@ fn earlier_version_is_restored_as_a_local_change() {
 }
 
 #[test]
+fn path_in_a_hint_is_quoted_for_the_shell() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.commit_file("a b;c.conf", "1\n");
+    let printed = machine.fails(1, "restore -r 1 'a b;c.conf'");
+    assert!(printed.contains("run `eccfg restore -r 2 'a b;c.conf'`"), "{printed}");
+}
+
+#[test]
 fn each_deleted_file_with_the_same_name_can_be_restored() {
     let server = Server::start();
     let machine = Machine::of(&server);
