@@ -43,14 +43,14 @@ impl ParsedFiles {
 fn analyze_all(contents: Contents) -> HashMap<(Oid, Format), Arc<FileAnalysis>> {
     let contents: Vec<_> = contents.into_iter().collect();
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    let chunk = contents.len().div_ceil(cores).max(MIN_FILES_PER_THREAD);
+    let chunk_size = contents.len().div_ceil(cores).max(MIN_FILES_PER_THREAD);
     thread::scope(|scope| {
         let analyze_chunk = |chunk: &[((Oid, Format), Vec<u8>)]| {
             let analysis =
                 chunk.iter().map(|(key, content)| (*key, analyze(key.1, content).into()));
             analysis.collect::<Vec<_>>()
         };
-        let chunks = contents.chunks(chunk);
+        let chunks = contents.chunks(chunk_size);
         let start = |chunk| {
             (chunk, thread::Builder::new().spawn_scoped(scope, move || analyze_chunk(chunk)))
         };

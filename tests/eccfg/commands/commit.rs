@@ -299,7 +299,7 @@ fn concurrent_changes_to_the_same_files_abort_the_commit() {
     one.ok("commit -m One");
     two.write("default/common.conf", "two\n");
     two.remove("default/ecelerity.conf");
-    two.write("default/eccluster.conf", "fits\n");
+    two.write("default/eccluster.conf", "no conflict\n");
     let printed = two.fails(1, "commit --delete-all -m Two");
     assert!(printed.contains("default/common.conf, default/ecelerity.conf"), "{printed}");
     assert!(!printed.contains("eccluster.conf") && printed.contains("eccfg pull"), "{printed}");

@@ -70,11 +70,18 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
         (None, Some(command)) => command,
         (None, None) => console_command(session, REQUEST)?,
     };
-    let has_printed = |output: &Output| has_succeeded(output) && !output.stdout.is_empty();
-    let output = ShellCommand::new(session, "running configuration", &command).run(has_printed);
-    let not_saved =
-        |reason| Error::refused(format!("cannot save the running configuration: {reason}"), []);
-    let content = output.map_err(not_saved)?.stdout;
+    // Output on standard error only is an error message, whatever the exit status.
+    let is_success = |output: &Output| {
+        has_succeeded(output) && (!output.stdout.is_empty() || output.stderr.is_empty())
+    };
+    let output = ShellCommand::new(session, "running configuration", &command).run(is_success);
+    let not_saved = |reason: String| {
+        Error::refused(format!("cannot save the running configuration: {reason}"), [])
+    };
+    let content = output.map_err(|failure| not_saved(failure.to_string()))?.stdout;
+    if content.is_empty() {
+        return Err(not_saved(format!("`{command}` printed nothing")));
+    }
     let login = if session.is_unattended() { LoginAs::Service } else { LoginAs::Caller };
     // A node with a key can write only to the directory of its registered name.
     let name = match session.credentials(login)? {
