@@ -21,7 +21,7 @@ trap 'kill -TERM -- "-$group" 2>/dev/null; exit 130' INT TERM HUP
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/ecconfigd-ci
 export PATH=$PATH:$tools/bin:/usr/sbin:/sbin
 
-# Runs a command, records its time and result, and goes on if it fails.
+# Runs a command, records its time and result, and continues if it fails.
 step() { # NAME COMMAND...
     local name=$1 start=$SECONDS result=ok
     shift
@@ -57,8 +57,8 @@ finish() {
     exit $((${#failed[@]} > 0))
 }
 
-# The first lines of each failure and each panic in a log, or else the end of the log. The patterns are those of Rust's test
-# harness, Python's unittest, tests/system and tests/history.
+# Prints the first lines of each failure and panic in a log, or the end of the log if there are none. The patterns
+# match Rust's test harness, Python's unittest, tests/system and tests/history.
 failures() { # LOG
     awk '/^(---- .* stdout ----|FAIL: |ERROR: |FAILED )/ { left = 50; found = 1 }
          / panicked at / { left = 50 }
@@ -79,7 +79,7 @@ apt_install() { # PACKAGE...
         DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" >/dev/null
 }
 
-# What the README names, and what both scripts need besides. Each suite below tests/ installs its own tools.
+# The README's prerequisites and the tools that both scripts need. Each suite under tests/ installs its own tools.
 install_common() {
     apt_install curl openssl openssh-client bsdutils subversion zstd iproute2 rpm python3-venv groff-base
 }

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from dulwich import porcelain
 
-AUTHOR = b"Jane <jane@example.com>"
+AUTHOR = b"postmaster <postmaster@example.com>"
 TOPIC = "refs/heads/topic/dulwich"
 
 

@@ -30,7 +30,7 @@ const [first, second] = ['first', 'second'].map((name) => ({
 await git.clone({ ...first, singleBranch: true })
 fs.writeFileSync(path.join(first.dir, file), '# isomorphic-git\n')
 await git.add({ ...first, filepath: file })
-const author = { name: 'Jane', email: 'jane@example.com' }
+const author = { name: 'postmaster', email: 'postmaster@example.com' }
 const commit = await git.commit({ ...first, message: 'With isomorphic-git\n', author })
 await push({ ref: 'boot', remoteRef: 'refs/heads/boot' })
 await push({ ref: 'boot', remoteRef: topic })

@@ -20,7 +20,7 @@ def main(url: str, certificate: str, directory: Path) -> None:
     first = pygit2.clone_repository(url, str(directory / "first"))
     (directory / "first/default/pygit2.conf").write_text("# pygit2\n")
     first.index.add("default/pygit2.conf")
-    author = pygit2.Signature("Jane", "jane@example.com")
+    author = pygit2.Signature("postmaster", "postmaster@example.com")
     tree = first.index.write_tree()
     commit = first.create_commit("HEAD", author, author, "With pygit2\n", tree, [first.head.target])
     push(first, "refs/heads/boot:refs/heads/boot", f"refs/heads/boot:{TOPIC}")

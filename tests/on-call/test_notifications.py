@@ -87,7 +87,7 @@ class Notifications(TestCase):
         class Inbox:
             async def handle_RCPT(self, _server, _session, envelope, address, _options):
                 envelope.rcpt_tos.append(address)
-                return "550 Unknown" if address.startswith("gone@") else "250 OK"
+                return "550 Unknown" if address.startswith("unknown@") else "250 OK"
 
             async def handle_DATA(self, _server, _session, envelope):
                 mails.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
@@ -95,7 +95,7 @@ class Notifications(TestCase):
 
         (smtp := Controller(Inbox(), "127.0.0.1", free_port(), server_hostname="localhost")).start()
         self.addCleanup(smtp.stop)
-        server.configure(f'mail {{ to = ( "gone@example.com" "postmaster@example.com" ) server = "127.0.0.1:{smtp.port}" }}')
+        server.configure(f'mail {{ to = ( "unknown@example.com" "postmaster@example.com" ) server = "127.0.0.1:{smtp.port}" }}')
         server.report("mta1", "", error="broken")
         until("the mail about the node arrives", lambda: mails)
         server.commit("default", {"a": "grün\n"}, "Für alle\n\n.\nBcc: other@example.com")

@@ -33,11 +33,11 @@ def measure(bench):
             list(pool.map(lambda node: _save(server.port, tls, login, node, version), arrivals))
         return time.monotonic() - started, (server.process.cpu() - before) / nodes * count / PERIOD_S * 100
 
-    concurrency, _ = run_round(sample, 2, sample)
+    burst, _ = run_round(sample, 2, sample)
     run_round(count, 0, 200)
     lines = [Line(f"{count:,} put running in five minutes, unchanged", "%", run_round(count, 0, 1)[1], at_most=2),
              Line("the same with all files changed, ten per second", "%", run_round(2 * sample, 1, 100, 0.1)[1], at_most=2),
-             Line(f"{sample} concurrent put running, without retries", "s", concurrency, at_most=2)]
+             Line(f"{sample} concurrent put running, without retries", "s", burst, at_most=2)]
     for member in cluster.members:
         bench.stop(member)
     return lines

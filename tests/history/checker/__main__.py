@@ -10,8 +10,8 @@ import traceback
 from pathlib import Path
 
 import check
-import remote_sites
 import plan
+import remote_sites
 import scenario_nodes
 import scenario_waves
 from client import Client

@@ -16,7 +16,7 @@ CONFIRM = 4
 
 
 class Fleet:
-    """A configuration is a revision number and a word, such as `7 good` or `8 unhealthy`. The first node is the canary."""
+    """A configuration is a revision number and a word, such as `7 good` or `8 unhealthy`. mta0 is the canary."""
 
     def __init__(self, cluster, count):
         self.cluster = cluster
@@ -67,7 +67,7 @@ rollout "{SUBCLUSTER}" {{ {rollout} }}
         value = f"{head['revision'] + 1} {word}"
         body = pack.push(head["commit"], *pack.commit(head["commit"], value, 1_700_000_000 + head["revision"]))
         response = self._request("POST", f"/config/{SUBCLUSTER}/git-receive-pack", body=body,
-                           headers={"Content-Type": "application/x-git-receive-pack-request"})
+                                 headers={"Content-Type": "application/x-git-receive-pack-request"})
         return value if response and pack.reason(response) is None else None
 
     def commit(self, word):
