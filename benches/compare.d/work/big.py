@@ -5,8 +5,8 @@ import shutil
 import statistics
 from dataclasses import replace
 
-from node import Node
 from dedicated_server import DedicatedServer
+from node import Node
 from table import Line
 
 FACTOR = 5

@@ -3,8 +3,8 @@
 import shutil
 
 from peers.apache import HttpBackend
-from table import Line
 from rounds import interleave, median
+from table import Line
 
 
 def measure(bench):

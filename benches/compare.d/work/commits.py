@@ -2,8 +2,8 @@
 
 import statistics
 
-from table import Line
 from rounds import interleave
+from table import Line
 
 
 def measure(bench):

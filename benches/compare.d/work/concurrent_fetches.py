@@ -1,7 +1,7 @@
 """Many nodes fetch the same revision simultaneously, before the server has cached it."""
 
-from table import Line
 from rounds import interleave, median
+from table import Line
 
 MB = 1e6
 

@@ -4,8 +4,8 @@ import base64
 import shutil
 import statistics
 
-from table import Line
 from rounds import interleave
+from table import Line
 
 
 def measure(bench):

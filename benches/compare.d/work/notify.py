@@ -2,8 +2,8 @@
 
 from load import UNSUPPORTED
 from peers.etcd import Etcd
-from table import Line
 from rounds import interleave, percentile
+from table import Line
 from watchers import watchers
 
 

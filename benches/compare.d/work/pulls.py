@@ -2,8 +2,8 @@
 
 import statistics
 
-from node import Node
 from dedicated_server import DedicatedServer
+from node import Node
 from table import Line
 
 CHANGED = 20

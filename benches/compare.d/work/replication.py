@@ -9,8 +9,8 @@ import profiles
 from peers.cluster import Cluster
 from peers.ecconfigd import Ecconfigd
 from peers.etcd import Etcd, etcd_cluster
-from table import Line
 from rounds import interleave
+from table import Line
 
 MEMBERS = 3
 BYTES = 2000

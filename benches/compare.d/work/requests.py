@@ -1,7 +1,7 @@
 """Throughput of repeated requests, and the table rows for it."""
 
-from table import Line
 from rounds import interleave, median
+from table import Line
 from wrk import Request, requests_per_second
 
 GIT = {"Git-Protocol": "version=2", "Content-Type": "application/x-git-upload-pack-request"}

@@ -3,8 +3,8 @@
 import time
 
 from peers.cluster import Cluster
-from table import Line
 from rounds import percentile
+from table import Line
 
 
 def measure(bench):

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from peers.cluster import Cluster
 from peers.ecconfigd import Ecconfigd
-from table import Line
 from rounds import interleave
+from table import Line
 
 from . import parallel, start
 

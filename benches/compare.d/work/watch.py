@@ -7,8 +7,8 @@ import time
 from load import UNSUPPORTED
 from node import Node
 from process import Process
-from table import Line
 from rounds import percentile
+from table import Line
 
 INTERVAL_S = 0.01
 TIMEOUT_S = 60
