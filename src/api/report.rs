@@ -19,6 +19,9 @@ const MAX_TEXT: usize = 300;
 /// In bytes. A longer `differs` is truncated.
 const MAX_OPTIONS: usize = 200;
 const MAX_VERSION: usize = 32;
+/// In bytes. If `error`, `restart` and `edited` together are longer, `failure` is dropped, so that it does not add to
+/// the size of the largest possible report.
+const MAX_TEXTS_WITH_FAILURE: usize = 1 << 10;
 /// In bytes. Servers reject URLs over 8 KiB, and the path and the other parameters need the rest.
 const MAX_QUERY: usize = 7 << 10;
 
@@ -185,7 +188,7 @@ impl NodeReport {
         let failure = self.failure.as_ref().map(|failure| failure.truncated());
         let failure = failure.and_then(|failure| serde_json::to_string(&failure).ok());
         let failure = failure.map(|json| format!("&failure={}", encode(&json)));
-        // Non-ASCII output takes up to 12 bytes per character, and a node whose polls are rejected cannot pull the fix.
+        // Encoding can make the text six times as long, and a node whose polls are rejected cannot pull the fix.
         let failure = failure.filter(|failure| query.len() + failure.len() <= MAX_QUERY);
         query + &failure.unwrap_or_default()
     }
@@ -343,11 +346,22 @@ mod tests {
         let output = "語".repeat(600);
         let failure = NodeFailure { output: vec![output.clone()], ..NodeFailure::default() };
         let (error, failure) = (Some(output), Some(Box::new(failure)));
-        let report = NodeReport { node: "mta1".into(), error, failure, ..NodeReport::default() };
-        let query = report.to_query();
+        let (node, edited) = ("mta1".into(), error.clone());
+        let query = NodeReport { node, error, edited, failure, ..NodeReport::default() }.to_query();
+        assert!(!query.contains("&failure="));
         assert!(query.len() <= MAX_QUERY, "{}", query.len());
         let parsed = parse(&query).unwrap().unwrap();
         assert!(parsed.error.is_some() && parsed.failure.is_none());
+    }
+
+    #[test]
+    fn failure_is_dropped_from_a_report_with_large_texts() {
+        let text = encode(&"語".repeat(MAX_TEXT));
+        let has_failure = |texts: String| {
+            parse(&format!("node=mta1&failure=%7B%7D&{texts}")).unwrap().unwrap().failure.is_some()
+        };
+        assert!(has_failure(format!("error={text}")));
+        assert!(!has_failure(format!("error={text}&edited={text}")));
     }
 
     #[test]

@@ -160,7 +160,7 @@ impl Session {
         if !WorkingCopy::exists_at(&paths)? {
             drop(self.working_copy()?);
         }
-        let lock = match WorkingCopyLock::try_take(&paths)? {
+        let lock = match WorkingCopyLock::try_acquire(&paths)? {
             Some(lock) => lock,
             None if skips_if_locked => {
                 self.output.info("Skipped: another eccfg process is running.");
@@ -168,7 +168,7 @@ impl Session {
             }
             None => {
                 self.output.info("Waiting for another eccfg process to finish.");
-                WorkingCopyLock::take(&paths)?
+                WorkingCopyLock::acquire(&paths)?
             }
         };
         // Open it only now, because the previous lock holder may have swapped the tree.
@@ -196,7 +196,7 @@ impl Session {
     pub fn recover_update(&self) -> Result<(), Error> {
         let paths = self.paths()?;
         if paths.is_updating()
-            && let Some(lock) = WorkingCopyLock::try_take(&paths)?
+            && let Some(lock) = WorkingCopyLock::try_acquire(&paths)?
         {
             self.recover(&lock, &mut self.working_copy()?)?;
         }

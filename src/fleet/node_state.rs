@@ -107,7 +107,7 @@ pub fn node_state<'a>(
     assignment: &NodeAssignment<'_>,
     now: Timestamp,
 ) -> NodeAssessment<'a> {
-    let has = |target: Option<Target>| part.commit == target.map(|it| it.commit);
+    let has = |target: Option<Target>| part.commit == target.map(|target| target.commit);
     let is_rejected = |target: Target| {
         // `eccfg rollout retry` cancels the rejections of earlier attempts.
         let attempt = assignment.rollout_of(target).map_or(0, |rollout| rollout.attempt);
@@ -227,7 +227,9 @@ mod tests {
             ("commit=OLD&differs=x", [Behind, Drift, Drift, Drift, Behind]),
             ("restart=x", [Restart, Restart, Restart, Behind, Restart]),
         ] {
-            let at = |age| assignments.each_ref().map(|it| state(&report(query), it.as_ref(), age));
+            let at = |age| {
+                assignments.each_ref().map(|rollouts| state(&report(query), rollouts.as_ref(), age))
+            };
             assert_eq!(at(900), expected, "{query}");
             assert_eq!(at(901), [Offline; 5], "{query}");
         }

@@ -14,8 +14,10 @@ const MAX_SUBJECT: usize = 120;
 
 /// Blocks.
 pub(super) fn send(mail: &Mail, event: &Event, details: &str) -> Result<(), String> {
-    let (host, port) =
-        mail.server.as_ref().map_or(("localhost", 25), |it| (&it.host, it.port.unwrap_or(25)));
+    let (host, port) = mail
+        .server
+        .as_ref()
+        .map_or(("localhost", 25), |relay| (&relay.host, relay.port.unwrap_or(25)));
     let transport = SmtpTransport::builder_dangerous(host).port(port).timeout(Some(TIME_LIMIT));
     let transport = transport.hello_name(ClientId::Domain(event.server.clone())).build();
     let message = message(mail, event, details)

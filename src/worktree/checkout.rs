@@ -128,7 +128,7 @@ impl Checkout {
         let mut cached = self.index.borrow_mut();
         let is_current = cached
             .as_mut()
-            .is_some_and(|(of, index)| generation == Some(*of) && index.read(false).is_ok());
+            .is_some_and(|(owner, index)| generation == Some(*owner) && index.read(false).is_ok());
         if !is_current {
             *cached = Some(match generation {
                 Some(generation) => (generation, generation.index(self.repository.path())?),

@@ -93,7 +93,7 @@ impl TreeEditor<'_> {
     ///
     /// # Errors
     /// As [`Self::revert`].
-    pub fn put_version(
+    pub fn write_version(
         &self,
         number: usize,
         path: &[u8],
@@ -129,7 +129,7 @@ impl TreeEditor<'_> {
                 .and_then(|()| fs::copy(disk::join(tree, from), &copy))
                 .map_err(Error::file(&copy))?;
         }
-        self.put_version(number, path, version).map(|()| true)
+        self.write_version(number, path, version).map(|()| true)
     }
 
     /// Writes a version of a file atomically.
@@ -271,7 +271,7 @@ impl TreeEditor<'_> {
                 && added.contains(&self.working_copy.path_of(change))
         };
         let changes = self.working_copy.changes()?;
-        changes.iter().filter(|change| is_added(change)).try_for_each(|it| self.resolve(it))
+        changes.iter().filter(|change| is_added(change)).try_for_each(|change| self.resolve(change))
     }
 }
 

@@ -46,10 +46,10 @@ impl WorkingCopyPaths {
         let (Some(parent), Some(name)) = (tree.parent(), tree.file_name()) else {
             return Err(Error::NoParent(tree));
         };
-        let hidden_sibling = |ending: &str| {
+        let hidden_sibling = |suffix: &str| {
             let mut sibling = OsString::from(".");
             sibling.push(name);
-            sibling.push(ending);
+            sibling.push(suffix);
             parent.join(sibling)
         };
         let (other_tree, staged_file) = (hidden_sibling(".new"), hidden_sibling(".file"));
@@ -137,26 +137,26 @@ impl WorkingCopyLock {
     ///
     /// # Errors
     /// [`Error::File`] if the lock file cannot be created.
-    pub fn try_take(paths: &WorkingCopyPaths) -> Result<Option<Self>, Error> {
-        take(paths, FlockArg::LockExclusiveNonblock)
+    pub fn try_acquire(paths: &WorkingCopyPaths) -> Result<Option<Self>, Error> {
+        acquire(paths, FlockArg::LockExclusiveNonblock)
     }
 
     /// Acquires the lock, blocking until it is available.
     ///
     /// # Errors
     /// [`Error::File`] if the lock file cannot be created.
-    pub fn take(paths: &WorkingCopyPaths) -> Result<Self, Error> {
-        Ok(take(paths, FlockArg::LockExclusive)?.expect("a blocking lock always succeeds"))
+    pub fn acquire(paths: &WorkingCopyPaths) -> Result<Self, Error> {
+        Ok(acquire(paths, FlockArg::LockExclusive)?.expect("a blocking lock always succeeds"))
     }
 }
 
-fn take(paths: &WorkingCopyPaths, how: FlockArg) -> Result<Option<WorkingCopyLock>, Error> {
+fn acquire(paths: &WorkingCopyPaths, mode: FlockArg) -> Result<Option<WorkingCopyLock>, Error> {
     fs::create_dir_all(&paths.state).map_err(Error::file(&paths.state))?;
     let path = paths.lock();
     let mut options = File::options();
     let file = options.create(true).append(true).custom_flags(O_NOFOLLOW).open(&path);
     let file = file.map_err(Error::file(&path))?;
-    match Flock::lock(file, how) {
+    match Flock::lock(file, mode) {
         Ok(held) => Ok(Some(WorkingCopyLock(held))),
         Err((_, nix::errno::Errno::EWOULDBLOCK)) => Ok(None),
         Err((_, errno)) => Err(Error::file(&path)(io::Error::from(errno))),

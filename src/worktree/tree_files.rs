@@ -208,7 +208,7 @@ mod tests {
         proptest!(|(before in files(), after in files())| {
             let trees = [before, after].map(tree);
             let [old, new] = trees.map(|id| read_tree(&repository, Some(id)).unwrap());
-            let sides = |path: &Vec<u8>| (path.clone(), [&old, &new].map(|it| it.get(path).copied()));
+            let sides = |path: &Vec<u8>| (path.clone(), [&old, &new].map(|files| files.get(path).copied()));
             let expected = old.keys().chain(new.keys()).map(sides).filter(|(_, [a, b])| a != b);
             assert_eq!(difference(&repository, trees).unwrap(), expected.collect());
         });

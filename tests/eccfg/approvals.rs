@@ -67,8 +67,8 @@ fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     clone.write("a.txt", "one\n");
     let first = clone.commit("One");
     let printed = fails(clone.git(&["push"]));
-    let typed = printed.split("to propose them, run `git ").nth(1).unwrap().split('`').next();
-    succeeds(clone.git(&typed.unwrap().split(' ').collect::<Vec<_>>()));
+    let hinted = printed.split("to propose them, run `git ").nth(1).unwrap().split('`').next();
+    succeeds(clone.git(&hinted.unwrap().split(' ').collect::<Vec<_>>()));
     let name = &first[..7];
     for _ in 0..2 {
         assert!(

@@ -10,7 +10,7 @@ use crate::machine::{ECCFG, Machine};
 /// Bootstraps on a small disk and waits; then makes the disk fail, pulls, repairs it, and pulls
 /// again.
 const SCRIPT: &str = r#"
-root=$1 fingerprint=$2 server=$3 spoil=$4 fix=$5
+root=$1 fingerprint=$2 server=$3 sabotage=$4 fix=$5
 eccfg() { "$ECCFG" --root "$root" "$@" 2>&1; }
 mkdir -p "$root" && mount -t tmpfs -o size=8m small "$root" || exit 99
 cd "$root"
@@ -20,10 +20,10 @@ echo local >"$conf/local.conf"
 echo ready
 read -r _
 (cd "$conf" && find . -type f -exec cksum {} + | sort) >"$root/../before"
-eval "$spoil"
+eval "$sabotage"
 eccfg pull -u admin
 echo "code $?"
-(cd "$conf" && find . -type f -exec cksum {} + | sort) | cmp - "$root/../before" && echo the same
+(cd "$conf" && find . -type f -exec cksum {} + | sort) | cmp - "$root/../before" && echo unchanged
 eval "$fix"
 eccfg pull -u admin >/dev/null && echo "now $(wc -c <"$conf/big.conf")"
 eccfg status
@@ -104,10 +104,10 @@ fn pull_on_a_bad_disk(before: &[&str], sabotage: &str, fix: &str) -> Option<Stri
     assert_eq!(lines.next().as_deref(), Some("ready"));
     // The compressed pack fits on the disk, and the file does not.
     server.git().clone_of("default").push_file("big.conf", vec![b'#'; BIG]);
-    writeln!(child.stdin.take().unwrap(), "go on").unwrap();
+    writeln!(child.stdin.take().unwrap(), "continue").unwrap();
     let printed: Vec<String> = lines.collect();
     child.wait().unwrap();
-    let after = ["code 6", "the same", &format!("now {BIG}"), "?    local.conf"];
+    let after = ["code 6", "unchanged", &format!("now {BIG}"), "?    local.conf"];
     assert_eq!(printed[printed.len() - after.len()..], after, "{printed:#?}");
     Some(printed.join("\n"))
 }

@@ -100,7 +100,7 @@ fn revision_that_fails_to_load_is_reverted_and_not_retried() {
         assert_eq!(
             (again.status.code(), text(&again)),
             (Some(0), String::new()),
-            "not each minute"
+            "the timer does not repeat the error"
         );
         assert_eq!(site.pull("").status.code(), Some(9), "a manual pull repeats the error");
         assert_eq!(site.pull("--retry").status.code(), Some(9));

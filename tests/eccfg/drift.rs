@@ -18,7 +18,7 @@ fn node(settings: &str) -> (Server, Machine) {
 
 /// Runs the timer's command and returns its output.
 #[track_caller]
-fn pull_by_timer(machine: &Machine) -> String {
+fn automatic_pull(machine: &Machine) -> String {
     let output = machine.run("pull --auto");
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
     text(&output)
@@ -27,21 +27,21 @@ fn pull_by_timer(machine: &Machine) -> String {
 #[test]
 fn edit_is_reverted_and_saved_next_to_its_file() {
     let (_server, machine) = node("drift = restore restore_after = 0");
-    machine.write("a.conf", "by hand\n");
+    machine.write("a.conf", "edited\n");
     machine.remove("b.conf");
     machine.write("new.conf", "new\n");
     let reloads = machine.reloads();
-    let printed = pull_by_timer(&machine);
+    let printed = automatic_pull(&machine);
     assert!(printed.contains("reverted uncommitted changes to a.conf"), "{printed}");
     assert!(printed.contains("was saved as a.conf.mine"), "{printed}");
     let files = ["a.conf", "a.conf.mine", "b.conf", "new.conf"].map(|file| machine.read(file));
-    assert_eq!(files, ["a\n", "by hand\n", "b\n", "new\n"]);
+    assert_eq!(files, ["a\n", "edited\n", "b\n", "new\n"]);
     assert_eq!(machine.reloads(), reloads + 1, "the mail server may have read the change");
-    assert_eq!(pull_by_timer(&machine), "");
+    assert_eq!(automatic_pull(&machine), "");
     assert_eq!(machine.reloads(), reloads + 1);
-    for (edit, is_new) in [("by hand\n", false), ("another\n", true)] {
+    for (edit, is_new) in [("edited\n", false), ("another\n", true)] {
         machine.write("a.conf", edit);
-        pull_by_timer(&machine);
+        automatic_pull(&machine);
         assert_eq!(machine.read("a.conf"), "a\n");
         assert_eq!(machine.has("a.conf.mine2"), is_new, "the same edit is kept once");
     }
@@ -52,14 +52,14 @@ fn edit_is_reverted_and_saved_next_to_its_file() {
 fn restore_ignores_edited_settings_and_continues_past_a_blocked_file() {
     let (_server, machine) = node("drift = restore restore_after = 0");
     machine.write("global/ecconfigd.conf", "nodes { drift = report }\n");
-    machine.write("a.conf", "by hand\n");
+    machine.write("a.conf", "edited\n");
     machine.remove("b.conf");
     machine.write("b.conf/other", "other\n");
-    assert!(pull_by_timer(&machine).contains("cannot restore b.conf"));
+    assert!(automatic_pull(&machine).contains("cannot restore b.conf"));
     assert_eq!(machine.read("a.conf"), "a\n");
     assert!(machine.read("global/ecconfigd.conf").contains("restore"));
     let reloads = machine.reloads();
-    assert!(pull_by_timer(&machine).contains("cannot restore b.conf"));
+    assert!(automatic_pull(&machine).contains("cannot restore b.conf"));
     assert_eq!(machine.reloads(), reloads, "nothing has changed");
     assert_eq!(machine.read("b.conf/other"), "other\n");
 }
@@ -67,22 +67,22 @@ fn restore_ignores_edited_settings_and_continues_past_a_blocked_file() {
 #[test]
 fn conflicting_edit_does_not_block_a_new_revision() {
     let (server, machine) = node("drift = restore restore_after = 0");
-    machine.write("a.conf", "by hand\n");
+    machine.write("a.conf", "edited\n");
     server.git().clone_of("default").push_file("a.conf", "newer\n");
-    pull_by_timer(&machine);
-    assert_eq!([machine.read("a.conf"), machine.read("a.conf.mine")], ["newer\n", "by hand\n"]);
+    automatic_pull(&machine);
+    assert_eq!([machine.read("a.conf"), machine.read("a.conf.mine")], ["newer\n", "edited\n"]);
 }
 
 #[test]
 fn recent_edits_are_not_reverted() {
     let (server, machine) = node("drift = restore restore_after = 3600");
     machine.write("a.conf", "begun\n");
-    assert_eq!(pull_by_timer(&machine), "");
+    assert_eq!(automatic_pull(&machine), "");
     assert_eq!(machine.read("a.conf"), "begun\n");
     let settings = "nodes { drift = restore restore_after = 1 }\n";
     server.git().clone_of("global").push_file("ecconfigd.conf", settings);
     eventually("the idle edit is reverted", || {
-        pull_by_timer(&machine);
+        automatic_pull(&machine);
         machine.read("a.conf") == "a\n"
     });
 }
@@ -91,28 +91,28 @@ fn recent_edits_are_not_reverted() {
 fn edits_are_reverted_only_by_automatic_pulls_with_drift_restore() {
     for settings in ["", "drift = report restore_after = 0"] {
         let (_server, machine) = node(settings);
-        machine.write("a.conf", "by hand\n");
-        assert_eq!(pull_by_timer(&machine), "");
-        assert_eq!(machine.read("a.conf"), "by hand\n");
+        machine.write("a.conf", "edited\n");
+        assert_eq!(automatic_pull(&machine), "");
+        assert_eq!(machine.read("a.conf"), "edited\n");
     }
     let (_server, machine) = node("drift = restore restore_after = 0");
-    machine.write("a.conf", "by hand\n");
+    machine.write("a.conf", "edited\n");
     machine.ok("pull");
-    assert_eq!(machine.read("a.conf"), "by hand\n", "a manual pull keeps edits");
+    assert_eq!(machine.read("a.conf"), "edited\n", "a manual pull keeps edits");
 }
 
 #[test]
 fn edits_on_one_node_are_visible_from_another() {
     let (server, other) = node("");
     let machine = Machine::named(&server, "mta1");
-    for (content, commits) in [("by hand\n", "1\n"), ("by hand\n", "1\n"), ("again\n", "2\n")] {
+    for (content, commits) in [("edited\n", "1\n"), ("edited\n", "1\n"), ("again\n", "2\n")] {
         machine.write("a.conf", content);
-        pull_by_timer(&machine);
+        automatic_pull(&machine);
         assert!(other.fails(1, "drift mta1").contains(&format!("\n-a\n+{content}")));
         assert_eq!(server.bare("default", &["rev-list", "--count", "running"]), commits);
     }
     machine.ok("revert a.conf");
-    pull_by_timer(&machine);
+    automatic_pull(&machine);
     assert_eq!(other.ok("drift"), "No drift reported. Nodes check for drift every five minutes.\n");
 }
 
@@ -126,7 +126,7 @@ fn changed_running_option_is_drift_but_formatting_is_not() {
     let machine = Machine::named(&server, "mta1");
     let run_with = |limit: u8| {
         machine.ok(&format!("put running --running-command 'echo domain example.com {{ limit = {limit} }} shared = true'"));
-        pull_by_timer(&machine);
+        automatic_pull(&machine);
     };
     run_with(9);
     let option = "domain \"example.com\" > limit";
@@ -143,10 +143,10 @@ fn a_node_keeps_the_last_valid_settings_and_commits_no_invalid_ones() {
     let global = server.git().clone_of("global");
     global.write("ecconfigd.conf", "nodes {\n");
     server.commit_unchecked("global", &global);
-    pull_by_timer(&machine);
+    automatic_pull(&machine);
     assert_eq!(machine.read("global/ecconfigd.conf"), "nodes {\n");
-    machine.write("a.conf", "by hand\n");
-    pull_by_timer(&machine);
+    machine.write("a.conf", "edited\n");
+    automatic_pull(&machine);
     assert_eq!(machine.read("a.conf"), "a\n");
 
     let revision = server.revision("default");

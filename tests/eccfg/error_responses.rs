@@ -37,18 +37,20 @@ fn missing_permission_is_reported_with_the_account() {
     let server = Server::start();
     let node = Node::of(&server);
     succeeds(
-        server
-            .ecconfigd(&["passwd", "--create", "--force", "--role", "reader", "rita"], "s3cret\n"),
+        server.ecconfigd(
+            &["passwd", "--create", "--force", "--role", "reader", "auditor"],
+            "s3cret\n",
+        ),
     );
     let mut remote = node.try_connect(&server).unwrap();
-    remote.log_in(&Credentials::new("rita", "s3cret"));
+    remote.log_in(&Credentials::new("auditor", "s3cret"));
     let tip = tip(&server, "boot");
     let (repository, progress) = (&node.repository, &mut quiet);
     remote.fetch("default", repository, tip, &[], progress).unwrap();
     let new = node.commit(&[tip], "default/a.conf", "mine\n");
     let error = remote.push("default", repository, "boot", Some(tip), new, progress).unwrap_err();
     assert!(matches!(&error, Error::Authentication(_)), "{error}");
-    assert!(error.to_string().contains("permission denied for rita"), "{error}");
+    assert!(error.to_string().contains("permission denied for auditor"), "{error}");
 }
 
 #[test]
@@ -74,7 +76,7 @@ fn problem_is_classified_by_code_or_status_and_never_by_message() {
     for (code, detail, kind) in [
         ("wrong-subcluster", "reworded", "UnknownNode"),
         ("forbidden", "the key is for another subcluster", "Authentication"),
-        ("of-a-later-version", "why", "Authentication"),
+        ("future-code", "why", "Authentication"),
     ] {
         let body = serde_json::json!({ "code": code, "detail": detail, "later": 1 }).to_string();
         let error = fails(&FakeServer::responding_with(response(

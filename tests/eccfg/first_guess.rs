@@ -192,7 +192,7 @@ fn wrong_password_and_unreachable_server_have_distinct_errors() {
 fn deleted_file_is_found_relative_to_the_current_directory() {
     let site = Site::new();
     let here = site.one.conf.join("default");
-    let typed = |line: &str| {
+    let run_here = |line: &str| {
         let arguments = shlex::split(line).unwrap();
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         site.one.eccfg(&arguments).current_dir(&here).output().unwrap()
@@ -201,8 +201,8 @@ fn deleted_file_is_found_relative_to_the_current_directory() {
         std::fs::remove_file(here.join("common.conf")).unwrap();
         let (_, screen) = site.one.interact("up", &[]);
         assert!(screen.contains("missing from the working copy: default/common.conf"), "{screen}");
-        assert!(text(&typed("log common.conf")).contains("r1 "));
-        let printed = text(&typed(line));
+        assert!(text(&run_here("log common.conf")).contains("r1 "));
+        let printed = text(&run_here(line));
         assert!(here.join("common.conf").exists(), "{line}: {printed}");
     }
 }

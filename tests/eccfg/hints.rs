@@ -14,7 +14,7 @@ fn hinted(output: &str, topic: &str) -> Vec<String> {
     let hint = hint.unwrap_or_else(|| panic!("no hint about {topic:?}: {output}"));
     let quoted = hint.split('`').skip(1).step_by(2);
     let commands: Vec<_> =
-        quoted.filter_map(|it| Some(it.strip_prefix("eccfg ")?.to_owned())).collect();
+        quoted.filter_map(|command| Some(command.strip_prefix("eccfg ")?.to_owned())).collect();
     assert!(!commands.is_empty(), "no command in {hint}");
     commands
 }
@@ -62,7 +62,8 @@ impl Site {
     fn assert_undo_helps(&self, output: &str, expected: &[&str]) {
         let commands = hinted(output, "on all nodes");
         assert_eq!(commands, expected);
-        let results: Vec<_> = commands.iter().map(|it| run_and_confirm(&self.node, it)).collect();
+        let results: Vec<_> =
+            commands.iter().map(|command| run_and_confirm(&self.node, command)).collect();
         assert!(
             results.iter().all(|(_, shown)| shown.contains("Committed revision")),
             "{results:?}"
@@ -133,6 +134,20 @@ fn revisions_that_arrived_together_are_all_undone() {
     let output = site.node.fails(9, "pull");
     assert!(output.contains("to undo the 2 new revisions"), "{output}");
     site.assert_undo_helps(&output, &["rollback 2"]);
+}
+
+#[test]
+fn node_that_is_far_behind_does_not_suggest_a_rollback() {
+    let site = Site::failing_on_poison("ECCFG_CHECK");
+    for number in 0..3 {
+        site.default.push_file("b.conf", format!("# {number}\n"));
+    }
+    site.default.push_file("a.conf", POISON);
+    let output = site.node.fails(9, "pull");
+    assert!(!output.contains("to undo"), "{output}");
+    assert!(
+        site.node.fails(1, &hinted(&output, "other nodes")[0]).contains("mta1: revision 6 failed")
+    );
 }
 
 #[test]

@@ -15,12 +15,12 @@ use crate::passwords::{installation, last_login};
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 const CREATE: &str = "subcluster create west";
-/// `jane:old`, encoded for HTTP Basic authentication.
-const OLD: &str = "amFuZTpvbGQ=";
+/// `editor:old`, encoded for HTTP Basic authentication.
+const OLD: &str = "ZWRpdG9yOm9sZA==";
 const UNAUTHORIZED: &str = "401 Unauthorized";
 
 /// An eccfg command line with no inherited identity. `settings` are variables or options for env(1).
-fn typed(dir: &TempDir, settings: &str, arguments: &str) -> String {
+fn command_line(dir: &TempDir, settings: &str, arguments: &str) -> String {
     let root = dir.path().display();
     format!(
         "env --unset ECCFG_PASSWORD --unset ECCFG_USERNAME XDG_CONFIG_HOME={root}/config {settings} \
@@ -29,8 +29,8 @@ fn typed(dir: &TempDir, settings: &str, arguments: &str) -> String {
 }
 
 #[track_caller]
-fn run_with_prompts(command: &str, dialogue: &[(&str, &str)]) -> String {
-    let (status, screen) = respond_to_prompts(command, dialogue);
+fn run_with_prompts(command: &str, replies: &[(&str, &str)]) -> String {
+    let (status, screen) = respond_to_prompts(command, replies);
     assert!(status.success(), "{screen}");
     screen
 }
@@ -39,18 +39,19 @@ fn run_with_prompts(command: &str, dialogue: &[(&str, &str)]) -> String {
 fn password_is_cached_for_later_commands() {
     let fake = FakeServer::responding_with(json("[]"));
     let dir = installation(&fake);
-    let jane = typed(&dir, "USER=jane", CREATE);
-    run_with_prompts(&jane, &[("Password for jane: ", "s3cret\n")]);
-    let screen = run_with_prompts(&jane, &[]);
+    let editor = command_line(&dir, "USER=editor", CREATE);
+    run_with_prompts(&editor, &[("Password for editor: ", "s3cret\n")]);
+    let screen = run_with_prompts(&editor, &[]);
     assert!(!screen.contains("Password"), "{screen}");
     assert_eq!(last_login(&fake).1, "s3cret");
     // Another account gets a prompt, and its password is not cached.
-    let joe = typed(&dir, "USER=jane", &format!("--no-auth-cache -u joe {CREATE}"));
+    let auditor =
+        command_line(&dir, "USER=editor", &format!("--no-auth-cache -u auditor {CREATE}"));
     for _ in 0..2 {
-        run_with_prompts(&joe, &[("Password for joe: ", "other\n")]);
+        run_with_prompts(&auditor, &[("Password for auditor: ", "other\n")]);
     }
-    run_with_prompts(&jane, &[]);
-    assert_eq!(last_login(&fake), ("jane".to_owned(), "s3cret".to_owned()));
+    run_with_prompts(&editor, &[]);
+    assert_eq!(last_login(&fake), ("editor".to_owned(), "s3cret".to_owned()));
 }
 
 #[test]
@@ -67,12 +68,12 @@ fn rejected_cached_password_prompts_again() {
         }
     });
     let dir = installation(&fake);
-    let jane = typed(&dir, "USER=jane", CREATE);
-    run_with_prompts(&jane, &[("Password for jane: ", "old\n")]);
+    let editor = command_line(&dir, "USER=editor", CREATE);
+    run_with_prompts(&editor, &[("Password for editor: ", "old\n")]);
     is_rejected.store(true, Ordering::Relaxed);
-    run_with_prompts(&jane, &[("Password for jane: ", "new\n")]);
+    run_with_prompts(&editor, &[("Password for editor: ", "new\n")]);
     assert_eq!(last_login(&fake).1, "new");
-    let screen = run_with_prompts(&jane, &[]);
+    let screen = run_with_prompts(&editor, &[]);
     assert!(!screen.contains("Password"), "{screen}");
 }
 
@@ -80,16 +81,16 @@ fn rejected_cached_password_prompts_again() {
 fn account_sources_apply_in_order_and_root_is_prompted() {
     let fake = FakeServer::responding_with(json("[]"));
     let dir = installation(&fake);
-    let root = typed(&dir, "USER=root", CREATE);
-    run_with_prompts(&root, &[("Username: ", "jane\n"), ("Password for jane: ", "s3cret\n")]);
-    run_with_prompts(&typed(&dir, "USER=joe", CREATE), &[]);
-    assert_eq!(last_login(&fake).0, "jane");
+    let root = command_line(&dir, "USER=root", CREATE);
+    run_with_prompts(&root, &[("Username: ", "editor\n"), ("Password for editor: ", "s3cret\n")]);
+    run_with_prompts(&command_line(&dir, "USER=auditor", CREATE), &[]);
+    assert_eq!(last_login(&fake).0, "editor");
     fs::create_dir_all(dir.path().join("config/eccfg")).unwrap();
     fs::write(dir.path().join("config/eccfg/account"), "own\n").unwrap();
     run_with_prompts(&root, &[("Password for own: ", "s3cret\n")]);
-    let variable = typed(&dir, "ECCFG_USERNAME=variable", CREATE);
+    let variable = command_line(&dir, "ECCFG_USERNAME=variable", CREATE);
     run_with_prompts(&variable, &[("Password for variable: ", "s3cret\n")]);
-    let option = typed(&dir, "ECCFG_USERNAME=variable", &format!("-u option {CREATE}"));
+    let option = command_line(&dir, "ECCFG_USERNAME=variable", &format!("-u option {CREATE}"));
     run_with_prompts(&option, &[("Password for option: ", "s3cret\n")]);
 }
 

@@ -32,8 +32,8 @@ impl Node {
     #[track_caller]
     pub fn of(server: &Server) -> Self {
         let mut node = Self::new();
-        let there = Layout::new(&server.root);
-        node.trust.accept(&address(server), ServerVerification::LocalServer(&there)).unwrap();
+        let layout = Layout::new(&server.root);
+        node.trust.accept(&address(server), ServerVerification::LocalServer(&layout)).unwrap();
         node
     }
 
@@ -81,11 +81,13 @@ impl Node {
         }
         index.add(&entry(path, blob)).unwrap();
         let tree = repository.find_tree(index.write_tree_to(repository).unwrap()).unwrap();
-        let who = Signature::now("Jane", "jane@example.com").unwrap();
+        let author = Signature::now("Editor", "editor@example.com").unwrap();
         let parents: Vec<_> =
             parents.iter().map(|&oid| repository.find_commit(oid).unwrap()).collect();
         let parents: Vec<_> = parents.iter().collect();
-        repository.commit(None, &who, &who, &format!("Change {path}"), &tree, &parents).unwrap()
+        repository
+            .commit(None, &author, &author, &format!("Change {path}"), &tree, &parents)
+            .unwrap()
     }
 
     /// The content of a file in a commit.

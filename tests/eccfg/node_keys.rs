@@ -95,7 +95,7 @@ fn revoking_a_key_ends_its_long_poll() {
     let server = Server::start();
     let (one, admin) = (node(&server, "mta1"), Machine::of(&server));
     let watch = one.eccfg(&["watch"]).stderr(Stdio::piped()).spawn().unwrap();
-    eventually("it waits", || server.log().contains("waiting for a change"));
+    eventually("the long poll starts", || server.log().contains("waiting for a change"));
     admin.ok("nodes remove mta1");
     let ended = watch.wait_with_output().unwrap();
     assert_eq!(ended.status.code(), Some(3));
@@ -205,15 +205,15 @@ fn clone_can_be_renamed_without_affecting_the_original() {
     let server = Server::start();
     let mut one = node(&server, "mta1");
     one.password = machine(&server, "mta2").password;
-    let of_first = fs::read(key(&one)).unwrap();
+    let original_key = fs::read(key(&one)).unwrap();
     let printed = one.ok("register --node-name mta2");
     assert!(
         printed.contains("If no other machine uses it, run `eccfg nodes remove mta1`"),
         "{printed}"
     );
-    let of_clone = fs::read(key(&one)).unwrap();
-    for key_of in [&of_first, &of_clone] {
-        fs::write(key(&one), key_of).unwrap();
+    let clone_key = fs::read(key(&one)).unwrap();
+    for content in [&original_key, &clone_key] {
+        fs::write(key(&one), content).unwrap();
         one.ok("pull --auto");
     }
     assert_eq!(one.ok("register --node-name mta2"), "This node is registered as mta2.\n");
@@ -266,7 +266,7 @@ fn keys_survive_the_loss_of_the_raft_log() {
     let one = node(&server, "mta1");
     let listen = server.address.to_string();
     let copy = server.root.join("var/ecconfigd/node-keys");
-    eventually("there is a copy", || copy.exists());
+    eventually("the keys are copied to a file", || copy.exists());
     // As after a backup was restored.
     assert!(server.stop().success());
     fs::remove_dir_all(server.root.join("var/ecconfigd/cluster")).unwrap();
@@ -294,7 +294,7 @@ fn key_grants_access_only_to_its_nodes_subcluster() {
     let global = server.git().clone_of("global");
     move_to("east");
     global.push_file("ecconfigd.conf", "node_access = all\n");
-    crate::fixture::eventually("the settings let it move", || {
+    crate::fixture::eventually("the node may switch subclusters", || {
         machine.run("pull --auto").status.success()
     });
     global.push_file("ecconfigd.conf", "node_access = own\n");

@@ -33,7 +33,7 @@ fn eccfg(dir: &TempDir, arguments: &[&str]) -> Command {
     let mut command = Command::new(ECCFG);
     command
         .env_remove("ECCFG_PASSWORD")
-        .env("USER", "jane")
+        .env("USER", "editor")
         .stdin(Stdio::null())
         .arg("--root")
         .arg(dir.path())
@@ -53,8 +53,8 @@ pub fn last_login(fake: &FakeServer) -> (String, String) {
     (basic.username().to_owned(), basic.password().to_owned())
 }
 
-fn jane(password: &str) -> (String, String) {
-    ("jane".to_owned(), password.to_owned())
+fn editor_login(password: &str) -> (String, String) {
+    ("editor".to_owned(), password.to_owned())
 }
 
 #[test]
@@ -66,13 +66,13 @@ fn option_overrides_environment_which_overrides_file() {
     fs::set_permissions(&file, Permissions::from_mode(0o600)).unwrap();
     let with_file = ["--password-file", file.to_str().unwrap()];
     succeeds(eccfg(&dir, &[&LIST[..], &with_file].concat()).output().unwrap());
-    assert_eq!(last_login(&fake), jane("from file"));
+    assert_eq!(last_login(&fake), editor_login("from file"));
     let mut command = eccfg(&dir, &[&LIST[..], &with_file].concat());
     succeeds(command.env("ECCFG_PASSWORD", "from environment").output().unwrap());
-    assert_eq!(last_login(&fake), jane("from environment"));
-    let mut command = eccfg(&dir, &[&LIST[..], &["-p", "from option", "-u", "joe"]].concat());
+    assert_eq!(last_login(&fake), editor_login("from environment"));
+    let mut command = eccfg(&dir, &[&LIST[..], &["-p", "from option", "-u", "auditor"]].concat());
     succeeds(command.env("ECCFG_PASSWORD", "from environment").output().unwrap());
-    assert_eq!(last_login(&fake), ("joe".to_owned(), "from option".to_owned()));
+    assert_eq!(last_login(&fake), ("auditor".to_owned(), "from option".to_owned()));
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn command_line_password_is_hidden_from_the_process_list() {
         assert!(command_line.contains("subcluster clusters"), "{command_line}");
         assert!(!command_line.contains("s3cret"), "{command_line}");
         assert_eq!(name, "eccfg\n");
-        assert_eq!(last_login(&fake), jane("s3cret"));
+        assert_eq!(last_login(&fake), editor_login("s3cret"));
     }
 }
 
@@ -111,11 +111,11 @@ fn terminal_prompt_does_not_echo_the_password() {
     let dir = installation(&fake);
     let root = dir.path().display();
     let command =
-        format!("env --unset ECCFG_PASSWORD USER=jane {ECCFG} --root {root} subcluster clusters");
-    let (status, screen) = respond_to_prompts(&command, &[("Password for jane: ", "s3cret\n")]);
+        format!("env --unset ECCFG_PASSWORD USER=editor {ECCFG} --root {root} subcluster clusters");
+    let (status, screen) = respond_to_prompts(&command, &[("Password for editor: ", "s3cret\n")]);
     assert!(status.success(), "{screen}");
     assert!(!screen.contains("s3cret"), "{screen}");
-    assert_eq!(last_login(&fake), jane("s3cret"));
+    assert_eq!(last_login(&fake), editor_login("s3cret"));
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn without_a_terminal_the_hint_names_other_sources() {
     let mut command = Command::new("setsid");
     command.args(["--wait", ECCFG, "--root"]).arg(dir.path()).args(LIST);
     let output = command
-        .env("USER", "jane")
+        .env("USER", "editor")
         .env_remove("ECCFG_PASSWORD")
         .stdin(Stdio::null())
         .output()

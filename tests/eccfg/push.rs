@@ -22,7 +22,7 @@ fn commit_becomes_the_next_revision() {
     let pushed =
         remote.push("default", &node.repository, "boot", Some(old), new, &mut on_progress).unwrap();
     assert_eq!(pushed.revision, Some(2));
-    assert_eq!(printed, ["Committed revision 2.", "Author: Jane (via admin)"]);
+    assert_eq!(printed, ["Committed revision 2.", "Author: Editor (via admin)"]);
     assert_eq!(tip(&server, "boot"), new);
     assert_eq!(server.curl("/config/default/boot/default/a.conf").send().text(), "mine\n");
     server.fsck("default");

@@ -62,17 +62,21 @@ fn restart_is_reported_until_the_mail_server_has_restarted() {
 
     clone.push_file("default/other.conf", "# Nothing\n");
     machine.ok("pull");
-    assert_eq!(state(&machine), format!("restart needed: {NEEDED}"), "still");
+    assert_eq!(state(&machine), format!("restart needed: {NEEDED}"), "after an unrelated update");
 
     clone.push_file(ROOT, &old_text);
     machine.ok("pull");
-    assert_eq!(state(&machine), "ok", "it runs with this value");
+    assert_eq!(state(&machine), "ok", "the running value was restored");
 
     clone.push_file(ROOT, with_spool(&machine, "/new"));
     assert_eq!(machine.warns("pull"), warning);
     let mut second = start_mail_server(&machine);
     machine.ok("pull");
-    assert_eq!(state(&machine), format!("restart needed: {NEEDED}"), "the old one still runs");
+    assert_eq!(
+        state(&machine),
+        format!("restart needed: {NEEDED}"),
+        "the old process is still running"
+    );
     drop(old.stdin.take());
     old.wait().unwrap();
     machine.ok("pull");

@@ -78,7 +78,7 @@ fn a_good_revision_reaches_the_others_after_the_first_wave() {
         site.pull_all();
         site.files() == ["second", "second", "second"]
     });
-    eventually("it completes", || {
+    eventually("the rollout completes", || {
         site.status() == "Rollout of revision 3 is complete (3 of 3 nodes).\n"
     });
     site.nodes[0].ok("rollout wait --timeout 10");
@@ -89,7 +89,7 @@ fn a_bad_revision_stops_at_the_first_wave() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "bad\n");
     eventually("the first node rejects it", || site.pull(0).status.code() == Some(9));
-    eventually("it stops", || {
+    eventually("the rollout stops", || {
         site.pull_all();
         site.status().contains("stopped in wave 1 of 2: mta1: reload failed")
     });
@@ -98,7 +98,7 @@ fn a_bad_revision_stops_at_the_first_wave() {
     assert!(printed.contains("rollout of revision 3 stopped"), "{printed}");
 
     site.clone.push_file("a.conf", "fixed\n");
-    eventually("the next one reaches all", || {
+    eventually("the fix reaches all nodes", || {
         site.pull_all();
         site.files() == ["fixed", "fixed", "fixed"]
     });
@@ -122,7 +122,7 @@ fn abort_reverts_the_updated_nodes() {
     assert!(text(&output).contains("its rollout was stopped"), "{}", text(&output));
     assert_eq!(site.files()[0], "first");
     site.nodes[0].ok("rollout retry");
-    eventually("it reaches all the second time", || {
+    eventually("the retry reaches all nodes", || {
         site.pull_all();
         site.files() == ["second", "second", "second"]
     });
@@ -155,7 +155,7 @@ fn commit_on_a_node_of_the_first_wave_is_tested_there() {
     site.nodes[0].write("a.conf", "bad\n");
     site.nodes[0].ok("commit -m Bad");
     eventually("its mail server rejects it", || site.pull(0).status.code() == Some(7));
-    eventually("it stops", || {
+    eventually("the rollout stops", || {
         site.pull_all();
         site.status().contains("stopped in wave 1 of 2: mta1: ")
     });
@@ -173,7 +173,7 @@ fn failure_during_the_bake_time_stops_the_rollout() {
     site.pull(0);
     assert!(site.status().contains("is in wave 1 of 2"), "{}", site.status());
     site.nodes[0].write_etc("environment", "ECCFG_HEALTH='echo out of memory; false'\n");
-    eventually("it stops", || {
+    eventually("the rollout stops", || {
         site.pull_all();
         site.status().contains("out of memory")
     });
@@ -187,12 +187,18 @@ fn stopped_rollout_can_be_retried() {
     let failing_pull = |node: &Machine| {
         let mut pull = node.eccfg(&["pull", "--auto"]);
         pull.env("ECCFG_RELOAD", "grep -q first \"$FILE\"").env("FILE", node.conf.join("a.conf"));
-        pull.status().unwrap().code()
+        pull.output().unwrap()
     };
-    eventually("the first node rejects it", || failing_pull(&site.nodes[0]) == Some(9));
-    eventually("it stops", || site.status().contains("stopped in wave"));
-    site.nodes[1].ok("rollout retry");
-    eventually("it reaches all the second time", || {
+    let mut printed = String::new();
+    eventually("the first node rejects it", || {
+        let output = failing_pull(&site.nodes[0]);
+        printed = text(&output);
+        output.status.code() == Some(9)
+    });
+    assert!(printed.contains("`eccfg rollout retry --subcluster default`"), "{printed}");
+    eventually("the rollout stops", || site.status().contains("stopped in wave"));
+    site.nodes[1].ok("rollout retry --subcluster default");
+    eventually("the retry reaches all nodes", || {
         site.pull_all();
         site.files() == ["second", "second", "second"]
     });
@@ -202,7 +208,7 @@ fn stopped_rollout_can_be_retried() {
 fn report_with_the_shared_password_cannot_stop_a_rollout() {
     let site = Site::new("bake = 3600");
     site.clone.push_file("a.conf", "second\n");
-    eventually("it starts", || site.status().contains("is in wave 1 of 2"));
+    eventually("the rollout starts", || site.status().contains("is in wave 1 of 2"));
     let commit = site.clone.rev("HEAD");
     let report = format!("name=default&node=zzz&commit=&refused={commit}&error=x");
     let poll = site.server.curl_as("ecuser", &format!("/subclusters?{report}"));
@@ -219,14 +225,14 @@ fn held_node_is_neither_updated_nor_awaited() {
     let site = Site::new("bake = 0");
     assert!(site.nodes[1].ok("nodes hold mta3").contains("Node mta3 is held"));
     site.clone.push_file("a.conf", "second\n");
-    eventually("the others have it, and it is complete", || {
+    eventually("the rollout completes without the held node", || {
         site.pull_all();
         site.status() == "Rollout of revision 3 is complete (2 of 3 nodes).\n"
     });
     assert_eq!(site.files(), ["second", "second", "first"]);
     let listed = site.nodes[1].ok("nodes default");
     assert!(listed.ends_with("  held\n\n3 nodes: 1 held, 2 ok\n"), "{listed}");
-    assert!(site.nodes[1].ok("nodes wait").contains("All 2 nodes"), "it is not waited for");
+    assert!(site.nodes[1].ok("nodes wait").contains("All 2 nodes"), "the held node is skipped");
     site.nodes[1].ok("nodes unhold mta3");
     site.pull(2);
     assert_eq!(site.files()[2], "second");
@@ -249,7 +255,7 @@ fn mail_server_that_was_already_down_does_not_stop_a_rollout() {
     });
     site.nodes[0].pull_while_down("false");
     assert!(site.status().contains("is in wave 1 of 2"), "{}", site.status());
-    eventually("it continues when the mail server is back", || {
+    eventually("the rollout continues when the mail server is back", || {
         site.pull_all();
         site.files() == ["second"; 3]
     });
@@ -303,7 +309,9 @@ fn commit_can_request_waves_when_the_settings_have_none() {
     assert!(site.nodes[0].ok("nodes mta1").contains("\nGroups:       canary\n"));
     site.server.wait_for_log("set custom waves for a revision of default");
     site.nodes[2].commit_file("a.conf", "third\n");
-    eventually("the next one has none", || site.status().contains("no waves are configured"));
+    eventually("the next revision has no waves", || {
+        site.status().contains("no waves are configured")
+    });
     site.pull_all();
     assert_eq!(site.files(), ["third"; 3]);
 }
@@ -324,7 +332,7 @@ fn push_option_sets_the_bake_time() {
 fn wait_follows_the_named_revision_regardless_of_later_ones() {
     let site = Site::new("bake = 3600");
     site.clone.push_file("a.conf", "second\n");
-    eventually("it starts", || site.status().contains("is in wave 1 of 2"));
+    eventually("the rollout starts", || site.status().contains("is in wave 1 of 2"));
     let (code, shown) = site.nodes[0].interact("rollout wait 3 --timeout 1", &[]);
     assert!(code == Some(1) && shown.contains("timed out"), "{shown}");
     site.nodes[0].ok("rollout abort");

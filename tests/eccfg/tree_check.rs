@@ -92,7 +92,7 @@ fn rejected_revision_is_retried_on_request_or_with_a_newer_one() {
     check_with(&machine, "", "");
     clone.push_file("x.conf", "broken\n");
     machine.fails(9, "pull --auto");
-    assert_eq!(machine.ok("pull --auto"), "", "not each minute");
+    assert_eq!(machine.ok("pull --auto"), "", "the timer does not repeat the error");
     let printed = machine.fails(9, "pull");
     assert!(
         printed.contains("failed its configuration check")
@@ -123,8 +123,8 @@ fn rejected_revision_is_retried_on_request_or_with_a_newer_one() {
 fn single_file_update_is_checked_with_the_full_tree_and_swaps_only_that_file() {
     let (_server, clone, machine) = site();
     let record = machine.root.join("files");
-    let note = format!("(cd \"$ECCFG_TREE\"; find . ! -type d >'{}');", record.display());
-    check_with(&machine, &note, "");
+    let list_files = format!("(cd \"$ECCFG_TREE\"; find . ! -type d >'{}');", record.display());
+    check_with(&machine, &list_files, "");
     machine.write("mine", "mine\n");
     let inode = || fs::metadata(&machine.conf).unwrap().ino();
     let before = inode();
@@ -167,7 +167,7 @@ fn failed_live_check_reverts_and_keeps_concurrent_edits() {
     clone.push_file("x.conf", "broken\n");
     let printed = machine.fails(9, "pull");
     assert!(printed.contains("x.conf:1:broken"), "{printed}");
-    assert!(printed.contains("kept in new.conf.mine"), "{printed}");
+    assert!(printed.contains("saved as new.conf.mine"), "{printed}");
     assert_eq!(checked(&machine), [machine.conf.to_str().unwrap()]);
     assert_eq!(machine.read("x.conf"), "1\n");
     assert_eq!(machine.read("old"), "mine\nlate\n");

@@ -21,7 +21,7 @@ fn interrupted_live_check_is_reverted_without_a_server() {
         check_with(&machine, edit, LIVE);
         server.git().clone_of("default").push_file(path, "broken\n");
         assert!(!machine.run("pull").status.success());
-        assert_eq!(machine.read(path), "broken\n", "it was killed while they were live");
+        assert_eq!(machine.read(path), "broken\n", "eccfg was killed during the trial");
         assert!(server.stop().success());
         machine.fails(4, "pull");
         assert_eq!(machine.has(path).then(|| machine.read(path)), before);
@@ -93,6 +93,6 @@ fn kill_at_each_step(paths: &[&str]) {
 fn content(machine: &Machine, paths: &[&str]) -> String {
     let mut contents: Vec<String> = paths.iter().map(|path| machine.read(path)).collect();
     contents.dedup();
-    assert_eq!(contents.len(), 1, "a tree of several revisions: {contents:?}");
+    assert_eq!(contents.len(), 1, "the tree mixes revisions: {contents:?}");
     contents.remove(0)
 }

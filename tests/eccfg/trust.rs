@@ -33,9 +33,9 @@ fn connect(address: &Address, trust: &TrustStore) -> Result<Remote, Error> {
 
 /// The error of accepting a server with this verification, which must fail.
 #[track_caller]
-fn not_accepted(server: &Server, first: ServerVerification<'_>) -> Error {
+fn not_accepted(server: &Server, verification: ServerVerification<'_>) -> Error {
     let mut trust = TrustStore::empty();
-    let error = trust.accept(&address(server), first).unwrap_err();
+    let error = trust.accept(&address(server), verification).unwrap_err();
     assert!(trust.is_empty());
     error
 }
@@ -61,11 +61,11 @@ fn server_is_accepted_by_a_given_fingerprint() {
 fn server_is_accepted_only_if_the_user_confirms() {
     let server = Server::start();
     let mut prompts = Vec::new();
-    let mut no = |address: &Address, fingerprint| {
+    let mut decline = |address: &Address, fingerprint| {
         prompts.push((address.clone(), fingerprint));
         false
     };
-    let error = not_accepted(&server, ServerVerification::Prompt(&mut no));
+    let error = not_accepted(&server, ServerVerification::Prompt(&mut decline));
     assert!(error.to_string().contains("was not accepted"), "{error}");
     assert_eq!(prompts, [(address(&server), server_fingerprint(&server))]);
     let mut trust = TrustStore::empty();

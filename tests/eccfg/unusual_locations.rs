@@ -131,7 +131,8 @@ fn non_directory_at_global_is_reported_and_the_hints_fix_it() {
         assert_eq!(global.is_symlink(), link);
         assert_eq!(global.is_file(), !link);
         run_hint(&printed, 0);
-        let restore = printed.split("`eccfg ").nth(1).and_then(|it| it.split('`').next()).unwrap();
+        let restore =
+            printed.split("`eccfg ").nth(1).and_then(|rest| rest.split('`').next()).unwrap();
         succeeds(machine.run(restore));
         succeeds(machine.run("pull"));
         assert_eq!(machine.ok("status"), "");

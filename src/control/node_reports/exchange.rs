@@ -34,7 +34,14 @@ struct End {
 /// Responds to another member. Returns `None` if the request is unknown or the response would be too large.
 pub(crate) fn respond(nodes: &NodeRegistry, request: Value) -> Option<Vec<u8>> {
     match serde_json::from_value(request).ok()? {
-        ReportRequest::Reports => write(&nodes.all()),
+        ReportRequest::Reports => {
+            let mut reports = nodes.all();
+            // A bad revision can fail on every node, and then the reports matter more than their details.
+            write(&reports).or_else(|| {
+                reports.iter_mut().for_each(|received| received.report.failure = None);
+                write(&reports)
+            })
+        }
         ReportRequest::Deliveries(subcluster) => write(&nodes.deliveries(&subcluster)),
     }
 }

@@ -139,7 +139,7 @@ impl UpdateRejection {
                 let subcluster = &revisions.newest.subcluster;
                 format!(
                     "to try it again, run `eccfg rollout retry --subcluster {subcluster}` if the rollout has \
-                 stopped, or else `eccfg pull --retry`"
+                     stopped, or else `eccfg pull --retry`"
                 )
             }
         }

@@ -196,9 +196,10 @@ pub fn has_succeeded(output: &Output) -> bool {
 }
 
 /// Searches both standard output and standard error.
-pub fn has_printed(output: &Output, words: &str) -> bool {
-    let has_words = |text: &Vec<u8>| text.windows(words.len()).any(|part| part == words.as_bytes());
-    [&output.stdout, &output.stderr].into_iter().any(has_words)
+pub fn has_printed(output: &Output, text: &str) -> bool {
+    let contains =
+        |stream: &Vec<u8>| stream.windows(text.len()).any(|part| part == text.as_bytes());
+    [&output.stdout, &output.stderr].into_iter().any(contains)
 }
 
 /// An anonymous in-memory file. A pipe would have to be read until any daemon that the command started closes it, and

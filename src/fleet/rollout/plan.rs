@@ -93,8 +93,10 @@ pub enum PlanError {
 
 /// The names of the groups that contain a node.
 pub fn groups_of(settings: &Settings, node: &str) -> Vec<String> {
-    let groups =
-        settings.groups.iter().filter(|(_, group)| group.nodes.iter().any(|it| matches(it, node)));
+    let groups = settings
+        .groups
+        .iter()
+        .filter(|(_, group)| group.nodes.iter().any(|pattern| matches(pattern, node)));
     groups.map(|(name, _)| name.clone()).collect()
 }
 

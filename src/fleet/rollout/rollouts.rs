@@ -132,7 +132,7 @@ impl Rollouts {
 
     /// The plan that the commit's author requested.
     pub fn requested_for(&self, commit: Id) -> Option<&Plan> {
-        self.requested.iter().rfind(|request| request.commit == commit).map(|it| &it.plan)
+        self.requested.iter().rfind(|request| request.commit == commit).map(|request| &request.plan)
     }
 
     /// The state in which `newest` goes to all nodes without waves. `None` if nothing has to change.
@@ -149,7 +149,7 @@ impl Rollouts {
             return Some(*held);
         }
         let bucket = bucket_of(node);
-        let reached = self.underway.iter().rev().find(|it| it.has_reached(node, bucket));
+        let reached = self.underway.iter().rev().find(|rollout| rollout.has_reached(node, bucket));
         reached.map(|rollout| rollout.target).or(self.stable)
     }
 
@@ -264,25 +264,32 @@ impl Rollout {
 
 /// How far the revision `newest` is. `rollouts` is `None` if the subcluster has never had waves.
 pub fn rollout_status(newest: Option<Target>, rollouts: Option<&Rollouts>) -> RolloutStatus {
-    let commit = newest.map(|it| it.commit);
+    let commit = newest.map(|target| target.commit);
     // The previous rollout's state does not apply to a revision that the leader has not started yet.
-    let current =
-        rollouts.and_then(Rollouts::current).filter(|it| Some(it.target.commit) == commit);
-    let (state, reason) = match (current.map(|it| &it.state), rollouts.and_then(Rollouts::newest)) {
-        (Some(RolloutState::Running), _) => (RolloutPhase::Running, None),
-        (Some(RolloutState::Paused), _) => (RolloutPhase::Paused, None),
-        (Some(RolloutState::Stopped(reason)), _) => (RolloutPhase::Stopped, Some(reason.clone())),
-        (None, None) => (RolloutPhase::None, None),
-        (None, Some(known)) if Some(known.commit) == commit => (RolloutPhase::Complete, None),
-        (None, Some(_)) => (RolloutPhase::Running, None),
-    };
+    let current = rollouts
+        .and_then(Rollouts::current)
+        .filter(|rollout| Some(rollout.target.commit) == commit);
+    let (state, reason) =
+        match (current.map(|rollout| &rollout.state), rollouts.and_then(Rollouts::newest)) {
+            (Some(RolloutState::Running), _) => (RolloutPhase::Running, None),
+            (Some(RolloutState::Paused), _) => (RolloutPhase::Paused, None),
+            (Some(RolloutState::Stopped(reason)), _) => {
+                (RolloutPhase::Stopped, Some(reason.clone()))
+            }
+            (None, None) => (RolloutPhase::None, None),
+            (None, Some(known)) if Some(known.commit) == commit => (RolloutPhase::Complete, None),
+            (None, Some(_)) => (RolloutPhase::Running, None),
+        };
     RolloutStatus {
-        revision: newest.map(|it| it.revision),
+        revision: newest.map(|target| target.revision),
         commit,
         state,
         reason,
         wave: current.map(|rollout| rollout.wave() + 1),
         waves: current.map(|rollout| rollout.plan.waves.len()),
-        completed: rollouts.and_then(|it| it.stable).or(newest).map(|it| it.revision),
+        completed: rollouts
+            .and_then(|rollouts| rollouts.stable)
+            .or(newest)
+            .map(|target| target.revision),
     }
 }

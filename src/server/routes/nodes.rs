@@ -21,6 +21,8 @@ use crate::request::{json, require_method};
 
 /// Lists the members that did not respond with their node reports.
 const X_SILENT_MEMBERS: HeaderName = HeaderName::from_static("x-silent-members");
+/// How many rows of a list include `failure`. The others have only `error`, because eccfg reads at most 16 MiB.
+const MAX_DETAILED_FAILURES: usize = 1000;
 
 /// The query of `GET /nodes`.
 #[derive(Debug, PartialEq, Eq)]
@@ -96,6 +98,7 @@ fn write_list(app: &App, reports: &[ReceivedReport], subcluster: Option<&str>) -
     let snapshots: HashMap<&str, _> =
         snapshots.iter().map(|(name, snapshot)| (name.as_str(), snapshot)).collect();
     let active = app.settings();
+    let mut detailed = 0..MAX_DETAILED_FAILURES;
     // Most nodes have the same commits.
     let mut revisions: HashMap<(&str, Id), Revision> = HashMap::new();
     let parts = reports
@@ -144,7 +147,7 @@ fn write_list(app: &App, reports: &[ReceivedReport], subcluster: Option<&str>) -
             confirmed: report.confirmed,
             reload: report.reload.filter(|_| !report.no_reload),
             error: node.failure.map(str::to_owned),
-            failure: report.failure.clone(),
+            failure: report.failure.as_ref().filter(|_| detailed.next().is_some()).cloned(),
             restart: report.restart.clone(),
             uncommitted: report.edited.clone(),
             drift: report.differs.clone(),

@@ -61,7 +61,9 @@ mod tests {
     use super::*;
 
     fn merge(texts: [&str; 3]) -> Option<String> {
-        merge_adjacent(texts.map(str::as_bytes)).unwrap().map(|it| String::from_utf8(it).unwrap())
+        merge_adjacent(texts.map(str::as_bytes))
+            .unwrap()
+            .map(|merged| String::from_utf8(merged).unwrap())
     }
 
     /// The expected results come from `svn update`. Each character represents a line.

@@ -33,7 +33,7 @@ pub enum UpdateIntent {
         new: Vec<SeenFiles>,
     },
     /// Restores the old tree, because the new one was not accepted.
-    Return {
+    Restore {
         /// The old tree's generation.
         generation: Generation,
         /// The new tree's files, per checkout.
@@ -48,9 +48,9 @@ pub enum UpdateIntent {
         change: SingleFileChange,
         /// The inode of the file outside the tree when this record was written. A different inode there shows that the
         /// swap happened, regardless of later edits.
-        waiting: u64,
+        spare_inode: u64,
         /// Whether this swap restores the old file.
-        is_return: bool,
+        is_restore: bool,
     },
 }
 
@@ -86,7 +86,7 @@ impl SingleFileChange {
     }
 }
 
-/// The JSON format on disk. Other versions of eccfg read it, so the field names must not change.
+/// The JSON format on disk. Other versions of eccfg read it, so the stored names must not change.
 #[derive(Serialize, Deserialize)]
 struct IntentRecord {
     generation: char,
@@ -98,9 +98,11 @@ struct IntentRecord {
     /// The new tree's files during live validation.
     trial: Option<Vec<SeenRecord>>,
     /// Whether the old tree or file is being restored.
-    is_return: bool,
+    #[serde(rename = "is_return")]
+    is_restore: bool,
     /// The inode of the file outside the tree, for live validation of a single file.
-    waiting: Option<u64>,
+    #[serde(rename = "waiting")]
+    spare_inode: Option<u64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -157,8 +159,8 @@ impl IntentRecord {
             file: None,
             directory: None,
             trial: None,
-            is_return: false,
-            waiting: None,
+            is_restore: false,
+            spare_inode: None,
         };
         let single = |generation, change: &SingleFileChange| Self {
             file: Some(SingleFileRecord::of(change)),
@@ -169,13 +171,13 @@ impl IntentRecord {
             UpdateIntent::Trial { generation, seen, new } => {
                 Self { trial: Some(records(new)), ..record(generation, seen) }
             }
-            UpdateIntent::Return { generation, seen } => {
-                Self { is_return: true, ..record(generation, seen) }
+            UpdateIntent::Restore { generation, seen } => {
+                Self { is_restore: true, ..record(generation, seen) }
             }
             UpdateIntent::SingleFile(generation, change) => single(generation, change),
-            UpdateIntent::SingleTrial { generation, change, waiting, is_return } => Self {
-                waiting: Some(*waiting),
-                is_return: *is_return,
+            UpdateIntent::SingleTrial { generation, change, spare_inode, is_restore } => Self {
+                spare_inode: Some(*spare_inode),
+                is_restore: *is_restore,
                 ..single(generation, change)
             },
         }
@@ -184,10 +186,10 @@ impl IntentRecord {
     fn into_intent(self) -> Result<UpdateIntent, git2::Error> {
         let generation = if self.generation == 'a' { Generation::A } else { Generation::B };
         if let Some(file) = self.file.or(self.directory) {
-            let (change, is_return) = (file.into_change()?, self.is_return);
-            return Ok(match self.waiting {
-                Some(waiting) => {
-                    UpdateIntent::SingleTrial { generation, change, waiting, is_return }
+            let (change, is_restore) = (file.into_change()?, self.is_restore);
+            return Ok(match self.spare_inode {
+                Some(spare_inode) => {
+                    UpdateIntent::SingleTrial { generation, change, spare_inode, is_restore }
                 }
                 None => UpdateIntent::SingleFile(generation, change),
             });
@@ -198,7 +200,7 @@ impl IntentRecord {
         let seen = files(self.seen)?;
         Ok(match self.trial {
             Some(new) => UpdateIntent::Trial { generation, seen, new: files(new)? },
-            None if self.is_return => UpdateIntent::Return { generation, seen },
+            None if self.is_restore => UpdateIntent::Restore { generation, seen },
             None => UpdateIntent::Trees { generation, seen },
         })
     }

@@ -33,11 +33,11 @@ impl Updater<'_> {
         let set_aside = match UpdateIntent::read(&self.working_copy.paths)? {
             Some(
                 UpdateIntent::Trees { generation, seen }
-                | UpdateIntent::Return { generation, seen },
+                | UpdateIntent::Restore { generation, seen },
             ) if current == Some(generation) && seen.len() == checkouts => {
                 self.carry_over_edits(&seen)?
             }
-            Some(UpdateIntent::SingleTrial { generation, change, is_return: true, .. })
+            Some(UpdateIntent::SingleTrial { generation, change, is_restore: true, .. })
                 if current == Some(generation) && change.checkout < checkouts =>
             {
                 FileSwap::new(self.working_copy, change).carry_over_edit()?
@@ -68,14 +68,15 @@ impl Updater<'_> {
         }
         match UpdateIntent::read(&self.working_copy.paths)? {
             Some(UpdateIntent::Trial { generation, new, .. }) if generation == current => {
-                UpdateIntent::Return { generation: before, seen: new }
+                UpdateIntent::Restore { generation: before, seen: new }
                     .write(&self.working_copy.paths)?;
             }
-            Some(UpdateIntent::Return { generation, .. }) if generation == before => {}
-            Some(UpdateIntent::SingleTrial { generation, change, waiting, is_return })
+            Some(UpdateIntent::Restore { generation, .. }) if generation == before => {}
+            Some(UpdateIntent::SingleTrial { generation, change, spare_inode, is_restore })
                 if generation == current && change.checkout < self.working_copy.checkouts.len() =>
             {
-                return FileSwap::new(self.working_copy, change).undo_trial(waiting, is_return);
+                return FileSwap::new(self.working_copy, change)
+                    .undo_trial(spare_inode, is_restore);
             }
             _ => return Ok(false),
         }

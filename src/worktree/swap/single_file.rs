@@ -269,30 +269,30 @@ impl<'a> FileSwap<'a> {
     }
 
     /// Records the intent to swap in the file outside the tree, either to start a trial or to undo one.
-    fn write_trial(&self, is_return: bool) -> Result<(), Error> {
+    fn write_trial(&self, is_restore: bool) -> Result<(), Error> {
         let (generation, _) = self.git_state();
-        let waiting = self.spare_inode()?.unwrap_or_default();
+        let spare_inode = self.spare_inode()?.unwrap_or_default();
         let change = self.change.clone();
-        UpdateIntent::SingleTrial { generation, change, waiting, is_return }.write(self.paths)
+        UpdateIntent::SingleTrial { generation, change, spare_inode, is_restore }.write(self.paths)
     }
 
-    /// Restores the old file, unless that has already happened or the new one was never swapped in. `waiting` and
-    /// `is_return` come from the intent record. Returns whether the new file was ever live.
-    pub fn undo_trial(&self, waiting: u64, is_return: bool) -> Result<bool, Error> {
-        let Some(inode) = self.spare_inode()? else { return Ok(is_return) };
-        let is_exchanged = inode != waiting;
-        if is_exchanged == is_return {
-            return Ok(is_return);
+    /// Restores the old file, unless that has already happened or the new one was never swapped in. `spare_inode` and
+    /// `is_restore` come from the intent record. Returns whether the new file was ever live.
+    pub fn undo_trial(&self, spare_inode: u64, is_restore: bool) -> Result<bool, Error> {
+        let Some(inode) = self.spare_inode()? else { return Ok(is_restore) };
+        let is_exchanged = inode != spare_inode;
+        if is_exchanged == is_restore {
+            return Ok(is_restore);
         }
-        if is_return {
+        if is_restore {
             return self.restore_old_file().map(|()| true);
         }
         let target = self.working_copy.head(self.checkout)?;
         let (before, after) = (self.change.after, self.change.before);
-        let back = SingleFileChange { before, after, target, ..self.change.clone() };
-        let back = Self::new(self.working_copy, back);
-        back.write_trial(true)?;
-        back.restore_old_file().map(|()| true)
+        let inverse = SingleFileChange { before, after, target, ..self.change.clone() };
+        let inverse = Self::new(self.working_copy, inverse);
+        inverse.write_trial(true)?;
+        inverse.restore_old_file().map(|()| true)
     }
 
     fn restore_old_file(&self) -> Result<(), Error> {

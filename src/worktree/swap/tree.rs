@@ -84,7 +84,9 @@ impl Updater<'_> {
         let exchanged = self
             .build_tree(plans, generation)
             .and_then(|()| {
-                validator.map_or(Ok(()), |it| Ok(it.validate(&self.working_copy.paths.other_tree)?))
+                validator.map_or(Ok(()), |validator| {
+                    Ok(validator.validate(&self.working_copy.paths.other_tree)?)
+                })
             })
             .and_then(|()| intent.write(&self.working_copy.paths))
             .and_then(|()| timed("swap the trees", || exchange_trees(&self.working_copy.paths)));

@@ -77,7 +77,7 @@ fn matching(
     let Ok(blob) = repository.find_blob(entry.id()) else { return Ok(None) };
     let version = FileVersion { id: entry.id(), mode: entry.filemode() as u32 };
     let text = [if version.is_link() { &b"link "[..] } else { b"" }, blob.content()].concat();
-    Ok(pristine.is_none_or(|it| it.is_source_of(&text)).then_some(version))
+    Ok(pristine.is_none_or(|pristine| pristine.is_source_of(&text)).then_some(version))
 }
 
 impl Pristine {

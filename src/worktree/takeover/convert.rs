@@ -74,11 +74,13 @@ fn normalize(
     let (repository, root) = (&checkout.repository, checkout.root_in(&working_copy.paths.tree));
     for (path, properties) in &svn.properties {
         let path = path.as_bytes();
-        let Some(current) = store_file(repository, &root, path)?.filter(|it| !it.is_link()) else {
+        let Some(current) =
+            store_file(repository, &root, path)?.filter(|version| !version.is_link())
+        else {
             continue;
         };
         let normalized =
-            |id: Oid| repository.find_blob(id).map(|it| properties.normalize(it.content()));
+            |id: Oid| repository.find_blob(id).map(|blob| properties.normalize(blob.content()));
         let text = normalized(current.id)?;
         let id = match base.get(path) {
             Some(base) if base.id == current.id || normalized(base.id)? == text => base.id,

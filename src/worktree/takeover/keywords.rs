@@ -15,8 +15,9 @@ pub(crate) fn enabled_by(property: &str) -> Vec<String> {
     let names = |word: &str| match word.split_once('=') {
         Some((name, _)) => vec![name.to_owned()],
         None => {
-            let groups =
-                GROUPS.iter().filter(|it| it.iter().any(|name| name.eq_ignore_ascii_case(word)));
+            let groups = GROUPS
+                .iter()
+                .filter(|group| group.iter().any(|name| name.eq_ignore_ascii_case(word)));
             groups.flat_map(|group| group.iter().map(|name| (*name).to_owned())).collect()
         }
     };
@@ -28,9 +29,9 @@ pub(crate) fn contract(text: &[u8], keywords: &[String]) -> Vec<u8> {
     let mut result = Vec::with_capacity(text.len());
     let mut is_open = false;
     for part in text.split_inclusive(|&byte| byte == b'$') {
-        let inside = part.strip_suffix(b"$").filter(|it| is_open && !it.contains(&b'\n'));
+        let inside = part.strip_suffix(b"$").filter(|inside| is_open && !inside.contains(&b'\n'));
         let contracted =
-            inside.and_then(|it| keywords.iter().find_map(|name| without_value(it, name)));
+            inside.and_then(|inside| keywords.iter().find_map(|name| without_value(inside, name)));
         // The dollar sign that ends a keyword does not begin another.
         is_open = contracted.is_none();
         match contracted {

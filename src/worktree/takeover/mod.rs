@@ -146,7 +146,7 @@ impl SvnCheckout {
     pub fn is_deleted(&self, path: &[u8]) -> bool {
         let path = String::from_utf8_lossy(path);
         self.deleted.contains(&*path)
-            || self.replaced.keys().any(|it| path.starts_with(it.as_str()))
+            || self.replaced.keys().any(|directory| path.starts_with(directory.as_str()))
     }
 
     /// The server (`None` for a `file:` URL) and the subcluster.
@@ -154,12 +154,15 @@ impl SvnCheckout {
     /// # Errors
     /// If this is not a checkout of the live directory.
     pub fn origin(&self, live: &LiveDirectory) -> Result<(Option<&str>, String), TakeoverError> {
-        let authority = self.url.split('/').nth(2).and_then(|it| it.rsplit('@').next());
+        let authority =
+            self.url.split('/').nth(2).and_then(|authority| authority.rsplit('@').next());
         let path = url_path(&self.url);
         let mut names = path.rsplit('/');
         let is_live = live.as_str().rsplit_terminator('/').all(|name| names.next() == Some(name));
         match names.next().filter(|name| is_live && !name.is_empty()) {
-            Some(name) => Ok((authority.filter(|it| !it.is_empty()), name.to_owned())),
+            Some(name) => {
+                Ok((authority.filter(|authority| !authority.is_empty()), name.to_owned()))
+            }
             None => Err(TakeoverError::NotLive { url: self.url.clone(), live: live.to_string() }),
         }
     }

@@ -31,7 +31,8 @@ impl FileProperties {
             if !content.first()?.is_ascii_alphabetic() {
                 return counted(&mut content);
             }
-            let end = content.iter().position(|it| it.is_ascii_whitespace() || *it == b')')?;
+            let end =
+                content.iter().position(|byte| byte.is_ascii_whitespace() || *byte == b')')?;
             content.split_off(..end)
         }))
     }

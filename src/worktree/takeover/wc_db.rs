@@ -70,7 +70,8 @@ fn add_file(checkout: &mut SvnCheckout, row: &Row<'_>, metadata: &Path) -> rusql
     }
     match (layer, presence == "normal") {
         (0, true) => {
-            let checksum = row.get::<_, Option<String>>(4)?.map(|it| it.replace("$sha1$", ""));
+            let checksum =
+                row.get::<_, Option<String>>(4)?.map(|checksum| checksum.replace("$sha1$", ""));
             let pristine = checksum.map(|checksum| Pristine {
                 copy: metadata.join(format!("pristine/{checksum:.2}/{checksum}.svn-base")),
                 checksum,

@@ -71,16 +71,16 @@ impl Case {
         let before = base.clone();
         let mut case = Self { local, is_added: random.happens(0.5), upstream, base: base.clone() };
         // There is always something to commit.
-        let tag = |tree: &mut Tree, what: &str| {
-            let content = format!("{what} {number}\n").into();
+        let tag = |tree: &mut Tree, label: &str| {
+            let content = format!("{label} {number}\n").into();
             tree.insert("tag".into(), File { mode: PLAIN, content });
         };
         tag(&mut base, "base");
         tag(&mut case.base, "base");
         tag(&mut case.local, "base");
         let is_new = is_small && case.upstream[0] != before;
-        let what = if is_new { "base" } else { "upstream" };
-        case.upstream.iter_mut().for_each(|tree| tag(tree, what));
+        let label = if is_new { "base" } else { "upstream" };
+        case.upstream.iter_mut().for_each(|tree| tag(tree, label));
         case
     }
 
@@ -97,8 +97,9 @@ impl Case {
         /// The file at the same path, and those that may have been renamed from it.
         fn versions<'a>(side: &'a Tree, path: &str, base: &[&[u8]]) -> Vec<Vec<&'a [u8]>> {
             let all = side.iter().map(|(other, file)| (other == path, lines(file)));
-            let related =
-                all.filter(|(is_same, lines)| *is_same || lines.iter().any(|it| base.contains(it)));
+            let related = all.filter(|(is_same, lines)| {
+                *is_same || lines.iter().any(|line| base.contains(line))
+            });
             related.map(|(_, lines)| lines).collect()
         }
         let sides = [(&self.local, self.newest()), (self.newest(), &self.local)];
@@ -108,7 +109,7 @@ impl Case {
                 let (one, other) = (versions(one, path, &base), versions(other, path, &base));
                 base.iter().enumerate().any(|(number, line)| {
                     let changes_next = |lines: &Vec<&[u8]>| {
-                        let found = lines.iter().position(|it| it == line);
+                        let found = lines.iter().position(|other| other == line);
                         found.is_some_and(|found| lines.get(found + 1) != base.get(number + 1))
                     };
                     one.iter().any(|lines| !lines.contains(line)) && other.iter().any(changes_next)
@@ -119,7 +120,7 @@ impl Case {
 
     /// Whether a file takes part in the merge. Untracked local files do so only if they are in the
     /// way of a new file.
-    fn takes_part(&self, path: &str) -> bool {
+    fn is_merged(&self, path: &str) -> bool {
         let upstream = self.newest();
         self.is_added
             || self.base.contains_key(path)
@@ -154,7 +155,7 @@ struct Counts {
     clean: usize,
     /// The clean pulls that swapped a single file.
     in_place: usize,
-    refused: usize,
+    aborted: usize,
     conflicts: usize,
     file_directory_conflicts: usize,
 }
@@ -168,13 +169,13 @@ struct Comparison {
 impl Comparison {
     fn check(&mut self, case: &Case) -> Result<(), String> {
         let (merging, aside): (Tree, Tree) =
-            case.local.clone().into_iter().partition(|(path, _)| case.takes_part(path));
+            case.local.clone().into_iter().partition(|(path, _)| case.is_merged(path));
         self.reference.commit("base", "origin/boot", std::slice::from_ref(&case.base));
         self.reference.commit("upstream", "base", &case.upstream);
         self.reference.commit("local", "base", &[merging]);
         self.reference.push("base");
         self.machine.ok("pull");
-        self.same("the new base", &case.base, &Tree::new())?;
+        self.compare("the new base", &case.base, &Tree::new())?;
         edit(&self.machine.conf, &case.base, &case.local);
         if case.is_added {
             self.machine.git(".", &["add", "--all"]);
@@ -197,21 +198,21 @@ impl Comparison {
         if is_clean {
             self.counts.clean += 1;
             self.counts.in_place += usize::from(self.tree() == before);
-            return self.same("pull", &expected.tree, aside);
+            return self.compare("pull", &expected.tree, aside);
         }
-        self.counts.refused += 1;
+        self.counts.aborted += 1;
         self.counts.conflicts += expected.unmerged.len();
-        self.same(&printed, &case.local, &Tree::new())?;
+        self.compare(&printed, &case.local, &Tree::new())?;
         self.check_manual(case, expected, aside)?;
         for (option, favor) in [("--mine", "ours"), ("--theirs", "theirs")] {
             self.restore();
             let expected = self.reference.merge_favoring(favor, "local", "upstream");
             if expected.keys().any(|path| obstructs(&expected, path)) {
                 self.pull(option, false)?;
-                self.same(option, &case.local, &Tree::new())?;
+                self.compare(option, &case.local, &Tree::new())?;
             } else {
                 self.pull(option, true)?;
-                self.same(option, &expected, aside)?;
+                self.compare(option, &expected, aside)?;
             }
         }
         Ok(())
@@ -226,7 +227,7 @@ impl Comparison {
         let printed = self.pull("--manual", false)?;
         if expected.printed.contains("CONFLICT (file/directory)") {
             self.counts.file_directory_conflicts += 1;
-            return self.same(&printed, &case.local, &Tree::new());
+            return self.compare(&printed, &case.local, &Tree::new());
         }
         let unmerged = self.machine.git(".", &["ls-files", "--unmerged", "-z"]);
         // In a merge of merged files, the inner markers have other labels, so the blob has another
@@ -248,7 +249,7 @@ impl Comparison {
             let is_open = |path: &str| unmerged.iter().any(|line| line.ends_with(path));
             tree.extend(found.into_iter().filter(|(path, _)| is_open(path)));
         }
-        self.same("pull --manual", &tree, aside)
+        self.compare("pull --manual", &tree, aside)
     }
 
     /// The inode of the working copy, which changes in a full swap.
@@ -265,19 +266,19 @@ impl Comparison {
         }
     }
 
-    fn same(&self, what: &str, expected: &Tree, aside: &Tree) -> Result<(), String> {
+    fn compare(&self, label: &str, expected: &Tree, aside: &Tree) -> Result<(), String> {
         let found = on_disk(&self.machine.conf);
         let mut expected = expected.clone();
         expected.extend(aside.clone());
-        let mut wrong = String::new();
+        let mut mismatches = String::new();
         let paths: BTreeSet<&String> = found.keys().chain(expected.keys()).collect();
         for path in paths {
             let (found, expected) = (found.get(path), expected.get(path));
             if found.map(without_labels) != expected.map(without_labels) {
-                wrong += &format!("{path}\n  found    {found:?}\n  expected {expected:?}\n");
+                mismatches += &format!("{path}\n  found    {found:?}\n  expected {expected:?}\n");
             }
         }
-        if wrong.is_empty() { Ok(()) } else { Err(format!("{what}:\n{wrong}")) }
+        if mismatches.is_empty() { Ok(()) } else { Err(format!("{label}:\n{mismatches}")) }
     }
 
     fn save(&self) {

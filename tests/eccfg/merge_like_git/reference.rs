@@ -38,7 +38,7 @@ impl Reference {
         let mut stream = Vec::new();
         for (number, tree) in trees.iter().enumerate() {
             stream.extend(format!("commit refs/heads/{name}\n").bytes());
-            stream.extend(b"committer Jane <jane@example.com> 0 +0000\ndata 3\nWhy\n");
+            stream.extend(b"committer Editor <editor@example.com> 0 +0000\ndata 3\nWhy\n");
             if number == 0 {
                 stream.extend(format!("from {parent}^0\n").bytes());
             }
@@ -102,8 +102,8 @@ impl Reference {
         let side = if favor == "ours" { " 2\t" } else { " 3\t" };
         let mut files = Tree::new();
         for line in succeeds(git(&["ls-files", "--stage", "-z"])).split_terminator('\0') {
-            let (what, path) = line.split_once('\t').unwrap();
-            let arguments: Vec<&str> = what.split(' ').collect();
+            let (entry, path) = line.split_once('\t').unwrap();
+            let arguments: Vec<&str> = entry.split(' ').collect();
             if arguments[2] == "0" || line.contains(side) {
                 let blob = self.repository.find_blob(arguments[1].parse().unwrap()).unwrap();
                 let mode = u32::from_str_radix(arguments[0], 8).unwrap();

@@ -94,7 +94,7 @@ fn restore_version(
     let current = working_copy.current_files(number)?;
     files.retain(|file, version| current.get(file) != Some(version));
     for (file, version) in &files {
-        working_copy.editor(lock).put_version(number, file, *version)?;
+        working_copy.editor(lock).write_version(number, file, *version)?;
         let status =
             if current.contains_key(file) { FileStatus::Modified } else { FileStatus::Added };
         let path = checkout.tree_path(file);

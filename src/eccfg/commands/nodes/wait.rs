@@ -115,6 +115,7 @@ impl Target {
                 )
             }
             _ if !has_timed_out => return None,
+            _ if all.is_empty() => format!("timed out: no nodes of {subcluster} have reported"),
             (0, _) => format!("timed out: all nodes of {subcluster} are offline or held"),
             _ => format!(
                 "timed out waiting for {} of {total} nodes to run revision {revision} of {subcluster}",

@@ -28,7 +28,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     let subcluster = subcluster(options, boot.as_ref());
     let server = options.server.as_deref().unwrap_or("localhost").parse()?;
     let mut enrollment = Enrollment::begin(session, server, &options.enrollment, files)?;
-    let lock = WorkingCopyLock::take(&paths)?;
+    let lock = WorkingCopyLock::acquire(&paths)?;
     let origin = format!("https://{}", enrollment.remote.address());
     // Another eccfg may have bootstrapped while this one waited for the lock.
     ensure_no_working_copy(&paths)?;

@@ -98,7 +98,7 @@ fn convert(
     let server = options.server.as_deref().or(old_server).unwrap_or("localhost");
     let server: Address = server.parse()?;
     let mut enrollment = Enrollment::begin(session, server.clone(), &options.enrollment, files)?;
-    let lock = WorkingCopyLock::take(paths)?;
+    let lock = WorkingCopyLock::acquire(paths)?;
     if WorkingCopy::exists_at(paths)? {
         return Ok(());
     }
@@ -213,7 +213,7 @@ fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
         let lock = if WorkingCopy::exists_at(paths)? {
             revert_to_takeover(session)?
         } else {
-            WorkingCopyLock::take(paths)?
+            WorkingCopyLock::acquire(paths)?
         };
         paths.restore_subversion(&lock)?;
     } else if !paths.tree.join(SVN).exists() {
