@@ -16,34 +16,36 @@ fn pushing_account_is_shown_wherever_the_author_is() {
     succeeds(clone.git(&[
         "commit",
         "--quiet",
-        "--author=Editor <editor@example.com>",
+        "--author=Reviewer <reviewer@example.com>",
         "-m",
         "Second change",
     ]));
     let printed = text(&clone.git(&["push"]));
     assert!(printed.contains("remote: Committed revision 3."), "{printed}");
-    assert!(printed.contains("remote: Authors: Jane, Editor (via admin)"), "{printed}");
+    assert!(printed.contains("remote: Authors: Jane, Reviewer (via admin)"), "{printed}");
 
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
     machine.bootstrap("");
     machine.ok("pull");
     let log = machine.ok("log");
-    assert!(log.contains("r3 | Editor (via admin) | ") && log.contains("r2 | Jane (via admin) | "));
+    assert!(
+        log.contains("r3 | Reviewer (via admin) | ") && log.contains("r2 | Jane (via admin) | ")
+    );
     assert!(!log.lines().any(|line| line.starts_with("r1 ") && line.contains("(via ")), "{log}");
     assert!(machine.ok("log -r 2").contains("r2 | Jane (via admin) | "));
-    assert!(machine.ok("log --oneline -1").contains(" Editor (via admin): Second change\n"));
+    assert!(machine.ok("log --oneline -1").contains(" Reviewer (via admin): Second change\n"));
     let revisions = checked_json("eccfg log", &machine.ok("log --format json"));
     let pushed_by = [0, 1, 2].map(|index| revisions[index]["pushed_by"].clone());
     assert_eq!(pushed_by, [json!("admin"), json!("admin"), json!(null)]);
-    assert!(machine.ok("nodes mta1").contains(" 3 by Editor (via admin), "));
+    assert!(machine.ok("nodes mta1").contains(" 3 by Reviewer (via admin), "));
     let nodes = checked_json("eccfg nodes", &machine.ok("nodes default --format json"));
-    assert_eq!([&nodes[0]["author"], &nodes[0]["pushed_by"]], ["Editor", "admin"]);
-    assert!(page(&server, "default", "").contains("<p>Revision 3: Editor (via admin)</p>"));
+    assert_eq!([&nodes[0]["author"], &nodes[0]["pushed_by"]], ["Reviewer", "admin"]);
+    assert!(page(&server, "default", "").contains("<p>Revision 3: Reviewer (via admin)</p>"));
     assert!(page(&server, "default", "?r=2").contains("<p>Revision 2: Jane (via admin)</p>"));
 
     let server = server.restart();
-    assert!(page(&server, "default", "").contains("<p>Revision 3: Editor (via admin)</p>"));
+    assert!(page(&server, "default", "").contains("<p>Revision 3: Reviewer (via admin)</p>"));
 }
 
 #[test]

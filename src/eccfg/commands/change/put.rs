@@ -70,7 +70,7 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
         (None, Some(command)) => command,
         (None, None) => console_command(session, REQUEST)?,
     };
-    // Output on standard error only is an error message, whatever the exit status.
+    // A command that writes only to standard error has failed, whatever its exit status.
     let is_success = |output: &Output| {
         has_succeeded(output) && (!output.stdout.is_empty() || output.stderr.is_empty())
     };

@@ -77,6 +77,8 @@ fn pull_new_revision(session: &Session) -> Result<(), Error> {
         if !matches!(error, Error::Reload(_)) {
             // Printed even with `--quiet`, or the error would suggest that nothing was committed.
             print::warning(
+                "the new revision was committed and will reach the other nodes, but this node could not pull it",
+            );
         }
     })
 }
