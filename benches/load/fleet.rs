@@ -138,7 +138,6 @@ async fn follow(nodes: Vec<Node>) -> Result<Value, Failure> {
     let failed = Instant::now();
     failing.poll_with_retries("reload=failed").await?;
     let reverted = reverting.join_all().await.into_iter().map(|when| Ok(micros(failed, when?)));
-    Ok(
-        json!({ "notified": sorted(times), "reverted": sorted(reverted.collect::<Result<_, Failure>>()?) }),
-    )
+    let reverted = sorted(reverted.collect::<Result<_, Failure>>()?);
+    Ok(json!({ "notified": sorted(times), "reverted": reverted }))
 }

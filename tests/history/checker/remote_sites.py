@@ -27,7 +27,7 @@ def run(args):
     remote = fleet.nodes[REMOTE[0]]
     remote.file.write_text("remote edit")
     remote.admin("commit", "--message", "Edit at a remote site")
-    until("all nodes have it", lambda: all(node.file.read_text() == "remote edit" for node in fleet.nodes))
+    until("all nodes have the edit", lambda: all(node.file.read_text() == "remote edit" for node in fleet.nodes))
 
     _set_links(cluster, CUT)
     cluster.members[2].kill()
