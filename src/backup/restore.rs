@@ -169,8 +169,8 @@ fn check_mode(mode: RestoreMode, archive: &ArchiveFormat, host: &str) -> Result<
         (RestoreMode::Member, Some(member)) if !is_same_node(&member.name, host) => {
             reject(format!(
                 "this backup is from {}, but this server is {host}\n\
-     note: two servers with the same key could not be told apart\n\
-     hint: start this server without the backup, and run `eccfg join HOST`",
+                 note: two servers with the same key could not be told apart\n\
+                 hint: start this server without the backup, and run `eccfg join HOST`",
                 member.name.escape_debug(),
             ))
         }
