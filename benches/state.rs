@@ -68,7 +68,7 @@ fn move_boot(old: Oid, new: Oid) -> SubclusterChange {
     SubclusterChange {
         subcluster: "default".into(),
         change: Operation::Move(RefTransaction { updates: vec![update], ..Default::default() }),
-        author: Author { signature: "admin".into(), from: "localhost".into(), when: 0 },
+        author: Author { who: "admin".into(), from: "localhost".into(), when: 0 },
     }
 }
 
