@@ -124,7 +124,7 @@ mod server {
             done
             fails "$sbin/ecconfigd" users
             fails "$sbin/ecconfigd" recover --force-new-cluster
-            fails "$sbin/ecconfigd" passwd jane <<<'a long test password'
+            fails "$sbin/ecconfigd" passwd auditor <<<'a long test password'
             cmp /srv/before /srv/accounts
             test "$(stat -c %U:%a /srv/accounts)" = root:600"#,
         );
@@ -136,9 +136,9 @@ mod server {
     fn files_created_by_root_belong_to_ecuser() {
         assert_no_escalation(
             r#"
-            "$sbin/ecconfigd" passwd jane <<<'a long test password'
+            "$sbin/ecconfigd" passwd auditor <<<'a long test password'
             test "$(cd /var/ecconfigd && stat -c %U:%a accounts accounts.lock | xargs)" = 'ecuser:600 ecuser:640'
-            "$sbin/ecconfigd" users | grep jane"#,
+            "$sbin/ecconfigd" users | grep auditor"#,
         );
     }
 

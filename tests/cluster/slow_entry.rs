@@ -73,7 +73,7 @@ fn slow_entry_is_applied_after_a_kill() {
     let mut machines = with_west(Machines::standalone(1));
     commit(&machines, 0, "west", "# one\n");
     let reply = machines.curl(0, "/config/west/boot/").send().text();
-    assert!(reply.contains("Jane (via admin)"), "{reply}");
+    assert!(reply.contains("Postmaster (via admin)"), "{reply}");
     let slow = SlowPush::begin(&machines, 0, "default");
     machines.kill(0);
     assert!(!slow.end());

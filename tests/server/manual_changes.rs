@@ -76,7 +76,7 @@ fn log_shows_the_author_and_reflog_shows_the_pusher() {
     let server = Server::start();
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
     let log = succeeds(run_git(&server, &["log", "--format=%an %s", "boot"]));
-    assert!(log.starts_with("Jane Change default/a.conf\n"), "{log}");
+    assert!(log.starts_with("Postmaster Change default/a.conf\n"), "{log}");
     let reflog = succeeds(run_git(&server, &["reflog", "--format=%gn %ge", "boot"]));
     assert!(reflog.starts_with("admin admin@127.0.0.1\n"), "{reflog}");
 }

@@ -22,7 +22,7 @@ fn pushing_account_is_shown_wherever_the_author_is() {
     ]));
     let printed = text(&clone.git(&["push"]));
     assert!(printed.contains("remote: Committed revision 3."), "{printed}");
-    assert!(printed.contains("remote: Authors: Jane, Reviewer (via admin)"), "{printed}");
+    assert!(printed.contains("remote: Authors: Postmaster, Reviewer (via admin)"), "{printed}");
 
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
@@ -30,10 +30,11 @@ fn pushing_account_is_shown_wherever_the_author_is() {
     machine.ok("pull");
     let log = machine.ok("log");
     assert!(
-        log.contains("r3 | Reviewer (via admin) | ") && log.contains("r2 | Jane (via admin) | ")
+        log.contains("r3 | Reviewer (via admin) | ")
+            && log.contains("r2 | Postmaster (via admin) | ")
     );
     assert!(!log.lines().any(|line| line.starts_with("r1 ") && line.contains("(via ")), "{log}");
-    assert!(machine.ok("log -r 2").contains("r2 | Jane (via admin) | "));
+    assert!(machine.ok("log -r 2").contains("r2 | Postmaster (via admin) | "));
     assert!(machine.ok("log --oneline -1").contains(" Reviewer (via admin): Second change\n"));
     let revisions = checked_json("eccfg log", &machine.ok("log --format json"));
     let pushed_by = [0, 1, 2].map(|index| revisions[index]["pushed_by"].clone());
@@ -42,7 +43,7 @@ fn pushing_account_is_shown_wherever_the_author_is() {
     let nodes = checked_json("eccfg nodes", &machine.ok("nodes default --format json"));
     assert_eq!([&nodes[0]["author"], &nodes[0]["pushed_by"]], ["Reviewer", "admin"]);
     assert!(page(&server, "default", "").contains("<p>Revision 3: Reviewer (via admin)</p>"));
-    assert!(page(&server, "default", "?r=2").contains("<p>Revision 2: Jane (via admin)</p>"));
+    assert!(page(&server, "default", "?r=2").contains("<p>Revision 2: Postmaster (via admin)</p>"));
 
     let server = server.restart();
     assert!(page(&server, "default", "").contains("<p>Revision 3: Reviewer (via admin)</p>"));
@@ -80,7 +81,7 @@ fn copy_with_history_keeps_the_pushing_accounts() {
         "editor secret\n",
     ));
     server.git().clone_of("default").push_file("new.conf", "new\n");
-    let expected = "<p>Revision 2: Jane (via admin)</p>";
+    let expected = "<p>Revision 2: Postmaster (via admin)</p>";
     eventually("the push is recorded", || page(&server, "default", "").contains(expected));
     assert_eq!(copy(&server, "east", true).status, 201);
     eventually("the copy is recorded", || page(&server, "east", "").contains(expected));

@@ -58,12 +58,12 @@ check "git fsck finds no problems" git --git-dir "$(state_dir)/repo/default" \
 set_password() {
     sh_in_host "echo '$2' | /opt/msys/ecelerity/sbin/ecconfigd passwd --create --role reader $1"
 }
-check "root sets a password" set_password jane 'a long test password'
+check "root sets a password" set_password auditor 'a long test password'
 PASSWORD='a long test password' check "the account works immediately" \
-    curl_as jane "$server/config/default/boot/default/units.conf" --output /dev/null
+    curl_as auditor "$server/config/default/boot/default/units.conf" --output /dev/null
 check "the service reloads the accounts" in_host systemctl reload ecconfigd
 PASSWORD='a long test password' check "the account works after a reload" \
-    curl_as jane "$server/config/default/boot/default/units.conf" --output /dev/null
+    curl_as auditor "$server/config/default/boot/default/units.conf" --output /dev/null
 
 fingerprint() {
     in_host_network openssl s_client -connect localhost:2027 </dev/null 2>/dev/null |

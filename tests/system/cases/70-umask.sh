@@ -23,10 +23,10 @@ check "the server responds" live
 check "create_ssl_cert" strict_umask "/opt/msys/ecelerity/bin/create_ssl_cert ecconfigd localhost /var/ecconfigd/apache"
 check_equal "ecuser 644" "$(who /var/ecconfigd/apache/server.crt)" "the certificate is world-readable"
 check_equal "ecuser 600" "$(who /var/ecconfigd/apache/server.key)" "only ecuser can read the key"
-check "passwd" strict_umask "echo 'a long test password' | /opt/msys/ecelerity/sbin/ecconfigd passwd --create --role reader jane"
+check "passwd" strict_umask "echo 'a long test password' | /opt/msys/ecelerity/sbin/ecconfigd passwd --create --role reader auditor"
 check_equal "ecuser 600" "$(who /var/ecconfigd/accounts)" "only ecuser can read the accounts"
 check "restart" strict_umask 'systemctl restart ecconfigd'
-PASSWORD='a long test password' check "the account works" curl_as jane "$server/config/default/boot/" --output /dev/null
+PASSWORD='a long test password' check "the account works" curl_as auditor "$server/config/default/boot/" --output /dev/null
 check "any user can ping the server" \
     in_host setpriv --reuid nobody --regid nogroup --clear-groups /opt/msys/ecelerity/sbin/ecconfigd ping
 check "git clones" git_admin clone --quiet "$(repository)" "$WORK/clone-strict_umask"

@@ -65,8 +65,8 @@ check "cm1 is a node" at cm1 sh_in_host \
     "echo '$nodes_secret' | /opt/msys/ecelerity/bin/eccfg store-password"
 check "cm1's node pulls" at cm1 pulls
 
-check "the intruder creates an account" at cm2 set_password mallory evil --force --role administrator
-check_within 10 "all servers accept that account" at cm3 logs_in mallory evil
+check "the intruder creates an account" at cm2 set_password intruder evil --force --role administrator
+check_within 10 "all servers accept that account" at cm3 logs_in intruder evil
 check "the intruder admits a server" at cm1 admit_rogue_server
 at cm3 steal_key
 check "the intruder has cm3's key" at cm1 opens_with_stolen_key
@@ -112,7 +112,7 @@ for host in cm1 cm2 cm3; do
     check_within 10 "$host accepts the new admin password" at "$host" logs_in admin "$new_secret"
     check_within 10 "$host accepts the new ecuser password" at "$host" logs_in ecuser "$new_secret-2"
     check "$host rejects the old password" at "$host" is_rejected admin "$secret"
-    check "$host rejects the intruder" at "$host" is_rejected mallory evil
+    check "$host rejects the intruder" at "$host" is_rejected intruder evil
 done
 PASSWORD=$new_secret
 check "cm1's node stores the new password" at cm1 block 6 "$new_secret-2"

@@ -64,7 +64,7 @@ fn missing_quotation_mark_is_reported_on_its_line() {
     at(2, "a = (\n  \"b\n  \"c\"\n)\nd = \"e\"\n");
     at(1, "a = 'b\nc = 1\n");
     let within = |line, text| assert_reported(Code::QuoteInWord, line, text);
-    within(2, "A {\n  b = Bob's_office\n  c = 1\n}\n");
+    within(2, "A {\n  b = admin's_office\n  c = 1\n}\n");
     within(1, "a = b\"\nc = 1\n");
     within(1, "a = ( \"b \"c\" )\nd = \"e\"\n");
 }
