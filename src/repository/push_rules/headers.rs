@@ -152,8 +152,8 @@ mod tests {
     #[test]
     fn tagger_is_optional_but_must_be_valid() {
         let head = "object 3ff7250869fac28ecaab0b03b0210a3a75d21c15\ntype commit\ntag v1\n";
-        for good in [format!("{head}\nOld\n"), format!("{head}tagger {IDENT}\n\nNew\n")] {
-            assert_eq!(check_tag(good.as_bytes()), Ok(()));
+        for valid in [format!("{head}\nOld\n"), format!("{head}tagger {IDENT}\n\nNew\n")] {
+            assert_eq!(check_tag(valid.as_bytes()), Ok(()));
         }
         for bad in BAD {
             assert!(check_tag(format!("{head}tagger {bad}\n\nNew\n").as_bytes()).is_err(), "{bad}");

@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn ordinary_names_are_not_ambiguous() {
-        for good in [
+        for valid in [
             BOOT,
             RUNNING,
             "refs/heads/topic",
@@ -105,7 +105,7 @@ mod tests {
             "refs/tags/20261129",
             "refs/tags/release/HEAD",
         ] {
-            assert!(!is_ambiguous(good), "{good}");
+            assert!(!is_ambiguous(valid), "{valid}");
         }
     }
 }

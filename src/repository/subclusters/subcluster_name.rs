@@ -44,8 +44,8 @@ mod tests {
 
     #[test]
     fn name_must_be_one_lowercase_word() {
-        for good in ["default", "global", "west2", "us-east", "a_b"] {
-            assert!(SubclusterName::new(good).is_some(), "{good}");
+        for valid in ["default", "global", "west2", "us-east", "a_b"] {
+            assert!(SubclusterName::new(valid).is_some(), "{valid}");
         }
         for bad in
             ["", "Default", "2west", "-x", "a b", "a.git", "../x", "a/b", "é", &"a".repeat(65)]

@@ -87,13 +87,13 @@ mod tests {
     #[test]
     fn cross_site_changes_are_rejected() {
         for method in [Method::POST, Method::PUT, Method::DELETE] {
-            for good in [
+            for valid in [
                 &[][..],
                 &[("sec-fetch-site", "same-origin")],
                 &[("sec-fetch-site", "none")],
                 &[("origin", "https://h:2027"), ("referer", "https://H:2027/config/")],
             ] {
-                assert!(!is_rejected(&method, good), "{method} {good:?}");
+                assert!(!is_rejected(&method, valid), "{method} {valid:?}");
             }
             for bad in [
                 &[("sec-fetch-site", "cross-site")][..],
