@@ -20,11 +20,11 @@ const HINTS: [(&str, &str); 7] = [
 /// Returns a message from the system or libgit2, followed by a `hint:` line if the error is a common one. The result
 /// must come last in any message that includes it.
 pub fn with_advice(message: &str) -> String {
-    let text = without_number(message);
     // Compares text: libgit2 keeps errno only as its strerror(3) text.
     match HINTS.iter().find(|(part, _)| message.contains(part)) {
-        Some((_, hint)) => format!("{text}\nhint: {hint}"),
-        None => text.to_owned(),
+        // The rest of libgit2's message names its own temporary files.
+        Some((cause, hint)) => format!("{cause}\nhint: {hint}"),
+        None => without_number(message).to_owned(),
     }
 }
 
