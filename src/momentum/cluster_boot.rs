@@ -72,13 +72,13 @@ impl RepoSource {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterBootError {
     /// The required key `cluster_name` is missing or empty.
-    #[error("cluster.boot does not set cluster_name (for example, cluster_name=default)")]
+    #[error("cluster_name is not set (for example, cluster_name=default)")]
     NoClusterName,
     /// A line (counted from 1) without `=`.
-    #[error("cluster.boot, line {0}: expected KEY=VALUE, found {1:?}")]
+    #[error("line {0}: expected KEY=VALUE, found {1:?}")]
     NoAssignment(usize, String),
     /// A key has an invalid value.
-    #[error("cluster.boot, line {line}: invalid value {value:?} for {key} (expected {allowed})")]
+    #[error("line {line}: invalid value {value:?} for {key} (expected {allowed})")]
     BadValue {
         /// The line, counted from 1.
         line: usize,
@@ -204,7 +204,7 @@ mod tests {
         let message = |text| ClusterBoot::parse(text).expect_err(text).to_string();
         assert!(
             message("cluster_name=\n")
-                .contains("does not set cluster_name (for example, cluster_name=default)")
+                .contains("cluster_name is not set (for example, cluster_name=default)")
         );
         assert!(
             message("\nautoupdate yes")

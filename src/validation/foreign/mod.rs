@@ -68,7 +68,7 @@ pub(crate) fn cluster_boot(text: &str) -> Option<Diagnostic> {
     };
     let message = error.to_string();
     // Compares text: only to avoid printing the line number twice.
-    let message = message.strip_prefix(&format!("cluster.boot, line {line}: ")).unwrap_or(&message);
+    let message = message.strip_prefix(&format!("line {line}: ")).unwrap_or(&message);
     Some(Diagnostic::warning(line_span(text, line), Code::InvalidClusterBoot, message))
 }
 

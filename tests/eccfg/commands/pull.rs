@@ -345,7 +345,7 @@ fn invalid_cluster_boot_is_reported_with_its_line_number() {
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nautoupdate=perhaps\n");
     let printed = machine.fails(1, "pull");
-    assert!(printed.contains("cluster.boot, line 2: autoupdate is"), "{printed}");
+    assert!(printed.contains("cluster.boot: line 2: invalid value"), "{printed}");
 }
 
 #[test]
