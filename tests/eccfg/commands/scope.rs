@@ -32,3 +32,13 @@ fn only_changes_in_the_directory_are_shown_and_committed() {
         "a pull always updates the entire working copy: {all}"
     );
 }
+
+#[test]
+fn undoing_within_global_uses_the_revision_numbers_of_global() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.commit_file("default/a.conf", "# subcluster\n");
+    machine.commit_file("global/a.conf", "# global\n");
+    machine.ok(&format!("--wc '{}/global' revert-revision --yes 2", machine.conf.display()));
+    assert_eq!((server.revision("default"), server.revision("global")), (2, 3));
+}

@@ -29,7 +29,9 @@ pub fn run(
 ) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     working_copy.ensure_no_conflicts()?;
-    let number = if options.global { working_copy.checkouts.len() - 1 } else { 0 };
+    // Revision numbers must mean the same as in `eccfg log`, which follows `--wc`.
+    let (in_scope, _) = working_copy.locate_index(&working_copy.paths.scope);
+    let number = if options.global { working_copy.checkouts.len() - 1 } else { in_scope };
     let checkout = &working_copy.checkouts[number];
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
     let mut commits = fetch_newest(session, &mut remote, &working_copy)?;
@@ -37,7 +39,7 @@ pub fn run(
     let reversal = Reversal::new(&working_copy, checkout, newest, &options.revision, extent)?;
     if !reversal.conflicts.is_empty() {
         if !is_manual {
-            return Err(report_conflicts(session, &reversal, options.global));
+            return Err(report_conflicts(session, &reversal, number != 0));
         }
         let commit = reversal.undone[0].commit.id();
         drop(reversal);
