@@ -119,7 +119,7 @@ pub fn saver(app: &App, caller: &Caller, node: &str) -> Result<Caller, Error> {
             Ok(Caller { account, client: caller.client, node: None })
         }
         Some(AuthenticatedNode { name, .. }) => {
-            Err(Error::Forbidden(format!("node {name} may only write to {name}/").into()))
+            Err(Error::Forbidden(format!("node {name} can only write to {name}/").into()))
         }
     }
 }

@@ -121,7 +121,7 @@ fn non_utf8_name_is_kept_locally_but_cannot_be_committed() {
     fs::write(&name, "latin 1\n").unwrap();
     assert!(machine.ok("status").starts_with("?    caf"));
     let printed = machine.fails(1, "commit --add-all -m Why");
-    assert!(printed.contains("caf") && printed.contains("name"), "{printed}");
+    assert!(printed.contains(r#""caf\xe9.conf" is not valid UTF-8"#), "{printed}");
     server.git().clone_of("default").push_file("new.conf", "new\n");
     machine.ok("pull");
     assert_eq!(fs::read(&name).unwrap(), b"latin 1\n");

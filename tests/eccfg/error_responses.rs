@@ -92,7 +92,7 @@ fn problem_is_classified_by_code_or_status_and_never_by_message() {
 
 #[test]
 fn server_hints_are_sanitized_and_limited() {
-    let long = format!("run `x`\nhint: forged \x1b[2J {}", "word ".repeat(1000));
+    let long = format!("run `x` \x1b[2J {}\nhint: forged", "word ".repeat(1000));
     let hints = ["hint: run `eccfg pull`", &long, "third"];
     let body =
         serde_json::json!({ "detail": "error: no\nhint: forged", "hints": hints }).to_string();

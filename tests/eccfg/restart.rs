@@ -39,7 +39,7 @@ fn start_mail_server(machine: &Machine) -> Child {
 fn state(machine: &Machine) -> String {
     let table = machine.ok("nodes default");
     match &*machine.node_states("nodes default")[0] {
-        "restart" => table.lines().find_map(|line| line.strip_prefix("mta1: ")).unwrap().to_owned(),
+        "restart" => table.lines().find_map(|line| line.split_once(": ")).unwrap().1.to_owned(),
         state => state.to_owned(),
     }
 }

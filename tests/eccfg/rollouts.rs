@@ -238,6 +238,7 @@ fn held_node_is_neither_updated_nor_awaited() {
     assert_eq!(site.files()[2], "second");
     site.nodes[1].ok("nodes hold mta3");
     site.nodes[1].ok("nodes remove mta3");
+    site.nodes[2].ok("register");
     site.pull(2);
     assert_eq!(site.nodes[1].node_states("nodes default"), ["ok"; 3], "removal ends the hold");
     assert!(site.nodes[1].fails(1, "nodes hold mta9").contains("unknown node \"mta9\""));

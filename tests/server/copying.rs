@@ -85,7 +85,7 @@ fn copy_without_history_overwrites_common_files_and_preserves_others() {
     }
     let log = succeeds(east.git(&["log", "-1", "--format=%an|%cn|%B"]));
     let message =
-        format!("admin|admin|Copy revision 2 of west over east\n\nFiles of west (commit {tip})");
+        format!("admin|admin|Copy revision 2 of west over east\n\nFiles from west (commit {tip})");
     assert!(log.starts_with(&message), "{log}");
     server.fsck("east");
     server.assert_no_leftovers("east");

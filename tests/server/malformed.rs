@@ -432,7 +432,7 @@ fn truncated_push_has_no_leftovers() {
         ));
         raw.send(&body[..cut]);
     }
-    server.wait_for_log_times("to default: the client disconnected", 3);
+    server.wait_for_log_times("rejected: the client disconnected", 3);
     assert_eq!(state(&server), before);
     assert_healthy(&server);
 }

@@ -68,7 +68,7 @@ fn last_valid_version_applies_with_a_warning_until_the_file_is_fixed() {
     );
     for round in 0..2 {
         let clone = server.git().clone_of("default");
-        assert!(rejected(&clone, "relay.conf", "\n").contains("relay.conf; propose"));
+        assert!(rejected(&clone, "relay.conf", "\n").contains("relay.conf require approval"));
         assert!(
             rejected(&clone, "lists/a", "\n").contains("admin is not allowed to change lists/a")
         );

@@ -51,7 +51,7 @@ fn commit_reports_waves_and_freezes_that_the_node_has_not_pulled() {
         let machine = Machine::of(&server);
         let settings = format!("rollout {{ {rollout} }}\n");
         server.git().clone_of("global").push_file("ecconfigd.conf", settings);
-        machine.write("default/common.conf", "changed\n");
+        machine.write("default/common.conf", "# changed\n");
         let printed = machine.ok(&format!("commit -m Change {options}"));
         let (_, next_step) = printed.split_once("Committed revision 2.\n").unwrap();
         assert!(next_step.contains(expected), "{rollout} {options}: {printed}");

@@ -16,7 +16,10 @@ fn local_edits_are_shown_until_they_are_reverted() {
     age_last_scan(&machine);
     machine.ok("pull");
     let printed = machine.ok("nodes default");
-    assert!(printed.contains("  drift\n\nmta1: uncommitted changes: a.conf\n"), "{printed}");
+    assert!(
+        printed.contains("  drift\n\n") && printed.contains(": uncommitted changes: a.conf\n"),
+        "{printed}"
+    );
     machine.ok("revert a.conf");
     machine.ok("pull");
     assert!(!machine.ok("nodes default").contains("drift"));

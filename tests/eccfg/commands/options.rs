@@ -115,7 +115,7 @@ fn closed_pipe_is_ignored_and_full_disk_is_reported() {
     full.stdout(std::fs::File::create("/dev/full").unwrap());
     let output = full.output().unwrap();
     assert_eq!(output.status.code(), Some(6));
-    assert!(text(&output).contains("the disk is full"), "{}", text(&output));
+    assert!(text(&output).contains("No space left on device"), "{}", text(&output));
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn choosing_a_side_keeps_the_cleanly_merged_hunks() {
     one.commit_file("x.conf", lines("theirs", "theirs"));
     two.write("x.conf", lines("mine", "7"));
     let printed = two.fails(1, "pull --manual");
-    assert!(printed.contains("eccfg revert FILE"), "{printed}");
+    assert!(printed.contains("eccfg resolve --mine"), "{printed}");
     two.ok("resolve --mine x.conf");
     assert_eq!(two.read("x.conf"), lines("mine", "theirs"));
 }

@@ -29,28 +29,28 @@ def time_to_revert(node):
 
 def reload_fails(fleet):
     fleet.configure()
-    good = _good(fleet)
+    stable = _good(fleet)
     _bad(fleet, "invalid")
-    fleet.wait_for(good)
+    fleet.wait_for(stable)
     summary = f"{len(fleet.nodes)} nodes: {len(fleet.nodes)} failed"
     until("all nodes have reported the failure", lambda: summary in fleet.nodes[0].eccfg("nodes", "--failed", code=None))
     return f"the slowest node reverted after {max(map(time_to_revert, fleet.nodes)):.2f} s"
 
 
 def health_check_fails_or_hangs(fleet):
-    good = _good(fleet)
+    stable = _good(fleet)
     for word in ("unhealthy", "hangs"):
         _bad(fleet, word)
-        fleet.wait_for(good)
+        fleet.wait_for(stable)
 
 
 def mail_server_dies_while_all_servers_are_down_and_half_the_nodes_lose_power(fleet):
-    good = _good(fleet)
+    stable = _good(fleet)
     _bad(fleet, "dies")
     for machine in [*fleet.cluster.members, *fleet.nodes[::2]]:
         machine.kill()
     fleet.start()
-    fleet.wait_for(good)
+    fleet.wait_for(stable)
     fleet.cluster.heal()
     fleet.cluster.wait_for_members()
     _good(fleet)
@@ -87,14 +87,14 @@ def key_is_copied_to_another_machine_and_both_are_renamed(fleet):
 
 def drift_is_reported_and_reverted(fleet):
     other, node = fleet.nodes[:2]
-    good = node.file.read_text()
+    stable = node.file.read_text()
     node.file.write_text("manual edit")
     # A node checks its files after each revision, and otherwise every five minutes.
     fleet.configure(nodes="drift = report")
     until("the drift is reported", lambda: "+manual edit" in other.eccfg("drift", node.name, code=None))
     fleet.configure(nodes="drift = restore restore_after = 0")
     node.eccfg("pull", "--auto")
-    fleet.wait_for(good)
+    fleet.wait_for(stable)
     assert node.file.with_suffix(".mine").read_text() == "manual edit"
 
 

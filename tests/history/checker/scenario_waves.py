@@ -38,10 +38,10 @@ def good_change_rolls_out_in_waves(fleet):
 
 
 def reload_fails_in_the_first_wave(fleet):
-    good = fleet.nodes[0].file.read_text()
+    stable = fleet.nodes[0].file.read_text()
     bad = fleet.commit("invalid")
     assert "stopped in wave 1 of 4: mta0" in fleet.nodes[1].eccfg("rollout", "wait", code=1)
-    fleet.wait_for(good)
+    fleet.wait_for(stable)
     assert fleet.have_seen(bad) == fleet.nodes[:1]
     return f"the canary reverted after {time_to_revert(fleet.nodes[0]):.2f} s"
 
@@ -74,10 +74,10 @@ def _assigned(fleet, node):
 
 def rollout_is_aborted(fleet):
     fleet.configure(f"{WAVES} bake = 3600")
-    good = fleet.nodes[0].file.read_text()
+    stable = fleet.nodes[0].file.read_text()
     value = _in_first_wave(fleet)
     fleet.nodes[1].admin("rollout", "abort")
-    fleet.wait_for(good)
+    fleet.wait_for(stable)
     assert fleet.have_seen(value) == fleet.nodes[:1]
 
 
