@@ -227,7 +227,7 @@ fn held_node_is_neither_updated_nor_awaited() {
     site.clone.push_file("a.conf", "second\n");
     eventually("the rollout completes without the held node", || {
         site.pull_all();
-        site.status() == "Rollout of revision 3 is complete (2 of 3 nodes).\n"
+        site.status() == "Rollout of revision 3 is complete (2 of 3 nodes updated so far).\n"
     });
     assert_eq!(site.files(), ["second", "second", "first"]);
     let listed = site.nodes[1].ok("nodes default");

@@ -143,33 +143,53 @@ pub fn execute(
     let node = || {
         node.ok_or_else(|| crate::Error::BadRequest("hold and unhold require a node name".into()))
     };
-    let (what, requested) = match command {
-        RolloutAction::Pause => ("paused", RolloutChange::Pause),
-        RolloutAction::Resume => ("resumed", RolloutChange::Resume),
-        RolloutAction::Abort => {
-            ("stopped", RolloutChange::Stop(format!("aborted by {}", caller.account.name)))
+    let name = subcluster.name();
+    // The audit record, and the error if the change does not apply.
+    let texts = |done: &str, problem: &str| {
+        let hint = format!("to see its state, run `eccfg rollout status --subcluster {name}`");
+        (
+            format!("{done} the rollout of {name}"),
+            format!("subcluster {name} has {problem}\nhint: {hint}"),
+        )
+    };
+    let ((record, rejection), requested) = match command {
+        RolloutAction::Pause => {
+            (texts("paused", "no running rollout to pause"), RolloutChange::Pause)
         }
-        RolloutAction::Promote => ("promoted", RolloutChange::Promote),
-        RolloutAction::Retry => ("retried", RolloutChange::Retry),
+        RolloutAction::Resume => {
+            (texts("resumed", "no paused rollout to resume"), RolloutChange::Resume)
+        }
+        RolloutAction::Abort => (
+            texts("aborted", "no running or paused rollout to abort"),
+            RolloutChange::Stop(format!("aborted by {}", caller.account.name)),
+        ),
+        RolloutAction::Promote => {
+            (texts("promoted", "no unfinished rollout to promote"), RolloutChange::Promote)
+        }
+        RolloutAction::Retry => {
+            (texts("retried", "no stopped rollout to retry"), RolloutChange::Retry)
+        }
         RolloutAction::Hold => {
             let node = node()?;
             let current = current_revision(app, subcluster, &node)?;
-            ("held a node in", RolloutChange::Hold(node, current))
+            let record = format!("held node {node} at its revision of {name}");
+            let rejection = format!("subcluster {name} has too many held nodes");
+            ((record, rejection), RolloutChange::Hold(node, current))
         }
-        RolloutAction::Unhold => ("released a node in", RolloutChange::Unhold(node()?)),
+        RolloutAction::Unhold => {
+            let node = node()?;
+            let record = format!("released the hold on node {node} in {name}");
+            let rejection = format!("node {node} is not held in subcluster {name}");
+            ((record, rejection), RolloutChange::Unhold(node))
+        }
     };
-    let name = subcluster.name();
     for _ in 0..MAX_ATTEMPTS {
         let rollouts = rollouts_of(&subcluster.snapshot());
         let Some(next) = rollouts.after(requested.clone()) else {
-            return Err(crate::Error::BadRequest(format!(
-                "this command does not apply to the current state of the rollout of {name}\n\
-                 hint: to see the rollout, run `eccfg rollout status --subcluster {name}`\n\
-                 hint: to see which nodes are held, run `eccfg nodes`"
-            )));
+            return Err(crate::Error::BadRequest(rejection));
         };
         if propose(app, subcluster, next, caller.author())? {
-            app.log.audit(caller.audit_record(format!("{what} the rollout of {name}")));
+            app.log.audit(caller.audit_record(record));
             return Ok(());
         }
     }

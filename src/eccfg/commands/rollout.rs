@@ -115,7 +115,9 @@ fn describe(remote: &mut Remote, subcluster: &str, status: &RolloutStatus) -> St
             let counts = remote.nodes(Some(subcluster)).map(|list| {
                 let states = list.rows.iter().map(|node| WaitState::of(node, revision));
                 let running = states.filter(|state| *state == WaitState::Runs).count();
-                format!(" ({running} of {} nodes)", list.rows.len())
+                let total = list.rows.len();
+                let so_far = if running < total { " updated so far" } else { "" };
+                format!(" ({running} of {total} nodes{so_far})")
             });
             format!("Rollout of {}{}.", progress(status), counts.unwrap_or_default())
         }

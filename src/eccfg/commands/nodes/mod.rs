@@ -67,7 +67,10 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
     let Some(worst) = selected.iter().min_by_key(|node| node.state()) else { return Ok(()) };
     let (has, is) = if selected.len() == 1 { ("has", "is") } else { ("have", "are") };
     let problem = match (options.failed, options.behind) {
-        (false, false) => format!("{is} not running the newest revision"),
+        (false, false) if selected.iter().all(|node| node.rows().any(lacks_newest)) => {
+            format!("{is} not running the newest revision")
+        }
+        (false, false) => format!("{has} not confirmed the newest revision"),
         (true, false) => format!("{has} failed"),
         (false, true) => format!("{is} behind"),
         (true, true) => format!("{is} behind or {has} failed"),
