@@ -17,7 +17,7 @@ use super::manifest::{self, ArchiveFormat, Manifest};
 use super::{Error, incremental};
 
 const NOT_TAR: &str = "the file is not a tar archive\n\
-     hint: if it is compressed, decompress it first, as in `zcat FILE | ecconfigd restore -`";
+     hint: if it is compressed, decompress it first, as in `zcat FILE | ecconfigd verify -`";
 
 /// An archive whose header file has been read.
 pub(super) struct Reader<'a, R: Read> {

@@ -55,7 +55,7 @@ pub async fn register(
         let _ = app.log.catch_up().await;
     }
     if !is_valid() {
-        return Err(login::reject_login(app, "a join token", client, digest).into());
+        return Err(login::reject_login(app, "a node token", client, digest).into());
     }
     node_keys::run(app, client, change).await?;
     let who = format!("node {}", wanted.node);

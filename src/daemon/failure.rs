@@ -112,9 +112,10 @@ impl Failure {
     pub(super) fn log_unusable(dir: &Path, error: &io::Error) -> Self {
         let is_format = error.get_ref().is_some_and(|cause| cause.is::<LogFormatError>());
         match error.kind() {
-            _ if is_format => {
-                Self::config(format!("cannot start with the log in {}: {error}", dir.display()))
-            }
+            _ if is_format => Self::config(format!(
+                "cannot use the replication log in {}: {error}",
+                dir.display()
+            )),
             ErrorKind::StorageFull
             | ErrorKind::ReadOnlyFilesystem
             | ErrorKind::PermissionDenied => Self::cannot_write(dir, error),
@@ -141,7 +142,7 @@ impl Failure {
     /// The cluster's log failed while the server was running.
     pub(super) fn log(cause: &str) -> Self {
         Self::system(format!(
-            "exiting because the cluster's log failed: {cause}\n\
+            "exiting because the replication log failed: {cause}\n\
              note: the server checks the entire log at its next start"
         ))
     }

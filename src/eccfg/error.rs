@@ -163,7 +163,7 @@ impl Error {
             ]),
             Self::InvalidCommit => at_most_two([
                 "fix the errors and run the command again",
-                "to commit anyway, add --force-invalid REASON",
+                "to commit anyway, add `--force-invalid REASON`",
             ]),
             Self::File { .. }
             | Self::WouldBeRejected(_)

@@ -93,13 +93,13 @@ pub enum NodeKeyChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum NodeKeyRejection {
     /// The limit of join tokens has been reached.
-    #[error("too many join tokens exist; wait for some to expire")]
+    #[error("too many node tokens exist; wait for some to expire")]
     TooManyTokens,
     /// The join token is unknown, used or expired.
-    #[error("the join token has expired or was already used")]
+    #[error("the node token has expired or was already used")]
     InvalidToken,
     /// The join token was created for another node.
-    #[error("the join token is for node {owner}, not {node}")]
+    #[error("the node token is for node {owner}, not {node}")]
     TokenOfOtherNode {
         /// The node that the token names.
         owner: String,

@@ -123,8 +123,9 @@ impl Error {
             ),
             Self::Conflicts(_) => {
                 return vec![
-                    "after editing the files to fix the conflicts, run `eccfg resolve`".to_owned(),
-                    "to take one side everywhere, run `eccfg resolve --mine` or `eccfg resolve --theirs`".to_owned(),
+                    "after fixing the conflicts in an editor, run `eccfg resolve`".to_owned(),
+                    "to keep one side, run `eccfg resolve --mine` or `eccfg resolve --theirs`"
+                        .to_owned(),
                 ];
             }
             Self::RootIsNotDirectory { root, .. } => {

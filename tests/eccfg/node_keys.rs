@@ -123,7 +123,7 @@ fn a_token_registers_its_node_once() {
             two.fingerprint, two.server
         ),
     );
-    assert!(denied.contains("the join token is for node mta2, not mta3"), "{denied}");
+    assert!(denied.contains("the node token is for node mta2, not mta3"), "{denied}");
     let arguments =
         ["bootstrap", "--fingerprint", &two.fingerprint, "--node-name", "mta2", "--token", "-"];
     let mut command = two.eccfg(&arguments);

@@ -329,7 +329,7 @@ fn other_files_are_not_accepted_as_backups() {
     let file = backup(&server, "backup.tar");
     succeeds(Command::new("gzip").arg("--keep").arg(&file).output().unwrap());
     let compressed = server.root.join("backup.tar.gz");
-    assert!(fails(verify(&compressed)).contains("zcat FILE | ecconfigd restore -"));
+    assert!(fails(verify(&compressed)).contains("zcat FILE | ecconfigd verify -"));
 }
 
 #[test]

@@ -85,7 +85,7 @@ pub(super) fn accounts(visit: &Visit) -> Result<Page, Error> {
 }
 
 pub(super) fn audit(visit: &Visit) -> Result<Page, Error> {
-    visit.visitor.caller.require_administrator("only administrators may see the audit trail")?;
+    visit.visitor.caller.require_administrator("only administrators may see the audit log")?;
     let mut records = visit.app.log.state().audit.records();
     records.extend(visit.app.logins.failures());
     records.sort_by_key(|record| record.when);

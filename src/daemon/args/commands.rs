@@ -258,8 +258,8 @@ pub(crate) struct PasswdOptions {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct AccountOptions {
-    /// administrator, service (can read, and save running configurations) or reader [default: the current role, or
-    /// reader for a new account].
+    /// The role: administrator, service (can read, and save running configurations) or reader [default: reader for
+    /// a new account, otherwise unchanged].
     #[arg(long)]
     pub(crate) role: Option<Role>,
     /// Accept a password that is easy to guess.
@@ -286,7 +286,7 @@ pub(crate) enum UsersCommand {
     SetRole {
         /// The account name.
         name: String,
-        /// administrator, service (can read, and save running configurations) or reader.
+        /// The new role: administrator, service (can read, and save running configurations) or reader.
         role: Role,
     },
     /// Delete an account.

@@ -153,7 +153,7 @@ fn line(name: &str, summary: &SubclusterSummary) -> String {
         (Some(revision), Some(commit)) => format!("revision {revision}, commit {commit}"),
         _ => "no revisions".to_owned(),
     };
-    format!("{name:<24} {head}, OK ({references} references, {objects} objects)")
+    format!("{name:<24} {head}, OK (refs: {references}, objects: {objects})")
 }
 
 /// The file name that means standard input or output.

@@ -115,7 +115,7 @@ pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
     audit::note(layout, "made this server standalone (recover --force-new-cluster)");
     print::line("This server is now standalone, with its current repositories.");
     if let Some(old_log) = &recovered.old_log {
-        print::line(format_args!("The cluster's log was saved in {}.", old_log.display()));
+        print::line(format_args!("The replication log was saved in {}.", old_log.display()));
     }
     match recovered.not_applied {
         Some(0) => print::line(

@@ -112,7 +112,7 @@ pub(crate) fn move_repositories_aside(layout: &Layout) -> Result<bool, Failure> 
     let has_lost_log = replication::restore_membership(layout).map_err(unusable)?;
     if has_lost_log {
         tracing::error!(
-            "{} is missing, so the cluster's log is lost; this server accepts no changes until it has \
+            "{} is missing, so the replication log is lost; this server accepts no changes until it has \
              resynchronized from the other members; if they are permanently lost, stop it and run `ecconfigd \
              recover --force-new-cluster`",
             layout.cluster().display(),

@@ -63,7 +63,7 @@ impl<'a> Confirmation<'a> {
             Err(failure) => {
                 session.output.warn(format_args!(
                     "the mail server was already unhealthy before this update{}\n\
-                     note: the new files will not be reverted if it fails with them",
+                     note: this update will not be reverted automatically if it fails",
                     quote_details(&failure)
                 ));
                 Ok(None)

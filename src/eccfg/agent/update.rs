@@ -244,7 +244,7 @@ impl<'a> Update<'a> {
                 stopped.map_or(&working_copy.checkouts[0].subcluster, |head| &head.name);
             AgentState::update(&working_copy.paths.state, |record| record.withdrawn = commits)?;
             self.session.output.warn(format_args!(
-                "reverting this node's revision of {subcluster} because its rollout was stopped\n\
+                "reverting the update of {subcluster} on this node because its rollout was stopped\n\
                  hint: to see why, run `eccfg rollout status --subcluster {subcluster}`"
             ));
         } else {

@@ -83,7 +83,7 @@ fn outside_error(working_copy: &WorkingCopy, argument: &Path) -> Error {
     match other_working_copy(&working_copy.paths) {
         Some(other) => Error::usage(
             message,
-            [&format!("to use the working copy that you are in, add --wc {}", other.display())],
+            [&format!("to use the working copy that you are in, add `--wc {}`", other.display())],
         ),
         None => Error::usage(message, []),
     }
@@ -154,7 +154,7 @@ pub fn warn_about_current_directory(session: &Session) {
         && WorkingCopy::exists_at(&paths).unwrap_or(false)
     {
         session.output.warn(format_args!(
-            "using the working copy {}, not the one that you are in\nhint: to use that one, add --wc {}",
+            "using the working copy {}, not the one that you are in\nhint: to use that one, add `--wc {}`",
             paths.tree.display(),
             other.display()
         ));

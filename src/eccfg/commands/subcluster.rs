@@ -122,7 +122,7 @@ fn confirm_deletion(session: &Session, remote: &mut Remote, name: &str) -> Resul
         Some(_) => Err(Error::refused("canceled\nnote: nothing was deleted", [])),
         None => Err(Error::refused(
             "cannot ask for confirmation without a terminal\nnote: nothing was deleted",
-            ["to proceed without confirmation, add --yes"],
+            ["to proceed without confirmation, add `--yes`"],
         )),
     }
 }
@@ -149,7 +149,7 @@ fn copy_subcluster(
         (true, Some(_)) => {
             return Err(Error::refused(
                 format!("subcluster {destination:?} already exists"),
-                [&format!("to copy the latest files of {source} over it, omit --with-history")],
+                [&format!("to copy the latest files of {source} over it, omit `--with-history`")],
             ));
         }
         (false, None) if is_confirmed || session.output.can_prompt() => {
@@ -161,7 +161,7 @@ fn copy_subcluster(
         (false, None) => {
             return Err(Error::refused(
                 format!("subcluster {destination:?} does not exist"),
-                ["to create it, add --with-history"],
+                ["to create it, add `--with-history`"],
             ));
         }
         (false, Some(_)) => {

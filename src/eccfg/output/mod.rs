@@ -141,7 +141,7 @@ pub fn require_confirmation(
         Some(false) => Err(Error::refused("canceled\nnote: nothing was changed", [])),
         None => Err(Error::refused(
             "cannot ask for confirmation without a terminal\nnote: nothing was changed",
-            ["to proceed without confirmation, add --yes"],
+            ["to proceed without confirmation, add `--yes`"],
         )),
     }
 }

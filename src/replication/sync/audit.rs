@@ -56,7 +56,7 @@ pub(crate) async fn audit_loop(local: Arc<Member>, notes: Arc<AuditNotes>) {
         let removed = task::spawn_blocking(move || writer.remove(&recorded)).await;
         if let Ok(Err(error)) = removed {
             tracing::warn!(
-                "cannot remove replicated audit notes, so they will be recorded twice: {error}"
+                "cannot remove replicated audit records, so they will be recorded twice: {error}"
             );
         }
     }

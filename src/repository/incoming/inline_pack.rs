@@ -87,7 +87,7 @@ impl InlinePack {
             true => Ok(()),
             false => Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("pack {name} in the raft log is corrupt"),
+                format!("pack {name} in the replication log is corrupt"),
             )),
         }
     }

@@ -99,7 +99,7 @@ fn dot_is_accepted_only_inside_the_working_copy() {
     for directory in [other.clone(), other.join("default")] {
         let (code, printed) = revert(&directory);
         assert_eq!(code, Some(2), "{printed}");
-        assert!(printed.contains(&tree) && printed.contains("add --wc "), "{printed}");
+        assert!(printed.contains(&tree) && printed.contains("add `--wc "), "{printed}");
     }
     assert_eq!(machine.read("default/common.conf"), "changed\n");
     let (code, printed) = revert(&machine.conf.join("default"));

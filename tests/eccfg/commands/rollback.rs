@@ -51,7 +51,7 @@ fn rollback_shows_its_plan_and_needs_confirmation() {
         "{printed}"
     );
     assert_eq!(shown[4..6], ["    A    default/common.conf", "    D    default/new.conf"]);
-    assert!(printed.contains("without a terminal\nnote: nothing was changed\nhint: to proceed without confirmation, add --yes"), "{printed}");
+    assert!(printed.contains("without a terminal\nnote: nothing was changed\nhint: to proceed without confirmation, add `--yes`"), "{printed}");
     let (code, shown) = machine.interact("rollback 1", &[(QUESTION, "n")]);
     assert!(code == Some(1) && shown.contains("nothing was changed"), "{shown}");
     assert_eq!(server.revision("default"), 3);

@@ -266,7 +266,7 @@ fn apply_edits(
             ),
             [
                 "to merge them, run `eccfg pull`",
-                "if their rollout has not reached this node or failed here, run `eccfg pull --now --retry`",
+                "if they are still rolling out or failed on this node, run `eccfg pull --now --retry`",
             ],
         ));
     }

@@ -48,7 +48,7 @@ fn ensure_no_markers(working_copy: &WorkingCopy, change: &LocalChange) -> Result
         format!("{} still contains conflict markers", printable(&path)),
         [
             &format!("edit the file, then run `eccfg resolve {}`", shell_quoted(&path)),
-            "to keep one side instead, add --mine or --theirs",
+            "to keep one side instead, add `--mine` or `--theirs`",
         ],
     ))
 }

@@ -40,7 +40,7 @@ pub fn prepare_switch(
                 "the original server still has repositories on this host",
                 [
                     "if this host is the manager, run `ecconfigd takeover` first",
-                    "if they are replicas that no node needs any longer, add --retire-server",
+                    "if they are replicas that no node needs any longer, add `--retire-server`",
                 ],
             ));
         }

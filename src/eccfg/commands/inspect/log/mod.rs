@@ -57,7 +57,7 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
         let paths = printable_list(paths.iter().map(Vec::as_slice));
         return Err(Error::refused(
             match options.has_filters() || paths.is_empty() {
-                true => "no revision known to this node matches".to_owned(),
+                true => "no matching revisions found on this node".to_owned(),
                 false => format!("no revision contains {paths}"),
             },
             [],
