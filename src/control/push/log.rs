@@ -118,8 +118,8 @@ impl Push<'_> {
             account = who,
             subcluster = %name,
             revisions,
-            "{who} pushed a merge to {name} whose second parent is the old head, so the last {revisions} \
-             revision numbers now refer to different commits; use commit IDs for those revisions",
+            "{who} pushed a merge to {name} that reorders its history, so the last {revisions} revision numbers \
+             now refer to different commits; use commit IDs for those revisions, and `git pull --rebase` in the future",
         );
     }
 }

@@ -62,7 +62,7 @@ fn or_explanation(lines: Result<Option<String>, client::Error>) -> Result<String
         Ok(Some(lines)) => Ok(lines),
         Ok(None) => Ok("The node has not uploaded the diff yet.\n".to_owned()),
         Err(client::Error::UnknownNode(_)) => {
-            Ok("To see the diff, log in with --username.\n".to_owned())
+            Ok("To see the diff, log in with `--username NAME`.\n".to_owned())
         }
         Err(error) => Err(error.into()),
     }
