@@ -169,7 +169,7 @@ mod tests {
             let mut all = vec![submitted.clone()];
             add(&mut all, later.clone());
             remove(&mut all, &submitted);
-            assert_eq!(all, [later.clone()]);
+            assert_eq!(all, std::slice::from_ref(&later));
             remove(&mut all, &later);
             assert_eq!(all, []);
         }

@@ -91,7 +91,7 @@ fn last_valid_version_applies_with_a_warning_until_the_file_is_fixed() {
     }
     let global = server.git().clone_of("global");
     assert!(
-        rejected(&global, FILE, rules).contains("ecconfigd.conf; propose"),
+        rejected(&global, FILE, rules).contains("ecconfigd.conf require approval"),
         "the repair needs approval too"
     );
     global.write(FILE, rules);
