@@ -129,8 +129,8 @@ check_equal 1 "$(saved rev-list --count running)" "an unchanged configuration is
 in_host touch $mail_server/hangs
 since=$(now)
 check_code 1 "it fails if the mail server hangs" put_running
-check_output '^ *the mail server is not responding\|: *the mail server is not responding' "the status shows the error" status eccfg-put-running
-check_output '^ *the mail server is not responding\|: *the mail server is not responding' "the journal shows the error" unit_log eccfg-put-running
+check_output '  the mail server is not responding' "the status shows the error" status eccfg-put-running
+check_output '  the mail server is not responding' "the journal shows the error" unit_log eccfg-put-running
 in_host rm $mail_server/hangs
 
 for service in eccfg-pull eccfg-put-running; do
