@@ -36,7 +36,7 @@ impl LastLogins {
     pub fn load(path: PathBuf) -> Self {
         let by_name = read(&path).unwrap_or_else(|error| {
             tracing::warn!(
-                "discarding the last login times: cannot read {}: {error}",
+                "cannot read {}, so `ecconfigd users` will not show earlier logins: {error}",
                 path.display(),
             );
             BTreeMap::new()

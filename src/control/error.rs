@@ -65,7 +65,7 @@ pub enum Error {
     ClientDisconnected,
     #[error("the requested range is outside the file")]
     BadRange { length: u64 },
-    #[error("a worker thread panicked")]
+    #[error("internal error: a worker thread panicked")]
     Panicked,
     #[error(transparent)]
     Problem(#[from] Problem),

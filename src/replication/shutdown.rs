@@ -96,7 +96,7 @@ impl Member {
         let cause = ended
             .ok()
             .and_then(|latest| latest.running_state.as_ref().err().map(ToString::to_string));
-        cause.unwrap_or_else(|| "the log was closed".into())
+        cause.unwrap_or_else(|| "internal error: replication stopped unexpectedly".into())
     }
 
     /// The result of `work`, or an error if the shutdown deadline passes first.

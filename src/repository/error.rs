@@ -55,7 +55,7 @@ pub enum Error {
     #[error("{0}")]
     Corrupt(String),
     /// A ref does not have the old value that the change expects.
-    #[error("{name} changed concurrently")]
+    #[error("{name} changed while this request was being processed; try again")]
     Stale {
         /// The full ref name.
         name: String,
@@ -76,7 +76,7 @@ pub enum Error {
     #[error("the file system is mounted read-only")]
     DiskReadOnly,
     /// Another request is building the same pack. Retry when it has finished.
-    #[error("another request is building the same pack")]
+    #[error("the same data is being prepared for another fetch; try again")]
     InProgress(PackInProgress),
     /// libgit2 failed.
     #[error("git: {0}")]

@@ -96,7 +96,7 @@ pub enum Rejection {
     #[error("subcluster \"{0}\" already exists")]
     SubclusterExists(String),
     /// The command has two changes for one subcluster.
-    #[error("subcluster {0} is changed twice in one command")]
+    #[error("internal error: one replication log entry changes subcluster {0} twice")]
     RepeatedSubcluster(String),
     /// A reference does not have the expected old value.
     #[error("{reference} was changed concurrently")]

@@ -51,7 +51,7 @@ async fn notify(receiver: EventReceiver, event: Event) {
         ecconfigd_notify::send(&receiver, event.clone(), |_| String::new()).await
     {
         tracing::warn!(
-            "cannot notify {} that there is no leader, will retry: {reason}",
+            "cannot notify {} that the cluster has no leader, will retry: {reason}",
             receiver.name
         );
         sleep(RETRY_INTERVAL).await;

@@ -81,7 +81,9 @@ async fn attempt(
         })
         .await
         .err(),
-        None => Some("the receiver was removed from the settings".to_owned()),
+        None => {
+            Some("its webhook or mail stanza was removed from global/ecconfigd.conf".to_owned())
+        }
     };
     let age = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed() - event.time;
     let is_finished =

@@ -29,8 +29,8 @@ pub(crate) async fn run(
         match timeout(limit / 2, is_healthy(&app, &acceptors, limit / 4)).await {
             Ok(true) => notify::watchdog(),
             _ => tracing::error!(
-                "not resetting the watchdog, because the listener or the disk is not responding; systemd \
-                 will restart the server",
+                "the server is not accepting connections or its disk is not responding; not resetting the \
+                 watchdog, so systemd will restart the server",
             ),
         }
     }

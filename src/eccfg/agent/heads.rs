@@ -57,7 +57,7 @@ pub fn newest_heads(
         HeadsResponse::Heads { heads, .. } => Ok(heads),
         HeadsResponse::Unchanged { .. } => Err(Error::refused(
             format!(
-                "unexpected response from {}: \"not modified\" for an unconditional request\n\
+                "unexpected response from {}: \"not modified\" instead of the latest revision\n\
                  note: the server does not appear to be an ecconfigd",
                 remote.address()
             ),

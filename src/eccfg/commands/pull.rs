@@ -17,7 +17,7 @@ const MAX_LISTED: usize = 3;
 pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
     if let Some(revision) = &options.revision {
         return Err(Error::usage(
-            "cannot pull a specific revision: nodes always follow the newest",
+            "cannot pull a specific revision: nodes always follow the latest",
             [
                 &format!("to roll back all nodes, run `eccfg rollback {revision}`"),
                 &format!("to restore an old file here, run `eccfg restore -r {revision} FILE`"),

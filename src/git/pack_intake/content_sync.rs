@@ -49,9 +49,11 @@ impl ContentSync {
         let mut state = self.0.lock();
         let synced = match std::mem::replace(&mut *state, State::Done) {
             State::Pending(files) => sync(&files),
-            State::InBackground(background) => background
-                .join()
-                .unwrap_or_else(|_| Err(io::Error::other("the sync thread panicked"))),
+            State::InBackground(background) => background.join().unwrap_or_else(|_| {
+                Err(io::Error::other(
+                    "internal error: the thread that syncs pushed data to disk panicked",
+                ))
+            }),
             State::Done => Ok(()),
             State::Failed(kind, text) => Err(io::Error::new(kind, text)),
         };

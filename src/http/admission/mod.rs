@@ -90,8 +90,8 @@ impl ConnectionSlots {
         if is_full && !table.evict_for(network, Shortage::Connections) {
             table.warn(network, || {
                 format!(
-                    "connection limit reached: rejected a connection from {network}, which already has \
-                     {count}; if the cluster has this many nodes, raise LimitNOFILE in the service unit"
+                    "connection limit reached: rejected a connection from {network}, which already has {count} \
+                     open; if the cluster has this many nodes, raise LimitNOFILE in the service unit"
                 )
             });
             return None;

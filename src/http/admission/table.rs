@@ -79,8 +79,8 @@ impl SlotTable {
         client.evict();
         self.warn(from, || {
             format!(
-                "connection limit reached: closing the longest-idle of {total} unauthenticated connections, \
-                 starting with {from}, which has {count}"
+                "connection limit reached: closing idle unauthenticated connections to accept new ones ({total} \
+                 are open, {count} of them from {from})"
             )
         });
         true

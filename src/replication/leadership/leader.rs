@@ -86,7 +86,7 @@ impl Leadership {
             self.candidacy.update(|obstacles| obstacles.is_stuck = is_stuck);
             if is_stuck && self.is_leader() {
                 tracing::warn!(
-                    "transferring leadership because this server cannot apply a committed entry",
+                    "transferring leadership because this server cannot apply a committed change",
                 );
                 self.transfer_before_stop().await;
                 // Without a successor, this member remains the leader.

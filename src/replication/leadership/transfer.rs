@@ -51,7 +51,8 @@ impl Leadership {
         match self.transfer(successors).await {
             Some(leader) => tracing::info!("transferred leadership to {}", leader.name),
             None => tracing::warn!(
-                "leadership transfer failed; the remaining voters will elect a leader if they have a quorum"
+                "cannot transfer leadership; the other members will elect a leader if a majority of the cluster \
+                 is up"
             ),
         }
     }

@@ -27,7 +27,10 @@ pub(super) fn check(entry: &[u8]) -> io::Result<()> {
     let written = end.strip_prefix(BEGIN).and_then(|end| end.strip_suffix(END));
     match written {
         Some(written) if written != format!("{:08x}", crc32(open)).as_bytes() => {
-            Err(io::Error::new(io::ErrorKind::InvalidData, "entry checksum mismatch"))
+            Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "corrupt replication log entry: checksum mismatch",
+            ))
         }
         _ => Ok(()),
     }

@@ -50,10 +50,11 @@ impl LeaderAppend {
             self.wait_all().await;
         }
         self.range.send_modify(|range| *range = Some((range.map_or(first, |(from, _)| from), end)));
-        self.queue
-            .send(entries)
-            .await
-            .map_err(|_| io::Error::other("the log writer thread has exited"))
+        self.queue.send(entries).await.map_err(|_| {
+            io::Error::other(
+                "internal error: the thread that writes the replication log has exited",
+            )
+        })
     }
 
     /// Waits until the entry at this index is durable, if it is in the log.
@@ -86,7 +87,8 @@ struct FailOnPanic<'a>(&'a Database);
 impl Drop for FailOnPanic<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
-            self.0.fail("the log writer thread panicked".into());
+            self.0
+                .fail("internal error: the thread that writes the replication log panicked".into());
         }
     }
 }

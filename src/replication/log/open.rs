@@ -84,7 +84,7 @@ pub(super) fn reopen(path: &Path, written: u64) -> Result<redb::Database, Error>
     replay(&database, &found.records)?;
     match number(&database)? {
         number if number >= written => Ok(database),
-        _ => Err(Error::Corrupted("acknowledged writes are missing".into())),
+        _ => Err(Error::Corrupted("entries that were already written to disk are missing".into())),
     }
 }
 
@@ -125,8 +125,8 @@ pub(super) fn is_damage(error: &Error) -> bool {
 fn warn_if_wal_is_damaged(path: &Path, found: &WalContent) {
     if found.is_damaged {
         tracing::warn!(
-            "the write-ahead log of {} is damaged or was interrupted by a power failure; recreating it, \
-             since the replication log itself is intact",
+            "the write-ahead log of {} is damaged or incomplete, possibly after a power failure; recreating it \
+             (the replication log itself is intact)",
             path.display(),
         );
     }

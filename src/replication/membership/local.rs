@@ -73,7 +73,7 @@ impl AnnouncementLimit {
     pub fn count(&self) -> Result<(), Error> {
         let mut last = self.0.lock();
         if last.is_some_and(|when| when.elapsed() < ANNOUNCEMENT_INTERVAL) {
-            let text = "too many announcements from joining servers; retry later";
+            let text = "too many requests to join the cluster; retry later";
             return Err(Error::Unreplicated(text.into()));
         }
         *last = Some(Instant::now());

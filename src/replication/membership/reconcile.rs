@@ -96,7 +96,7 @@ async fn require_quorum(local: &Member, voters: &BTreeSet<u64>) -> Result<(), St
     match 2 * responses > voters.len() {
         true => Ok(()),
         false => Err(format!(
-            "only {responses} of the {} voters listed in global/msgc_server.conf (or mbus.conf) are \
+            "only {responses} of the {} voting members listed in global/msgc_server.conf (or mbus.conf) are \
              reachable, which is not a majority; start the others, or commit a corrected list",
             voters.len(),
         )),

@@ -198,7 +198,8 @@ impl StateMachine {
             }
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::error!(
-                    "cannot apply a committed entry on this host, which blocks all later entries; retrying: {error}",
+                    "cannot apply a committed change on this host, which blocks all later changes; retrying: \
+                     {error}",
                 );
             }
             tokio::select! {
@@ -229,7 +230,7 @@ impl StateMachine {
             self.store.set_overrides(name, &self.state.current().overrides_of(name))?;
             // Cluster members check all packs at startup. On a single server, this error triggers the repair.
             if self.store.prepare_replay(name, &transaction.updates)? && self.is_only_member() {
-                return Err(Error::Corrupt("a pack is incomplete".into()));
+                return Err(Error::Corrupt("some of its git objects are missing".into()));
             }
         }
         let quarantine = match (change.pack(), inline) {
@@ -354,8 +355,8 @@ pub(crate) fn chain(error: &Error) -> String {
 pub(crate) fn log_manual_change(name: &str) {
     tracing::error!(
         subcluster = name,
-        "repository of subcluster {name} was modified outside the cluster; resetting its references to the \
-         cluster's state; make changes only with eccfg or `git push`",
+        "repository of subcluster {name} was modified outside the cluster; resetting its branches and tags to \
+         the cluster's state; make changes only with eccfg or `git push`",
     );
 }
 

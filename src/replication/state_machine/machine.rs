@@ -86,8 +86,8 @@ impl StateMachine {
             sleep(DELAY.get()).await;
             if let Err(error) = self.checkpoint().await {
                 tracing::error!(
-                    "checkpoint failed: {error}; check the disk; this server will exit on the next change \
-                     and replay its log when it restarts",
+                    "cannot sync recent changes to disk: {error}; this server will exit on the next change and \
+                     recover them from its replication log when it restarts; check `dmesg` for disk errors",
                 );
                 return;
             }

@@ -56,7 +56,8 @@ pub(crate) async fn audit_loop(local: Arc<Member>, notes: Arc<AuditNotes>) {
         let removed = task::spawn_blocking(move || writer.remove(&recorded)).await;
         if let Ok(Err(error)) = removed {
             tracing::warn!(
-                "cannot remove replicated audit records, so they will be recorded twice: {error}"
+                "cannot remove the local copy of replicated audit records, so `ecconfigd audit` will list them \
+                 twice: {error}"
             );
         }
     }

@@ -67,7 +67,7 @@ pub(crate) async fn adopt_manual_changes(local: &Member) {
     let store = local.machine.store.clone();
     let read = task::spawn_blocking(move || store.rescan()).await;
     if let Ok(Err(error)) = read {
-        tracing::error!("cannot rescan the repositories: {error}");
+        tracing::error!("cannot check the repositories for manual changes: {error}");
     }
     adopt_differences(local).await;
 }

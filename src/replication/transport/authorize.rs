@@ -51,9 +51,10 @@ impl<'a> AuthorizedRequest<'a> {
         let authorized = Self { access, key, path };
         authorized.check()?;
         match to_log {
-            Some((_, number)) if number != log.to_string() => {
-                Err((StatusCode::GONE, "this server has started a new log".into()))
-            }
+            Some((_, number)) if number != log.to_string() => Err((
+                StatusCode::GONE,
+                "the request is for a replication log that this member has since replaced".into(),
+            )),
             _ => Ok(authorized),
         }
     }

@@ -73,7 +73,9 @@ pub async fn spool_and_read<T: Send + 'static>(
         let Ok(data) = frame.map_err(io::Error::other)?.into_data() else { continue };
         length += data.len() as u64;
         if length > MAX_SPOOLED {
-            return Err(io::Error::other("the body exceeds the maximum size of a push"));
+            return Err(io::Error::other(
+                "the data from another member exceeds the maximum size of a push",
+            ));
         }
         if usize::try_from(length).is_ok_and(|length| writer.stays_in_memory(length)) {
             writer.write_all(&data)?;

@@ -225,7 +225,7 @@ impl SharedLink {
             true => PeerError::Rejected {
                 member,
                 status: StatusCode::FORBIDDEN,
-                text: "this server's key is not recognized".into(),
+                text: "it does not recognize this server's key".into(),
             },
             false => PeerError::Unreachable(member, error),
         }

@@ -146,7 +146,9 @@ impl Peers {
             value.to_str().ok()?.parse::<u64>().ok()
         };
         let (Some(objects), Some(length)) = (number("objects"), number("length")) else {
-            return Err(io::Error::other("the response has no object count or length"));
+            return Err(io::Error::other(
+                "protocol error: a member sent a git pack without its object count or length",
+            ));
         };
         let objects = u32::try_from(objects).map_err(io::Error::other)?;
         let pushed = PushedPack { pack: pack.to_owned(), objects, length };

@@ -190,7 +190,11 @@ async fn respond(
         (Method::GET, _) if path.starts_with(PACKS) => {
             transfer::send_pack(inbox, &path[PACKS.len()..])
         }
-        _ => Err((StatusCode::NOT_FOUND, "unknown member request".into())),
+        _ => Err((
+            StatusCode::NOT_FOUND,
+            "unsupported request; the members may be running different versions of ecconfigd"
+                .into(),
+        )),
     }
 }
 

@@ -20,7 +20,7 @@ pub(super) async fn receive_snapshot(
 ) -> Result<Vote<u64>, String> {
     let SnapshotRequest { vote, meta, manifest } = sent;
     if manifest.version > SNAPSHOT_VERSION {
-        let text = "cannot read the leader's snapshot because the leader runs a newer ecconfigd; upgrade this server";
+        let text = "cannot catch up with the leader because it runs a newer ecconfigd; upgrade this server";
         tracing::error!("{text}");
         return Err(text.into());
     }
@@ -30,7 +30,9 @@ pub(super) async fn receive_snapshot(
         return Ok(own_vote);
     }
     let leader = meta.last_membership.membership().get_node(&vote.leader_id().node_id);
-    let leader = leader.cloned().ok_or("the leader is not in the snapshot's membership")?;
+    let leader = leader
+        .cloned()
+        .ok_or("internal error: the leader is missing from the member list that it sent")?;
     for subcluster in &manifest.state.subcluster_states() {
         fetch_snapshot_objects(local, &leader, subcluster).await.map_err(|error| {
             let text = format!(

@@ -21,7 +21,12 @@ pub async fn receive_pack(
     pack: &str,
     request: Request<Incoming>,
 ) -> Result<Response<MemberBody>, ErrorResponse> {
-    let bad = || (StatusCode::BAD_REQUEST, "the request has no object count or length".to_owned());
+    let bad = || {
+        (
+            StatusCode::BAD_REQUEST,
+            "protocol error: a git pack was sent without its object count or length".to_owned(),
+        )
+    };
     let query = request.uri().query().unwrap_or_default();
     let number = |name: &str| {
         let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
@@ -40,7 +45,7 @@ pub async fn receive_pack(
 }
 
 pub fn send_pack(inbox: &Inbox, pack: &str) -> Result<Response<MemberBody>, ErrorResponse> {
-    let missing = || (StatusCode::NOT_FOUND, format!("pack {pack} does not exist"));
+    let missing = || (StatusCode::NOT_FOUND, format!("this member does not have git pack {pack}"));
     let (pushed, file) = inbox.open_pack(pack).ok_or_else(missing)?;
     let mut response = Response::new(body::file(file));
     response.headers_mut().insert("objects", pushed.objects.into());

@@ -144,7 +144,7 @@ impl SubclusterWriter<'_> {
         if several && let Err(error) = intent_record::clear(self.path()) {
             tracing::error!(
                 subcluster = %self.name(),
-                "cannot remove the intent record of a completed ref update: {error}",
+                "a change was stored, but its crash recovery record cannot be removed: {error}",
             );
         }
         result

@@ -73,7 +73,7 @@ fn complete(
         Ok(_) if !are_targets_present(repository, updates)? => tracing::warn!(
             subcluster = %name,
             account,
-            "discarded an interrupted ref update in subcluster {name} because its objects are missing; the \
+            "discarded an interrupted change to subcluster {name} because its objects are missing; the \
              repository may have been copied during a push",
         ),
         Ok(transaction) => {
@@ -81,7 +81,7 @@ fn complete(
             tracing::warn!(
                 subcluster = %name,
                 account,
-                "completed a ref update in subcluster {name} that was interrupted when the server stopped",
+                "completed a change to subcluster {name} that was interrupted when the server stopped",
             );
         }
         // An administrator has updated the ref since, which takes precedence.
@@ -89,7 +89,7 @@ fn complete(
             subcluster = %name,
             account,
             reference,
-            "discarded an interrupted ref update in subcluster {name} because {reference} has changed since",
+            "discarded an interrupted change to subcluster {name} because {reference} has changed since",
         ),
         Err(error) => return Err(error),
     }

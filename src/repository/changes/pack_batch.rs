@@ -35,7 +35,11 @@ impl Subcluster {
     /// If a pack is corrupt, or the new one cannot be written.
     pub fn publish_batch(&self, packs: &[InlinePack]) -> Result<(), Error> {
         let packs: Vec<_> = packs.iter().map(InlinePack::indexed).collect();
-        let corrupt = || Error::BadPack("a pack in the replication log is corrupt".into());
+        let corrupt = || {
+            Error::BadPack(
+                "corrupt replication log: the git data of a recent change is unreadable".into(),
+            )
+        };
         let merged = merge(&packs).ok_or_else(corrupt)?;
         let _guard = self.writer();
         merged.publish(&self.objects(), |_| Ok(()))?;

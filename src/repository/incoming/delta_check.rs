@@ -131,7 +131,9 @@ impl<'a> Deltas<'a> {
                 continue;
             };
             if length as u64 > self.options.limits.object {
-                return Err(Error::BadPack("delta base is too large".into()));
+                return Err(Error::BadPack(
+                    "pack contains a change to an object that is too large".into(),
+                ));
             }
             self.add_id(base)?;
             outside.insert(base, (kind, dependents));
@@ -170,7 +172,7 @@ impl<'a> Deltas<'a> {
             let resolved = Rc::new(HeldContent::new(content, &self.held));
             if self.held.get() > self.options.limits.held {
                 return Err(Error::BadPack(format!(
-                    "resolving the deltas needs too much memory (limit {} bytes)",
+                    "pack needs too much memory to unpack (limit {} bytes)",
                     self.options.limits.held
                 )));
             }

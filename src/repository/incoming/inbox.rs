@@ -79,7 +79,7 @@ impl Inbox {
         let quarantine = Quarantine::receive_standalone(parent, input)?;
         if quarantine.pack() != Some(&pushed.pack) {
             return Err(Error::BadPack(format!(
-                "received data does not match pack {}",
+                "corrupt pack: the data received from another member does not match checksum {}",
                 pushed.pack
             )));
         }

@@ -87,7 +87,9 @@ impl InlinePack {
             true => Ok(()),
             false => Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("pack {name} in the replication log is corrupt"),
+                format!(
+                    "corrupt replication log: the git data of a change (pack {name}) is unreadable"
+                ),
             )),
         }
     }

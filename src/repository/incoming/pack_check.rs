@@ -172,7 +172,7 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         while byte & 0x80 != 0 {
             [byte] = self.copy_bytes(output)?;
             if shift > 53 {
-                return Err(corrupt("object size is out of range"));
+                return Err(corrupt("an object declares an impossibly large size"));
             }
             length |= u64::from(byte & 0x7f) << shift;
             shift += 7;
@@ -276,7 +276,7 @@ fn delta_length<'a>(bytes: &mut impl Iterator<Item = &'a u8>) -> Result<u64, Err
             return Ok(length);
         }
     }
-    Err(corrupt("object size is out of range"))
+    Err(corrupt("an object declares an impossibly large size"))
 }
 
 fn object_type(kind: u8) -> ObjectType {

@@ -94,7 +94,10 @@ fn write_merged_pack(objects: &Path, old: &[PackFile]) -> Result<PackFile, Error
     let found: HashMap<Oid, u64> = new.index()?.0.into_iter().collect();
     for pack in old {
         if !pack.index()?.0.iter().all(|(id, _)| found.contains_key(id)) {
-            return Err(git2::Error::from_str("the new pack is missing objects").into());
+            return Err(git2::Error::from_str(
+                "internal error: repacking the repository produced an incomplete pack",
+            )
+            .into());
         }
     }
     Ok(new)
@@ -121,12 +124,17 @@ fn write_deltified_pack(
     let dir = tempfile::Builder::new().prefix(segments::TEMP_PREFIX).tempdir_in(cache_dir)?;
     builder.write(dir.path(), 0o440)?;
     let name = builder.name().ok().flatten().map(str::to_owned);
-    let name = name.ok_or_else(|| git2::Error::from_str("the new pack has no name"))?;
+    let name = name.ok_or_else(|| {
+        git2::Error::from_str("internal error: repacking the repository produced no pack")
+    })?;
     let stem = format!("pack-{name}");
     let new = PackFile::at(dir.path().join(&stem))?;
     let found = new.index()?.0.iter().filter(|(id, _)| wanted.contains_key(id)).count();
     if found != wanted.len() {
-        return Err(git2::Error::from_str("the new pack is missing objects").into());
+        return Err(git2::Error::from_str(
+            "internal error: repacking the repository produced an incomplete pack",
+        )
+        .into());
     }
     PackFiles::new(dir.path().join(&stem), &name).publish_by_move(objects)?;
     PackFiles::sync_names(objects)?;

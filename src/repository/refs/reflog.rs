@@ -37,7 +37,10 @@ pub(crate) fn append_update(repository: &Repository, update: &RefUpdate, who: &S
         if (log.is_file() || is_log_enabled(repository, name))
             && let Err(error) = append(&log, &line(update, who))
         {
-            tracing::warn!("cannot append to the reflog of {name} ({}): {error}", log.display());
+            tracing::warn!(
+                "cannot record a change in the git reflog of {name} ({}): {error}",
+                log.display()
+            );
         }
     }
 }

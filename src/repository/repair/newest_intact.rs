@@ -135,10 +135,10 @@ pub(crate) fn log_restored_refs(subcluster: &Subcluster, all: &[RestoredRef]) {
             subcluster = %name,
             reference,
             commit = %to,
-            "subcluster {name} is missing its newest revisions, possibly because it was copied during a \
-             push: reset {reference} to {}commit {to}, the newest intact one (missing, newest first: {}); a \
-             cluster member fetches them from the other members, but on a standalone server you must commit \
-             those changes again",
+            "subcluster {name} is missing its latest revisions, possibly because it was copied during a push: \
+             reset {reference} to {}commit {to}, the newest intact one (missing, newest first: {}); a cluster \
+             member fetches them from the other members, but on a standalone server you must commit those \
+             changes again",
             number.unwrap_or_default(),
             listed.join(", "),
         );

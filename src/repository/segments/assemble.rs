@@ -52,7 +52,10 @@ impl Segments {
             Err(JoinFailure::Io(error)) => Err(error.into()),
             Err(JoinFailure::Corrupt(index)) => match parts[index] {
                 PackPart::Segment(segment) => Err(self.corrupt(segment)),
-                _ => Err(io::Error::other("the generated pack is corrupt").into()),
+                _ => Err(io::Error::other(
+                    "internal error: the pack built for this fetch is corrupt",
+                )
+                .into()),
             },
         }
     }

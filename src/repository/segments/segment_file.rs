@@ -91,7 +91,8 @@ fn name(table: &Table) -> String {
 
 fn read_table(file: &File) -> io::Result<(Table, u64, u64)> {
     let length = file.metadata()?.len();
-    let truncated = || io::Error::new(io::ErrorKind::InvalidData, "the segment is incomplete");
+    let truncated =
+        || io::Error::new(io::ErrorKind::InvalidData, "a file in the fetch cache is truncated");
     let mut footer = [0; FOOTER_LEN];
     file.read_exact_at(&mut footer, length.checked_sub(FOOTER_LEN as u64).ok_or_else(truncated)?)?;
     let footer = Footer::decode(&footer)?;

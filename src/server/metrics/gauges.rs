@@ -61,7 +61,7 @@ pub(super) fn register_log(
 }
 
 pub(super) fn register_subclusters(registry: &mut Registry, app: &App, reports: &AllReports) {
-    let head = labeled(registry, "head_revision", "Number of the newest revision", ["subcluster"]);
+    let head = labeled(registry, "head_revision", "Number of the latest revision", ["subcluster"]);
     let nodes = labeled(
         registry,
         "nodes",
@@ -71,7 +71,7 @@ pub(super) fn register_subclusters(registry: &mut Registry, app: &App, reports: 
     let rollouts = labeled(
         registry,
         "rollouts",
-        "Whether the rollout of the newest revision is in this state",
+        "Whether the rollout of the latest revision is in this state",
         ["subcluster", "state"],
     );
     let counts = fleet::counts(&fleet::rows(app, reports));

@@ -14,7 +14,7 @@ pub enum Error {
     #[error("{0}")]
     Rejected(String),
     /// The newest revision lacks the directory that nodes check out.
-    #[error("the newest revision has no directory {directory}\n  top-level entries: {found:?}")]
+    #[error("the latest revision has no directory {directory}\n  top-level entries: {found:?}")]
     NoLiveDirectory {
         /// The directory that was expected.
         directory: LiveDirectory,

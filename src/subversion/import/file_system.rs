@@ -110,7 +110,9 @@ impl FileSystem {
                 parent.open.remove(name);
                 return Ok(());
             }
-            (Some("add"), _) => return Err(Error::corrupt("the added path already exists")),
+            (Some("add"), _) => {
+                return Err(Error::corrupt("the revision adds this path, but it already exists"));
+            }
             (Some("change" | "replace" | "delete"), _) => return Err(Error::corrupt(MISSING)),
             _ => return Err(Error::corrupt("Node-action is missing or unknown")),
         };
@@ -128,7 +130,7 @@ impl FileSystem {
             (Some(source), Some(revision), _) => (source.trim_matches('/'), revision),
             (None, None, Some("dir")) => return Ok(SvnNode::EMPTY_DIRECTORY),
             (None, None, Some("file")) => return Ok(SvnNode::empty_file()),
-            _ => return Err(Error::corrupt("the node is not a file, a directory or a copy")),
+            _ => return Err(Error::corrupt("Node-kind or Node-copyfrom is missing or invalid")),
         };
         let missing = || {
             Error::corrupt(format!("cannot copy from {source:?} in revision {revision}: {MISSING}"))

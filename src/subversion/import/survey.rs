@@ -91,7 +91,7 @@ impl Survey {
         self.nodes += 1;
         if self.nodes > MAX_NODES {
             return Err(Error::Rejected(format!(
-                "the newest revision has more than {MAX_NODES} files"
+                "the latest revision has more than {MAX_NODES} files"
             )));
         }
         for (name, value) in node.properties(texts)? {
@@ -110,7 +110,7 @@ impl Survey {
                 Some(_) if is_empty || is_subversion_metadata(name.as_bytes()) => {}
                 Some(reason) => self
                     .obstacles
-                    .push(format!("{:?} in the newest revision {reason}", join(&self.live, &path))),
+                    .push(format!("{:?} in the latest revision {reason}", join(&self.live, &path))),
             }
         }
         if !has_files && !path.is_empty() {
@@ -132,7 +132,7 @@ impl Survey {
         for (name, node) in directory.entries(texts)? {
             let path = join(path, &name);
             if !node.is_directory() {
-                self.note("Files that are in no branch are not kept", path);
+                self.note("Files outside any branch are not kept", path);
             } else if CONTAINERS.contains(&path.as_str()) {
                 self.note_loose_files(texts, node, &path)?;
             }

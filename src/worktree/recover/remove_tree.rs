@@ -54,7 +54,9 @@ pub fn discard_other_tree(paths: &WorkingCopyPaths) -> Result<(), Error> {
         }
         other => other,
     };
-    tracing::warn!("cannot remove an old file, so it was moved out of the way: {error}");
+    tracing::warn!(
+        "a file from the previous revision cannot be deleted, and was moved aside instead: {error}"
+    );
     Ok(())
 }
 

@@ -55,7 +55,7 @@ impl Transfer {
         if has_link_above(working_copy, &to) {
             return refuse(
                 &to,
-                "is behind a symbolic link\nhint: specify the real directory instead",
+                "is in a directory that is a symbolic link\nhint: specify the real directory instead",
             );
         }
         if working_copy.exists(&to) {

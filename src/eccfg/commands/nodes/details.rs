@@ -47,7 +47,7 @@ fn revision(row: &NodeStatus) -> String {
         text += &format!(", installed {} ago", duration(seconds));
     }
     if let Some(newest) = row.newest.filter(|_| row.is_behind) {
-        text += &format!(" (newest is {newest})");
+        text += &format!(" (latest is {newest})");
     }
     text
 }

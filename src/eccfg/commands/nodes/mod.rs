@@ -68,9 +68,9 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
     let (has, is) = if selected.len() == 1 { ("has", "is") } else { ("have", "are") };
     let problem = match (options.failed, options.behind) {
         (false, false) if selected.iter().all(|node| node.rows().any(lacks_newest)) => {
-            format!("{is} not running the newest revision")
+            format!("{is} not running the latest revision")
         }
-        (false, false) => format!("{has} not confirmed the newest revision"),
+        (false, false) => format!("{has} not confirmed the latest revision"),
         (true, false) => format!("{has} failed"),
         (false, true) => format!("{is} behind"),
         (true, true) => format!("{is} behind or {has} failed"),

@@ -69,7 +69,7 @@ pub fn awaited_revision(
     };
     match revision > newest {
         true => Err(Error::refused(
-            format!("revision {revision} of {subcluster} does not exist (the newest is {newest})"),
+            format!("revision {revision} of {subcluster} does not exist (the latest is {newest})"),
             [],
         )),
         false => Ok(revision),

@@ -63,7 +63,9 @@ impl<R: BufRead> DumpReader<R> {
     pub fn locate(&self, error: Error) -> Error {
         let Error::Corrupt(what) = error else { return error };
         let Self { revision, offset, .. } = self;
-        Error::Corrupt(format!("invalid dump in revision {revision}, at offset {offset}: {what}"))
+        Error::Corrupt(format!(
+            "invalid Subversion dump in revision {revision}, at offset {offset}: {what}"
+        ))
     }
 
     /// The next revision. All nodes of the previous one must have been read.

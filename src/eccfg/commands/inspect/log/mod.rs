@@ -101,7 +101,8 @@ fn print(
     }
     if checkout.repository.is_shallow() && selected.iter().any(|revision| revision.number == 1) {
         session.output.note(
-            "this node has a shallow history, and revision numbers count from its start\n\
+            "this node has only part of the history, and its revision numbers count from the start of that \
+             part\n\
              the server has older revisions",
         );
     }
