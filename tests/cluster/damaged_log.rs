@@ -182,7 +182,7 @@ fn damaged_wal_is_recreated() {
     machines.start(member);
     machines.all[member]
         .running()
-        .wait_for_log("recreating it, since the replication log itself is intact");
+        .wait_for_log("recreating it (the replication log itself is intact)");
     succeeds(machines.push(member, "default", "some.conf", "after\n"));
     assert_all_have(&machines, "after\n");
 }

@@ -63,7 +63,7 @@ fn backlog_is_written_as_one_pack_and_survives_its_loss() {
     let lock = repository(&machines, member).join("refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
     clone.push_file("first", "blocks the later commits");
-    machines.all[member].running().wait_for_log("cannot apply a committed entry");
+    machines.all[member].running().wait_for_log("cannot apply a committed change");
     let before = packs(&machines, member);
     for number in 0..8 {
         clone.push_file("number", (number % 3).to_string());
@@ -93,7 +93,7 @@ fn large_pack_damaged_before_it_is_applied_is_fetched_again() {
     let mut noise = vec![0; 40_000];
     getrandom::fill(&mut noise).unwrap();
     clone.push_file("large", noise);
-    machines.all[member].running().wait_for_log("cannot apply a committed entry");
+    machines.all[member].running().wait_for_log("cannot apply a committed change");
     machines.kill(member);
     let inbox = fs::read_dir(repository(&machines, member).with_file_name(".inbox")).unwrap();
     let torn: Vec<PathBuf> = inbox.map(|file| file.unwrap().path()).collect();

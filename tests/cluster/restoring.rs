@@ -125,7 +125,7 @@ fn torn_copy_of_a_member_is_repaired_from_the_others() {
     later.iter().for_each(|path| fs::remove_file(path).unwrap());
     machines.start(torn);
     assert!(
-        machines.all[torn].log().contains("subcluster default is missing its newest revisions")
+        machines.all[torn].log().contains("subcluster default is missing its latest revisions")
     );
     eventually("the member has caught up", || {
         let reply = machines.curl(torn, "/config/default/boot/some.conf").send();

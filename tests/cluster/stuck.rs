@@ -1,4 +1,4 @@
-//! A member that cannot apply a committed entry.
+//! A member that cannot apply a committed change.
 
 use std::fs;
 use std::path::PathBuf;
@@ -36,7 +36,7 @@ fn stuck_follower(machines: &Machines) -> (usize, PathBuf) {
     let lock = repository.join("refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
     succeeds(machines.push(machines.leader(), "default", "some.conf", "committed\n"));
-    machines.all[stuck].running().wait_for_log("cannot apply a committed entry on this host");
+    machines.all[stuck].running().wait_for_log("cannot apply a committed change on this host");
     (stuck, lock)
 }
 

@@ -68,7 +68,7 @@ fn corrupt_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
         ("type 5", good().raw(5, 5, &zlib(HELLO)).bytes(), "unknown object type"),
         ("shorter than declared", good().raw(BLOB, 20, &zlib(b"hallo")).bytes(), "does not match"),
         ("longer than declared", good().raw(BLOB, 2, &zlib(b"hallo")).bytes(), "does not match"),
-        ("huge size", good().raw(BLOB, 1 << 60, &zlib(b"x")).bytes(), "size is out of range"),
+        ("huge size", good().raw(BLOB, 1 << 60, &zlib(b"x")).bytes(), "impossibly large size"),
         ("too long", good().raw(BLOB, 1 << 30, &zlib(b"x")).bytes(), "is too large"),
         ("a long commit", good().raw(COMMIT, 100 << 20, &zlib(b"x")).bytes(), "is too large"),
         ("a duplicate object", good().object(BLOB, HELLO).bytes(), "duplicate object"),

@@ -58,7 +58,7 @@ histories! {
     empty_directories: "mkdir -p x/y z; ci; echo a >z/a; ci; svn rm z/a; ci" => "boot/default/x/y" => "boot/default/z";
     empty_revisions: "svnmucc -m Nothing propdel none $URL/boot; echo 2 >a.conf; ci ''";
     running_configurations: "cd ../..; mkdir -p running/n1; echo 1 >running/n1/r; ci; echo 2 >running/n1/r; echo >loose; ci"
-        => "running -> refs/heads/running" => "in no branch";
+        => "running -> refs/heads/running" => "outside any branch";
     branches_and_tags:
         "cd ../..; svn mkdir branches tags; for n in branches/try branches/boot tags/v1 'tags/a b' other; do svn cp boot \"$n\"; done; ci
         echo 2 >branches/try/b; ci; svn rm boot; svn mv branches/try boot; ci"

@@ -105,7 +105,7 @@ fn forbidden_files_stop_an_import_only_if_they_are_live() {
     let (server, svn) = (Server::start(), Svn::new("default", script));
     let error = fails(import(&server, &[svn.path(), "west"]));
     for name in [".git", ".gitattributes", "big", "global"] {
-        assert!(error.contains(&format!("\"boot/{name}\" in the newest revision")), "{error}");
+        assert!(error.contains(&format!("\"boot/{name}\" in the latest revision")), "{error}");
     }
     svn.run("cd boot; svn rm .git global .gitattributes big; ci");
     let printed = succeeds(import(&server, &["--verify", svn.path(), "west"]));

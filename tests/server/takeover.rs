@@ -198,8 +198,8 @@ fn plan_reports_everything_that_would_stop_the_takeover() {
         "ecconfigd-takeover: No such file",
         "authors file, line 1",
         "would not start with EXTRA_ARGS",
-        "\"boot/.git\" in the newest revision",
-        "scripts: the newest revision has no directory boot",
+        "\"boot/.git\" in the latest revision",
+        "scripts: the latest revision has no directory boot",
         "`--live-dir scripts=DIR`",
         "`--skip west`",
     ] {

@@ -34,7 +34,7 @@ fn dangling_references_fall_back_to_the_latest_complete_revision() {
     let server = server.restart();
     assert_eq!(server.revision("default"), 3);
     assert!(
-        !server.log()[logged..].contains("is missing its newest revisions"),
+        !server.log()[logged..].contains("is missing its latest revisions"),
         "{}",
         server.log()
     );

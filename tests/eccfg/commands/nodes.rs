@@ -58,7 +58,7 @@ fn exit_status_is_1_until_a_lagging_node_has_pulled() {
     one.commit_file("new.conf", "new\n");
     one.ok("pull");
     let printed = one.fails(1, "nodes default");
-    assert!(printed.contains("1 of 2 nodes is not running the newest revision"), "{printed}");
+    assert!(printed.contains("1 of 2 nodes is not running the latest revision"), "{printed}");
     let row = printed.lines().find(|line| line.starts_with("mta2")).unwrap();
     assert_eq!(row.split_whitespace().collect::<Vec<_>>()[2..5], ["1", "of", "2"]);
     assert!(row.ends_with("behind"), "{row}");
@@ -82,7 +82,7 @@ fn single_node_can_be_shown_and_totals_count_nodes_not_rows() {
     one.ok("pull");
     let printed = one.fails(1, "nodes MTA2");
     assert!(printed.starts_with("Node:         mta2\n") && !printed.contains("mta1"), "{printed}");
-    assert!(printed.contains("node mta2 is not running the newest revision"), "{printed}");
+    assert!(printed.contains("node mta2 is not running the latest revision"), "{printed}");
     assert!(one.ok("nodes mta1").contains("\nState:        ok\n"));
     assert!(one.fails(1, "nodes mta3").contains("unknown node or subcluster \"mta3\""));
 }

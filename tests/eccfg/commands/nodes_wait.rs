@@ -72,7 +72,7 @@ fn invalid_arguments_fail_immediately() {
     one.ok("pull");
     assert!(
         one.fails(1, "nodes wait 7")
-            .contains("revision 7 of default does not exist (the newest is 1)")
+            .contains("revision 7 of default does not exist (the latest is 1)")
     );
     assert!(one.fails(2, "nodes wait boot").contains("invalid revision \"boot\""));
     assert!(one.fails(1, "nodes wait 1 west").contains("subcluster \"west\" does not exist"));

@@ -10,7 +10,7 @@ pub struct NodesOptions {
     /// List only nodes whose last update or reload failed, and exit with status 1 if there are any.
     #[arg(long)]
     pub failed: bool,
-    /// List only nodes that lack the newest revision, and exit with status 1 if there are any.
+    /// List only nodes that lack the latest revision, and exit with status 1 if there are any.
     #[arg(long)]
     pub behind: bool,
     /// Output format.

@@ -16,7 +16,7 @@ pub struct RolloutOptions {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum RolloutCommand {
-    /// Show the progress of the newest revision (default).
+    /// Show the progress of the latest revision (default).
     #[command(after_help = examples(&["eccfg rollout status", "eccfg rollout status --subcluster global"]))]
     Status {
         /// Output format.
