@@ -15,6 +15,7 @@ use std::fmt::{self, Display};
 use std::io::IsTerminal;
 
 use crate::print::printable_char;
+use crate::system_error::without_numbers;
 
 /// The label of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +75,7 @@ impl Message {
     pub fn new(text: impl Display) -> Self {
         let clean =
             |line: &str| line.replace('\t', " ").chars().map(printable_char).collect::<String>();
-        let text = text.to_string();
+        let text = without_numbers(&text.to_string());
         let mut lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
         let mut message =
             Self { summary: clean(lines.next().unwrap_or_default()), ..Self::default() };

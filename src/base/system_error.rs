@@ -24,13 +24,22 @@ pub fn with_advice(message: &str) -> String {
     match HINTS.iter().find(|(part, _)| message.contains(part)) {
         // The rest of libgit2's message names its own temporary files.
         Some((cause, hint)) => format!("{cause}\nhint: {hint}"),
-        None => without_number(message).to_owned(),
+        None => without_numbers(message),
     }
 }
 
-/// Removes the "(os error N)" that Rust appends.
-fn without_number(message: &str) -> &str {
-    message.rsplit_once(" (os error ").map_or(message, |(text, _)| text)
+/// Removes each "(os error N)", which Rust appends to the system's messages.
+pub fn without_numbers(message: &str) -> String {
+    // Compares text: the error has already been formatted into a longer message.
+    let mut parts = message.split(" (os error ");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        match part.split_once(')') {
+            Some((number, rest)) if number.parse::<i32>().is_ok() => text.push_str(rest),
+            _ => text.extend([" (os error ", part]),
+        }
+    }
+    text
 }
 
 #[cfg(test)]
@@ -56,5 +65,11 @@ mod tests {
             assert!(text.contains(words) && !text.contains("os error"), "{text}");
         }
         assert_eq!(with_advice(&io::Error::from(Errno::ENOTDIR).to_string()), "Not a directory");
+    }
+
+    #[test]
+    fn only_error_numbers_are_removed() {
+        let text = "a (os error 2); b (os error 13); c (os error unknown)";
+        assert_eq!(without_numbers(text), "a; b; c (os error unknown)");
     }
 }

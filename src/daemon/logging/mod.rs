@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 
 use ecconfigd_base::message::{Message, use_color};
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_base::system_error::without_numbers;
 use nix::sys::stat::{SFlag, fstat};
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
@@ -79,7 +80,7 @@ pub(super) fn start(level: u8) -> io::Result<()> {
 /// Joins a multi-line error, including its hints, into one line, so that `grep` and `journalctl` show all of it.
 pub(super) fn single_line(text: String) -> String {
     if !text.contains('\n') {
-        return text;
+        return without_numbers(&text);
     }
     let message = Message::new(text);
     message.hints.iter().fold(message.one_line(), |line, hint| line + "; " + hint)
