@@ -62,7 +62,11 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let text = with_line_ends_of(original.text(), visit.parameters.get("content"));
     let mut page = Page::new(format!("Edit {}", at.title()));
     let result = match visit.parameters.get("do") {
-        _ if current != original => Err(repository::Error::BadRef("this file has changed since you opened it\nhint: copy your change, then edit the latest version".into()).into()),
+        _ if current != original => {
+            let text = "this file has changed since you opened it\n\
+                        hint: copy your change, then edit the latest version";
+            Err(repository::Error::BadRef(text.into()).into())
+        }
         "commit" => commit(visit, &at, at.newest, NewFiles::Edited(at.path, &text)).map(Some),
         _ => Ok(None),
     };

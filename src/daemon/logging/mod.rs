@@ -95,7 +95,10 @@ pub(super) fn flush() {
 
 fn start_queue<T: Send + 'static>(write: impl FnMut(T) + Send + 'static) -> io::Result<Queue<T>> {
     let report = |count| {
-        tracing::warn!(target: DROPPED, "dropped {count} log messages because the journal or standard error was blocked");
+        tracing::warn!(
+            target: DROPPED,
+            "dropped {count} log messages because the journal or standard error was blocked",
+        );
     };
     let queue = Queue::start(write, METRICS.log_messages_dropped.clone(), report)?;
     BACKLOG.get_or_init(|| queue.backlog());
