@@ -25,7 +25,8 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     rows.retain(|row| row.node().eq_ignore_ascii_case(name));
     if rows.is_empty() {
         return Err(
-            repository::Error::NotFound(format!("node {name:?} has not reported yet")).into()
+            let name = ecconfigd_base::print::printable(name.as_bytes());
+            repository::Error::NotFound(format!("node \"{name}\" has not reported yet")).into()
         );
     }
     let mut page = Page::live(format!("Node {name}"));
