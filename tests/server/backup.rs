@@ -10,7 +10,8 @@ use std::thread;
 use tempfile::TempDir;
 
 use crate::fixture::{
-    Options, Random, Server, ecconfigd, fails, rounds, run_with_input, succeeds, text,
+    BINARY, Options, Random, Server, ecconfigd, fails, on_terminal, rounds, run_with_input,
+    succeeds, text,
 };
 
 const EX_USAGE: i32 = 64;
@@ -137,7 +138,7 @@ fn restored_server_has_the_same_data_accounts_and_key() {
     fs::rename(server.state(""), server.root.join("var/old")).unwrap();
     let printed = succeeds(server.ecconfigd(&["restore", file.to_str().unwrap()], ""));
     assert!(
-        printed.contains(&format!("default                  revision 2, commit {commit}")),
+        printed.contains(&format!("default          revision 2, commit {commit:.7}, OK")),
         "{printed}"
     );
     assert_eq!(mode(&server.state("apache/server.key")), 0o600);
@@ -159,6 +160,33 @@ fn restored_server_has_the_same_data_accounts_and_key() {
     assert_eq!(server.revision("default"), 3);
     let reflog = server.bare("default", &["reflog", "boot"]);
     assert_eq!(reflog.lines().count(), 3, "{reflog}");
+}
+
+#[test]
+fn backup_reports_success_only_on_a_terminal() {
+    let server = Server::start();
+    let file = server.root.join("backup.tar");
+    assert_eq!(text(&run_at(&server.root, &["backup", file.to_str().unwrap()])), "");
+    let (root, file) = (server.root.display(), file.display());
+    let script = format!("exec {BINARY} --root '{root}' backup '{file}'");
+    let shown = succeeds(on_terminal(&script).output().unwrap());
+    assert!(shown.contains(&format!("Wrote a full backup to {file}.")), "{shown}");
+}
+
+#[test]
+fn write_error_names_the_backup_and_not_its_temporary_file() {
+    let server = Server::start();
+    let file = server.root.join("missing/backup.tar");
+    let printed = fails(run_at(&server.root, &["backup", file.to_str().unwrap()]));
+    assert!(printed.contains(&format!("cannot write {}: ", file.display())), "{printed}");
+    assert!(!printed.contains(".new-"), "{printed}");
+}
+
+#[test]
+fn verify_fits_80_columns() {
+    let server = Server::start();
+    let printed = succeeds(verify(&backup(&server, "backup.tar")));
+    assert!(printed.lines().all(|line| line.len() <= 80), "{printed}");
 }
 
 #[test]
@@ -416,7 +444,7 @@ fn verify_detects_corruption_in_a_directory() {
     let printed = text(&output);
     let missing = format!("subcluster default is corrupt: object {} is missing", blob.trim());
     assert!(printed.contains(&missing), "{printed}");
-    assert!(printed.contains("global                   revision 1"), "{printed}");
+    assert!(printed.contains("global           revision 1"), "{printed}");
     let file = server.root.join("backup.tar");
     let output = run_at(&server.root, &["backup", file.to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(EX_DATAERR), "{}", text(&output));

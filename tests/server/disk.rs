@@ -238,6 +238,7 @@ fn failed_backup_preserves_the_previous_one_and_a_full_disk_can_be_backed_up() {
                 stderr.contains("\nhint: free some disk space") && stderr.lines().count() == 2,
                 "{left}: {stderr}"
             );
+            assert!(stderr.contains("backup.tar: ") && !stderr.contains(".new-"), "{stderr}");
             let elsewhere = tempfile::tempdir().unwrap();
             let saved = elsewhere.path().join("backup.tar");
             succeeds(backup(&saved));

@@ -29,9 +29,11 @@ impl AtomicFile {
     pub fn create(path: &Path, mode: u32) -> io::Result<Self> {
         let mut prefix = path.file_name().unwrap_or_default().to_owned();
         prefix.push(".new-");
-        let mut new = Builder::new();
-        new.prefix(&prefix).permissions(Permissions::from_mode(mode));
-        Ok(Self { new: new.tempfile_in(directory_of(path))?, path: path.to_owned() })
+        // Unlike `tempfile_in`, this keeps the temporary name out of the error.
+        let new = Builder::new().prefix(&prefix).make_in(directory_of(path), |temporary| {
+            File::options().write(true).create_new(true).mode(mode).open(temporary)
+        })?;
+        Ok(Self { new, path: path.to_owned() })
     }
 
     /// Replaces the old version. The new version is durable when this returns.
@@ -47,11 +49,11 @@ impl AtomicFile {
 
 impl Write for AtomicFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.new.write(bytes)
+        self.new.as_file_mut().write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.new.flush()
+        self.new.as_file_mut().flush()
     }
 }
 

@@ -41,17 +41,26 @@ pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Resu
             "the backup would overwrite the one that it depends on\nhint: choose a different file name",
         ));
     }
+    let cannot_back_up = |error: Error| match error {
+        Error::Write(cause) if file != Path::new(STREAM) => Failure::cannot_write(file, &cause),
+        error => Failure::from(error),
+    };
+    let kind = if since.is_some() { "an incremental" } else { "a full" };
     let since = since.map(open).transpose()?;
     let mut target = BackupTarget::open(file)?;
     let report = {
         let _owner = files::act_as_owner_of(&state).map_err(no_state)?;
         let mut buffered = BufWriter::with_capacity(BUFFER, &mut target);
-        let report = backup::create(layout, since, &mut buffered)?;
-        buffered.flush().map_err(backup::Error::Write)?;
+        let report = backup::create(layout, since, &mut buffered).map_err(cannot_back_up)?;
+        buffered.flush().map_err(Error::Write).map_err(cannot_back_up)?;
         report
     };
     target.finish()?;
     report.skipped.iter().for_each(print::warning);
+    // cron would mail any output.
+    if stdout().is_terminal() {
+        print::line(format_args!("Wrote {kind} backup to {}.", file.display()));
+    }
     Ok(())
 }
 
@@ -150,10 +159,10 @@ pub(crate) fn verify(
 fn line(name: &str, summary: &SubclusterSummary) -> String {
     let SubclusterSummary { revision, commit, references, objects } = summary;
     let head = match (revision, commit) {
-        (Some(revision), Some(commit)) => format!("revision {revision}, commit {commit}"),
+        (Some(revision), Some(commit)) => format!("revision {revision}, commit {commit:.7}"),
         _ => "no revisions".to_owned(),
     };
-    format!("{name:<24} {head}, OK (refs: {references}, objects: {objects})")
+    format!("{name:<16} {head}, OK (refs: {references}, objects: {objects})")
 }
 
 /// The file name that means standard input or output.
