@@ -53,6 +53,15 @@ fn commit_becomes_a_proposal_that_only_another_administrator_can_approve() {
 }
 
 #[test]
+fn approve_reports_a_freeze() {
+    let (_server, node) = site("approval { required = 1 }\nrollout \"default\" { freeze = yes }");
+    node.write("a.txt", "new\n");
+    let name = &propose(&node, "commit --add-all -m New")[0];
+    let printed = node.ok(&format!("{SECOND} approve {name}"));
+    assert!(printed.contains("of default.\nRollouts of default are frozen."), "{printed}");
+}
+
+#[test]
 fn new_proposal_shows_how_many_approvals_it_requires() {
     let (_server, node) = site("approval { required = 2 }");
     node.write("a.txt", "new\n");

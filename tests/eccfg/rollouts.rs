@@ -142,6 +142,22 @@ fn withdrawn_revision_can_be_rolled_back_from_the_node_that_committed_it() {
 }
 
 #[test]
+fn undoing_a_revision_reports_waves_and_freezes() {
+    for (command, rollout, expected) in [
+        ("rollback", "waves = ( \"50%\" )", "in waves. To follow it, run `eccfg rollout`."),
+        ("revert-revision", "freeze = yes", "Rollouts of default are frozen."),
+    ] {
+        let server = Server::start();
+        let node = Machine::of(&server);
+        node.commit_file("a.txt", "new\n");
+        let settings = format!("rollout {{ {rollout} }}\n");
+        server.git().clone_of("global").push_file("ecconfigd.conf", settings);
+        let printed = node.ok(&format!("{command} --yes 2"));
+        assert!(printed.contains(expected), "{printed}");
+    }
+}
+
+#[test]
 fn new_node_starts_with_the_stable_revision() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "second\n");

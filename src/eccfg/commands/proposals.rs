@@ -8,6 +8,7 @@ use hyper::Method;
 use super::nodes::lines;
 use crate::Error;
 use crate::cli::args::{ApproveOptions, OutputFormat, ProposalsOptions};
+use crate::commit::next_step::print_delay;
 use crate::login::LoginAs;
 use crate::output::patch::remote_patch;
 use crate::output::require_confirmation;
@@ -72,6 +73,9 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
             options.deploy.to_arguments()
         ),
     });
+    if let Some(revision) = approved.revision {
+        print_delay(session, remote, &subcluster, revision, options.deploy.waves.is_some());
+    }
     Ok(())
 }
 

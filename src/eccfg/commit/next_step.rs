@@ -7,34 +7,80 @@ use ecconfigd_momentum::IncludeTarget;
 use ecconfigd_settings::{SETTINGS_NAME, Settings};
 use ecconfigd_worktree::GLOBAL;
 
-use crate::cli::args::DeployOptions;
 use crate::connection::best_effort::with_timeout;
-use crate::output::Output;
+use crate::session::Session;
 
-const NEXT_PULL: &str = "Other nodes will apply the change on their next pull (see `eccfg nodes`).";
-const UNKNOWN: &str = "To see which nodes have the change, run `eccfg nodes`.";
+/// How a revision will reach the other nodes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NextStep {
+    NextPull,
+    Waves,
+    Frozen,
+    /// The revision is already committed, so a slow or failed request only makes the message less specific.
+    Unknown,
+}
 
-/// Prints what happens next to these revisions, each given as a subcluster and a number. They are already committed,
-/// so a slow or failed request only makes the message less specific.
+/// Prints what happens next to these revisions, each given as a subcluster and a number. Returns whether it reported
+/// waves or a freeze.
 pub fn print_next_steps(
-    output: Output,
+    session: &Session,
     mut remote: Remote,
-    options: &DeployOptions,
     revisions: Vec<(String, u64)>,
-) {
-    if output.is_quiet || revisions.is_empty() {
-        return;
+    has_custom_waves: bool,
+) -> bool {
+    if session.output.is_quiet || revisions.is_empty() {
+        return false;
     }
-    let has_custom_waves = options.waves.is_some();
-    let steps: Option<Vec<String>> = with_timeout(move || {
+    let steps: Option<Vec<(NextStep, String)>> = with_timeout(move || {
         let step = |(subcluster, revision): (String, u64)| {
-            next_step(&mut remote, &subcluster, revision, has_custom_waves)
+            let step = next_step(&mut remote, &subcluster, revision, has_custom_waves);
+            step.map(|step| (step, subcluster))
         };
         revisions.into_iter().map(step).collect()
     });
-    let mut steps = steps.unwrap_or_else(|| vec![UNKNOWN.to_owned()]);
-    steps.dedup();
-    steps.iter().for_each(|step| output.info(step));
+    let steps = steps.unwrap_or_else(|| vec![(NextStep::Unknown, String::new())]);
+    let mut lines: Vec<String> =
+        steps.iter().map(|(step, subcluster)| describe(session, *step, subcluster)).collect();
+    lines.dedup();
+    lines.iter().for_each(|line| session.output.info(line));
+    steps.iter().any(|(step, _)| matches!(step, NextStep::Waves | NextStep::Frozen))
+}
+
+/// Like [`print_next_steps`] for one revision, but prints nothing if all nodes get it on their next pull.
+pub fn print_delay(
+    session: &Session,
+    mut remote: Remote,
+    subcluster: &str,
+    revision: u64,
+    has_custom_waves: bool,
+) {
+    if session.output.is_quiet {
+        return;
+    }
+    let name = subcluster.to_owned();
+    let step = with_timeout(move || next_step(&mut remote, &name, revision, has_custom_waves));
+    let step = step.unwrap_or(NextStep::Unknown);
+    if step != NextStep::NextPull {
+        session.output.info(describe(session, step, subcluster));
+    }
+}
+
+fn describe(session: &Session, step: NextStep, subcluster: &str) -> String {
+    match step {
+        NextStep::NextPull => {
+            "Other nodes will apply the change on their next pull (see `eccfg nodes`).".to_owned()
+        }
+        NextStep::Waves => {
+            let is_own = subcluster != GLOBAL
+                && session.subcluster_or_own(None).is_ok_and(|own| own == subcluster);
+            let option = if is_own { String::new() } else { format!(" --subcluster {subcluster}") };
+            format!("The change will roll out in waves. To follow it, run `eccfg rollout{option}`.")
+        }
+        NextStep::Frozen => format!(
+            "Rollouts of {subcluster} are frozen. Other nodes will get the change when the freeze is lifted."
+        ),
+        NextStep::Unknown => "To see which nodes have the change, run `eccfg nodes`.".to_owned(),
+    }
 }
 
 fn next_step(
@@ -42,33 +88,28 @@ fn next_step(
     subcluster: &str,
     revision: u64,
     has_custom_waves: bool,
-) -> Result<String, client::Error> {
+) -> Result<NextStep, client::Error> {
     // The settings alone are not enough: a commit that changes them is not subject to its own waves or freeze.
     let status: RolloutStatus =
         remote.get(&format!("/subclusters/{}/rollout", percent_encode(subcluster)))?;
     if status.completed >= Some(revision) {
-        return Ok(NEXT_PULL.to_owned());
+        return Ok(NextStep::NextPull);
     }
     if status.revision != Some(revision) || status.state != RolloutPhase::Running {
-        return Ok(UNKNOWN.to_owned());
+        return Ok(NextStep::Unknown);
     }
-    let option = if subcluster == GLOBAL { " --subcluster global" } else { "" };
-    let in_waves =
-        format!("The change will roll out in waves. To follow it, run `eccfg rollout{option}`.");
     if status.wave.is_some() {
-        return Ok(in_waves);
+        return Ok(NextStep::Waves);
     }
     // The rollout has not started, and the settings determine whether it will.
-    let Some(settings) = latest_settings(remote)? else { return Ok(UNKNOWN.to_owned()) };
+    let Some(settings) = latest_settings(remote)? else { return Ok(NextStep::Unknown) };
     let rollout = settings.rollout.of(subcluster);
     Ok(if rollout.is_frozen {
-        format!(
-            "Rollouts of {subcluster} are frozen. Other nodes will get the change when the freeze is lifted."
-        )
+        NextStep::Frozen
     } else if has_custom_waves || !rollout.waves.is_empty() {
-        in_waves
+        NextStep::Waves
     } else {
-        NEXT_PULL.to_owned()
+        NextStep::NextPull
     })
 }
 

@@ -7,6 +7,14 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use crate::fixture::{Server, succeeds};
 use crate::machine::Machine;
 
+/// Removes the last line, which contains this machine's reload command.
+#[track_caller]
+fn without_reload_hint(printed: &str) -> String {
+    let (rest, command) = printed.split_once("To reload this node's mail server, run `").unwrap();
+    assert!(command.starts_with("echo reload") && command.lines().count() == 1, "{printed}");
+    rest.to_owned()
+}
+
 #[test]
 fn clean_working_copy_has_nothing_to_commit() {
     let server = Server::start();
@@ -24,7 +32,7 @@ fn commit_lists_the_changed_files() {
     machine.write("default/new.conf", "new\n");
     machine.remove("default/common.conf");
     assert_eq!(
-        machine.ok("commit --add-all --delete-all -m Why"),
+        without_reload_hint(&machine.ok("commit --add-all --delete-all -m Why")),
         "Deleting       default/common.conf\n\
          Sending        default/ecelerity.conf\n\
          Adding         default/new.conf\n\
@@ -55,6 +63,12 @@ fn commit_reports_waves_and_freezes_that_the_node_has_not_pulled() {
         let printed = machine.ok(&format!("commit -m Change {options}"));
         let (_, next_step) = printed.split_once("Committed revision 2.\n").unwrap();
         assert!(next_step.contains(expected), "{rollout} {options}: {printed}");
+        if options != "--now" {
+            assert!(printed.ends_with("reload its mail server on its next pull.\n"), "{printed}");
+            assert_eq!(machine.reloads(), 0);
+            machine.ok("pull");
+            assert_eq!(machine.reloads(), 1, "{rollout} {options}");
+        }
     }
 }
 
@@ -64,7 +78,17 @@ fn commit_that_starts_a_freeze_is_not_reported_as_frozen() {
     let machine = Machine::of(&server);
     machine.write("global/ecconfigd.conf", "rollout { freeze = yes }\n");
     let printed = succeeds(machine.run("commit -m Freeze"));
-    assert!(printed.ends_with("on their next pull (see `eccfg nodes`).\n"), "{printed}");
+    assert!(printed.contains("on their next pull (see `eccfg nodes`).\n"), "{printed}");
+}
+
+#[test]
+fn commit_does_not_mention_a_mail_server_that_the_node_lacks() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.write("default/common.conf", "# changed\n");
+    let mut commit = machine.eccfg(&["commit", "-m", "Change"]);
+    let printed = succeeds(commit.env_remove("ECCFG_RELOAD").output().unwrap());
+    assert!(!printed.contains("mail server"), "{printed}");
 }
 
 #[test]
@@ -137,7 +161,7 @@ fn only_named_files_are_committed() {
     machine.remove("default/eccluster.conf");
     let stdout = machine.ok("commit default/common.conf default/new.conf default/eccluster.conf");
     assert_eq!(
-        stdout,
+        without_reload_hint(&stdout),
         "Sending        default/common.conf\n\
          Deleting       default/eccluster.conf\n\
          Adding         default/new.conf\n\
@@ -248,7 +272,7 @@ fn subcluster_and_global_get_separate_revisions() {
     machine.write("default/ecelerity.conf", "changed\n");
     machine.write("global/all.conf", "all\n");
     assert_eq!(
-        machine.ok("commit --add-all -m Both"),
+        without_reload_hint(&machine.ok("commit --add-all -m Both")),
         "Sending        default/ecelerity.conf\n\
          Transmitting file data.\n\
          Committed revision 2.\n\

@@ -13,7 +13,7 @@ use git2::Oid;
 
 use crate::Error;
 use crate::agent::heads::fetch_newest;
-use crate::agent::reload::reload_command;
+use crate::agent::reload::{self, reload_command};
 use crate::agent::report::is_node_working_copy;
 use crate::cli::args::CommitOptions;
 use crate::cli::paths::{is_within, resolve};
@@ -69,13 +69,18 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
         connection = Some(remote);
     }
     drop(lock);
-    if let Some(remote) = connection {
-        print_next_steps(session.output, remote, &options.deploy, revisions);
+    let has_committed = !revisions.is_empty();
+    let is_in_rollout = connection.is_some_and(|remote| {
+        print_next_steps(session, remote, revisions, options.deploy.waves.is_some())
+    });
+    if !proposals.is_empty() {
+        return Err(Error::Proposed { proposals, options: options.deploy.to_arguments() });
     }
-    match proposals.is_empty() {
-        true => print_reload_hint(session, &working_copy),
-        false => Err(Error::Proposed { proposals, options: options.deploy.to_arguments() }),
+    if has_committed && let Err(error) = print_reload_hint(session, &working_copy, is_in_rollout) {
+        // The commit has succeeded, so this must not change the exit code.
+        tracing::debug!("cannot determine the reload command: {error}");
     }
+    Ok(())
 }
 
 /// Validates the changes and prints the diagnostics.
@@ -113,16 +118,19 @@ fn ensure_not_updated(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Resu
 }
 
 /// As in the original, the committing node does not reload its mail server: the user has usually done that already to
-/// test the change.
-fn print_reload_hint(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
-    // Only for interactive use.
-    if session.output.can_prompt()
-        && is_node_working_copy(session, working_copy)?
+/// test the change. During a rollout, the next pull reloads it to confirm the revision.
+fn print_reload_hint(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    is_in_rollout: bool,
+) -> Result<(), Error> {
+    if is_node_working_copy(session, working_copy)?
         && let Some(command) = reload_command(session)?
     {
-        session.output.info(format_args!(
-            "The mail server on this node was not reloaded. To reload it, run `{command}`."
-        ));
+        session.output.info(match is_in_rollout && reload::is_enabled(session)? {
+            true => "This node will reload its mail server on its next pull.".to_owned(),
+            false => format!("To reload this node's mail server, run `{command}`."),
+        });
     }
     Ok(())
 }

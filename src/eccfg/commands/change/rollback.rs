@@ -12,6 +12,7 @@ use crate::agent::heads::fetch_newest;
 use crate::agent::pull::pull;
 use crate::agent::update::UpdateMode;
 use crate::cli::args::UndoOptions;
+use crate::commit::next_step::print_delay;
 use crate::commit::{NewCommit, PushedCommit, create_commit, print_result, push_commit};
 use crate::history::reversal::{Extent, Reversal, related_revisions};
 use crate::login::LoginAs;
@@ -67,7 +68,10 @@ pub fn run(
     let revision = revision.map_err(|error| explain_stale_push(error, checkout))?.revision;
     let pushed = PushedCommit { commit, before: reversal.before, revision, is_rebased: false };
     print_result(session.output, checkout, Some(&pushed));
-    drop(remote);
+    match revision {
+        Some(revision) => print_delay(session, remote, &checkout.subcluster, revision, false),
+        None => drop(remote),
+    }
     pull_new_revision(session)
 }
 
