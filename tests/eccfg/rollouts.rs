@@ -91,7 +91,7 @@ fn a_bad_revision_stops_at_the_first_wave() {
     eventually("the first node rejects it", || site.pull(0).status.code() == Some(9));
     eventually("the rollout stops", || {
         site.pull_all();
-        site.status().contains("stopped in wave 1 of 2: mta1: reload failed")
+        site.status().contains("stopped in wave 1 of 2.\n  mta1: reload failed")
     });
     assert_eq!(site.files(), ["first", "first", "first"]);
     let printed = site.nodes[1].fails(1, "rollout wait");
@@ -173,7 +173,7 @@ fn commit_on_a_node_of_the_first_wave_is_tested_there() {
     eventually("its mail server rejects it", || site.pull(0).status.code() == Some(7));
     eventually("the rollout stops", || {
         site.pull_all();
-        site.status().contains("stopped in wave 1 of 2: mta1: ")
+        site.status().contains("stopped in wave 1 of 2.\n  mta1: ")
     });
     assert_eq!(site.files()[1..], ["first", "first"]);
 }
@@ -213,6 +213,7 @@ fn stopped_rollout_can_be_retried() {
     });
     assert!(printed.contains("`eccfg rollout retry --subcluster default`"), "{printed}");
     eventually("the rollout stops", || site.status().contains("stopped in wave"));
+    assert!(site.status().ends_with("run `eccfg rollout retry --subcluster default`\n"));
     site.nodes[1].ok("rollout retry --subcluster default");
     eventually("the retry reaches all nodes", || {
         site.pull_all();

@@ -4,6 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus};
+use ecconfigd_base::message::quote;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode, sanitize};
 use ecconfigd_fleet::WaitState;
@@ -83,7 +84,7 @@ fn wait(
                     );
                     let retry =
                         format!("to retry it, run `eccfg rollout retry --subcluster {subcluster}`");
-                    let message = format!("rollout of {}", progress(&status));
+                    let message = format!("rollout of {}{}", progress(&status), reason(&status));
                     return Err(Error::refused(message, [&nodes, &retry]));
                 } else if has_timed_out {
                     let message = format!("timed out: rollout of {}", progress(&status));
@@ -121,9 +122,20 @@ fn describe(remote: &mut Remote, subcluster: &str, status: &RolloutStatus) -> St
             });
             format!("Rollout of {}{}.", progress(status), counts.unwrap_or_default())
         }
-        RolloutPhase::Stopped => format!("Rollout of {}", progress(status)),
+        RolloutPhase::Stopped => format!(
+            "Rollout of {}.{}\n\
+             hint: to start a new rollout, commit a fix\n\
+             hint: to retry this revision, run `eccfg rollout retry --subcluster {subcluster}`",
+            progress(status),
+            reason(status)
+        ),
         _ => format!("Rollout of {}.", progress(status)),
     }
+}
+
+/// Why the rollout stopped, as an indented line to append.
+fn reason(status: &RolloutStatus) -> String {
+    quote(&sanitize(status.reason.as_deref().unwrap_or_default().as_bytes()))
 }
 
 /// Completes the phrase "rollout of".
@@ -135,10 +147,7 @@ fn progress(status: &RolloutStatus) -> String {
     match status.state {
         RolloutPhase::None | RolloutPhase::Complete => format!("revision {revision} is complete"),
         RolloutPhase::Paused => format!("revision {revision} is paused {position}"),
-        RolloutPhase::Stopped => {
-            let reason = sanitize(status.reason.as_deref().unwrap_or_default().as_bytes());
-            format!("revision {revision} stopped {position}: {reason}")
-        }
+        RolloutPhase::Stopped => format!("revision {revision} stopped {position}"),
         _ if wave.is_none() => format!("revision {revision} is pending"),
         _ => format!("revision {revision} is {position}"),
     }

@@ -40,7 +40,7 @@ def good_change_rolls_out_in_waves(fleet):
 def reload_fails_in_the_first_wave(fleet):
     stable = fleet.nodes[0].file.read_text()
     bad = fleet.commit("invalid")
-    assert "stopped in wave 1 of 4: mta0" in fleet.nodes[1].eccfg("rollout", "wait", code=1)
+    assert "stopped in wave 1 of 4\n  mta0" in fleet.nodes[1].eccfg("rollout", "wait", code=1)
     fleet.wait_for(stable)
     assert fleet.have_seen(bad) == fleet.nodes[:1]
     return f"the canary reverted after {time_to_revert(fleet.nodes[0]):.2f} s"
