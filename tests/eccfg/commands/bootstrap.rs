@@ -101,7 +101,8 @@ fn unknown_subcluster_changes_nothing() {
         machine.fingerprint, machine.server
     );
     let printed = machine.fails(1, &line);
-    assert!(printed.contains("nowhere"), "{printed}");
+    assert!(printed.contains("note: available subclusters: default\n"), "{printed}");
+    assert!(printed.contains("`eccfg subcluster create nowhere`"), "{printed}");
     assert!(!machine.conf.exists() && !machine.etc("cluster.boot").exists());
     machine.bootstrap("");
     machine.assert_clean();

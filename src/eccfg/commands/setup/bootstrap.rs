@@ -1,10 +1,12 @@
 //! `eccfg bootstrap`: checks out the configuration for the first time.
 
+use ecconfigd_base::print::printable_truncated_list;
+use ecconfigd_client as client;
 use ecconfigd_client::Remote;
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_worktree::{
-    MergeStrategy, SVN, TreeValidator, UpdatePlan, Validators, WorkingCopy, WorkingCopyLock,
-    WorkingCopyPaths,
+    GLOBAL, MergeStrategy, SVN, TreeValidator, UpdatePlan, Validators, WorkingCopy,
+    WorkingCopyLock, WorkingCopyPaths,
 };
 
 use super::enrollment::Enrollment;
@@ -34,7 +36,8 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     ensure_no_working_copy(&paths)?;
     let mut working_copy = WorkingCopy::create(&lock, &paths, &subcluster, &origin)?;
     session.recover(&lock, &mut working_copy)?;
-    let plan = plan_first_checkout(session, &mut enrollment.remote, &working_copy)?;
+    let plan = plan_first_checkout(session, &mut enrollment.remote, &working_copy)
+        .map_err(|error| explain_unknown_subcluster(error, &mut enrollment.remote, &subcluster))?;
     session.cache_login();
     // Write cluster.boot before the working copy exists, so that an interrupted bootstrap can simply be rerun.
     if !options.singlenode {
@@ -54,6 +57,28 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
         true => Ok(()),
         false => join::after_bootstrap(session, &mut enrollment.remote),
     }
+}
+
+/// Adds the existing subclusters to the error about an unknown one. A node without a working copy cannot list them.
+fn explain_unknown_subcluster(error: Error, remote: &mut Remote, name: &str) -> Error {
+    const MAX_LISTED: usize = 10;
+    if !matches!(error, Error::Remote(client::Error::NotFound(_))) {
+        return error;
+    }
+    let Ok(heads) = remote.subclusters(&[]) else { return error };
+    if heads.iter().any(|head| head.name == name) {
+        return error;
+    }
+    let others = heads.into_iter().filter(|head| head.name != GLOBAL);
+    let names: Vec<Vec<u8>> = others.map(|head| head.name.into_bytes()).collect();
+    let names = printable_truncated_list(&names, MAX_LISTED);
+    Error::refused(
+        format!("subcluster {name:?} does not exist\nnote: available subclusters: {names}"),
+        [
+            "to choose one, use `--clustername NAME`",
+            &format!("to create it, run `eccfg subcluster create {name}` on an existing node"),
+        ],
+    )
 }
 
 /// Warns if the first configuration fails validation. It stays in place, because there is nothing to revert to and the
