@@ -33,6 +33,7 @@ use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches};
+use ecconfigd_base::help::usage_error;
 use ecconfigd_base::message::Label;
 use ecconfigd_base::{print, process};
 use libsystemd::logging::connected_to_journal;
@@ -76,8 +77,16 @@ pub fn main() -> ExitCode {
             print::stderr_line(command().render_help());
             return ExitCode::from(2);
         }
-        Err(mut error) => {
+        Err(mut error)
+            if error.use_stderr()
+                && error.kind() != ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand =>
+        {
             suggest_revision(&mut error);
+            print::error(usage_error("eccfg", &error));
+            return ExitCode::from(2);
+        }
+        // clap returns help and the version as errors too.
+        Err(error) => {
             // There is nowhere left to report a failure to print.
             let _ = error.print();
             return if error.use_stderr() { ExitCode::from(2) } else { ExitCode::SUCCESS };

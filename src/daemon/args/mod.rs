@@ -11,7 +11,7 @@ use std::process::ExitCode;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{CommandFactory, Parser};
-use ecconfigd_base::help::{examples, exit_status};
+use ecconfigd_base::help::{COMMON_OPTIONS, examples, exit_status, usage_error};
 use ecconfigd_base::layout::Layout;
 
 use self::extra::ExtraArgs;
@@ -38,21 +38,21 @@ pub(crate) const PORT: u16 = 2027;
 pub(crate) struct Args {
     /// Log verbosity from 0 to 7: 3 errors, 4 warnings, 5 notices such as commits, 6 requests, 7 debug output. The
     /// packaged service uses 5.
-    #[arg(long, global = true, value_name = "LEVEL", default_value_t = 4,
+    #[arg(long, global = true, help_heading = COMMON_OPTIONS, value_name = "LEVEL", default_value_t = 4,
           value_parser = clap::value_parser!(u8).range(0..=7))]
     log_level: u8,
 
     /// Run in the foreground and set the log level to 7.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, help_heading = COMMON_OPTIONS)]
     debug: bool,
 
     /// Keep all files below DIR, which needs no privileges.
-    #[arg(long, global = true, value_name = "DIR",
+    #[arg(long, global = true, help_heading = COMMON_OPTIONS, value_name = "DIR",
           value_parser = PathBufValueParser::new().try_map(std::path::absolute))]
     pub(crate) root: Option<PathBuf>,
 
     /// The address to listen on, unless systemd passes sockets [default: [::]:2027, or 127.0.0.1:2027 with --root].
-    #[arg(long, global = true, value_name = "ADDR")]
+    #[arg(long, global = true, help_heading = COMMON_OPTIONS, value_name = "ADDR")]
     pub(crate) listen: Option<SocketAddr>,
 
     /// Run as a witness, which stores all data and votes but serves no clients. A witness lets a cluster with two other
@@ -136,8 +136,9 @@ impl Args {
         for ExtraArgs { words: extra_words, origin, warnings: found } in extra {
             words.extend(extra_words);
             warnings.extend(found);
-            self = Self::try_parse_from(&words)
-                .map_err(|error| Failure::usage(format!("{origin}: {}", describe(&error))))?;
+            self = Self::try_parse_from(&words).map_err(|error| {
+                Failure::usage(format!("{origin}: {}", usage_error("ecconfigd", &error)))
+            })?;
         }
         Ok(Self { warnings, ..self })
     }
@@ -165,24 +166,11 @@ impl Args {
 /// Prints help or a usage error, and returns the exit code.
 fn print_error(error: &clap::Error) -> ExitCode {
     if error.use_stderr() {
-        return Failure::usage(describe(error)).report();
+        return Failure::usage(usage_error("ecconfigd", error)).report();
     }
     // If the output cannot be written, nothing else can be done.
     let _ = error.print();
     ExitCode::SUCCESS
-}
-
-/// Reduces clap's error to one line and a hint, because it may go to the journal.
-fn describe(error: &clap::Error) -> String {
-    let text = error.to_string();
-    let summary = match error.kind() {
-        clap::error::ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            "a subcommand is required"
-        }
-        _ => text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: "),
-    };
-    let words: Vec<&str> = summary.split_whitespace().collect();
-    format!("{}\nhint: for usage, run `ecconfigd --help`", words.join(" "))
 }
 
 #[cfg(test)]
@@ -214,6 +202,14 @@ mod tests {
             commands.extend(
                 subcommands.map(|child| (format!("{path} {}", child.get_name()), child.clone())),
             );
+        }
+    }
+
+    #[test]
+    fn global_options_have_their_own_heading() {
+        for argument in Args::command().get_arguments().filter(|argument| argument.is_global_set())
+        {
+            assert_eq!(argument.get_help_heading(), Some(COMMON_OPTIONS), "{}", argument.get_id());
         }
     }
 

@@ -89,7 +89,7 @@ fn svn_commands_work_as_silent_aliases() {
     assert!(machine.fails(2, "status -u").contains("eccfg pull --dry-run"));
     let printed = machine.fails(2, "push");
     assert!(printed.contains("`eccfg commit` sends changes to the server directly"), "{printed}");
-    assert!(machine.fails(2, "comit").contains("'commit'"));
+    assert!(machine.fails(2, "comit").contains("\nhint: a similar subcommand exists: 'commit'"));
 }
 
 #[test]
