@@ -46,6 +46,7 @@ fn commit_becomes_a_proposal_that_only_another_administrator_can_approve() {
 
     assert!(node.ok(&approve).ends_with("Committed revision 3 of default.\n"));
     assert_eq!(server.bare("default", &["branch"]), "* boot\n");
+    server.wait_for_log(&format!("admin created proposal {name} for default"));
     server.wait_for_log(&format!("approved proposal {name} for default"));
     node.ok("pull");
     node.assert_clean();

@@ -2,6 +2,7 @@
 
 use ecconfigd_base::events;
 use ecconfigd_git::protocol::RefCommand;
+use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_repository::{Applied, BOOT, PushValidation, Verdict};
 
 use super::Push;
@@ -57,8 +58,8 @@ impl Push<'_> {
                 reference,
                 commit = %command.new,
                 paths,
-                "{who} updated {reference} of {name} to {} from {client}: {paths}",
-                command.new,
+                "{who} {} from {client}: {paths}",
+                describe_update(command, name.as_str()),
             ),
         }
     }
@@ -121,6 +122,17 @@ impl Push<'_> {
             "{who} pushed a merge to {name} that reorders its history, so the last {revisions} revision numbers \
              now refer to different commits; use commit IDs for those revisions, and `git pull --rebase` in the future",
         );
+    }
+}
+
+fn describe_update(command: &RefCommand, subcluster: &str) -> String {
+    let RefCommand { name, old, new } = command;
+    match name.strip_prefix(PROPOSALS) {
+        Some(proposal) if old.is_zero() => {
+            format!("created proposal {proposal} for {subcluster} with commit {new}")
+        }
+        Some(proposal) => format!("updated proposal {proposal} for {subcluster} to {new}"),
+        None => format!("updated {name} of {subcluster} to {new}"),
     }
 }
 
