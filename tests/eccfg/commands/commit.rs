@@ -10,7 +10,9 @@ use crate::machine::Machine;
 /// Removes the last line, which contains this machine's reload command.
 #[track_caller]
 fn without_reload_hint(printed: &str) -> String {
-    let (rest, command) = printed.split_once("To reload this node's mail server, run `").unwrap();
+    let (rest, command) = printed
+        .split_once("The mail server on this node was not reloaded. To reload it, run `")
+        .unwrap();
     assert!(command.starts_with("echo reload") && command.lines().count() == 1, "{printed}");
     rest.to_owned()
 }

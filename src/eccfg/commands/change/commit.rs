@@ -129,7 +129,9 @@ fn print_reload_hint(
     {
         session.output.info(match is_in_rollout && reload::is_enabled(session)? {
             true => "This node will reload its mail server on its next pull.".to_owned(),
-            false => format!("To reload this node's mail server, run `{command}`."),
+            false => format!(
+                "The mail server on this node was not reloaded. To reload it, run `{command}`."
+            ),
         });
     }
     Ok(())
