@@ -24,8 +24,8 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let mut rows = visit.fleet();
     rows.retain(|row| row.node().eq_ignore_ascii_case(name));
     if rows.is_empty() {
+        let name = ecconfigd_base::print::printable(name.as_bytes());
         return Err(
-            let name = ecconfigd_base::print::printable(name.as_bytes());
             repository::Error::NotFound(format!("node \"{name}\" has not reported yet")).into()
         );
     }
