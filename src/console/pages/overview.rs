@@ -129,7 +129,10 @@ fn subcluster_issues(name: &str, snapshot: &Snapshot, counts: StateCounts) -> Ve
     let mut add = |what: String, next| issues.push([name.into(), what.into(), next]);
     if let Some(author) = &snapshot.overrides.conflict {
         add(
-            format!("{} put this subcluster into CONFLICT.", author.who),
+            format!(
+                "{} put this subcluster into CONFLICT, which blocks pulls and commits.",
+                author.who
+            ),
             typed(&format!("eccfg subcluster resolve {name}")),
         );
     }
@@ -141,7 +144,11 @@ fn subcluster_issues(name: &str, snapshot: &Snapshot, counts: StateCounts) -> Ve
     ) = (rollouts::status(snapshot), snapshot.head)
     {
         add(
-            format!("The rollout is {}. {}", <&str>::from(state), reason.unwrap_or_default()),
+            format!(
+                "The rollout is {}, so no more nodes receive this revision. {}",
+                <&str>::from(state),
+                reason.unwrap_or_default()
+            ),
             revision_link(name, head.revision),
         );
     }

@@ -123,7 +123,7 @@ impl<'a> SiteFiles<'a> {
             }
             if self.files.len() == MAX_FILES {
                 return Err(Error::BadRef(format!(
-                    "too many files to validate (limit {MAX_FILES})"
+                    "the subcluster and global together have more than {MAX_FILES} files"
                 )));
             }
             let blob = (entry.filemode_raw() != LINK).then(|| entry.id());

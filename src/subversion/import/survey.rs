@@ -145,7 +145,9 @@ fn describe_conversion(property: &str) -> &'static str {
     match property {
         "svn:executable" => "is now the file mode",
         "svn:special" => "is now a symbolic link",
-        "svn:eol-style" => "was applied as in a checkout on Linux; later commits are not converted",
+        "svn:eol-style" => {
+            "was applied as in a checkout on Linux; files that you commit from now on keep their line endings"
+        }
         "svn:keywords" => "is not kept; keywords such as $Id$ are no longer expanded",
         "svn:externals" => {
             "is not kept; nodes fetch global automatically, but other externals must be committed"
