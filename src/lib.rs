@@ -1,6 +1,6 @@
 //! ecconfigd, the configuration server of a mail cluster: git repositories over TLS on port 2027.
 //!
-//! Each folder of `src/` except `bin` and `daemon` is a crate named `ecconfigd-NAME`, whose first comment states its
+//! Each directory in `src/` except `bin` and `daemon` is a crate named `ecconfigd-NAME`, whose first comment states its
 //! purpose and its invariant. A crate depends only on its own layer and the layers below. A *pure* crate does no I/O
 //! and reads no clock. `tests/architecture.rs` reads this table and enforces both rules, and `docs/architecture.md`
 //! follows a push and a pull through the crates.
@@ -32,7 +32,7 @@
 //! | | `accounts` | names, roles and password hashes |
 //! | | `base` | paths, atomic files, time, backoff, supervision, metrics |
 
-// They panic when the reader has gone: see `ecconfigd_base::print`.
+// These macros panic on a closed pipe: see `ecconfigd_base::print`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod daemon;

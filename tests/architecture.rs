@@ -14,7 +14,7 @@ const MAX_FOLDER_ENTRIES: usize = 25;
 /// A crate as the table in src/lib.rs lists it.
 struct Crate {
     name: &'static str,
-    /// Counted from the top.
+    /// The layer index, starting at the top.
     layer: usize,
     is_pure: bool,
 }
@@ -125,7 +125,7 @@ fn every_crate_states_its_invariant() {
     }
 }
 
-/// `src/` itself has one folder per crate, and the map explains it.
+/// `src/` is exempt: it has one directory per crate, which the table in src/lib.rs explains.
 #[test]
 fn no_folder_has_too_many_entries() {
     for dir in walk(Path::new("src")).into_iter().filter(|it| it.is_dir()) {

@@ -225,7 +225,7 @@ impl AccountsFile {
         }
     }
 
-    /// Changes one account under the lock, so that two programs do not undo each other's changes.
+    /// Changes one account under the lock, so that concurrent writers do not overwrite each other.
     fn change<T>(
         &self,
         name: &str,
@@ -321,7 +321,7 @@ pub type StoredAccounts = BTreeMap<String, StoredAccount>;
 /// server can open it.
 ///
 /// # Errors
-/// If the file cannot be opened, or is a link.
+/// If the file cannot be opened or is a symbolic link.
 fn open_lock(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(false).mode(0o640).custom_flags(O_NOFOLLOW);

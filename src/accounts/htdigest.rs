@@ -11,7 +11,6 @@ use subtle::ConstantTimeEq;
 
 use super::{Error, REALM, Role, StoredAccount, password};
 
-/// A password's digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct HtDigest(pub(super) String);
 
@@ -33,7 +32,7 @@ pub fn htdigest_names(path: &Path) -> BTreeSet<String> {
     read(path).unwrap_or_default().into_iter().map(|(name, _)| name).collect()
 }
 
-/// The users of [`REALM`] in a file, which need not exist.
+/// Reads the users in [`REALM`]. The file need not exist.
 ///
 /// # Errors
 /// [`Error::File`] if it cannot be read.

@@ -125,7 +125,7 @@ impl Accounts {
         let known = self.passwords.get(name)?;
         let stamp = match known {
             PasswordHash::Argon2(entry) => &entry.hash,
-            // The first login replaces it.
+            // Replaced at the first login.
             PasswordHash::HtDigest(_) => "",
         };
         Some((Account { name: name.to_owned(), role: known.role(name) }, stamp))
@@ -214,7 +214,7 @@ impl CurrentAccounts {
     /// runs, because a slow reload could otherwise restore an account that was deleted after it read the file.
     ///
     /// # Errors
-    /// The error of `read`. The previous accounts stay in use.
+    /// Any error from `read`. The previous accounts stay in use.
     pub fn reload(
         &self,
         read: impl FnOnce(&Accounts) -> Result<Accounts, Error>,

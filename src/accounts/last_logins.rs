@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 /// not cause constant writes.
 const PRECISION: u64 = 60;
 
-/// The last use of an account.
+/// An account's most recent login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastLogin {
     /// The time in Unix seconds.
@@ -57,7 +57,7 @@ impl LastLogins {
         self.is_unsaved.store(true, Ordering::Relaxed);
     }
 
-    /// The last use of an account.
+    /// The account's most recent login, if any.
     pub fn of(&self, name: &str) -> Option<LastLogin> {
         self.by_name.lock().get(name).copied()
     }

@@ -37,5 +37,5 @@ pub const ADMIN: &str = "admin";
 pub const SERVICE: &str = "ecuser";
 /// The realm that browsers and git show in password prompts. htdigest digests include it.
 pub const REALM: &str = "ecconfigd repo";
-/// Maximum length of a password in bytes. Hashing longer ones would only cost time.
+/// Maximum password length in bytes, which bounds the cost of hashing.
 pub const MAX_PASSWORD: usize = 1024;

@@ -50,7 +50,7 @@ fn split_digest(hash: &str) -> Option<(String, &str)> {
     Some((String::from_utf8(BASE64_STANDARD.decode(owner).ok()?).ok()?, hash))
 }
 
-/// Whether this is the hash of the password. Costs as much as [`hash`].
+/// Verifies a password against a hash. As expensive as [`hash`].
 pub(super) fn matches(password: &str, hash: &str) -> bool {
     if let Some((owner, hash)) = split_digest(hash) {
         return matches(&htdigest::digest(&owner, password), hash);

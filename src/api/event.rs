@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct Event {
     /// Stays the same across retries and receivers, so that duplicates can be detected.
     pub id: String,
-    /// The kind of event, such as `node_failed`. A string, so that members can keep kinds of later versions.
+    /// The event type, such as `node_failed`. A string, so that members can store types added in later versions.
     pub event: String,
     /// When it was detected, in seconds since 1970.
     pub time: i64,

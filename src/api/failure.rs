@@ -75,7 +75,7 @@ pub struct NodeFailure {
     pub signal: Option<i32>,
     /// The seconds after which eccfg killed the command.
     pub timeout: Option<u64>,
-    /// The lines of standard output, followed by those of standard error.
+    /// Standard output followed by standard error, split into lines.
     pub output: Vec<String>,
 }
 

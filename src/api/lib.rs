@@ -34,7 +34,7 @@ pub use subclusters::{
     SubclusterDeletion, SubclusterHead,
 };
 
-/// The body `{}` of a response that only reports success.
+/// The empty `{}` body of a successful response.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub struct Done {}
 

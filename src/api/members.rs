@@ -35,7 +35,7 @@ pub struct MemberStatus {
     /// Its address in `msgc_server.conf`, if that differs from `address` and is not confirmed yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listed: Option<String>,
-    /// `None` if it does not respond.
+    /// The member's self-reported status; `None` if it is unreachable.
     #[serde(rename = "standing")]
     pub own: Option<OwnStatus>,
     /// How many log entries it is behind, if it responds.
@@ -43,16 +43,16 @@ pub struct MemberStatus {
     pub behind: Option<u64>,
 }
 
-/// The role of a member in raft.
+/// A member's raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum MemberRole {
-    /// It appends to the log.
+    /// Appends entries to the log.
     Leader,
     /// It votes.
     Follower,
-    /// It has no vote: a read replica, or a member that is still catching up.
+    /// A non-voter: a read replica, or a member that is still catching up.
     Learner,
     /// A role added by a later version.
     #[serde(other)]
@@ -66,7 +66,7 @@ pub struct OwnStatus {
     pub version: String,
     /// The index of its last log entry.
     pub log: u64,
-    /// The index of the last entry that it has applied.
+    /// The index of the last applied entry.
     pub applied: u64,
     /// Whether it votes but serves no clients.
     #[serde(alias = "only_votes")]
@@ -276,7 +276,7 @@ pub struct AdmitRequest {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PasswordRequest {
-    /// The new password, in clear text.
+    /// The new password, in plain text.
     pub password: String,
 }
 

@@ -1,4 +1,4 @@
-//! `/nodes`, `/node-keys` and `/subclusters/NAME/deliveries`. Times are seconds since 1970 unless stated otherwise.
+//! `/nodes`, `/node-keys` and `/subclusters/NAME/deliveries`. Times are Unix seconds unless stated otherwise.
 
 use std::net::IpAddr;
 
@@ -25,63 +25,63 @@ use crate::{NodeFailure, ReloadResult};
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum NodeState {
-    /// Its last update or reload failed, or it rejected the newest or its assigned revision.
+    /// The last update or reload failed, or the node rejected the latest or its assigned revision.
     Failed,
-    /// It has not polled for 15 minutes.
+    /// The node has not polled for 15 minutes.
     Offline,
-    /// It does not have its assigned revision.
+    /// The node does not have its assigned revision.
     Behind,
-    /// It has the files, but its mail server is unhealthy or has not confirmed them.
+    /// The node has the files, but its mail server is unhealthy or has not confirmed them.
     Unconfirmed,
-    /// Its files or its running configuration differ from its revision.
+    /// The node's files or running configuration differ from its revision.
     Drift,
-    /// Some changes take effect only when its mail server is restarted.
+    /// Some changes need a mail server restart to take effect.
     Restart,
     /// An administrator has pinned it to its revision.
     Held,
     /// The rollout of a newer revision has not reached it yet.
     Pending,
-    /// It runs the newest revision.
+    /// The node is running the latest revision.
     Ok,
-    /// A state of a later version.
+    /// A state added in a later version.
     #[default]
     #[serde(other)]
     Unknown,
 }
 
 impl NodeState {
-    /// The states that this version computes, in their order.
+    /// All states that this version computes, worst first.
     pub const ALL: [Self; 9] = {
         use NodeState::*;
         [Failed, Offline, Behind, Unconfirmed, Drift, Restart, Held, Pending, Ok]
     };
 
-    /// Its name in JSON, metrics, the console and `eccfg nodes`.
+    /// The state's name in JSON, metrics, the console and `eccfg nodes`.
     pub fn word(self) -> &'static str {
         self.into()
     }
 }
 
-/// One subcluster of one node: an element of `GET /nodes`.
+/// A node's status in one subcluster: an element of `GET /nodes`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
     /// In lower case.
     pub node: String,
-    /// The address that it polls from; for IPv6, its network.
+    /// The address that the node polls from, or its network for IPv6.
     pub from: Option<IpAddr>,
     /// A node has one element for its own subcluster and one for `global`.
     pub subcluster: String,
     /// The worst state that applies.
     pub state: NodeState,
-    /// Whether its mail server runs `commit`. Without a mail server to reload, having the files is enough.
+    /// Whether the mail server is running `commit`. On a node without a mail server, having the files is enough.
     pub running: bool,
-    /// The commit that it has checked out.
+    /// The checked-out commit.
     pub commit: Option<Id>,
-    /// The number of `commit`; `None` if that is not a revision on this server.
+    /// The revision number of `commit`; `None` if it is not a revision on this server.
     pub revision: Option<u64>,
     /// The newest revision of the subcluster.
     pub newest: Option<u64>,
-    /// The revision that it should run now, which a rollout or a hold keeps below `newest`.
+    /// The revision that the node should be running. Lower than `newest` during a rollout or a hold.
     pub assigned: Option<u64>,
     /// `newest` minus `revision`.
     pub behind: Option<u64>,
@@ -91,43 +91,43 @@ pub struct NodeStatus {
     pub author: Option<String>,
     /// The account that pushed `revision`, if that is not the author.
     pub pushed_by: Option<String>,
-    /// When it first reported `commit`.
+    /// When the node first reported `commit`.
     pub since: Option<u64>,
-    /// The revision that it rejected or reverted and will not retry by itself.
+    /// The revision that the node rejected or reverted. It is not retried automatically.
     pub rejected: Option<u64>,
     /// Whether it is held, whatever its state.
     pub held: bool,
     /// The node groups in the settings that it belongs to.
     pub groups: Vec<String>,
-    /// When it last polled.
+    /// When the node last polled.
     pub seen: u64,
-    /// Seconds since then, by the server's clock.
+    /// Seconds since the last poll, by the server's clock.
     pub age: u64,
-    /// Whether its mail server has confirmed the files, if it reports that.
+    /// Whether the mail server has confirmed the files, if reported.
     pub confirmed: Option<bool>,
-    /// `None` if it reloads no mail server, or does not report that.
+    /// The result of the last reload; `None` if the node has no mail server to reload or does not report it.
     pub reload: Option<ReloadResult>,
     /// Why its last update failed, on one line.
     pub error: Option<String>,
     /// The details of `error`, if a command failed and the node reports them. Omitted when very many nodes have failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<Box<NodeFailure>>,
-    /// The changes for which its mail server must be restarted.
+    /// The changes that need a mail server restart.
     pub restart: Option<String>,
     /// The files with uncommitted changes.
     pub uncommitted: Option<String>,
-    /// The options in which its running configuration differs from its revisions.
+    /// The options whose running values differ from the node's revisions.
     pub drift: Option<String>,
-    /// The version of its eccfg.
+    /// The node's eccfg version.
     pub version: Option<String>,
 }
 
 /// The response to `DELETE /nodes/NAME`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct NodeRemoval {
-    /// Whether this server had a report of the node.
+    /// Whether this server had a report from the node.
     pub known: bool,
-    /// The members that could not be reached, and may still list it.
+    /// The members that could not be reached and may still list the node.
     pub missed: Vec<String>,
 }
 
@@ -136,25 +136,25 @@ pub struct NodeRemoval {
 pub struct RegisteredKey {
     /// In lower case.
     pub node: String,
-    /// The subcluster that the node named when it was registered.
+    /// The subcluster that the node specified at registration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subcluster: Option<String>,
-    /// The account that registered it, or created its token.
+    /// The account that registered the node or created its join token.
     pub by: String,
-    /// When it was registered.
+    /// When the key was registered.
     pub when: i64,
 }
 
-/// How long one revision took to reach the nodes. Delays are milliseconds, and `None` while no node runs it.
+/// How long a revision took to reach the nodes. Delays are in milliseconds, and `None` until a node is running it.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct DeliveryTimes {
     /// `None` if `commit` is no longer a revision.
     pub revision: Option<u64>,
     /// The commit of the revision.
     pub commit: Id,
-    /// When the first server published it. Delays count from here.
+    /// When the first server published the revision. Delays are measured from this time.
     pub known: u64,
-    /// How many nodes have reported that they run it.
+    /// The number of nodes that have reported running the revision.
     pub nodes: usize,
     /// The median delay.
     pub p50: Option<u64>,

@@ -15,7 +15,7 @@ const MAX_HINT_LENGTH: usize = 500;
 
 macro_rules! error_codes {
     ($($code:ident $status:literal $title:literal,)*) => {
-        /// The kind of an error. Its name in kebab case is stable, and docs/http.md lists them all.
+        /// The kind of error. The kebab-case names are stable, and docs/http.md lists them all.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[derive(EnumString, IntoStaticStr, VariantArray)]
         #[serde(rename_all = "kebab-case")]
@@ -29,7 +29,7 @@ macro_rules! error_codes {
         }
 
         impl ErrorCode {
-            /// The HTTP status that the server sends with it.
+            /// The HTTP status for this code.
             pub fn status(self) -> u16 {
                 match self {
                     $(Self::$code => $status,)*
@@ -134,7 +134,7 @@ impl Problem {
         Message::new(self).render(Label::Error, false)
     }
 
-    /// The response body: these fields, and the `type` and `title` that follow from the code.
+    /// The response body: these fields, and the `type` and `title` derived from the code.
     pub fn document(&self) -> impl Serialize {
         #[derive(Serialize)]
         struct Document<'a> {

@@ -14,7 +14,7 @@ use crate::query::{encode, parameter, parameters};
 use crate::{ErrorCode, NodeFailure, Problem};
 
 const MAX_SUBCLUSTERS: usize = 8;
-/// In characters, for each of `error`, `restart` and `edited`.
+/// Maximum length of `error`, `restart` and `edited`, in characters.
 const MAX_TEXT: usize = 300;
 /// In bytes. A longer `differs` is truncated.
 const MAX_OPTIONS: usize = 200;
@@ -33,7 +33,7 @@ pub struct NodeReport {
     pub node: String,
     /// Distinguishes machines that have the same name. `None` if the node does not report it.
     pub instance: Option<u64>,
-    /// The subclusters that it pulls.
+    /// The subclusters that the node pulls.
     pub parts: Vec<ReportedSubcluster>,
     /// The result of the mail server's last reload. `None` if the node does not report it.
     pub reload: Option<ReloadResult>,
@@ -67,7 +67,7 @@ pub struct ReportedSubcluster {
     pub subcluster: String,
     /// `None` before the first checkout.
     pub commit: Option<Id>,
-    /// When a report first showed this commit. The server sets it.
+    /// When this commit was first reported. Set by the server.
     pub since: Timestamp,
     /// The commit that the node last rejected or reverted, until it installs another one.
     #[serde(rename = "refused", default, skip_serializing_if = "Option::is_none")]
@@ -250,7 +250,7 @@ impl Timestamp {
         self.0 != 0
     }
 
-    /// In whole seconds since 1970.
+    /// The time in whole Unix seconds.
     pub fn seconds(self) -> u64 {
         self.0 / 1000
     }

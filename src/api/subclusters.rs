@@ -8,8 +8,8 @@ use strum::IntoStaticStr;
 
 use crate::is_default;
 
-/// The newest revision of a subcluster, or the one assigned to the node that polls. Nodes of every version pull by
-/// these fields.
+/// The latest revision of a subcluster, or the revision assigned to the polling node. Nodes of every version rely on
+/// these fields to pull.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubclusterHead {
     /// The name of the subcluster.
@@ -23,10 +23,10 @@ pub struct SubclusterHead {
     /// Whether the subcluster is in CONFLICT.
     #[serde(default)]
     pub conflict: bool,
-    /// Whether `revision` is assigned by a rollout or a hold, so that there may be newer ones.
+    /// Whether `revision` was assigned by a rollout or a hold, in which case newer revisions may exist.
     #[serde(default, skip_serializing_if = "is_default")]
     pub in_waves: bool,
-    /// Whether a rollout waits for this node's report on `revision`.
+    /// Whether a rollout is waiting for this node's report on `revision`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub watched: bool,
     /// The revisions of stopped rollouts, which the node must revert.
@@ -101,7 +101,7 @@ pub struct RolloutStatus {
     pub state: RolloutPhase,
     /// Why the rollout stopped.
     pub reason: Option<String>,
-    /// The current wave, from 1; `None` before the first and after the last.
+    /// The current wave, starting at 1; `None` before the first wave and after the last.
     pub wave: Option<usize>,
     /// The total number of waves; `None` if `wave` is.
     pub waves: Option<usize>,
@@ -119,11 +119,11 @@ pub enum RolloutPhase {
     None,
     /// A wave is in progress or about to start.
     Running,
-    /// An administrator has paused it.
+    /// Paused by an administrator.
     Paused,
-    /// Nodes failed, or an administrator aborted it.
+    /// Stopped because nodes failed or an administrator aborted the rollout.
     Stopped,
-    /// It is assigned to all nodes that are not held.
+    /// The revision is assigned to all nodes that are not held.
     #[serde(alias = "finished")]
     Complete,
     /// A phase from a later version.
@@ -147,7 +147,7 @@ pub struct RolloutRequest {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RolloutAction {
-    /// Assign the revision to no further nodes.
+    /// Stop assigning the revision to more nodes.
     Pause,
     /// Continue a paused rollout.
     Resume,
@@ -166,9 +166,9 @@ pub enum RolloutAction {
 /// A change that awaits approval: an element of `GET /subclusters/NAME/proposals`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ProposalStatus {
-    /// The subcluster that it would change.
+    /// The target subcluster.
     pub subcluster: String,
-    /// Its branch, without `proposals/`.
+    /// The branch name, without `proposals/`.
     pub name: String,
     /// Its newest commit.
     pub commit: Id,
@@ -176,15 +176,15 @@ pub struct ProposalStatus {
     pub author: String,
     /// The message of `commit`.
     pub message: String,
-    /// How many files it changes.
+    /// The number of changed files.
     pub files: usize,
-    /// The accounts that have pushed to it.
+    /// The accounts that have pushed to the branch.
     pub proposed_by: Vec<String>,
     /// The accounts that have approved `commit`.
     pub approved_by: Vec<String>,
     /// The total number of approvals required.
     pub required: usize,
-    /// In the response to the last approval: the revision that it became.
+    /// The resulting revision. Set only in the response to the final approval.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
     /// A unified diff; only present if a single proposal was requested.
@@ -209,7 +209,7 @@ pub struct ApprovalRequest {
 /// The response to `PUT /config/NAME/running/NODE/FILE`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SavedCommit {
-    /// `None` if the server already had this content.
+    /// `None` if the content was unchanged.
     pub commit: Option<Id>,
 }
 
@@ -222,7 +222,7 @@ pub struct IndexEntry {
     pub kind: IndexKind,
     /// In bytes; `None` for a directory.
     pub size: Option<u64>,
-    /// The git object, if it has one.
+    /// The git object ID, if any.
     pub id: Option<Id>,
 }
 

@@ -14,7 +14,7 @@ const TRAILER: u64 = 20;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Checksum {
     bytes: u64,
-    /// SHA-256 in hexadecimal digits.
+    /// SHA-256, hex-encoded.
     sha256: String,
 }
 

@@ -24,9 +24,9 @@ use super::{Error, incremental};
 /// Maximum number of passes over the objects of a repository. If it is repacked during a pass, the next pass finds the
 /// new pack.
 const MAX_PASSES: u32 = 20;
-/// The time between two passes.
+/// The delay between passes.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// Directories that a repository has even if they are empty.
+/// Directories that every repository has, even if they are empty.
 pub(super) const DIRECTORIES: [&str; 7] =
     ["", "objects", "objects/info", "objects/pack", "refs", "refs/heads", "refs/tags"];
 

@@ -21,7 +21,6 @@ pub(super) const PLAIN: [&str; 2] = ["nodes", "apache/server.crt"];
 /// The cluster's member list.
 pub(super) const INTRODUCTION: &str = "cluster/introduction";
 
-/// The rule for a file in an archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FileRule {
     /// The permissions of the extracted file.

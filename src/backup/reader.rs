@@ -86,7 +86,7 @@ impl<'a, R: Read> Reader<'a, R> {
             let name = String::from_utf8_lossy(&path).escape_debug().to_string();
             let corrupt = |what| Error::Corrupt(format!("\"{name}\" {what}"));
             match entry.header().entry_type() {
-                // Directories are created when a file needs them.
+                // Directories are created on demand.
                 EntryType::Directory => continue,
                 EntryType::Regular => {}
                 _ => return Err(corrupt("is neither a file nor a directory")),
@@ -181,7 +181,6 @@ fn copy_with_checksum(
     summing.finish().map_err(|_| Error::Corrupt("the archive is truncated".into()))
 }
 
-/// Creates a directory and its parents.
 pub(super) fn create_dir_with_parents(path: &Path) -> Result<(), Error> {
     let path: PathBuf = path.components().collect();
     if path.is_dir() {

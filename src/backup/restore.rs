@@ -61,7 +61,7 @@ pub fn restore(
     fs::create_dir(&unfinished).map_err(Error::file(&unfinished))?;
     let restored = extract_checked(reader, bases, &unfinished, mode);
     if restored.is_err() {
-        // The next start removes what cannot be removed here.
+        // Anything left behind is removed at the next start.
         let _ = fs::remove_dir_all(&unfinished);
     }
     let summaries = restored?;

@@ -15,7 +15,6 @@ use super::checksum::{Checksum, ChecksumReader};
 use super::file_rules::{self, MAX_ENTRIES, rule_for};
 use super::manifest::Manifest;
 
-/// An archive that is being written.
 pub(super) struct Writer<W: Write> {
     tar: Builder<W>,
     files: BTreeMap<String, Checksum>,

@@ -11,7 +11,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// A backoff that has seen no failure yet.
+    /// Creates a backoff with no failures recorded.
     pub const fn new(first: Duration, max: Duration) -> Self {
         Self { first, max, failures: 0 }
     }
@@ -21,7 +21,7 @@ impl Backoff {
         self.first.saturating_mul(2_u32.saturating_pow(earlier_failures)).min(self.max)
     }
 
-    /// Counts a failure and returns the time to wait before the next attempt.
+    /// Records a failure and returns the delay before the next attempt.
     pub fn next_delay(&mut self) -> Duration {
         let delay = self.delay(self.failures);
         self.failures = self.failures.saturating_add(1);
@@ -33,7 +33,7 @@ impl Backoff {
         self.failures
     }
 
-    /// Returns to the first delay, after a success.
+    /// Resets the delay after a success.
     pub fn reset(&mut self) {
         self.failures = 0;
     }

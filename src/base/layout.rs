@@ -69,7 +69,7 @@ impl Layout {
         self.state().join("logins")
     }
 
-    /// Held by the one server that may write below [`Layout::state`]: `/var/ecconfigd/lock`.
+    /// The lock that allows only one server to write below [`Layout::state`]: `/var/ecconfigd/lock`.
     pub fn lock(&self) -> PathBuf {
         self.state().join("lock")
     }

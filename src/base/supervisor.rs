@@ -42,7 +42,7 @@ pub async fn failure() -> TaskFailure {
 /// A background task that has stopped working.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskFailure {
-    /// The name that it was wrapped with.
+    /// The name given to the wrapper.
     pub task: &'static str,
     /// `ended unexpectedly`, or `panicked: ` and the message.
     pub cause: String,

@@ -17,7 +17,8 @@ pub fn utc(seconds: i64) -> String {
 
 /// Formats Unix seconds with a [`strftime`](jiff::fmt::strtime) pattern.
 ///
-/// Times come from commits and from other hosts, so one outside the years -9999 to 9999 is shown as its number.
+/// Timestamps from commits and other hosts may be out of range. Outside the years -9999 to 9999, the raw number is
+/// shown.
 pub fn format_utc(pattern: &str, seconds: i64) -> String {
     match Timestamp::from_second(seconds) {
         Ok(time) => time.strftime(pattern).to_string(),

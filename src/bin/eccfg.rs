@@ -1,4 +1,4 @@
-//! eccfg, the command on the nodes: see [`ecconfigd_eccfg`].
+//! eccfg, the command-line client for nodes: see [`ecconfigd_eccfg`].
 
 use std::process::ExitCode;
 

@@ -37,11 +37,11 @@ use crate::push::CommitQueues;
 use crate::saved_files::SaveQueue;
 use crate::{notifications, rollouts};
 
-/// The running server, as the API and the console see it. Each part owns its state.
+/// The running server, shared by the API and the console. Each component owns its state.
 pub struct App {
     /// The repositories.
     pub store: Arc<Store>,
-    /// The replicated log, through which every change goes.
+    /// The replicated log, which carries every change.
     pub log: Arc<Log>,
     /// The server's TLS certificate and configuration.
     pub tls: Arc<ServerTls>,
@@ -59,7 +59,7 @@ pub struct App {
     pub logins: Logins,
     /// What nodes have reported, to this member and to the others.
     pub nodes: NodeReports,
-    /// Wakes long polls when the members change.
+    /// Wakes long polls when the membership changes.
     pub member_list: MemberListWatch,
     /// Files saved by nodes that are waiting to be committed.
     pub saves: SaveQueue,

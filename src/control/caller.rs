@@ -16,7 +16,7 @@ use crate::node_identity::AuthenticatedNode;
 pub struct Caller {
     /// For a node with a key, a pseudo-account named `node NAME` with the service role.
     pub account: Account,
-    /// The peer of the connection.
+    /// The connection's remote address.
     pub client: IpAddr,
     /// The node, if it authenticated with its key.
     pub node: Option<AuthenticatedNode>,

@@ -20,7 +20,7 @@ pub fn assignment<'a>(snapshot: &'a Snapshot, node: &str) -> NodeAssignment<'a> 
     NodeAssignment::of(node, newest(snapshot), snapshot.overrides.rollouts.as_ref())
 }
 
-/// One subcluster of one node.
+/// A node's status in one subcluster.
 #[derive(Clone, Copy)]
 pub struct FleetRow<'a> {
     /// The node's latest report.
@@ -79,7 +79,7 @@ impl<'a> FleetRow<'a> {
         &self.received.report.node
     }
 
-    /// The details of its state; empty if there are none.
+    /// Details of the state; may be empty.
     pub fn reason(&self) -> &'a str {
         let NodeReport { edited, differs, restart, .. } = &self.received.report;
         match self.state() {

@@ -17,7 +17,7 @@ use crate::error::Error;
 pub struct AuthenticatedNode {
     /// Its name, in lower case.
     pub name: String,
-    /// The subcluster with which it was registered.
+    /// The subcluster specified at registration.
     subcluster: String,
     key: Arc<str>,
 }

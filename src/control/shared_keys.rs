@@ -23,7 +23,7 @@ pub(crate) struct SharedKeys(Mutex<HashMap<Arc<str>, KeyUse>>);
 
 #[derive(Default)]
 struct KeyUse {
-    /// The machine that used the key last, and the one before.
+    /// The last two machines that used the key.
     last: [Option<Box<str>>; 2],
     warned_at: Option<Instant>,
 }

@@ -29,7 +29,7 @@ const EX_CANTCREAT: u8 = 73;
 const EX_TEMPFAIL: u8 = 75;
 const EX_CONFIG: u8 = 78;
 
-/// Whether systemd does not restart the service after this exit code (`RestartPreventExitStatus=` in the unit).
+/// Whether this exit code prevents systemd from restarting the service (`RestartPreventExitStatus=` in the unit).
 pub(super) fn is_permanent(code: ExitCode) -> bool {
     [EX_USAGE, EX_CONFIG].map(ExitCode::from).contains(&code)
 }
@@ -82,7 +82,7 @@ impl Failure {
         Self::new(EX_UNAVAILABLE, message)
     }
 
-    /// The program has a bug.
+    /// An internal error, which indicates a bug.
     pub(super) fn internal(message: impl Display) -> Self {
         Self::new(EX_SOFTWARE, message)
     }

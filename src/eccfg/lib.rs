@@ -49,7 +49,7 @@ pub fn command() -> clap::Command {
     cli::help::grouped(CommandLine::command())
 }
 
-/// Runs eccfg with the arguments of this process.
+/// Runs eccfg with this process's arguments.
 pub fn main() -> ExitCode {
     process::harden();
     match cli::completion::complete_if_requested() {

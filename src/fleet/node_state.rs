@@ -57,11 +57,11 @@ impl<'a> NodeAssignment<'a> {
 /// How a node's mail server is doing with the node's current files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MailServerState {
-    /// It has reloaded them and is healthy, or the node has no mail server to reload.
+    /// The mail server has reloaded the files and is healthy, or the node has no mail server.
     Running,
     /// It is unhealthy, or has not been checked yet.
     Unconfirmed,
-    /// The reload failed, but it was unhealthy before, so the files may not be the cause.
+    /// The reload failed, but the mail server was already unhealthy, so the files may not be the cause.
     Down,
     /// The reload failed.
     ReloadFailed,
@@ -92,7 +92,7 @@ pub struct NodeAssessment<'a> {
     pub state: NodeState,
     /// As last reported.
     pub mail_server: MailServerState,
-    /// Whether the node rejected or reverted the newest or its assigned revision, and will not retry by itself.
+    /// Whether the node rejected or reverted the newest or its assigned revision, and will not retry it automatically.
     pub has_rejected: bool,
     /// Why it failed, even if it has gone offline since.
     pub failure: Option<&'a str>,
@@ -145,9 +145,9 @@ pub fn runs(report: &NodeReport, subcluster: &str, commit: Id) -> bool {
 /// A node's progress, for a command that waits until all nodes run a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitState {
-    /// It is offline or held, and does not count.
+    /// The node is offline or held, and is not counted.
     Skipped,
-    /// It runs the revision or a later one.
+    /// The node is running this revision or a later one.
     Runs,
     /// It may still update.
     Waiting,

@@ -9,7 +9,6 @@ use tokio::time::timeout;
 
 use crate::connection::read_ahead::ReadAhead;
 
-/// How many requests of a connection are in flight.
 pub(crate) struct RequestsInFlight {
     is_http2: bool,
     read_ahead: Arc<ReadAhead>,
@@ -44,7 +43,7 @@ impl RequestsInFlight {
         self.is_long_poll.load(Ordering::Relaxed)
     }
 
-    /// Returns when there has been no request for this long.
+    /// Completes once the connection has been idle for this long.
     pub(crate) async fn idle_for(&self, limit: Duration) {
         loop {
             let (started, ended) = (self.started.notified(), self.ended.notified());

@@ -44,7 +44,7 @@ pub use self::work_pool::{WorkPermit, WorkPool};
 /// Why this layer rejects a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Error {
-    /// A quota is used up, or no thread became free in time.
+    /// A quota is exhausted, or no thread became available in time.
     Busy,
     /// Too many requests on one connection are waiting for its first password check.
     TooManyLogins,
@@ -52,7 +52,8 @@ pub enum Error {
     Panicked,
 }
 
-/// The application behind the connections. Its futures are not boxed, so their size counts for every waiting node.
+/// The application that serves requests. Its futures are not boxed, so every waiting node costs their full size in
+/// memory.
 pub trait Handler: Send + Sync + 'static {
     /// Responds to a request. The handler drops the [`WaitingHead`] and calls [`ConnectionSlot::authenticated`] once it
     /// knows who the client is.

@@ -86,7 +86,7 @@ impl Quota {
         self.take_for(&client, amount)
     }
 
-    /// Takes a share for a caller.
+    /// Reserves part of the quota for a caller.
     ///
     /// # Errors
     /// [`Error::Busy`] if less than `amount` is left for this caller.

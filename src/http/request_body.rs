@@ -24,7 +24,6 @@ pub struct RequestBody {
 }
 
 impl RequestBody {
-    /// Wraps the body of a request.
     pub(crate) fn of(request: Request<Incoming>, in_flight: Arc<InFlight>) -> Request<Self> {
         request.map(|body| Self { body: Some(body), in_flight })
     }
@@ -82,7 +81,7 @@ impl Drop for RequestBody {
             self.body.take().filter(|body| self.in_flight.is_http2() && !body.is_end_stream());
         if let Some(rest) = rest {
             let in_flight = self.in_flight.clone();
-            // Not supervised: it belongs to this request.
+            // Not supervised: the task is scoped to this request.
             tokio::spawn(async move {
                 let _ = timeout(DISCARD_TIMEOUT, discard(rest, &in_flight)).await;
                 drop(in_flight);

@@ -54,7 +54,8 @@ impl Default for ResponseQuota {
 }
 
 impl ResponseQuota {
-    /// Reserves memory for a response of up to `bytes`, before the work that it reports begins.
+    /// Reserves memory for a response of up to `bytes`. Call this before starting the work that the response reports
+    /// on.
     ///
     /// # Errors
     /// [`Error::Busy`] if the quota is exhausted.

@@ -74,13 +74,13 @@ pub enum ClusterBootError {
     /// The required key `cluster_name` is missing or empty.
     #[error("cluster_name is not set (for example, cluster_name=default)")]
     NoClusterName,
-    /// A line (counted from 1) without `=`.
+    /// A line without `=`, with its 1-based line number.
     #[error("line {0}: expected KEY=VALUE, found {1:?}")]
     NoAssignment(usize, String),
     /// A key has an invalid value.
     #[error("line {line}: invalid value {value:?} for {key} (expected {allowed})")]
     BadValue {
-        /// The line, counted from 1.
+        /// The 1-based line number.
         line: usize,
         /// The key.
         key: String,

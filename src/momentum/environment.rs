@@ -19,7 +19,7 @@ pub struct Environment {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("ignoring line {line} of environment: {problem}")]
 pub struct BadLine {
-    /// The line, counted from 1.
+    /// The 1-based line number.
     pub line: usize,
     /// Why the line is invalid.
     pub problem: String,

@@ -15,8 +15,7 @@ impl LineEnding {
     /// Every line ending.
     pub const ALL: [Self; 3] = [Self::Lf, Self::CrLf, Self::Cr];
 
-    /// What a checkout on Linux uses for this value of `svn:eol-style`. Subversion ignores other
-    /// values.
+    /// The line ending that a Linux checkout uses for this `svn:eol-style` value. Subversion ignores other values.
     pub fn of_style(style: &[u8]) -> Option<Self> {
         match style {
             b"native" | b"LF" => Some(Self::Lf),

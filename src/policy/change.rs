@@ -25,7 +25,7 @@ pub enum ChangeSource<'a> {
 pub struct ConfigChange<'a> {
     /// The name of the subcluster.
     pub subcluster: &'a str,
-    /// The account that sends the request.
+    /// The requesting account.
     pub account: &'a str,
     /// Where the commits come from.
     pub source: ChangeSource<'a>,

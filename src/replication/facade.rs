@@ -267,7 +267,7 @@ impl Log {
     pub fn audit(&self, record: AuditRecord) {
         tracing::info!(account = record.who, client = record.from, "{record}");
         let member = self.member.clone();
-        // Not supervised: it belongs to one request.
+        // Not supervised: the task is scoped to one request.
         self.config.runtime.spawn(async move { audit::record(&member, record).await });
     }
 

@@ -1,4 +1,4 @@
-//! The fuzz target of this folder: see [`crate::fuzzing`].
+//! This crate's fuzz target: see [`crate::fuzzing`].
 
 use ecconfigd_api::OwnStatus;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};

@@ -1,4 +1,4 @@
-//! The replicated log, through which every change goes.
+//! The replicated log, which carries every change.
 //!
 //! Every server has a log. A standalone server is its only member, and admitting a second server is a membership
 //! change. openraft replicates the log, and `ecconfigd_state` decides what each command does.
@@ -16,7 +16,7 @@
 //! | `repair`, `stale_log`, `recover` | damaged repositories, outdated logs, and permanent loss of quorum |
 //! | `status`, `impairment`, `node_reports` | member health, and the exchange of node reports |
 //!
-//! The life of a change:
+//! The lifecycle of a change:
 //!
 //! 1. [`Log::propose`] embeds a small pack in the entry. A large pack is first synced to disk on a quorum.
 //! 2. The entry goes to the leader, which appends and replicates it in parallel.

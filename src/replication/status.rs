@@ -17,9 +17,9 @@ use super::transport::{LinkPurpose, STATUS};
 pub struct LogStatus {
     /// Whether it knows a leader that has a quorum.
     pub has_leader: bool,
-    /// The index of the last entry that it knows to be committed.
+    /// The index of the last entry known to be committed.
     pub committed: u64,
-    /// The index of the last entry that it has applied.
+    /// The index of the last applied entry.
     pub applied: u64,
 }
 

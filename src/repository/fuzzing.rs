@@ -11,7 +11,7 @@ use super::incoming::memory_index;
 use super::incoming::pack_check::CheckedPack;
 use super::{InlinePack, PackLimits, Quarantine, ReceiveOptions};
 
-/// Small limits, so that no input takes long.
+/// Small limits keep every input fast.
 const OPTIONS: ReceiveOptions<'static> = ReceiveOptions {
     limits: PackLimits {
         packed: 1 << 20,

@@ -71,7 +71,6 @@ impl RequestLog {
         fmt::from_fn(|f| write!(f, "{} {}", self.method, self.path.escape_default()))
     }
 
-    /// Logs why the request failed.
     pub(crate) fn failed(&self, error: &Error) {
         let Self { id: request_id, client, .. } = self;
         let what = self.summary();

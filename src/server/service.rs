@@ -294,7 +294,6 @@ async fn handle_subcluster(
     }
 }
 
-/// Lists the subclusters.
 fn list(app: &App, request: &Request<RequestBody>) -> Response<Body> {
     let entry = |name: SubclusterName| IndexEntry {
         name: name.to_string(),

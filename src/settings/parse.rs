@@ -146,7 +146,7 @@ impl Reader<'_> {
         cluster
     }
 
-    /// Overrides `options` with those of a stanza.
+    /// Applies a stanza's options on top of `options`.
     fn stanza<T: Declared>(&mut self, stanza: &Stanza<'_>, mut options: T) -> T {
         let (declaration, mut seen) = (T::DECLARATION, HashSet::new());
         for statement in &stanza.body.statements {

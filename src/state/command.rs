@@ -17,7 +17,7 @@ pub enum Command {
         /// The host name of the submitting member. A pinned subcluster accepts commits from only one member.
         member: String,
     },
-    /// Deletes a subcluster. Members keep its repository for a while.
+    /// Deletes a subcluster. Members retain its repository temporarily.
     DeleteSubcluster {
         /// Its name.
         subcluster: String,
@@ -92,7 +92,7 @@ pub enum Rejection {
     /// The subcluster does not exist.
     #[error("subcluster \"{0}\" does not exist")]
     NoSubcluster(String),
-    /// The subcluster to be created exists.
+    /// The subcluster already exists.
     #[error("subcluster \"{0}\" already exists")]
     SubclusterExists(String),
     /// The command has two changes for one subcluster.
@@ -112,7 +112,7 @@ pub enum Rejection {
     /// The account does not have the expected old value.
     #[error("account \"{0}\" was changed concurrently")]
     StaleAccount(String),
-    /// git stores a reference as a file, which cannot be the directory of another one.
+    /// git stores each reference as a file, so one name cannot be a directory prefix of another.
     #[error("{reference} and {other} cannot both exist")]
     RefNameConflict {
         /// The full name of the reference that the command sets.

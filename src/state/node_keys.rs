@@ -92,7 +92,7 @@ pub enum NodeKeyChange {
 /// Why a [`NodeKeyChange`] was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum NodeKeyRejection {
-    /// The limit of join tokens has been reached.
+    /// The join token limit has been reached.
     #[error("too many node tokens exist; wait for some to expire")]
     TooManyTokens,
     /// The join token is unknown, used or expired.
@@ -115,7 +115,7 @@ pub enum NodeKeyRejection {
     /// The key is registered under another name.
     #[error("this key is already registered to node {owner}")]
     KeyOfOtherNode {
-        /// That name.
+        /// The name that the key is registered under.
         owner: String,
     },
     /// The node has another key, which the change does not replace.

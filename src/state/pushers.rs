@@ -108,7 +108,7 @@ mod tests {
     fn oldest_records_are_evicted_regardless_of_commit_id() {
         let mut pushers = Pushers::default();
         for entry in 1..=MAX_PUSHERS + 1 {
-            // The newest have the smallest ids.
+            // The newest entries have the smallest IDs.
             let commit = id(MAX_PUSHERS * 2 - entry);
             record(&mut pushers, entry as u64, "default", &Origin::Pushed(vec![commit]));
             assert!(pushers.0.len() <= MAX_PUSHERS);

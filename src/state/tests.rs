@@ -61,7 +61,7 @@ fn subcluster_change() -> impl Strategy<Value = SubclusterChange> {
 }
 
 fn node_key_change() -> impl Strategy<Value = NodeKeyChange> {
-    // The last is late enough for tokens and revoked keys to expire.
+    // The last timestamp is late enough for tokens and revoked keys to expire.
     let when = || select(&[0_i64, 100, 10_000_000][..]);
     let word = || one_of(WORDS);
     let replaces = option::of(one_of(&["a", ANY_KEY]));

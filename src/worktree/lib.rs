@@ -1,4 +1,4 @@
-//! A node's working copy: a tree of configuration files, and the two git repositories beside it that hold their
+//! A node's working copy: a tree of configuration files, and the two git repositories next to it that hold their
 //! history.
 //!
 //! | module | what it does |

@@ -98,7 +98,6 @@ impl WorkingCopyPaths {
         remove_file(&self.staged_file)
     }
 
-    /// The lock file.
     pub(crate) fn lock(&self) -> PathBuf {
         self.state.join("lock")
     }

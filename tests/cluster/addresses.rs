@@ -1,4 +1,4 @@
-//! Members that move, and lists with wrong addresses.
+//! Members that change address, and member lists with wrong addresses.
 
 use serde_json::Value;
 

@@ -25,7 +25,7 @@ pub struct Machines {
 pub struct Machine {
     pub name: String,
     port: u16,
-    /// The options of each start, apart from the address.
+    /// The options used for every start, except the address.
     base: fn() -> Options,
     pub server: Option<Server>,
     /// The server while it is stopped.
@@ -116,7 +116,7 @@ impl Machines {
         self.start(number);
     }
 
-    /// `eccfg join` on that machine.
+    /// Runs `eccfg join` on this machine.
     pub fn try_join(&self, number: usize) -> Output {
         let first = self.all[0].running();
         let apache = first.certificate().parent().unwrap().to_owned();
@@ -136,21 +136,22 @@ impl Machines {
         self.all.iter().position(|machine| machine.server.is_some()).unwrap()
     }
 
-    /// git, as the administrator, at this member.
+    /// A git client for this member, logged in as the administrator.
     pub fn git(&self, number: usize) -> Git {
         let server = self.all[number].running();
         let url = format!("https://admin:{}@{}/config", self.password, server.address);
         Git::new(url, server.certificate())
     }
 
-    /// curl, as the administrator, at this member.
+    /// A curl request to this member, logged in as the administrator.
     pub fn curl(&self, number: usize, path: &str) -> Curl {
         let server = self.all[number].running();
         let user = format!("admin:{}", self.password);
         Curl::new(&server.certificate(), &server.url(path)).args(["--user", &user])
     }
 
-    /// A request as the administrator, for polling: starting curl costs more than the server's response.
+    /// Sends an in-process request as the administrator. Used for polling, where spawning curl would cost more than the
+    /// request.
     fn get(&self, number: usize, path: &str) -> Option<Reply> {
         let mut raw = Raw::try_connect(self.all[number].running(), b"http/1.1").ok()?;
         let login = BASE64_STANDARD.encode(format!("admin:{}", self.password));
@@ -260,7 +261,7 @@ impl Machines {
         assert_eq!(refs.len(), 1, "{refs:?}");
     }
 
-    /// `ecconfigd` on that machine, with these arguments.
+    /// Runs `ecconfigd` on this machine.
     pub fn ecconfigd(&self, number: usize, arguments: &[&str]) -> Output {
         let machine = &self.all[number];
         let mut command = crate::fixture::ecconfigd();

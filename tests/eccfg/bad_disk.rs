@@ -102,7 +102,7 @@ fn pull_on_a_bad_disk(before: &[&str], sabotage: &str, fix: &str) -> Option<Stri
         .unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
     assert_eq!(lines.next().as_deref(), Some("ready"));
-    // The compressed pack fits on the disk, and the file does not.
+    // The compressed pack fits on the disk, but the file does not.
     server.git().clone_of("default").push_file("big.conf", vec![b'#'; BIG]);
     writeln!(child.stdin.take().unwrap(), "continue").unwrap();
     let printed: Vec<String> = lines.collect();

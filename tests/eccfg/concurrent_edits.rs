@@ -327,7 +327,7 @@ impl Site {
         self.machine.read(&format!("default/{name}"))
     }
 
-    /// Replaces the file by a new one, as most editors do.
+    /// Replaces the file with a new one, as most editors do.
     fn replace(&self, path: &Path, content: impl AsRef<[u8]>) {
         let replacement = self.machine.root.join("replacement");
         fs::write(&replacement, content).unwrap();
@@ -335,7 +335,7 @@ impl Site {
     }
 }
 
-/// Publishes and pulls until a pull was stopped in time.
+/// Publishes and pulls repeatedly until a pull is stopped in time.
 fn stopped(machine: &Machine, publish: impl Fn()) -> StoppedProcess {
     for _ in 0..ATTEMPTS {
         publish();

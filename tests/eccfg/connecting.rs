@@ -10,7 +10,7 @@ use crate::fake_server::{FakeServer, json, listen};
 use crate::fixture::{Options, Server};
 use crate::node::{Node, address};
 
-/// The error of connecting to these servers, which must fail.
+/// Connects to these servers and returns the expected error.
 #[track_caller]
 fn fails(node: &Node, addresses: &[&str]) -> Error {
     let addresses: Vec<Address> = addresses.iter().map(|text| text.parse().unwrap()).collect();

@@ -277,7 +277,7 @@ fn marker(revision: usize) -> String {
     format!("revision {revision}\n")
 }
 
-/// More content than one system call writes.
+/// Content too large for a single write call.
 fn one(revision: usize) -> String {
     marker(revision).repeat(5000)
 }

@@ -9,7 +9,7 @@ use crate::fake_server::{FakeServer, json, response, text};
 use crate::fixture::{Server, post, succeeds};
 use crate::node::{Node, quiet, tip};
 
-/// The error of a request to this server, which must fail.
+/// Sends a request to this server and returns the expected error.
 #[track_caller]
 fn fails(fake: &FakeServer) -> Error {
     fake.node().connect_to(&fake.address).subclusters(&["default"]).unwrap_err()

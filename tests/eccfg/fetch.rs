@@ -1,4 +1,4 @@
-//! Fetches objects from the server.
+//! Fetching objects from the server.
 
 use std::io::Write;
 use std::process::Stdio;
@@ -138,7 +138,7 @@ fn repository_with_missing_objects_is_repaired() {
     let (intact, damaged) = (Node::of(&server), Node::of(&server));
     let mut remote = intact.connect(&server);
     remote.fetch("default", &intact.repository, new, &[], &mut quiet).unwrap();
-    // The repository has the commit, and nothing that the commit needs.
+    // The repository has the commit but none of the objects that it references.
     let odb = intact.repository.odb().unwrap();
     let commit = odb.read(old).unwrap();
     damaged.repository.odb().unwrap().write(commit.kind(), commit.data()).unwrap();

@@ -74,7 +74,7 @@ impl Machine {
         self
     }
 
-    /// Bootstraps with further options, and returns the standard output.
+    /// Bootstraps with extra options and returns standard output.
     #[track_caller]
     pub fn bootstrap(&self, options: &str) -> String {
         self.ok(&format!("bootstrap --fingerprint {} {options} {}", self.fingerprint, self.server))

@@ -267,7 +267,7 @@ fn keys_survive_the_loss_of_the_raft_log() {
     let listen = server.address.to_string();
     let copy = server.root.join("var/ecconfigd/node-keys");
     eventually("the keys are copied to a file", || copy.exists());
-    // As after a backup was restored.
+    // Simulate restoring a backup.
     assert!(server.stop().success());
     fs::remove_dir_all(server.root.join("var/ecconfigd/cluster")).unwrap();
     let arguments = vec!["--listen".to_owned(), listen];

@@ -1,4 +1,4 @@
-//! Pushes commits to the server.
+//! Pushing commits to the server.
 
 use ecconfigd_client::{Error, TransferProgress};
 

@@ -101,7 +101,7 @@ fn options_of_other_nodes_are_not_reported() {
 #[test]
 fn update_succeeds_even_if_the_restart_cannot_be_recorded() {
     let (_server, clone, machine) = site();
-    // Without reloads, the restart is all that an update has to record.
+    // With reloads disabled, an update only has to record the restart.
     machine.write_etc(
         "cluster.boot",
         "cluster_name=default\nnode_name=mta1\nreload_config_on_update=false\n",

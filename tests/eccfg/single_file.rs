@@ -292,7 +292,7 @@ fn concurrent_reader_always_sees_a_complete_revision() {
 
 type Sabotage = fn(&Machine);
 
-/// More content than one system call writes.
+/// Content too large for a single write call.
 fn large_content(line: &str) -> String {
     format!("{line}\n").repeat(10_000)
 }
@@ -335,7 +335,7 @@ impl Site {
         panic!("no pull could be stopped in time");
     }
 
-    /// Publishes and pulls until a pull was stopped at this stage.
+    /// Publishes and pulls repeatedly until a pull is stopped at this stage.
     #[track_caller]
     fn stopped_at(&self, stage: UpdateStage, content: impl Fn(usize) -> String) -> StoppedProcess {
         for number in 0..ATTEMPTS {
@@ -348,7 +348,7 @@ impl Site {
         panic!("no pull could be stopped in time: {stage:?}");
     }
 
-    /// Replaces the file by a new one, as most editors do.
+    /// Replaces the file with a new one, as most editors do.
     fn replace(&self, path: &str, content: String) {
         let replacement = self.machine.root.join("replacement");
         fs::write(&replacement, content).unwrap();

@@ -31,7 +31,7 @@ fn connect(address: &Address, trust: &TrustStore) -> Result<Remote, Error> {
     Remote::connect(std::slice::from_ref(address), trust.client_config()?)
 }
 
-/// The error of accepting a server with this verification, which must fail.
+/// Tries to accept a server with this verification and returns the expected error.
 #[track_caller]
 fn not_accepted(server: &Server, verification: ServerVerification<'_>) -> Error {
     let mut trust = TrustStore::empty();

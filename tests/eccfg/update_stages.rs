@@ -22,11 +22,11 @@ pub const ATTEMPTS: usize = 100;
 /// A stage of an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpdateStage {
-    /// The old tree was scanned, and the new tree or file is being written.
+    /// The old tree has been scanned, and the new tree or file is being written.
     Building,
-    /// The new tree or file is complete and not exchanged yet.
+    /// The new tree or file is complete but has not been swapped in yet.
     BeforeExchange,
-    /// The exchange is done, and concurrent edits were not carried over yet.
+    /// The swap is done, but concurrent edits have not been carried over yet.
     AfterExchange,
     /// Everything is done except the removal of the old tree.
     Cleanup,
@@ -48,7 +48,7 @@ impl UpdateStage {
     }
 }
 
-/// eccfg without the `timeout` around it, so that a signal reaches eccfg itself.
+/// Runs eccfg without the `timeout` wrapper, so that signals reach it directly.
 pub fn without_timeout(machine: &Machine, arguments: &[&str]) -> Command {
     let with_timeout = machine.eccfg(arguments);
     let mut command = Command::new(ECCFG);
@@ -63,7 +63,7 @@ pub fn without_timeout(machine: &Machine, arguments: &[&str]) -> Command {
     command
 }
 
-/// A running eccfg whose changes to files are watched.
+/// A running eccfg whose file changes are being watched.
 pub struct WatchedProcess {
     pub child: Child,
     events: Inotify,

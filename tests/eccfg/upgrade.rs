@@ -21,7 +21,7 @@ fn unpack(member: &str, directory: &Path, levels: u8) {
     );
 }
 
-/// The server that the nodes know, with their keys.
+/// A server that the archived nodes trust, with their keys registered.
 fn server() -> Server {
     let prepare: fn(&Path) = |root| {
         unpack("backup.tar", root, 0);

@@ -1,4 +1,4 @@
-//! The version and the commit, wherever an administrator looks for them.
+//! The version and commit appear everywhere an administrator would look for them.
 
 use std::path::Path;
 use std::process::Command;

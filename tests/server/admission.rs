@@ -95,7 +95,7 @@ fn one_account_at_one_address_leaves_slots_for_others() {
     assert_others_are_served(&server);
 }
 
-/// Maximum memory in kB of a connection whose password has not been checked yet.
+/// Memory limit for an unauthenticated connection, in kB.
 const UNAUTHENTICATED_LIMIT: u64 = 384;
 
 /// The average memory per connection while it waits for a password check, in kB.

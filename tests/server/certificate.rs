@@ -338,7 +338,7 @@ fn served(server: &Server) -> Vec<String> {
     found
 }
 
-/// Whether the certificate will still be valid after this time.
+/// Whether the certificate will still be valid after this duration.
 fn is_valid_after(certificate: &Path, time: Duration) -> bool {
     let seconds = time.as_secs().to_string();
     let mut command = Command::new("openssl");

@@ -9,7 +9,6 @@ use nix::unistd::geteuid;
 
 use crate::fixture::{Options, Raw, Server, assert_no_server_path, authorization, fails, succeeds};
 
-/// Corrupts a repository directory.
 type Corruption = fn(&Path);
 
 const CORRUPTIONS: &[(&str, Corruption)] = &[

@@ -171,7 +171,7 @@ fn subclusters_and_branches_are_listed() {
     }
 }
 
-/// A server whose revision 2 has an entry of each kind.
+/// A server whose revision 2 has one entry of each type.
 fn site() -> (Server, Clone) {
     let server = Server::start();
     let clone = server.git().clone_of("default");

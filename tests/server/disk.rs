@@ -15,7 +15,6 @@ use crate::fixture::{
 };
 
 const KB: u64 = 1 << 10;
-/// The size of the test disk.
 const SIZE: usize = 16 << 20;
 
 /// Pairs of free space and pushed file size. The disk fills up while spooling the body, while writing the pack and its

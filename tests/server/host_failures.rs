@@ -44,7 +44,7 @@ fn nothing_is_created_below_a_mount_point_that_is_not_mounted_yet() {
         (&root.join("var"), BINARY, &["passwd", "admin"], EX_TEMPFAIL),
         (&etc, eccfg, &["bootstrap"], 1),
     ] {
-        // The second is what the service's sandbox does.
+        // The second case imitates the service's sandbox.
         for mount in ["true", "mount --bind $POINT $POINT"] {
             let output = run(point, mount, program, arguments);
             assert_eq!(output.status.code(), Some(code), "{}", text(&output));

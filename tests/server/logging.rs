@@ -247,7 +247,6 @@ fn is_entry(line: &str) -> bool {
     time && ["ERROR", "WARN", "INFO", "DEBUG", "TRACE"].contains(&words.next().unwrap_or_default())
 }
 
-/// The levels that occur in a log.
 fn levels(log: &str) -> Vec<&str> {
     let mut levels: Vec<&str> =
         log.lines().map(|line| line.split_whitespace().nth(1).unwrap()).collect();
@@ -256,7 +255,6 @@ fn levels(log: &str) -> Vec<&str> {
     levels
 }
 
-/// The messages at one level.
 fn messages<'a>(log: &'a str, level: &str) -> Vec<&'a str> {
     let split =
         |line: &'a str| line.split_once('Z').unwrap().1.trim_start().split_once(' ').unwrap();

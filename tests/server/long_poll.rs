@@ -243,7 +243,6 @@ fn short_poll(server: &Server, version: &str, headers: &str) -> String {
     )
 }
 
-/// A long poll in progress.
 struct LongPoll<'a> {
     server: &'a Server,
     client: Raw,

@@ -54,7 +54,7 @@ fn run_page(page: &str) -> String {
                 screen += &output;
             }
             ("text", expected) => {
-                // git pads the lines of the server.
+                // git pads the lines that it relays from the server.
                 let mut printed =
                     output.lines().map(|line| line.trim_end_matches("\x1b[K").trim_end());
                 for line in expected.lines() {
@@ -94,7 +94,7 @@ fn start_server(page: &str, dir: &Path) -> (KillOnDrop, String) {
     (server, port)
 }
 
-/// An interactive bash, with history expansion and aliases, on a terminal of its own.
+/// An interactive bash, with history expansion and aliases, on its own terminal.
 struct Terminal(KillOnDrop);
 
 /// The end of both prompts. The first prompt has the exit code before it, the continuation prompt has `more`.

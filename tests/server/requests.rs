@@ -1,4 +1,4 @@
-//! Attacks with malformed HTTP.
+//! Attacks that use malformed HTTP.
 
 use crate::fixture::{Raw, Reply, Server, authorization, frame};
 

@@ -125,7 +125,7 @@ fn invalid_shallow_requests_are_rejected_with_gits_wording() {
     }
 }
 
-/// Runs the same steps with each protocol version and with git alone, and compares the results of each step.
+/// Runs the same steps with each protocol version and with plain git, and compares the results of each step.
 #[track_caller]
 fn compare(server: &Server, clone: &[&str], fetches: &[&[&str]]) {
     let expected = steps(&on_disk(server), clone, fetches);
@@ -203,7 +203,7 @@ fn server_with_history() -> Server {
     server
 }
 
-/// A commit in the language of git-fast-import(1).
+/// A commit in git-fast-import(1) format.
 fn commit(branch: &str, day: u64, parents: &str) -> String {
     let mark = if branch == "boot" { format!("mark :{day}\n") } else { String::new() };
     let file = format!("# {day}\n");

@@ -11,7 +11,7 @@ use crate::fixture::{Server, ecconfigd, run_with_input, succeeds};
 
 const PASSWORD: &str = "four unrelated words here\n";
 
-/// The help page of a command, followed by those of its subcommands.
+/// A command's help page, followed by its subcommands' pages.
 fn help_pages(command: &clap::Command, path: &[&str]) -> String {
     let words = [path, &["--help"][..]].concat();
     let page = succeeds(ecconfigd().args(&words).env("COLUMNS", "80").output().unwrap());

@@ -23,7 +23,7 @@ class Apache:
         configuration = directory / "apache.conf"
         configuration.write_text(self._configuration(COMMON + modules) + application)
         if os.geteuid() == 0:
-            # Its workers will not run as root.
+            # Apache's workers refuse to run as root.
             subprocess.run(["chown", "-R", "www-data", directory], check=True)
         command = ["apache2", "-f", configuration, "-DFOREGROUND"]
         environment = {**os.environ, "HOME": str(directory)}

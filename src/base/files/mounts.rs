@@ -98,7 +98,7 @@ pub fn check_visible(path: &Path) -> Result<(), Unavailable> {
     let Some(home) = HOMES.into_iter().find(|home| resolved.starts_with(home)) else {
         return Ok(());
     };
-    // systemd mounts an empty directory of this name over it.
+    // systemd hides the path by mounting an empty directory with this name over it.
     let hides = |mount: &Mount| {
         mount.point == Path::new(home) && mount.root.iter().any(|part| part == "inaccessible")
     };
@@ -114,7 +114,7 @@ fn fstab_points(fstab: &[u8]) -> Vec<PathBuf> {
     entries.filter_map(|line| fields(line).nth(1)).collect()
 }
 
-/// A directory that is bound onto itself does not count: `ReadWritePaths=` does that in the service's sandbox.
+/// A directory bind-mounted onto itself does not count, because `ReadWritePaths=` does that in the service's sandbox.
 fn is_mounted(mounts: &[Mount], point: &Path) -> bool {
     let above = mounts.iter().filter(|mount| mount.point != point);
     let above = above.filter_map(|mount| Some((mount, point.strip_prefix(&mount.point).ok()?)));

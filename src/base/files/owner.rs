@@ -61,7 +61,7 @@ pub fn become_account(name: &str) -> Result<(), OwnerError> {
 }
 
 impl Owner {
-    /// The owner of the file that this metadata was read from.
+    /// The file owner recorded in this metadata.
     pub fn of(metadata: &Metadata) -> Owner {
         Owner { uid: metadata.uid(), gid: metadata.gid() }
     }

@@ -16,7 +16,7 @@ const MAX_LINKS: u32 = 40;
 /// redirect it at any moment.
 ///
 /// # Errors
-/// If the metadata of a part of the path cannot be read.
+/// If the metadata of a path component cannot be read.
 pub fn is_controlled_by_root(path: &Path) -> io::Result<bool> {
     let mut links_left = MAX_LINKS;
     is_controlled_from(PathBuf::from("/"), path, &mut links_left)
@@ -64,7 +64,7 @@ fn is_controlled_from(mut here: PathBuf, path: &Path, links_left: &mut u32) -> i
             return is_controlled_from(here, &target, links_left);
         }
         is_shared = found.mode() & (S_IWGRP | S_IWOTH) != 0;
-        // In a sticky directory other accounts cannot replace files of root.
+        // In a sticky directory, other users cannot replace root's files.
         if is_shared && found.mode() & S_ISVTX == 0 {
             return Ok(false);
         }

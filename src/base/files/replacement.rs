@@ -11,7 +11,7 @@ use nix::libc::O_PATH;
 
 use crate::supervisor;
 
-/// This polls, because inotify reports no mount on the directory or on one of its parents.
+/// Polling is needed because inotify does not report mounts on the directory or its parents.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Starts a thread that calls `replaced` once the directory has been moved, deleted, unmounted or covered by
@@ -23,7 +23,7 @@ pub fn on_replacement(
     directory: PathBuf,
     replaced: impl FnOnce() + Send + 'static,
 ) -> io::Result<()> {
-    // While it is open, no other directory can get its inode number.
+    // Keeping the directory open prevents its inode number from being reused.
     let original = File::options().read(true).custom_flags(O_PATH).open(&directory)?;
     let identity = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
     let expected = identity(original.metadata()?);

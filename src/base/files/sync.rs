@@ -12,7 +12,7 @@ pub fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// Syncs a directory with everything below it.
+/// Syncs a directory recursively.
 ///
 /// # Errors
 /// If a file or directory cannot be opened or synced.

@@ -15,7 +15,7 @@ pub use self::requests::{RequestMetrics, RouteKind};
 /// The metrics of this process.
 pub static METRICS: LazyLock<Metrics> = LazyLock::new(Metrics::new);
 
-/// Durations by the value of one label.
+/// Duration histograms, keyed by one label.
 type Durations = Family<[(&'static str, String); 1], Histogram>;
 
 /// Counters and histograms.
@@ -136,7 +136,7 @@ impl Metrics {
     }
 }
 
-/// Counters by the value of one label.
+/// Counters, keyed by one label.
 pub struct Counters {
     label: &'static str,
     family: Family<[(&'static str, &'static str); 1], Counter>,
@@ -156,7 +156,7 @@ impl Counters {
         counters
     }
 
-    /// Adds one to the series with this label value.
+    /// Increments the series with this label value.
     pub fn count(&self, value: &'static str) {
         self.family.get_or_create(&[(self.label, value)]).inc();
     }
@@ -167,7 +167,7 @@ fn add<M: Metric + Clone>(registry: &mut Registry, name: &str, help: &str, metri
     metric
 }
 
-/// From a quarter of a millisecond to eight seconds.
+/// Buckets range from 0.25 ms to 8 s.
 fn durations() -> Histogram {
     Histogram::new(exponential_buckets(0.000_25, 2.0, 16))
 }

@@ -16,7 +16,7 @@ use super::{Durations, durations};
 const STATUSES: usize = 512;
 const ROUTES: usize = RouteKind::VARIANTS.len();
 
-/// The label `route`. Clients cannot add values to it.
+/// Values of the `route` label. The set is fixed, so clients cannot increase its cardinality.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 #[expect(missing_docs, reason = "docs/monitoring.md describes each value")]

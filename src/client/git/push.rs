@@ -218,7 +218,6 @@ struct BranchUpdate<'a> {
     content: RequestContent,
 }
 
-/// The server's response to a push.
 struct ServerReport {
     report: PushReport,
     /// The new revision number, if the server reported it.

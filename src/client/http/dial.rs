@@ -78,7 +78,7 @@ fn combined(mut errors: Vec<Error>) -> Error {
     ConnectionError::NoneReachable(errors).into()
 }
 
-/// Connects to the first IP address of this server that works.
+/// Connects to the server's first reachable IP address.
 async fn dial(address: &Address, tls: &Arc<ClientConfig>) -> Result<TlsConnection, Error> {
     let start = Instant::now();
     let candidates = resolve(address).await?;

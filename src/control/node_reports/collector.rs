@@ -104,7 +104,7 @@ impl NodeReports {
     }
 }
 
-/// Merges this server's reports with those of the other members.
+/// Merges this server's reports with the other members' reports.
 fn merge(mut reports: Vec<ReceivedReport>, others: NodeReportResponses) -> AllReports {
     let has_only_local_reports = others.responses.is_empty();
     for (received_at, response) in &others.responses {

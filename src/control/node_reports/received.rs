@@ -30,7 +30,7 @@ pub struct ReceivedReport {
     pub seen: Timestamp,
     /// When the node was first seen.
     pub(super) since: Timestamp,
-    /// The network that it came from.
+    /// The sender's network.
     pub from: Option<IpAddr>,
 }
 

@@ -41,7 +41,7 @@ pub struct NodeRegistry {
 #[derive(Default)]
 struct Reports {
     by_sender: BTreeMap<Sender, ReceivedReport>,
-    /// How many nodes each network reports for.
+    /// The number of nodes reported from each network.
     nodes_of: HashMap<Option<IpAddr>, usize>,
     deliveries: Deliveries,
     clock: Clock,

@@ -21,7 +21,7 @@ use crate::node_reports::AllReports;
 const MAX_SINGLE_COMMITS: u64 = 20;
 /// Maximum number of observations in one log entry.
 const MAX_OBSERVATIONS: usize = 500;
-/// Maximum number of nodes that an event names.
+/// Maximum number of nodes listed in an event.
 const MAX_NAMED: usize = 20;
 /// Days before a certificate expires at which to notify. The server renews its own certificates earlier.
 const CERTIFICATE_DAYS: [i64; 5] = [1, 3, 7, 14, 28];

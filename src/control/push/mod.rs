@@ -35,7 +35,7 @@ const MAX_BATCH: usize = 64;
 
 /// A push to a subcluster.
 pub struct Push<'a> {
-    /// The server that receives it.
+    /// The receiving server.
     pub app: &'a App,
     /// The subcluster whose references are updated.
     pub subcluster: &'a Subcluster,

@@ -6,7 +6,6 @@ use ecconfigd_settings::MAX_BAKE;
 
 /// Maximum length of a reason, in characters. The reason is stored with the revision.
 const MAX_REASON: usize = 200;
-/// Maximum number of custom waves.
 const MAX_WAVES: usize = 16;
 
 /// The options of a push.

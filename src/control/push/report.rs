@@ -6,7 +6,7 @@ use ecconfigd_repository::{Applied, BOOT, OtherAuthorRevisions, PushValidation, 
 
 use super::Push;
 
-/// How many authors the message names.
+/// Maximum number of authors listed in the message.
 const MAX_AUTHORS: usize = 5;
 /// The maximum number of rejections that are repeated on the side-band with their hints.
 const MAX_EXPLAINED: usize = 3;
@@ -14,7 +14,6 @@ const MAX_EXPLAINED: usize = 3;
 pub(crate) type CommandOutcome = Result<Applied, Problem>;
 
 impl Push<'_> {
-    /// The report for the client.
     pub(super) fn report_of(
         &self,
         request: &PushRequest,

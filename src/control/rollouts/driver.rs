@@ -147,7 +147,6 @@ fn has_registered_node(app: &App, subcluster: &Subcluster, rollouts: &Rollouts) 
     state.node_keys.valid().any(|(_, key)| belongs(key) && !rollouts.held.contains_key(&key.node))
 }
 
-/// Logs the progress of a rollout.
 pub(super) fn log_progress(subcluster: &Subcluster, before: &Rollouts, after: &Rollouts) {
     let name = subcluster.name();
     let Some(rollout) = after.current() else {

@@ -15,7 +15,7 @@ const HERD_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The recent commits and files of one queue.
 pub(super) struct RateLimiter {
-    /// A token bucket of commits, as the time at which it is full again.
+    /// A token bucket for commits, represented by the time at which it will be full again.
     full_at: Instant,
     /// The arrival times of the latest files, up to [`HERD`] of them.
     arrivals: VecDeque<Instant>,
@@ -36,7 +36,7 @@ impl RateLimiter {
         !was_herd && self.is_herd(now)
     }
 
-    /// Counts a commit, and returns how long it has to wait.
+    /// Records a commit and returns how long to delay it.
     pub(super) fn delay(&mut self, now: Instant) -> Duration {
         self.full_at = self.full_at.clamp(now, now + INTERVAL * BURST) + INTERVAL;
         let delay = (self.full_at - now).saturating_sub(INTERVAL * BURST);

@@ -142,7 +142,7 @@ fn overlay(administrator: &Administrator, source: &str, destination: &str) -> Re
     overlay_once(administrator, &source, &destination)
 }
 
-/// Commits the files of one subcluster over those of another. The commit is validated and logged like a push.
+/// Copies one subcluster's files over another's. The commit is validated and logged like a push.
 fn overlay_once(
     administrator: &Administrator,
     source: &Subcluster,

@@ -14,7 +14,7 @@ use crate::daemon::failure::Failure;
 
 /// The mail server reads this variable too, from the same file.
 const SHARED: &str = "EXTRA_ARGS";
-/// Both variables. The later one wins.
+/// If both variables are set, the later one wins.
 const NAMES: [&str; 2] = [SHARED, "ECCONFIGD_ARGS"];
 
 /// The arguments in one variable.

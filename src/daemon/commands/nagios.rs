@@ -13,7 +13,7 @@ use super::ping::readiness;
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 
-/// The result of a check. Its number is the exit code.
+/// The result of a check. The discriminant is the exit code.
 #[derive(Clone, Copy, strum::Display)]
 #[strum(serialize_all = "UPPERCASE")]
 pub(crate) enum ServiceState {

@@ -84,7 +84,7 @@ where
 {
     let mut journal = None;
     move |event: OwnedEvent| {
-        // Not earlier, because creating the layer writes to the socket.
+        // Created lazily, because creating the layer writes to the socket.
         if journal.is_none() {
             journal = tracing_journald::layer().ok().map(|layer| {
                 let layer =

@@ -25,7 +25,7 @@ pub(crate) fn print(layout: &Layout, addresses: &[SocketAddr], fingerprint: Fing
         format!("to set a new one, run `ecconfigd --root {} passwd admin`", quoted(layout.root()))
     };
     let certificate = quoted(&layout.certificates().join("server.crt"));
-    // A demo is usually started in the project's own checkout, where a clone would be in the way.
+    // A demo is usually started in the project's own checkout, where a clone would get in the way.
     let clone =
         if is_installed { "config".to_owned() } else { quoted(&layout.root().join("clone")) };
     let banner = format!(
@@ -46,11 +46,11 @@ Next, clone the configuration in another terminal:
         version::full(),
     );
     crate::daemon::logging::flush();
-    // The server works without its banner.
+    // Failing to print the banner is not fatal.
     let _ = stdout().write_all(banner.as_bytes());
 }
 
-/// The path as one word of a shell command.
+/// Quotes the path for the shell.
 fn quoted(path: &Path) -> String {
     let path = path.to_string_lossy();
     shlex::try_quote(&path).map_or_else(|_| path.to_string(), String::from)

@@ -37,7 +37,7 @@ use super::systemd::{notify, watchdog};
 /// # Errors
 /// If the server cannot be started, or the cluster's log or a background task fails.
 pub(crate) fn serve(args: &Args, passed: &mut PassedSockets) -> Result<(), Failure> {
-    // These must come before the first thread.
+    // These must run before any thread is spawned.
     system_limits::set_umask();
     system_limits::return_freed_memory();
     libgit2::configure().map_err(Failure::system)?;
@@ -137,7 +137,7 @@ impl RunningServer {
         tokio::spawn(supervisor::task("status line", self.status.clone().send_changes(status)));
 
         let result = tokio::select! {
-            // When the log fails, tasks that use it may follow.
+            // A log failure can make dependent tasks fail too, so check the log first.
             biased;
             cause = self.status.app.log.failed() => Err(Failure::log(&cause)),
             failure = supervisor::failure() => Err(task_failed(&failure)),
@@ -146,7 +146,7 @@ impl RunningServer {
         // Failures are no longer monitored, so tasks may end as the server stops.
         notify::stopping();
         self.status.app.log.prepare_stop().await;
-        // Acceptors may have ended already.
+        // The acceptors may already have exited.
         let _ = self.stop.send(true);
         wait_for(acceptors, signals).await;
         self.status.app.log.stop().await;

@@ -11,7 +11,7 @@ use ecconfigd_base::layout::Layout;
 use crate::daemon::systemd::notify;
 use crate::daemon::systemd::sockets::PassedSockets;
 
-/// A server that has run this long has recovered.
+/// A server that has run this long is considered stable.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
 /// Also the longest that the server stays down after the cause has been fixed.
 const MAX_DELAY: Duration = Duration::from_secs(15);
@@ -36,7 +36,7 @@ impl FailureCount {
         let failures = fs::read_to_string(&self.0).ok().and_then(|text| text.trim().parse().ok());
         let failures: u32 = failures.unwrap_or(0);
         if let Some(delay) = delay(failures) {
-            // An administrator who restarts the service during the wait gets an immediate start.
+            // A manual restart during the wait starts the server immediately.
             self.reset();
             let text = format!(
                 "waiting {} s before starting, because the last {failures} runs failed",

@@ -1,4 +1,4 @@
-//! The lock that keeps a second server from using the same files.
+//! The lock that prevents a second server from using the same files.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};

@@ -26,7 +26,7 @@ use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 use crate::daemon::serve::certificate::Certificate;
 
-/// The name that cluster.boot gives this server, or else its host name.
+/// This server's name from cluster.boot, falling back to the host name.
 pub(crate) fn cluster_name(layout: &Layout) -> String {
     let host = nix::unistd::gethostname().unwrap_or_default();
     let host = host.to_string_lossy().to_ascii_lowercase();
@@ -42,7 +42,7 @@ pub(crate) fn cluster_name(layout: &Layout) -> String {
 /// The server's files, opened by the one process that may change them.
 pub(crate) struct OpenedState {
     pub(crate) log: Log,
-    /// Where this server listens, for the other members.
+    /// The listening port, which is advertised to other members.
     pub(crate) port: Arc<AtomicU16>,
     pub(crate) runtime: Runtime,
     pub(crate) store: Arc<Store>,

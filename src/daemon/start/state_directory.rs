@@ -12,7 +12,7 @@ use crate::daemon::logging;
 /// Checks that the file systems with the server's files are mounted and visible.
 ///
 /// # Errors
-/// A missing mount is temporary, so that systemd and the init script retry.
+/// A missing mount is reported as a temporary failure, so that systemd and the init script retry.
 pub(crate) fn check_available(layout: &Layout) -> Result<(), Failure> {
     let [key, certificate] =
         ["server.key", "server.crt"].map(|name| layout.certificates().join(name));

@@ -50,7 +50,7 @@ pub(crate) fn check_threads() -> io::Result<()> {
     })
 }
 
-/// Allocations of this size and above return to the system when they are freed.
+/// Allocations of at least this size are returned to the OS when freed.
 const MMAP_THRESHOLD: std::ffi::c_int = 4 << 20;
 
 /// Makes the allocator return password-hashing memory to the system. By default, glibc adapts to repeated allocations

@@ -10,7 +10,7 @@ use sd_notify::NotifyState;
 
 use crate::daemon::logging::single_line;
 
-/// Maximum number of messages that wait for systemd to read them.
+/// Maximum number of messages queued for systemd.
 const MAX_QUEUED: usize = 64;
 
 /// How long to wait at exit for the last messages to be sent.

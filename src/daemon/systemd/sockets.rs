@@ -22,7 +22,7 @@ const RETRIGGER_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest that a client waits before it is rejected.
 const REJECT_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Sockets that systemd or another parent has passed, with their names.
+/// Named sockets inherited from systemd or another parent process.
 pub(crate) struct PassedSockets {
     sockets: Vec<TcpListener>,
     names: String,
@@ -70,7 +70,7 @@ impl PassedSockets {
 
     /// Returns how many connections were waiting.
     fn close_backlog(&self) -> usize {
-        /// `Backlog=` in the unit. The limit keeps a flood from holding this loop.
+        /// Matches `Backlog=` in the unit. The limit prevents a connection flood from stalling this loop.
         const MAX_WAITING: usize = 4096;
         let sockets = self.sockets.iter().filter(|socket| socket.set_nonblocking(true).is_ok());
         sockets.flat_map(|socket| socket.incoming().take(MAX_WAITING).map_while(Result::ok)).count()

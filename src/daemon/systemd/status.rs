@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use super::notify;
 
-/// Maximum number of subclusters that the line names. The others are counted.
+/// Maximum number of subclusters listed by name. The rest are only counted.
 const MAX_NAMED: usize = 8;
 /// How often to check whether the line has changed.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -12,7 +12,7 @@ use tokio::time::{interval, timeout};
 
 use super::notify;
 
-/// Resets the watchdog twice within its time limit.
+/// Pings the watchdog twice per timeout period.
 pub(crate) async fn run(
     app: Arc<App>,
     mut acceptors: Vec<mpsc::Sender<Ping>>,

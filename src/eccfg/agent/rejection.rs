@@ -79,7 +79,7 @@ impl IncomingRevisions {
     }
 }
 
-/// The revision number of `target`, and that of `head` if it is an earlier one. `None` if both have the same files.
+/// The revision numbers of `target` and, if it is older, `head`. `None` if both have the same files.
 fn revision_numbers(
     repository: &Repository,
     head: Oid,

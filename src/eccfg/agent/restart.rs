@@ -22,7 +22,6 @@ use crate::output::logging::log_to_journal;
 use crate::session::Session;
 use crate::validate::{Comparison, may_need_restart};
 
-/// How many options are listed.
 const MAX_LISTED: usize = 5;
 
 /// Holds the mail server's search path for configuration files.

@@ -70,7 +70,7 @@ impl<F> Probation<F> {
     }
 }
 
-/// How the revision that a node runs relates to the one that the server assigns to it.
+/// How a node's current revision relates to its assigned revision.
 pub struct RolloutPosition {
     /// Its rollout has stopped, and nodes must revert it.
     pub is_withdrawn: bool,
@@ -104,7 +104,7 @@ impl RolloutPosition {
 pub struct RejectedRelease {
     /// One for each checkout.
     pub commits: Vec<Id>,
-    /// How often the rollout of each had been retried by then.
+    /// The retry count of each commit's rollout at the time of the rejection.
     pub attempts: Vec<u32>,
     #[serde(rename = "why")]
     pub cause: TreeRejection,

@@ -74,7 +74,7 @@ pub struct ShellCommand<'a> {
     pub purpose: &'a str,
     pub line: &'a str,
     pub input: &'a [u8],
-    /// Added to its environment.
+    /// An extra environment variable for the command.
     pub variable: Option<(&'a str, &'a Path)>,
     pub time_limit: Duration,
 }
@@ -124,7 +124,7 @@ impl From<io::Error> for CommandFailureCause {
 }
 
 impl<'a> ShellCommand<'a> {
-    /// Without input, and with a time limit of two minutes.
+    /// Creates a command with no input and a two-minute timeout.
     pub fn new(session: &'a Session, purpose: &'a str, line: &'a str) -> Self {
         Self { session, purpose, line, input: b"", variable: None, time_limit: TIMEOUT }
     }

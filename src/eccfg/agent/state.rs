@@ -20,7 +20,7 @@ use super::revert::RejectedRelease;
 use crate::Error;
 
 const FILE: &str = "state.json";
-/// A new field with a default needs no new number. A record with another number is treated as damaged.
+/// Adding a field with a default needs no version bump. A record with a different version is treated as corrupt.
 const FORMAT: u32 = 1;
 
 /// The state of a node. Each list of commits has one per checkout, and applies only while exactly those are current.
@@ -42,7 +42,7 @@ pub struct AgentState {
     pub failure_details: Option<Box<NodeFailure>>,
     /// Kept until another revision is installed.
     pub rejected: Option<RejectedRelease>,
-    /// The commits that the mail server has reloaded and was healthy with.
+    /// The commits that the mail server reloaded and then passed its health check with.
     pub confirmed: Vec<Id>,
     /// The commits that were installed without confirmation, because the mail server was already unhealthy.
     pub unchecked: Vec<Id>,
@@ -53,13 +53,13 @@ pub struct AgentState {
     pub restart: Option<PendingRestart>,
     /// The subcluster, node name and hash of the last patch of local changes that was uploaded.
     pub saved_edits: Option<String>,
-    /// The commits from which the running configuration differed, and the first options that did.
+    /// The commits that the running configuration was compared with, and the first options that differed.
     pub running_differences: Option<(Vec<Id>, String)>,
-    /// The commits with which the last scan found no local changes, and its time in Unix seconds.
+    /// The commits and the Unix time of the last scan that found no local changes.
     pub clean_scan: Option<(Vec<Id>, i64)>,
 }
 
-/// The commits that are checked out, as the record lists them.
+/// The checked-out commits, in the form stored in the record.
 pub fn checked_out(working_copy: &WorkingCopy) -> Result<Vec<Id>, Error> {
     Ok(working_copy.heads()?.into_iter().flatten().map(Id::from).collect())
 }
@@ -81,7 +81,7 @@ impl AgentState {
         record
     }
 
-    /// Changes the record durably. Nothing is written if it stays the same. `change` must not use the record's file.
+    /// Updates the record durably, skipping the write if nothing changed. `change` must not access the record's file.
     ///
     /// # Errors
     /// [`Error::File`] if it cannot be written. The change is then lost.

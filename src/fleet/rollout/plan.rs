@@ -1,4 +1,4 @@
-//! The plan of a rollout.
+//! Rollout plans: the waves and the failure threshold.
 
 use ecconfigd_base::glob;
 use ecconfigd_settings::{SETTINGS_FILE, Settings, wave_percent};

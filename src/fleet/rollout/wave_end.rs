@@ -1,7 +1,7 @@
-//! When a wave ends, when more nodes get the revision, and when a rollout stops.
+//! Decides when a wave ends, when more nodes receive the revision, and when a rollout stops.
 //!
-//! A wave ends when none of its nodes is still waiting, at least one has confirmed the revision, and that has held
-//! for the bake time.
+//! A wave ends once no node in it is pending and at least one has confirmed the revision, and both have been true for
+//! the bake time.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};

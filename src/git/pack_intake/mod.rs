@@ -1,4 +1,4 @@
-//! How a pack enters a repository, on the server and on a node.
+//! Pack ingestion, shared by the server and the nodes.
 //!
 //! A pack is received into an incoming directory under `objects`, which git and libgit2 ignore
 //! ([`create_incoming_dir`]). Once the pack and its index are synced ([`ContentSync`]), both are published by moving

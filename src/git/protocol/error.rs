@@ -17,7 +17,7 @@ pub enum Error {
     /// The request has more items than its limit allows.
     #[error("too many {what} in one request (limit {limit})")]
     TooMany {
-        /// The items, in the plural.
+        /// The plural name of the items.
         what: &'static str,
         /// The limit.
         limit: usize,

@@ -58,7 +58,7 @@ impl Deepen {
     }
 }
 
-/// How a client of version 0 wants its haves to be acknowledged.
+/// How a version 0 client wants its haves acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MultiAck {
     /// Only the first common object is acknowledged.

@@ -14,12 +14,12 @@ impl Id {
     /// The number of hexadecimal digits of an id.
     pub const HEX_LEN: usize = 40;
 
-    /// An id with these 20 bytes.
+    /// Creates an ID from its 20 raw bytes.
     pub const fn from_bytes(bytes: [u8; 20]) -> Self {
         Self(bytes)
     }
 
-    /// Reads exactly 40 hexadecimal digits in upper or lower case.
+    /// Parses exactly 40 hex digits, in either case.
     pub fn from_hex(hex: &[u8]) -> Option<Self> {
         if hex.len() != Self::HEX_LEN {
             return None;

@@ -24,7 +24,6 @@ pub(crate) struct SlotTable {
     warned: Option<Instant>,
 }
 
-/// The connections from one network.
 #[derive(Default)]
 pub(crate) struct NetworkConnections {
     pub(crate) connections: usize,
@@ -51,7 +50,7 @@ impl Shortage {
 }
 
 impl SlotTable {
-    /// Adds a client to the unauthenticated ones.
+    /// Adds a client as unauthenticated.
     pub(crate) fn admit(&mut self, client: Arc<ConnectedClient>) {
         self.unauthenticated += 1;
         self.networks.entry(client.network).or_default().unauthenticated.push(client);

@@ -43,7 +43,6 @@ use crate::response_body::ResponseBody;
 /// Boxed, so that it does not enlarge every future that it passes through.
 type Stream = Box<TlsStream<Socket>>;
 
-/// An accepted connection.
 pub(crate) struct Connection<H> {
     pub(crate) handler: Arc<H>,
     pub(crate) tls: Arc<ServerTls>,
@@ -110,7 +109,7 @@ impl<H: Handler> Connection<H> {
     /// requests need the other members.
     fn serve_member(self, stream: TlsStream<Socket>) {
         let Some(key) = client_key(&stream) else { return };
-        // The handshake has proved that it is a member.
+        // The handshake has proved that the peer is a member.
         self.slot.authenticated();
         // Not supervised: a panic closes only this connection.
         tokio::spawn(async move { self.handler.serve_member(stream, key, self.client).await });

@@ -41,8 +41,8 @@ impl Parking {
         Arc::new(Self { requests, has_unsent, taken: Mutex::default() })
     }
 
-    /// Whether hyper needs no state for this request: the response is framed like that of a plain GET, and the next
-    /// request starts right after the head.
+    /// Whether hyper needs no state for this request: the response is framed as for a plain GET, and the next request
+    /// starts right after the head.
     pub(super) fn allows(request: &Request<impl Body>) -> bool {
         request.version() == Version::HTTP_11
             && request.method() != Method::HEAD

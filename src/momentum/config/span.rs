@@ -7,7 +7,7 @@ use std::fmt;
 pub struct Span {
     /// The first byte.
     pub start: usize,
-    /// The byte after the last one.
+    /// The exclusive end offset, in bytes.
     pub end: usize,
 }
 
@@ -23,7 +23,7 @@ impl Span {
     }
 }
 
-/// A position in a file. Lines and columns count from 1.
+/// A position in a file. Lines and columns are 1-based.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     /// The line number.

@@ -120,7 +120,6 @@ impl Database {
         self.reserve.fill().is_ok() && self.reserve.has_free_space()
     }
 
-    /// The path of the redb file.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }

@@ -26,7 +26,7 @@ pub(super) struct Record {
     /// The identity of the WAL file that the record was written to.
     #[serde(rename = "place")]
     pub(super) file: FileIdentity,
-    /// The last entry that this log has ever had.
+    /// The last entry ever written to this log.
     pub(super) last: Option<LogId>,
     /// The inclusive range of indexes that the write removed.
     removed: Option<(u64, u64)>,

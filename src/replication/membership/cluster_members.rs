@@ -1,4 +1,4 @@
-//! The members as the rest of the program sees them.
+//! Cluster membership, as exposed to the rest of the program.
 
 use ecconfigd_api::{Admitted, MemberStatus};
 use ecconfigd_git::protocol::member_list;

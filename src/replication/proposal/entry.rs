@@ -52,7 +52,7 @@ impl Proposal {
         Self { command, packs: BTreeMap::new(), ticket: NO_TICKET }
     }
 
-    /// The pack of one of the command's changes, if it is in the entry.
+    /// The inline pack for one of the command's changes, if any.
     pub(crate) fn inline_pack(&self, change: &SubclusterChange) -> Option<&InlinePack> {
         self.packs.get(change.pack()?)
     }
@@ -65,10 +65,9 @@ impl Proposal {
     }
 }
 
-/// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum CommandResult {
-    /// With one element for each change of a subcluster.
+    /// One element per subcluster change.
     Applied(Vec<Applied>),
     Rejected(Rejection),
     /// The only member failed to apply the command. A waiting request receives the cause (`pending`).

@@ -14,13 +14,12 @@ use super::entry::CommandResult;
 /// The ticket of a change that no local request waits for.
 pub(crate) const NO_TICKET: u64 = 0;
 
-/// All pending requests, by the tickets in their log entries.
 #[derive(Default)]
 pub(crate) struct PendingProposals(
     Mutex<HashMap<u64, oneshot::Sender<Result<CommandResult, Error>>>>,
 );
 
-/// One pending request. Dropping it ends the wait.
+/// A pending request. Dropping it cancels the wait.
 pub(super) struct PendingProposal {
     all: Arc<PendingProposals>,
     /// Included in the log entry of the change.

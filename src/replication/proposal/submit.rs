@@ -189,7 +189,7 @@ pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Propose
     let applied = tokio::select! {
         biased;
         applied = appended => applied.map_err(|e| closed(&e))?.map_err(|e| closed(&e))?,
-        // The next leader returns the outcome when the change is proposed there.
+        // The change is proposed again to the next leader, which returns the outcome.
         () = local.leadership.wait_until_stuck_follower(&local.machine.state) => return Ok(Proposed::NotLeader(None)),
     };
     match applied {

@@ -20,13 +20,13 @@ pub(super) enum EntryV1 {
         through: String,
         small: Option<InlinePack>,
     },
-    /// Without references it deletes the subcluster.
+    /// Deletes the subcluster if there are no references.
     Adopt {
         subcluster: String,
         refs: Option<Refs>,
         overrides: Overrides,
     },
-    /// With `record` or `outbox` it changes no account.
+    /// Changes no account if `record` or `outbox` is set.
     Account {
         name: String,
         from: Option<StoredAccount>,
@@ -55,7 +55,7 @@ pub(super) struct ChangeV1 {
 
 #[derive(Deserialize)]
 enum OperationV1 {
-    /// With `rollouts` it moves no reference.
+    /// Moves no references if `rollouts` is set.
     Move {
         #[serde(flatten)]
         transaction: RefTransaction,

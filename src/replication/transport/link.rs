@@ -50,7 +50,7 @@ pub struct PeerLink(Arc<SharedLink>);
 
 struct SharedLink {
     member: MemberInfo,
-    /// Other addresses at which the member may be reached.
+    /// Alternative addresses for the member.
     addresses: Arc<Addresses>,
     tls: Arc<ServerTls>,
     connection: Mutex<Option<SendRequest<MemberBody>>>,

@@ -1,4 +1,4 @@
-//! Requests to the other members, over one link for each member and purpose.
+//! Requests to other members, using one link per member and purpose.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io::{self, BufRead};

@@ -24,7 +24,7 @@ pub(crate) struct LiveChange<'a> {
     pub(crate) subcluster: &'a Subcluster,
     /// Contains the objects of both revisions.
     pub(crate) repository: &'a Repository,
-    /// Zero before the first revision.
+    /// Zero if there is no revision yet.
     pub(crate) old: Id,
     pub(crate) new: Id,
 }

@@ -19,7 +19,6 @@ const MAX_FILES: usize = 50_000;
 /// The mode of a symbolic link in a tree.
 const LINK: i32 = 0o120000;
 
-/// The root tree of a revision.
 #[derive(Clone, Copy)]
 pub(super) struct RevisionTree<'a> {
     pub(super) repository: &'a Repository,

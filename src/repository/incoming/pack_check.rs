@@ -266,7 +266,7 @@ fn delta_lengths(head: &[u8]) -> Result<(u64, u64), Error> {
     Ok((delta_length(&mut bytes)?, delta_length(&mut bytes)?))
 }
 
-/// Reads a length with seven bits in each byte.
+/// Reads a variable-length integer with seven bits per byte.
 fn delta_length<'a>(bytes: &mut impl Iterator<Item = &'a u8>) -> Result<u64, Error> {
     let mut length = 0u64;
     for shift in (0..63).step_by(7) {

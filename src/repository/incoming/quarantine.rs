@@ -40,7 +40,7 @@ pub struct Quarantine {
 
 /// Where the pack and its index are stored.
 enum Location {
-    /// In the directory `pack` of an incoming directory, which is deleted with the quarantine.
+    /// In the `pack` subdirectory of an incoming directory, which is deleted with the quarantine.
     Incoming(TempDir),
     /// At this path, with the extensions `pack` and `idx`. The files are shared and must not be moved.
     Shared(PathBuf),

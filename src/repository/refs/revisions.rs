@@ -16,7 +16,7 @@ const LINEAR_SEARCH_LEN: usize = 16;
 #[derive(Debug, Default)]
 pub(crate) struct Revisions {
     commits: Vec<Oid>,
-    /// The index of each commit. Built when an older revision is looked up for the first time.
+    /// Maps each commit to its index. Built lazily, on the first lookup of an older revision.
     positions: OnceLock<HashMap<Oid, usize>>,
     file: Option<RevisionFile>,
 }

@@ -70,7 +70,7 @@ pub(super) fn move_all_aside(repository: &Path, corrupt: &[PathBuf]) -> io::Resu
             ["pack", "idx", "rev", "bitmap"].iter().try_for_each(|extension| {
                 move_aside(repository, &path.with_extension(extension))
             })?;
-            // It may refer to the pack.
+            // This file may refer to the removed pack.
             remove_if_exists(&repository.join("objects/pack/multi-pack-index"))?;
         }
     }

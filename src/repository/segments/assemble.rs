@@ -74,7 +74,6 @@ const HEAD: usize = 12;
 const HASH: usize = 20;
 const CHUNK: usize = 64 << 10;
 
-/// A part of a joined pack.
 pub(super) enum PackPart<'a> {
     /// The pack of a segment.
     Segment(&'a Segment),
@@ -105,7 +104,7 @@ pub(super) fn join(
     objects: usize,
     out: &mut impl Write,
 ) -> Result<(), JoinFailure> {
-    // Stored entries come in pieces of a few bytes.
+    // Stored entries are written a few bytes at a time.
     let out = &mut BufWriter::new(out);
     let mut out = HashingWriter { out, hash: Sha1::new() };
     out.write(&head(objects))?;

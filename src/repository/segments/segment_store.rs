@@ -82,7 +82,6 @@ impl SegmentStore {
         segment
     }
 
-    /// Removes a corrupt segment.
     pub(super) fn remove(&self, segment: &Segment) {
         tracing::debug!(
             "segment {} is corrupt or missing and will be rebuilt on demand",

@@ -41,7 +41,7 @@ pub(crate) struct ReadLease {
 pub(crate) struct OldReaders(Receiver<Infallible>);
 
 impl OldReaders {
-    /// Waits until the last reader has finished. Returns `false` at the timeout.
+    /// Waits for the last reader to finish. Returns `false` on timeout.
     pub(crate) fn finish_within(&self, time: Duration) -> bool {
         matches!(self.0.recv_timeout(time), Err(RecvTimeoutError::Disconnected))
     }
@@ -89,7 +89,7 @@ impl Handles {
         result
     }
 
-    /// Takes a lease: packs are not removed as long as it is held.
+    /// Acquires a lease, which prevents packs from being removed while it is held.
     pub(crate) fn lease(&self) -> ReadLease {
         self.idle.lock().current.lease()
     }

@@ -16,7 +16,7 @@ use crate::{Error, Store, Subcluster, SubclusterName};
 const CHANGE_DELAY: Duration = Duration::from_millis(100);
 /// Skip the delay after this many new packs, because each one slows down every push.
 const MAX_NEW_PACKS: usize = 16;
-/// A repository is quiet if it has not changed for this time.
+/// A repository is quiet once it has been unchanged for this long.
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
 /// How often to delete expired repositories when there is no other work.

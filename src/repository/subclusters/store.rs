@@ -39,7 +39,7 @@ pub(crate) enum Slot {
     /// The repository is unreadable, which has been logged. Each request retries. If it was open before, the same
     /// [`Subcluster`] is reused, because a push to it may be in progress.
     Unreadable(Option<Arc<Subcluster>>),
-    /// The repository is being repaired, and offline until [`crate::repair::bring_online`].
+    /// The repository is being repaired and stays offline until [`crate::repair::bring_online`].
     Repairing(Option<Arc<Subcluster>>),
 }
 

@@ -304,7 +304,6 @@ impl SubclusterWriter<'_> {
         );
     }
 
-    /// Publishes a snapshot to readers.
     pub(crate) fn publish_snapshot(&self, snapshot: Snapshot) {
         self.snapshot.store(Arc::new(snapshot));
         self.published.notify_waiters();

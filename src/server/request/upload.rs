@@ -83,7 +83,6 @@ impl Upload {
     }
 }
 
-/// Reads an [`Upload`].
 pub(crate) type UploadReader<'a> = BufReader<Box<dyn Read + 'a>>;
 
 async fn receive(

@@ -24,7 +24,6 @@ const X_SILENT_MEMBERS: HeaderName = HeaderName::from_static("x-silent-members")
 /// How many rows of a list include `failure`. The others have only `error`, because eccfg reads at most 16 MiB.
 const MAX_DETAILED_FAILURES: usize = 1000;
 
-/// The query of `GET /nodes`.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NodesQuery {
     /// Restricts the list to one subcluster.

@@ -146,7 +146,7 @@ impl Writer<'_> {
             if satisfies_same_styles(self.repository.find_blob(old)?.content(), &text) {
                 return Ok(self.content(b"", &text)?);
             }
-            // Old nodes would convert the line endings back, and get other bytes than new nodes.
+            // Old nodes would convert the line endings back and end up with different content from new nodes.
             writeln!(self.to, "Prop-delta: true")?;
             return Ok(self.content(b"D 13\nsvn:eol-style\nPROPS-END\n", &text)?);
         }

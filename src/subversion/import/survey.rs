@@ -24,7 +24,7 @@ pub struct Survey {
     /// Paths, grouped by the heading that describes what happened to them.
     findings: BTreeMap<String, Vec<String>>,
     pub empty_directories: BTreeSet<String>,
-    /// The files that stop the import, each with the reason.
+    /// The files that block the import, each with a reason.
     obstacles: Vec<String>,
     nodes: usize,
 }

@@ -24,14 +24,14 @@ pub enum Error {
     /// A file cannot be read, written or moved.
     #[error("{}: {}", .0.display(), .1)]
     File(PathBuf, io::Error),
-    /// An option names a repository or an account that the original does not have.
+    /// An option names a repository or account that does not exist on the original server.
     #[error("unknown {kind} {name:?}\nnote: the original has {known:?}")]
     UnknownName {
         /// `repository` or `account`.
         kind: &'static str,
         /// The value of the option.
         name: String,
-        /// The names of this kind that exist.
+        /// The valid names.
         known: Vec<String>,
     },
     /// The accounts cannot be written.

@@ -134,7 +134,7 @@ impl Staging {
 
 impl Drop for Staging {
     fn drop(&mut self) {
-        // The next takeover removes what cannot be removed here.
+        // Anything left behind is removed by the next takeover.
         let _ = fs::remove_dir_all(self.layout.root());
     }
 }

@@ -65,7 +65,6 @@ pub(crate) struct Restart {
     pub line: u32,
 }
 
-/// The scope of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum StatementScope {
     /// Inherited from the statements that include the file.

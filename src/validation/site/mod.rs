@@ -54,7 +54,6 @@ pub struct Site {
     includes: Vec<Inclusion>,
 }
 
-/// A resolved include.
 #[derive(Debug)]
 struct Inclusion {
     /// The index of the file in the tree.

@@ -15,7 +15,7 @@ use crate::options::specs;
 pub struct RestartNeeded {
     /// The file that sets the option, or that set it before it was removed.
     pub file: String,
-    /// The line, counted from 1.
+    /// The 1-based line number.
     pub line: u32,
     /// The name as written in the file.
     pub option: String,

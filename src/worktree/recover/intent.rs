@@ -43,7 +43,6 @@ pub enum UpdateIntent {
     SingleFile(Generation, SingleFileChange),
     /// Swaps one file for live validation. The old file is restored unless the new one is accepted.
     SingleTrial {
-        /// The tree's generation.
         generation: Generation,
         change: SingleFileChange,
         /// The inode of the file outside the tree when this record was written. A different inode there shows that the
@@ -66,9 +65,9 @@ pub struct SeenFiles {
 /// An update that swaps one file.
 #[derive(Clone, Debug)]
 pub struct SingleFileChange {
-    /// The index of its checkout.
+    /// The index of the file's checkout.
     pub checkout: usize,
-    /// Its path in that checkout.
+    /// The path within that checkout.
     pub path: Vec<u8>,
     /// The version in the checked-out commit.
     pub before: FileVersion,

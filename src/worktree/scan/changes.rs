@@ -23,9 +23,9 @@ use crate::{Checkout, Error, WorkingCopy, disk, store_file};
 pub struct LocalChange {
     /// What happened to the file.
     pub status: FileStatus,
-    /// The index of its checkout.
+    /// The index of the file's checkout.
     pub checkout: usize,
-    /// Its path in that checkout.
+    /// The path within that checkout.
     pub path: Vec<u8>,
     /// The checked-out version, or `None` for a new file.
     pub before: Option<FileVersion>,

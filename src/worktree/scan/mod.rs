@@ -106,7 +106,7 @@ impl FileStat {
     /// Whether git's index has recorded the same values.
     pub fn matches_index_entry(&self, entry: &IndexEntry) -> bool {
         let modified = (i64::from(entry.mtime.seconds()), i64::from(entry.mtime.nanoseconds()));
-        // The index keeps only the lower 32 bits of inode and size.
+        // The index stores only the lower 32 bits of the inode and size.
         (self.modified, self.inode as u32, self.size as u32)
             == (modified, entry.ino, entry.file_size)
             && self.size > 0
@@ -122,7 +122,7 @@ impl FileStat {
 
 /// Unix time by the coarse clock that file timestamps use, which lags behind the precise one.
 pub fn now() -> Duration {
-    // With a clock before 1970 no recorded value is reliable.
+    // If the clock is set before 1970, no recorded value is reliable.
     let now = ClockId::CLOCK_REALTIME_COARSE.now().ok().filter(|now| now.tv_sec() >= 0);
     now.map_or(Duration::ZERO, Duration::from)
 }

@@ -11,7 +11,7 @@ const DEFAULT_ACL: &str = "system.posix_acl_default";
 /// Copies the extended attributes of `old` to `new`. Failures are ignored, because some attributes can be set only by
 /// root or the kernel, and not every file system supports them.
 pub fn copy(old: &Path, new: &Path) {
-    // Almost no file has attributes, and a file system without them returns an error here.
+    // Few files have extended attributes, and file systems that do not support them return an error here.
     let (Ok(names), Ok(mut inherited)) = (xattr::list(old), xattr::list(new)) else { return };
     let mut has_acl = false;
     for name in names {

@@ -90,7 +90,7 @@ const MAX_QUEUED_FILES: usize = 32;
 type Job = (Vec<u8>, NewFile);
 type JobResult = (Vec<u8>, Result<ScannedFile, Error>);
 
-/// Writes files on several threads, or on this one if there are few files.
+/// Writes files in parallel, or on the current thread if there are only a few.
 pub struct ParallelWriter {
     jobs: Option<SyncSender<Job>>,
     results: Receiver<JobResult>,

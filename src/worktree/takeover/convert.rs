@@ -54,7 +54,7 @@ pub fn take_over(
     fs::create_dir(&aside).map_err(Error::file(&aside))?;
     let commits: String = bases.iter().map(|(commit, _)| format!("{commit}\n")).collect();
     fs::write(aside.join(COMMITS), commits).map_err(Error::file(&aside))?;
-    // The root comes last.
+    // The root checkout is converted last.
     for (checkout, (base, svn)) in working_copy.checkouts.iter().zip(bases).rev() {
         record(working_copy, checkout, *base, svn)?;
     }

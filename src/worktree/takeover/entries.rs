@@ -33,8 +33,8 @@ pub(crate) fn read(root: &Path) -> Result<SvnCheckout, String> {
 #[derive(Clone, Copy, Default)]
 struct Directory {
     revision: usize,
-    /// Whether it, or a directory above it, is scheduled as an addition or a copy. Whatever their own
-    /// schedule is, its entries then do not describe the checked-out revision.
+    /// Whether this directory or an ancestor is scheduled for addition or copy. If so, its entries do not describe the
+    /// checked-out revision, regardless of their own schedule.
     is_new: bool,
 }
 

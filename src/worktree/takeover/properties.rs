@@ -7,7 +7,7 @@ use super::keywords;
 /// The properties of a file in a working copy, including uncommitted changes to them.
 #[derive(Debug, Default, PartialEq)]
 pub struct FileProperties {
-    /// Subversion commits this, and ignores the mode of the file.
+    /// Subversion commits this property and ignores the file mode.
     pub is_executable: bool,
     line_ending: Option<LineEnding>,
     keywords: Vec<String>,
@@ -63,7 +63,7 @@ impl FileProperties {
     }
 }
 
-/// Takes a decimal length, one separator and that many bytes from the input. Returns those bytes.
+/// Consumes a decimal length, a separator and that many bytes, and returns the bytes.
 fn counted<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
     let digits = input.iter().position(|byte| !byte.is_ascii_digit())?;
     let length: usize = str::from_utf8(input.split_off(..digits)?).ok()?.parse().ok()?;

@@ -33,7 +33,7 @@ impl Reader {
             if self.shared.is_stopped() {
                 break;
             }
-            // Reading without a pause takes all the CPU time that other tests leave.
+            // A busy loop would use up all spare CPU time.
             thread::sleep(scaled(Duration::from_millis(10), Duration::ZERO));
             let generation = self.generation();
             match self.read(subcluster) {

@@ -8,7 +8,6 @@ use super::pusher::Pusher;
 use super::reader::Reader;
 use crate::machines::Machines;
 
-/// An acknowledged commit.
 #[derive(Clone, Copy)]
 pub(super) struct Commit {
     pub(super) when: Instant,

@@ -9,7 +9,6 @@ pub trait RandomChoice {
     /// True with this probability.
     fn happens(&mut self, probability: f64) -> bool;
 
-    /// A random element.
     fn pick<'a, T>(&mut self, all: &'a [T]) -> &'a T {
         &all[self.below(all.len())]
     }

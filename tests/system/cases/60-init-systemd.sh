@@ -70,7 +70,7 @@ tricky="--log-level '6' --root \"/\" --root '/\$HOME\`\\/..' --root /"
 check_code 0 "restart with EXTRA_ARGS" in_host env EXTRA_ARGS="$tricky" $init restart
 check_equal "$tricky" "$(extra_args)" "EXTRA_ARGS is passed on unchanged, including quotes"
 check_code 1 "the temporary file in /run is removed" in_host test -e /run/ecconfigd.environment
-# The server reads the file by itself.
+# The server reads the file itself.
 log_of_a_request() {
     local since
     since=$(now)

@@ -27,7 +27,7 @@ priorities() { # JOURNALCTL-ARGUMENTS…
     journal --since "$since" --output json --output-fields PRIORITY "$@" |
         sed -n 's/.*"PRIORITY":"\([0-9]\)".*/\1/p' | sort -un | tr -d '\n'
 }
-# The priorities up to a level that the server uses.
+# The priorities that the server uses, up to the given level.
 expected() { # LEVEL
     case $1 in
         [0-2]) ;;

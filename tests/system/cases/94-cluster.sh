@@ -81,7 +81,7 @@ done
 at cm1 in_host systemctl start ecconfigd
 check_within 60 "all members are healthy again" at cm1 members_are 3 3
 
-# The first host's power fails.
+# Simulate a power failure on the first host.
 begin
 at cm1 host_halt
 check_within 30 "without cm1: a commit through cm2" at cm2 change two
@@ -113,7 +113,7 @@ ip -n "$lost" link set eth0 up
 check_within 60 "all members are healthy again" at "$other" members_are 3 3
 check_all_have three
 
-# The leader is stopped.
+# Stop the leader.
 leader=$(at cm1 leader)
 other=cm2
 [ "$leader" != cm2 ] || other=cm3

@@ -114,7 +114,7 @@ check_within 10 "cm2, cut off: the status" at cm2 status_has "NO LEADER"
 ip -n cm2 link set eth0 up
 check_status "after the partition" cm1 cm2 cm3
 
-# The leader's power fails.
+# Simulate a power failure on the leader.
 lost=$(at cm1 leader)
 left=(cm1 cm2 cm3)
 left=("${left[@]/$lost/}")

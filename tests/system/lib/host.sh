@@ -127,7 +127,7 @@ is_active() { # UNIT
     in_host systemctl --quiet is-active "$1"
 }
 
-# A drop-in for a unit, from standard input.
+# Writes a unit drop-in from standard input.
 drop_in() { # UNIT
     mkdir -p "$host_root/etc/systemd/system/$1.d"
     cat >"$host_root/etc/systemd/system/$1.d/test.conf"

@@ -40,7 +40,7 @@ leader() { # prints its name, or fails if there is none
 logs_in() { # ACCOUNT PASSWORD
     PASSWORD=$2 curl_as "$1" "$server/config/" --output /dev/null
 }
-# Commits a text through this host.
+# Commits the given text through this host.
 change() { # TEXT
     local clone=$WORK/clone-$host_machine
     rm -rf "$clone"

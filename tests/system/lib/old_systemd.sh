@@ -15,7 +15,7 @@ imitate_systemd() { # VERSION ROOT
         239) sed -Ei "/^($missing_in_239)=/d; /^Type=exec$/d" "${units[@]}" ;;
         219)
             sed -Ei "/^($missing_in_219)=/d; /^(Type=exec|ProtectSystem=strict)$/d" "${units[@]}"
-            # The sockets of 219 have neither limit.
+            # Socket units in systemd 219 support neither limit.
             printf '[Unit]\nStartLimitIntervalSec=0\n[Socket]\nTriggerLimitBurst=0\n' \
                 >>"$2/usr/lib/systemd/system/ecconfigd.socket"
             reject_option "$2" systemctl --value

@@ -33,12 +33,12 @@ impl RetryDelays {
     }
 }
 
-/// A random time between zero and `limit`.
+/// A random duration between zero and `limit`.
 pub fn up_to(limit: Duration) -> Duration {
     limit.mul_f64(random_fraction())
 }
 
-/// A random time between half of `limit` and all of it.
+/// A random duration between `limit / 2` and `limit`.
 pub fn at_least_half(limit: Duration) -> Duration {
     limit.mul_f64(0.5 + random_fraction() / 2.0)
 }

@@ -7,7 +7,7 @@ use ecconfigd_momentum::GLOBAL;
 
 /// One machine in the response to `GET /nodes`.
 pub struct ListedNode<'a> {
-    /// The row of its own subcluster, or that of `global` if it has no other.
+    /// The row for the node's own subcluster, or for `global` if it has no other.
     pub own: &'a NodeStatus,
     pub global: Option<&'a NodeStatus>,
     /// How many machines have its name. A clone may have kept it.

@@ -92,7 +92,8 @@ fn details_hint(node: &ListedNode<'_>) -> String {
 
 const LIST_HINT: &str = "to list all nodes, run `eccfg nodes`";
 
-/// Keeps the rows of the subcluster with this name, or else those of the node. Returns whether it is a node's name.
+/// Keeps only the rows for the named subcluster or, failing that, the named node. Returns whether the name matched a
+/// node.
 fn retain_named(
     list: &mut NodeList,
     wanted: &str,

@@ -33,10 +33,9 @@ pub(crate) fn add_commit(headers: &mut HeaderMap, commit: Id, revision: Option<u
     headers.insert(X_CONFIG_COMMIT, commit);
 }
 
-/// The content of a file.
 pub(crate) enum FileContent {
     Memory(Bytes),
-    /// In a copy on disk.
+    /// Stored in a copy on disk.
     Large(Arc<LargeFile>),
 }
 

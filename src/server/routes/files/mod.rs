@@ -220,7 +220,6 @@ fn content_type(path: &str, is_text: bool) -> &'static str {
     }
 }
 
-/// Lists the branches of a subcluster.
 fn branches(subcluster: &Subcluster, headers: &HeaderMap) -> Response<Body> {
     let snapshot = subcluster.snapshot();
     let branches = snapshot.refs().iter().filter_map(|reference| {

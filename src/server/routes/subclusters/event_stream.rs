@@ -73,7 +73,7 @@ struct EventSource {
     app: Arc<App>,
     names: Vec<String>,
     caller: Caller,
-    /// The tag of the state that the client has.
+    /// The tag of the last state sent to the client.
     known: Option<String>,
     deadline: Instant,
     /// Its share of the long-poll quota.

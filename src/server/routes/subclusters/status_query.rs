@@ -21,7 +21,6 @@ use crate::routes::members;
 /// The header with the sender's machine ID.
 const MACHINE: &str = "ecconfigd-machine";
 
-/// The query of a poll.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct StatusQuery {
     /// The subclusters to report on; empty for all.
