@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn ending_is_a_failure_unless_the_task_is_finite_or_cancelled() {
+    fn task_exit_is_a_failure_unless_finite_or_canceled() {
         assert_eq!(cause_after(false, async {}), Poll::Ready("ended unexpectedly".into()));
         assert_eq!(cause_after(true, async {}), Poll::Pending);
         assert_eq!(cause_after(false, pending::<()>()), Poll::Pending);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_thread_that_fails_wakes_the_waiter() {
+    fn first_thread_failure_wakes_the_waiter() {
         struct Woken(AtomicBool);
         impl Wake for Woken {
             fn wake(self: Arc<Self>) {

@@ -163,7 +163,11 @@ mod tests {
             assert_eq!(middle, content[length / 2..content.len().min(length / 2 + 4)]);
             assert!(spool.read_at(length as u64, 4).unwrap().is_empty());
         }
-        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "files have no names");
+        assert_eq!(
+            std::fs::read_dir(dir.path()).unwrap().count(),
+            0,
+            "spool files must be anonymous"
+        );
     }
 
     #[test]

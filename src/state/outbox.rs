@@ -161,6 +161,10 @@ mod tests {
         outbox.apply(9_001, notice(9_001));
         assert_eq!(outbox.notifications().count(), MAX_NOTIFICATIONS);
         assert!(outbox.notifications().all(|(_, n)| !n.is_finished));
-        assert_eq!(outbox.apply(9_002, notice(9_002)).len(), 1, "an undelivered one is reported");
+        assert_eq!(
+            outbox.apply(9_002, notice(9_002)).len(),
+            1,
+            "the dropped notification is reported"
+        );
     }
 }

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn key_in_use_comes_first_while_there_are_two() {
+    fn active_key_is_listed_first_during_rotation() {
         let prefix = tempfile::tempdir().unwrap();
         let (files, old) = with_pair(prefix.path());
         let (new, certificate) = pair();

@@ -17,7 +17,7 @@ fn password_set_on_one_member_works_on_all() {
     );
     for number in 0..3 {
         let server = machines.all[number].running();
-        eventually("the password is known", || {
+        eventually("the password is replicated", || {
             let curl = server.curl_anonymous("/config/").args(["--user", "editor:secret"]);
             curl.send().status == 200
         });
@@ -36,7 +36,7 @@ fn password_set_on_a_stopped_member_is_replicated_when_it_starts() {
     succeeds(run_with_input(&mut command, "secret\n"));
     machines.start(2);
     let server = machines.all[0].running();
-    eventually("the password is known", || {
+    eventually("the password is replicated", || {
         server.curl_anonymous("/config/").args(["--user", "editor:secret"]).send().status == 200
     });
 }
@@ -67,7 +67,7 @@ fn account_deleted_on_one_member_is_deleted_on_all() {
     };
     let second = machines.all[1].running();
     succeeds(second.ecconfigd(&["passwd", "--create", "--force", "editor"], "secret\n"));
-    (0..3).for_each(|number| eventually("the account is known", || accepts_login(number)));
+    (0..3).for_each(|number| eventually("the account is replicated", || accepts_login(number)));
     let third = machines.all[2].running();
     succeeds(third.ecconfigd(&["users", "--delete", "editor"], ""));
     (0..3).for_each(|number| eventually("the account is deleted", || !accepts_login(number)));

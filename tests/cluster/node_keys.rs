@@ -51,7 +51,7 @@ fn key_registration_and_revocation_take_effect_on_all_members() {
         succeeds(node.eccfg(&trust).output().unwrap());
     }
     for number in 0..3 {
-        eventually("the key is known", || node.is_known(&machines, number));
+        eventually("the key is replicated", || node.is_known(&machines, number));
     }
     machines.stop(2);
     let revoked = machines.curl(1, "/nodes/mta1/key").args(["--request", "DELETE"]).send();

@@ -33,7 +33,7 @@ fn restored_copy_cannot_cause_the_loss_of_acknowledged_changes() {
     machines.start(leader);
     machines.wait_for_members(0..3);
     machines.kill(third);
-    eventually("a commit is acknowledged by two", || {
+    eventually("two members acknowledge a commit", || {
         machines.push(other, "default", "some.conf", "acknowledged\n").status.success()
     });
     machines.read(leader, "default/boot/some.conf");

@@ -47,7 +47,7 @@ fn restored_member_rejoins_and_catches_up() {
     });
     // It is a voter again, so the cluster tolerates another failure.
     machines.kill(other);
-    eventually("a commit is acknowledged by two", || {
+    eventually("two members acknowledge a commit", || {
         machines.push(lost, "default", "other.conf", "by two\n").status.success()
     });
     machines.start(other);

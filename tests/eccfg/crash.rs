@@ -356,7 +356,7 @@ fn read_tree(conf: &Path, tree: &File) -> Option<String> {
     }
     match fs::read_to_string(top.join("one.conf")) {
         Ok(text) => {
-            let first = text.lines().next().expect("it is never empty");
+            let first = text.lines().next().expect("the file is never empty");
             assert!(text == format!("{first}\n").repeat(5000), "half of {first}");
         }
         Err(error) => {

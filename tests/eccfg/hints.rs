@@ -205,7 +205,7 @@ fn conflicting_pull_is_completed_with_either_side() {
 }
 
 #[test]
-fn conflicting_pull_is_merged_by_hand() {
+fn conflicting_pull_is_merged_manually() {
     for (topic, index, content) in
         [("editor", 0, "# both\n"), ("one side", 0, "# mine\n"), ("one side", 1, "# theirs\n")]
     {

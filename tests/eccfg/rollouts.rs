@@ -62,7 +62,7 @@ impl Site {
 }
 
 #[test]
-fn a_good_revision_reaches_the_others_after_the_first_wave() {
+fn good_revision_reaches_remaining_nodes_after_the_first_wave() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "second\n");
     assert!(site.server.curl("/config/default/boot/a.conf").send().text() == "second\n");
@@ -108,7 +108,7 @@ fn a_bad_revision_stops_at_the_first_wave() {
 fn abort_reverts_the_updated_nodes() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "second\n");
-    eventually("the first node has it", || {
+    eventually("the first node has the revision", || {
         site.nodes[0].run("rollout pause");
         site.pull(0);
         site.files()[0] == "second" || {
@@ -182,7 +182,7 @@ fn commit_on_a_node_of_the_first_wave_is_tested_there() {
 fn failure_during_the_bake_time_stops_the_rollout() {
     let site = Site::new("bake = 3600");
     site.clone.push_file("a.conf", "second\n");
-    eventually("the first node has it", || {
+    eventually("the first node has the revision", || {
         site.pull(0);
         site.files()[0] == "second"
     });
@@ -230,7 +230,7 @@ fn report_with_the_shared_password_cannot_stop_a_rollout() {
     let report = format!("name=default&node=zzz&commit=&refused={commit}&error=x");
     let poll = site.server.curl_as("ecuser", &format!("/subclusters?{report}"));
     assert_eq!(poll.method("POST").status, 200);
-    eventually("the first node has it", || {
+    eventually("the first node has the revision", || {
         site.pull(0);
         site.files()[0] == "second"
     });
@@ -316,7 +316,7 @@ fn commit_can_request_waves_when_the_settings_have_none() {
     assert!(printed.contains("invalid wave \"canery\""), "{printed}");
     assert!(site.nodes[2].fails(1, "commit --bake 5 -m Second").contains("requires waves"));
     site.nodes[2].ok("commit --waves canary,100% --bake 3600 -m Second");
-    eventually("the first wave has it", || {
+    eventually("the first wave has the revision", || {
         site.pull_all();
         site.files()[0] == "second"
     });
@@ -340,7 +340,7 @@ fn push_option_sets_the_bake_time() {
     site.clone.write("a.conf", "second\n");
     site.clone.commit("Second");
     assert!(site.clone.git(&["push", "-o", "bake=0"]).status.success());
-    eventually("all nodes have it", || {
+    eventually("all nodes have the revision", || {
         site.pull_all();
         site.files() == ["second"; 3]
     });

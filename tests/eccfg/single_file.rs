@@ -277,7 +277,7 @@ fn concurrent_reader_always_sees_a_complete_revision() {
         let reader = scope.spawn(|| {
             while !is_done.load(Relaxed) {
                 let content = fs::read_to_string(&file).expect("the file always exists");
-                let first = content.lines().next().expect("it is never empty");
+                let first = content.lines().next().expect("the file is never empty");
                 assert!(content == LINES || content == large_content(first), "{content}");
             }
         });

@@ -225,7 +225,7 @@ fn port_in_use_error_explains_how_to_find_the_owner() {
 }
 
 #[test]
-fn foreign_listen_address_error_asks_for_a_local_one() {
+fn non_local_listen_address_error_suggests_a_local_address() {
     let dir = tempdir().unwrap();
     let printed = fails_with(EX_UNAVAILABLE, &mut serve(dir.path(), "203.0.113.1:2027"));
     assert!(printed.contains("cannot listen on 203.0.113.1:2027"), "{printed}");

@@ -29,7 +29,7 @@ systemctl start ecconfigd
 fn documented_backup_commands_work() {
     let blocks = PAGE.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap());
     let blocks: Vec<&str> = blocks.collect();
-    assert!(blocks.len() >= 4, "the page has lost its commands");
+    assert!(blocks.len() >= 4, "too few command blocks on the page");
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("root");
     let home = dir.path().to_str().unwrap();

@@ -102,7 +102,7 @@ fn expensive_pushes_do_not_block_administrators_and_stop_on_disconnect() {
     let elapsed = start.elapsed();
     assert!(elapsed < Duration::from_secs(10), "an administrator waited for {elapsed:?}");
     drop(clients);
-    eventually("all pushes have ended", || {
+    eventually("all pushes have finished", || {
         let objects = server.repository("default").join("objects");
         let names = std::fs::read_dir(objects).unwrap().map(|entry| entry.unwrap().file_name());
         names.into_iter().all(|name| !name.to_str().unwrap().starts_with("incoming-"))

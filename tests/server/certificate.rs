@@ -105,7 +105,10 @@ fn git_trusts_the_certificate_with_a_single_option() {
             let mut command = git.command(Path::new("/"));
             command.env_remove("GIT_SSL_CAINFO").args(["ls-remote", &url]).output().unwrap()
         };
-        assert!(!ls_remote(&git).status.success(), "it was trusted without the option");
+        assert!(
+            !ls_remote(&git).status.success(),
+            "the certificate was trusted without the option"
+        );
         assert!(succeeds(ls_remote(&git.option(&option))).contains("refs/heads/boot"));
     }
 }

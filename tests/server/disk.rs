@@ -132,7 +132,7 @@ fn an_atomic_push_to_a_full_disk_changes_all_or_nothing() {
 }
 
 #[test]
-fn a_server_starts_on_a_full_disk_and_serves() {
+fn server_starts_and_serves_requests_on_a_full_disk() {
     with_small_disk(|server| {
         let commit = server.git().clone_of("default").push_file("default/a.conf", "a\n");
         fill(&server, 0);

@@ -14,7 +14,7 @@ const SMALL_FILES: usize = 20_000;
 const FILES_PER_DIRECTORY: usize = 100;
 
 #[test]
-fn one_large_file_is_pushed_and_cloned_in_little_memory() {
+fn large_file_is_pushed_and_cloned_with_bounded_memory() {
     let server = Server::start();
     // Compressing random data would only waste time.
     let clone = server.git().option("core.compression=0").clone_of("default");
@@ -24,7 +24,7 @@ fn one_large_file_is_pushed_and_cloned_in_little_memory() {
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
-fn many_small_files_are_pushed_and_cloned_in_little_memory() {
+fn many_small_files_are_pushed_and_cloned_with_bounded_memory() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     for number in 0..SMALL_FILES {

@@ -77,7 +77,7 @@ fn latest_report_wins_but_an_omitted_reload_result_is_kept() {
     report(&server, "name=default&name=global&node=mta1&reload=failed&error=no%20memory");
     report(&server, &format!("name=default&node=mta1&commit={commit}"));
     let response = nodes(&server, "");
-    assert_eq!(response.len(), 1, "it has left the other subcluster");
+    assert_eq!(response.len(), 1, "the node has left the other subcluster");
     assert_eq!(
         (&response[0]["commit"], &response[0]["reload"], &response[0]["error"]),
         (&json!(commit), &json!("failed"), &json!("no memory"))

@@ -52,7 +52,7 @@ fn repack_reduces_packs_and_keeps_every_object() {
     let before = objects(&server);
     succeeds(clone.git(&["push", "--quiet", "origin", ":refs/heads/gone"]));
     push(&clone, PUSHES);
-    eventually("there are few packs", || packs(&server) <= 12);
+    eventually("the packs are merged", || packs(&server) <= 12);
     eventually("git sees all objects", || objects(&server).is_superset(&before));
     server.fsck("default");
     server.assert_no_leftovers("default");
@@ -133,5 +133,7 @@ fn removed_packs_are_closed() {
         || std::fs::read_to_string(format!("/proc/{}/maps", server.pid())).unwrap_or_default();
     server.wait_for_log("packs into one");
     // The packs from the last repack may have been reopened just before they were removed.
-    eventually("few are open", || maps().matches(".pack (deleted)").count() < 30);
+    eventually("most deleted packs are unmapped", || {
+        maps().matches(".pack (deleted)").count() < 30
+    });
 }

@@ -179,7 +179,7 @@ fn corrupt_and_missing_segments_are_rebuilt() {
     for number in 0..4 {
         writer.push_file("default/a.conf", number.to_string());
     }
-    eventually("there are segments", || segments(&server, "update-").len() == 4);
+    eventually("the segments are built", || segments(&server, "update-").len() == 4);
     let base = segments(&server, "base-");
     assert_eq!(base.len(), 1, "{base:?}");
     for corruption in 0..4 {
@@ -239,7 +239,7 @@ fn exact_pushed_pack_is_reused_as_a_segment() {
     let text: String = (0..20_000).map(|number| format!("line {number}\n")).collect();
     writer.push_file("default/large.conf", &text);
     writer.push_file("default/large.conf", format!("{text}one more\n"));
-    eventually("there are segments", || segments(&server, "update-").len() == 2);
+    eventually("the segments are built", || segments(&server, "update-").len() == 2);
     let mut lengths: Vec<u64> =
         segments(&server, "update-").iter().map(|path| fs::metadata(path).unwrap().len()).collect();
     lengths.sort_unstable();

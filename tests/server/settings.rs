@@ -22,7 +22,7 @@ fn rejected(clone: &Clone, path: &str, content: &str) -> String {
 }
 
 #[test]
-fn no_push_makes_the_settings_invalid() {
+fn push_cannot_invalidate_the_settings() {
     let server = Server::start();
     let global = server.git().clone_of("global");
     let file = global.path.join(FILE);
@@ -97,7 +97,7 @@ fn last_valid_version_applies_with_a_warning_until_the_file_is_fixed() {
     global.write(FILE, rules);
     server.commit_unchecked("global", &global);
     server.wait_for_log("global/ecconfigd.conf is valid again");
-    eventually("it is ready", || server.curl_anonymous("/readyz").send().text() == "ok\n");
+    eventually("the server is ready", || server.curl_anonymous("/readyz").send().text() == "ok\n");
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn invalid_version_cannot_be_extended_restored_or_given_a_new_fallback() {
     succeeds(global.git(&["push"]));
     assert!(
         rejected(&global, FILE, TYPO).contains("alow"),
-        "although these files were live before"
+        "must be rejected even though these files were live before"
     );
 }
 

@@ -86,7 +86,7 @@ fn subcluster_created_during_a_reload_is_not_lost() {
 }
 
 #[test]
-fn names_are_one_lower_case_word() {
+fn name_must_be_a_single_lowercase_word() {
     let server = Server::start();
     let long = "a".repeat(65);
     for name in ["West", "2west", "-x", "a.b", "..", ".new-x", "a%20b", "%3Cb%3E", "%C3%A9", &long]

@@ -209,7 +209,7 @@ fn removing_an_included_file_warns() {
 }
 
 #[test]
-fn invalid_settings_committed_by_hand_have_no_effect() {
+fn manually_committed_invalid_settings_have_no_effect() {
     let server = Server::start_with_checks();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     let broken = "validation { errors = off warnings = of }\n";
@@ -226,7 +226,7 @@ fn invalid_settings_committed_by_hand_have_no_effect() {
 fn copy_is_rejected_over_a_subcluster_and_only_logged_with_history() {
     let server = Server::start_with_checks();
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
-    assert!(!server.log().contains("has validation problems"), "the templates are good");
+    assert!(!server.log().contains("has validation problems"), "the templates are valid");
     let clone = server.git().clone_of("default");
     accepted(push(&clone, "default/listener.conf", UNCLOSED, &["-o", "force-invalid=test"]));
     let copy = |to: &str, history: bool| {

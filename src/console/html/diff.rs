@@ -113,7 +113,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn any_two_texts_can_be_shown(old in "[aä“\"#{=<\u{feff} \r\n]{0,40}", new in "[aä“\"#{=<\u{feff} \r\n]{0,40}") {
+        fn diff_renders_for_arbitrary_input(old in "[aä“\"#{=<\u{feff} \r\n]{0,40}", new in "[aä“\"#{=<\u{feff} \r\n]{0,40}") {
             let rows = DiffRows::new("default/a.conf", &old, &new).unwrap();
             assert_eq!(rows.count() == 0, old == new);
             assert!(!rows.block(0..usize::MAX).to_string().contains("<a"));

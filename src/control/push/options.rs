@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_is_one_line_of_text() {
+    fn reason_must_be_a_single_line() {
         let reason = |text: &str| read(text).unwrap().force_invalid;
         assert_eq!(
             reason("force-invalid=  the module=x\tis new "),

@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_files_of_a_herd_do_not_wait_long() {
+    fn last_files_in_a_burst_are_not_delayed_long() {
         let now = Instant::now();
         let mut limiter = busy(now);
         assert_eq!((0..300).filter(|_| limiter.arrive(now)).count(), 1);

@@ -114,7 +114,7 @@ mod tests {
         let remove =
             |min_age| remove_abandoned(dir.path(), INCOMING_PREFIX, dir.path(), min_age).unwrap();
         remove(Duration::from_secs(60));
-        assert!(incoming.exists(), "a process may still use it");
+        assert!(incoming.exists(), "the directory may still be in use");
         remove(Duration::ZERO);
         let left = fs::read_dir(&packs).unwrap().map(|entry| entry.unwrap().file_name());
         let mut left: Vec<_> = left.map(|name| name.into_string().unwrap()).collect();

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn heads_of_an_authenticated_client_do_not_count() {
+    fn request_heads_of_an_authenticated_client_are_not_counted() {
         let client = client();
         client.authenticate();
         let counted: Vec<_> = (0..64).map(|_| client.count_head(request(16 << 10))).collect();

@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_without_peers_has_none() {
+    fn file_without_peers_yields_an_empty_list() {
         assert_eq!(from_msgc_server(b"msgc_server { port = 4809 }"), Ok(Vec::new()));
     }
 

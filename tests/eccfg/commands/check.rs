@@ -70,7 +70,7 @@ fn check_works_in_a_git_clone() {
 }
 
 #[test]
-fn file_outside_the_working_copy_is_checked_alone() {
+fn file_outside_the_working_copy_is_checked_in_isolation() {
     let server = Server::start_with_checks();
     let machine = Machine::new(&server);
     let file = machine.root.with_file_name("new.conf");

@@ -81,7 +81,7 @@ fn exits_when_its_directory_is_replaced() {
     let etc = machine.root.join("opt/msys/ecelerity/etc");
     fs::rename(&etc, etc.with_extension("old")).unwrap();
     fs::create_dir(&etc).unwrap();
-    eventually("it exits", || !watch.is_running());
+    eventually("the watcher exits", || !watch.is_running());
     assert!(
         watch.errors().contains("moved, unmounted or covered by a mount"),
         "{}",
