@@ -72,7 +72,7 @@ pub struct ReportedSubcluster {
     /// The commit that the node last rejected or reverted, until it installs another one.
     #[serde(rename = "refused", default, skip_serializing_if = "Option::is_none")]
     pub rejected: Option<Id>,
-    /// How often the rollout of that commit had been retried at the time.
+    /// The retry count of that commit's rollout at the time.
     #[serde(default)]
     pub attempt: u32,
 }

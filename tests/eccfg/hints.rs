@@ -57,7 +57,7 @@ impl Site {
         site
     }
 
-    /// Follows the hint that undoes the rejected revisions. Afterwards no node gets the poison.
+    /// Follows the hint that undoes the rejected revisions. Afterwards, no node receives the bad content.
     #[track_caller]
     fn assert_undo_helps(&self, output: &str, expected: &[&str]) {
         let commands = hinted(output, "on all nodes");

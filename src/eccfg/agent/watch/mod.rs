@@ -29,7 +29,7 @@ use crate::session::Session;
 
 /// The duration of a long poll, slightly below the server's limit.
 const MAX_WAIT: Duration = Duration::from_secs(290);
-/// The same while a rollout is waiting for this node. The health check runs after each poll.
+/// The long-poll timeout while a rollout is waiting for this node. The health check runs after each poll.
 const WATCHED_WAIT: Duration = Duration::from_secs(20);
 /// The delay before retrying a postponed or failed update.
 const UPDATE_RETRY: Duration = Duration::from_secs(60);
