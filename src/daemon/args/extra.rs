@@ -14,14 +14,14 @@ use crate::daemon::failure::Failure;
 
 /// The mail server reads this variable too, from the same file.
 const SHARED: &str = "EXTRA_ARGS";
-/// If both variables are set, the later one wins.
+/// If both variables are set, the later one in this list takes precedence.
 const NAMES: [&str; 2] = [SHARED, "ECCONFIGD_ARGS"];
 
-/// The arguments in one variable.
+/// The arguments from one environment variable.
 #[derive(Debug, Default)]
 pub(crate) struct ExtraArgs {
     pub(crate) words: Vec<OsString>,
-    /// The variable and file, for messages.
+    /// The variable and file that the arguments came from, for use in messages.
     pub(crate) origin: String,
     /// Warnings about ignored input.
     pub(crate) warnings: Vec<String>,

@@ -22,7 +22,7 @@ pub(crate) use self::commands::{
 };
 pub(crate) use self::subversion::{ConversionOptions, ImportOptions, TakeoverOptions};
 
-/// The same port as the original server.
+/// The default port, which the original server also uses.
 pub(crate) const PORT: u16 = 2027;
 
 /// Run or administer the Momentum configuration server.
@@ -98,7 +98,7 @@ impl Args {
     /// Parses this process's arguments and the extra arguments in its environment.
     ///
     /// # Errors
-    /// The exit code, after printing help or a usage error.
+    /// Returns the exit code after printing help or a usage error.
     pub(crate) fn from_process() -> Result<Self, ExitCode> {
         let own = Self::try_parse_from(std::env::args_os()).map_err(|error| print_error(&error))?;
         let args = ExtraArgs::from_environment().and_then(|extra| own.with_extra(extra));
@@ -108,7 +108,7 @@ impl Args {
     /// Adds the extra arguments in the file `environment`. They apply only to the server, not to subcommands.
     ///
     /// # Errors
-    /// If those arguments are invalid.
+    /// If the arguments in the file are invalid.
     pub(crate) fn with_file(self) -> Result<Self, Failure> {
         if self.command.is_some() {
             return Ok(self);

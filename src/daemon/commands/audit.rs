@@ -1,4 +1,4 @@
-//! `ecconfigd audit`, and the audit records of other commands.
+//! `ecconfigd audit`, and audit logging for the other commands.
 
 use std::fmt::Display;
 

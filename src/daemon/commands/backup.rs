@@ -64,7 +64,7 @@ pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Resu
     Ok(())
 }
 
-/// Restores a backup into the directory of this layout.
+/// Restores a backup into the state directory.
 ///
 /// # Errors
 /// If the backup is corrupt, the server is running, or the directory is not empty or not writable.
@@ -83,7 +83,7 @@ pub(crate) fn restore(
         _ => RestoreMode::Standalone,
     };
     let (archive, bases) = (open(file)?, open_all(bases)?);
-    // Root opens the archive, and then restores it as the directory's owner, who thus owns the files.
+    // Open the archive as root, but restore it as the directory's owner so that the files belong to that user.
     user::create_state(layout)?;
     let state = layout.state();
     let no_access = |e| Failure::config(format!("cannot use {}: {e}", state.display()));
@@ -155,7 +155,7 @@ pub(crate) fn verify(
     Failure::from_all(problems.iter().map(Failure::data))
 }
 
-/// The output line for an intact subcluster.
+/// Formats the summary line for an intact subcluster.
 fn line(name: &str, summary: &SubclusterSummary) -> String {
     let SubclusterSummary { revision, commit, references, objects } = summary;
     let head = match (revision, commit) {

@@ -12,7 +12,7 @@ use super::{audit, local_server, members};
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 
-/// The longest lifetime of a token.
+/// The maximum lifetime of a token.
 const MAX_TIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// Creates and prints a token for this node. The servers store only its hash.

@@ -8,7 +8,7 @@ use crate::daemon::args::{Args, PORT};
 use crate::daemon::start::lock;
 use crate::daemon::systemd::socket_unit;
 
-/// The first available of: `--listen`, the running server's address, systemd's socket, and the default port.
+/// The server's address. Tries `--listen`, the lock file, systemd's socket and the default port, in that order.
 pub(crate) fn address(args: &Args) -> SocketAddr {
     let found = args.listen.or_else(|| lock::server_address(&args.layout()));
     let found = found.or_else(|| args.root.is_none().then(socket_unit::address).flatten());
@@ -20,7 +20,7 @@ pub(crate) fn is_running_or_activated(args: &Args) -> bool {
     const START_TIME: Duration = Duration::from_secs(60);
     let runs = || lock::server_address(&args.layout()).is_some();
     if !runs() && args.root.is_none() {
-        // A started server closes this non-TLS connection. If nothing is listening, it fails immediately.
+        // The server closes this non-TLS connection once it is up. If nothing is listening, connecting fails at the start.
         let _ = TcpStream::connect_timeout(&address(args), START_TIME).and_then(|mut stream| {
             stream.set_read_timeout(Some(START_TIME))?;
             stream.write_all(b"GET /livez HTTP/1.0\r\n\r\n")?;
