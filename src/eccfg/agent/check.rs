@@ -15,7 +15,7 @@ use super::shell::{ShellCommand, has_printed, has_program};
 use crate::Error;
 use crate::session::Session;
 
-/// Holds the command. Set in the environment or in the file `environment`.
+/// Overrides the check command. Set in the process environment or the `environment` file.
 const VARIABLE: &str = "ECCFG_CHECK";
 /// Whether the command can only check files that are already installed.
 const LIVE_VARIABLE: &str = "ECCFG_CHECK_LIVE";
@@ -39,7 +39,7 @@ pub struct TreeCheck<'a> {
 }
 
 impl<'a> TreeCheck<'a> {
-    /// The configured command, or else the mail server's own. `None` if neither exists.
+    /// Returns the configured check, falling back to the mail server's own. `None` if neither exists.
     ///
     /// # Errors
     /// [`Error::Refused`] if a setting is invalid, or another [`Error`] if it cannot be read.
@@ -58,7 +58,7 @@ impl<'a> TreeCheck<'a> {
                 ));
             }
         };
-        // A live check reads the node's own working copy, never one elsewhere.
+        // A live check can only see the node's own working copy.
         if is_live && !is_node_working_copy(session, working_copy)? {
             return Ok(None);
         }

@@ -19,7 +19,7 @@ use crate::Error;
 use crate::session::Session;
 use crate::settings::node_settings;
 
-/// Holds the health check command. Set in the environment or in the file `environment`.
+/// Overrides the health check command. Set in the process environment or the `environment` file.
 const VARIABLE: &str = "ECCFG_HEALTH";
 /// The default health check: a console command that succeeds whenever the mail server is running.
 const REQUEST: &str = "version";
@@ -124,8 +124,8 @@ impl TreeValidator for Confirmation<'_> {
     }
 }
 
-/// Confirms the revisions that are already checked out, because they were committed here or a rollout is waiting for
-/// the result. Returns whether they are newly confirmed. Does nothing without a mail server.
+/// Confirms revisions that are already checked out, either because they were committed here or because a rollout is
+/// waiting for the result. Returns whether they are newly confirmed. Does nothing without a mail server.
 ///
 /// # Errors
 /// [`Error::Reload`] if the reload or the health check fails. The next pull then reloads again.

@@ -23,11 +23,11 @@ use crate::settings::node_settings;
 /// The minimum time between scans of a clean tree. `eccfg watch` reports less often, but the timer runs every minute.
 const SCAN_INTERVAL_SECONDS: i64 = 300;
 
-/// How many paths or options a report names.
+/// Maximum number of paths or options listed in a report.
 const MAX_LISTED: usize = 3;
 
-/// Summarizes the changed paths, ignoring untracked files. A change is detected within five minutes, and the next
-/// report after it is undone is clean again.
+/// Summarizes the changed paths, ignoring untracked files. A new change can take five minutes to be detected, but a
+/// reverted one disappears from the next report.
 ///
 /// # Errors
 /// If the tree or a repository cannot be read.
@@ -54,7 +54,7 @@ fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
     Ok((!paths.is_empty()).then(|| printable_truncated_list(&paths, MAX_LISTED)))
 }
 
-/// In bytes. The patch stays in the history of the `running` branch forever.
+/// Maximum patch size in bytes. Every patch stays in the history of the `running` branch forever.
 const MAX_PATCH: usize = 256 << 10;
 
 /// Uploads the patch of the uncommitted changes, unless it is empty or was already uploaded.
@@ -140,8 +140,8 @@ fn committed(working_copy: &WorkingCopy, path: &str) -> Option<IncludeTarget> {
     ))
 }
 
-/// Restores modified and deleted files, saving each edit next to its file. Added files are left alone. Does nothing
-/// while any of the files was touched recently, since its editor may not be done. `reloads` schedules a reload.
+/// Restores modified and deleted files, saving a backup next to each. Added files are left alone. Does nothing if any
+/// of the files was modified recently, since someone may still be editing. If `reloads` is set, schedules a reload.
 ///
 /// # Errors
 /// If the tree or a repository cannot be read or changed. The other files are still restored.

@@ -36,7 +36,7 @@ pub fn poll_heads(
     timed(format_args!("poll {}", names.join(" and ")), || Ok(remote.poll_heads(&query)?))
 }
 
-/// The name that determines this working copy's wave. `None` if it always gets the newest revision.
+/// The node name that determines this working copy's wave. `None` if it always gets the newest revision.
 pub fn name_in_waves(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -76,13 +76,13 @@ pub fn request_heads(
 
 /// The server's revisions for the subclusters of a working copy.
 pub struct ServerRevisions {
-    /// As the server reports them.
+    /// The heads as reported by the server.
     pub heads: Vec<SubclusterHead>,
-    /// Their commits, one for each checkout of the working copy.
+    /// The target commit for each checkout.
     pub commits: Vec<Oid>,
     /// Whether the node must revert its revision because the rollout has stopped.
     pub is_withdrawn: bool,
-    /// How often the rollout of each revision has been retried.
+    /// The number of times each revision's rollout has been retried.
     pub attempts: Vec<u32>,
 }
 
@@ -132,7 +132,7 @@ impl ServerRevisions {
         Ok(Self { heads, commits, is_withdrawn, attempts })
     }
 
-    /// Whether a rollout or a hold has assigned the revisions.
+    /// Whether any of the revisions was assigned by a rollout or a hold.
     pub fn are_in_waves(&self) -> bool {
         self.heads.iter().any(|head| head.in_waves)
     }

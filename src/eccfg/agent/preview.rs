@@ -1,4 +1,4 @@
-//! What a pull would change: `eccfg pull --dry-run`.
+//! `eccfg pull --dry-run`: previews the changes that a pull would make.
 
 use ecconfigd_worktree::{MergeStrategy, UpdatePlan, UpdatedFiles, WorkingCopy, WorkingCopyLock};
 use git2::Oid;

@@ -40,7 +40,7 @@ pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
         result => result,
     };
     match result {
-        // Already reported. The timer would repeat it every minute.
+        // Already reported. Otherwise the timer would repeat the error every minute.
         Err(Error::Rejected { is_repeat: true, .. }) if mode.is_automatic => Ok(()),
         result => result,
     }

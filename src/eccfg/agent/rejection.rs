@@ -11,17 +11,17 @@ use git2::{Oid, Repository};
 
 use super::heads::ServerRevisions;
 
-/// The most revisions of one subcluster that a hint offers to undo. A node that is further behind has been offline or
-/// held, and the other nodes have probably been running most of them.
+/// Maximum number of revisions per subcluster that a hint offers to undo. A node that is further behind has been
+/// offline or held, and the other nodes have probably been running most of those revisions.
 const MAX_UNDONE: u64 = 3;
 
 /// The revisions of one subcluster that an update installs.
 #[derive(Debug)]
 pub struct IncomingRevisions {
     newest: SubclusterRevision,
-    /// The revision that they build on. `None` if the update moves to an older revision or to another history.
+    /// The revision before the update. `None` if the update moves to an older revision or an unrelated history.
     previous: Option<SubclusterRevision>,
-    /// Whether a rollout is waiting for this node's result, and will probably stop because of it.
+    /// Whether a rollout is waiting for this node's result, so that a failure will probably stop it.
     is_rolling_out: bool,
     /// Whether the server may have later revisions that it has not assigned to this node.
     may_have_successors: bool,
@@ -160,7 +160,7 @@ impl fmt::Display for UpdateRejection {
     }
 }
 
-/// Stops the update because of a failed command.
+/// Converts a command failure into a rejection, which aborts the update.
 pub fn reject(failure: NodeFailure) -> TreeRejection {
     let by = match failure.stage {
         FailureStage::Check => RejectedBy::Check,

@@ -11,11 +11,11 @@ use crate::Error;
 use crate::output::logging::log_to_journal;
 use crate::session::Session;
 
-/// The default: a command for the mail server's console.
+/// The console command that reloads the mail server by default.
 const REQUEST: &str = "config reload";
-/// Overrides the command. Set in the environment or in the file `environment`.
+/// Overrides the reload command. Set in the process environment or the `environment` file.
 const VARIABLE: &str = "ECCFG_RELOAD";
-/// Holds the hook's command.
+/// The variable that holds the hook command.
 pub const HOOK: &str = "ECCFG_HOOK";
 
 /// The files are up to date, but the mail server may not be using them.
@@ -61,7 +61,7 @@ pub fn reload_command(session: &Session) -> Result<Option<String>, Error> {
     mail_server_command(session, VARIABLE, REQUEST)
 }
 
-/// Whether updates reload the mail server: there is a command for it, and cluster.boot does not disable it.
+/// Whether updates reload the mail server, which requires a reload command and that cluster.boot allows it.
 ///
 /// # Errors
 /// If the node's settings cannot be read.
@@ -70,7 +70,7 @@ pub fn is_enabled(session: &Session) -> Result<bool, Error> {
     Ok(!session.cluster_boot()?.is_some_and(is_disabled) && reload_command(session)?.is_some())
 }
 
-/// Reloads the mail server. Without a command, it warns once and the reload stays pending until there is one.
+/// Reloads the mail server. If no reload command is available, warns once and leaves the reload pending.
 ///
 /// # Errors
 /// [`Error::Reload`] if the command fails or is not found. The reload stays pending.

@@ -65,7 +65,7 @@ pub fn is_node_working_copy(session: &Session, working_copy: &WorkingCopy) -> Re
     Ok(working_copy.paths.tree == node_paths.tree)
 }
 
-/// The name that servers know the node by: the one in its key, or else the configured one if it is valid.
+/// The name that servers know the node by: the name in its key, or else the configured name if valid.
 pub fn known_name(session: &Session) -> Result<Option<String>, Error> {
     match NodeIdentity::load(&session.layout) {
         Ok(Some(identity)) => Ok(Some(identity.name)),
@@ -103,8 +103,8 @@ pub fn record_failure(paths: &WorkingCopyPaths, error: Option<&Error>) {
     });
 }
 
-/// Clears the last failure and reports that, if nothing blocks the newest revision any more. Otherwise `eccfg nodes`
-/// would show a resolved conflict until the next update.
+/// Clears the last failure and notifies the server once nothing blocks the newest revision. Otherwise `eccfg nodes`
+/// would keep showing a resolved conflict until the next update.
 ///
 /// # Errors
 /// [`Error::Worktree`] if the working copy cannot be read.

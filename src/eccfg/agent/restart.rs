@@ -27,11 +27,11 @@ const MAX_LISTED: usize = 5;
 /// Holds the mail server's search path for configuration files.
 const SEARCH_PATH: &str = "EC_CONF_SEARCH_PATH";
 
-/// What an update changes.
+/// The changes made by an update.
 pub struct Change<'a> {
-    /// The commits before and after it, one for each checkout.
+    /// The commit of each checkout before the update.
     pub before: &'a [Oid],
-    /// See `before`.
+    /// The commit of each checkout after the update.
     pub after: &'a [Oid],
     /// This node's directory, if it is new: the mail server looks for it only at startup.
     pub new_directory: Option<&'a str>,
@@ -201,8 +201,8 @@ impl Moment {
     }
 }
 
-/// Whether the running mail server started at or after `moment`. It can fork at any time, so its oldest process
-/// counts.
+/// Whether the running mail server started at or after `moment`. Uses its oldest process, because it can fork at any
+/// time.
 pub fn was_started_after(moment: &Moment) -> bool {
     let Ok(processes) = fs::read_dir("/proc") else { return false };
     let oldest = processes.flatten().filter_map(|process| start(&process.path())).min();

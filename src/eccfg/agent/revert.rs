@@ -16,7 +16,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_worktree::TreeRejection;
 use serde::{Deserialize, Serialize};
 
-/// The period in which the mail server has to become healthy with a new revision. `F` describes a failure.
+/// Tracks the grace period for the mail server to become healthy on a new revision. `F` describes a failure.
 pub struct Probation<F> {
     time_limit: Duration,
     backoff: Backoff,
@@ -48,7 +48,7 @@ impl<F> Probation<F> {
         Self { time_limit, backoff, last_failure: None }
     }
 
-    /// `elapsed` counts from the end of the reload.
+    /// `elapsed` is measured from the end of the reload.
     pub fn observe(
         &mut self,
         signal: MailServerSignal<F>,
@@ -72,11 +72,11 @@ impl<F> Probation<F> {
 
 /// How a node's current revision relates to its assigned revision.
 pub struct RolloutPosition {
-    /// Its rollout has stopped, and nodes must revert it.
+    /// The current revision's rollout has stopped, and nodes must revert it.
     pub is_withdrawn: bool,
-    /// A user pulled it ahead of the node's wave, perhaps to fix it.
+    /// A user pulled the current revision ahead of the node's wave, perhaps to fix it.
     pub was_fetched_early: bool,
-    /// It is newer than the revision of the node's wave, for example after a local commit.
+    /// The current revision is newer than the one assigned to the node's wave, for example after a local commit.
     pub is_ahead_of_wave: bool,
 }
 
@@ -85,7 +85,7 @@ pub enum RolloutDecision {
     /// Install the assigned revision, provided that it is not older.
     Follow,
     Stay,
-    /// Install the assigned revision although it is older.
+    /// Install the assigned revision even though it is older.
     Revert,
 }
 
@@ -102,7 +102,7 @@ impl RolloutPosition {
 /// The last release that failed on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RejectedRelease {
-    /// One for each checkout.
+    /// One commit per checkout.
     pub commits: Vec<Id>,
     /// The retry count of each commit's rollout at the time of the rejection.
     pub attempts: Vec<u32>,
