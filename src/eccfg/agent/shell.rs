@@ -29,13 +29,13 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const CONSOLE: &str = "/tmp/2025";
 /// The client for the mail server's console.
 const CONSOLE_PROGRAM: &str = "ec_console";
-/// The console prints this when it rejects a configuration. Its exit status does not show that.
+/// The console prints this when it rejects a configuration. Its exit status does not reflect the failure.
 const RECONFIGURE_FAILED: &str = "Reconfigure failed";
 
 /// Absolute, because searching the child's `PATH` would require forking this whole process.
 const SHELL: &str = "/bin/sh";
-/// Detaches a command from the terminal. The service user may have chosen a command that root runs, which could
-/// otherwise inject input into root's terminal.
+/// Detaches a command from the terminal. Otherwise a command configured by the service user could inject input into
+/// root's terminal when root runs eccfg.
 const SETSID: &str = "/usr/bin/setsid";
 
 /// The shell command that sends `request` to the mail server's console. `CONTROL` overrides the socket.
@@ -184,7 +184,7 @@ fn detached_shell() -> Command {
         return shell;
     }
     let mut shell = Command::new(SETSID);
-    // setsid forks only if it leads a process group, which a new child does not. So `--wait` is not needed,
+    // setsid forks only if it is a process group leader, which a new child is not. That avoids the need for `--wait`,
     // which util-linux lacks before 2.24.
     shell.arg(SHELL);
     shell

@@ -1,7 +1,7 @@
 //! The node's persistent state: `.eccfg/conf/state.json`.
 //!
-//! The file is replaced atomically and durably, so a crash leaves the record before or after a change. Commands that
-//! do not lock the working copy change it too, so each change locks the directory and starts from the current record.
+//! The file is replaced atomically and durably, so a crash leaves either the old or the new record. Commands that do
+//! not lock the working copy also write to it, so each change locks the directory and rereads the record first.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -23,7 +23,7 @@ const FILE: &str = "state.json";
 /// Adding a field with a default needs no version bump. A record with a different version is treated as corrupt.
 const FORMAT: u32 = 1;
 
-/// The state of a node. Each list of commits has one per checkout, and applies only while exactly those are current.
+/// The state of a node. Each commit list has one entry per checkout and applies only while those commits are current.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AgentState {
@@ -40,9 +40,9 @@ pub struct AgentState {
     /// The details of `failure`, if a command failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_details: Option<Box<NodeFailure>>,
-    /// Kept until another revision is installed.
+    /// The last rejected release. Cleared when another revision is installed.
     pub rejected: Option<RejectedRelease>,
-    /// The commits that the mail server reloaded and then passed its health check with.
+    /// The commits for which both the reload and the health check succeeded.
     pub confirmed: Vec<Id>,
     /// The commits that were installed without confirmation, because the mail server was already unhealthy.
     pub unchecked: Vec<Id>,
@@ -90,7 +90,7 @@ impl AgentState {
         let read = Self::read(directory);
         let mut record = read.as_ref().map_or_else(|_| Self::after_damage(), Self::clone);
         let markers = record.add_marker_files(directory);
-        // Remove the marker files before making the change: after a crash, they would undo it.
+        // Remove the marker files before making the change. If they survived a crash, they would undo it.
         if read.is_err() || !markers.is_empty() {
             record.write(directory)?;
             for marker in markers.iter().map(|name| directory.join(name)) {
@@ -106,7 +106,7 @@ impl AgentState {
         if record == before { Ok(()) } else { record.write(directory) }
     }
 
-    /// Like [`Self::update`], for a change that is not essential.
+    /// Like [`Self::update`], but only logs a failure.
     pub fn update_if_possible(directory: &Path, change: impl FnOnce(&mut Self)) {
         if let Err(error) = Self::update(directory, change) {
             tracing::debug!("{error}");
@@ -249,7 +249,7 @@ mod tests {
     fn every_marker_file_is_converted_even_if_the_first_attempt_is_killed() {
         let dir = tempfile::tempdir().unwrap();
         let expected = AgentState { clean_scan: None, ..serde_json::from_str(GOLDEN).unwrap() };
-        // The second round simulates a crash before their removal, which leaves both the record and the files.
+        // The second round simulates a crash before the markers are removed, leaving both them and the record.
         for _ in 0..2 {
             write_marker_files(dir.path());
             assert_eq!(AgentState::load(dir.path()), expected);

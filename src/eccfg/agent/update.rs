@@ -79,7 +79,7 @@ pub struct Update<'a> {
 }
 
 impl<'a> Update<'a> {
-    /// Reads cluster.boot. Returns `None` if it forbids automatic updates and this would be one.
+    /// Reads cluster.boot. Returns `None` if this is an automatic update and cluster.boot forbids those.
     pub fn prepare(session: &'a Session, mode: UpdateMode) -> Result<Option<Self>, Error> {
         let update = Self { session, mode, boot: session.cluster_boot()? };
         if update.mode.is_automatic && update.autoupdate() == AutoUpdate::Never {
@@ -98,8 +98,8 @@ impl<'a> Update<'a> {
         self.boot.as_ref().is_none_or(|boot| boot.reload_config_on_update)
     }
 
-    /// Updates the working copy to `heads`. It is locked only if there is work to do, and `working_copy` is then
-    /// replaced by the locked one.
+    /// Updates the working copy to `heads`. Takes the lock only if there is work to do, in which case `working_copy` is
+    /// reopened under the lock.
     pub fn run(
         &self,
         remote: &mut Remote,
@@ -125,7 +125,7 @@ impl<'a> Update<'a> {
                 let has_changed = is_due && check_health(self.session, working_copy)?;
                 Ok(if has_changed { UpdateResult::Updated } else { result })
             });
-        // The node stays on its previous revision, which its report must still vouch for.
+        // The node stays on its previous revision, so keep reporting that revision's health.
         if self.reloads() && matches!(result, Err(Error::Rejected { is_repeat: true, .. })) {
             check_health(self.session, working_copy)?;
         }
@@ -308,7 +308,7 @@ impl<'a> Update<'a> {
                 let mut stored = cause.clone();
                 stored.failure = stored.failure.map(|failure| Box::new(failure.truncated()));
                 let rejected = Some(RejectedRelease { commits, attempts, cause: stored });
-                // The mail server must reload the previous files even if this cannot be written.
+                // The mail server must reload the previous files even if the state cannot be written.
                 let recorded = AgentState::update(&working_copy.paths.state, |record| {
                     record.rejected = rejected
                 });
@@ -320,7 +320,7 @@ impl<'a> Update<'a> {
                     .unwrap_or_else(|| IncomingRevisions::between(working_copy, &heads, targets));
                 let rejection = Box::new(UpdateRejection::new(&cause, incoming));
                 let error = Error::Rejected { rejection, is_repeat: false };
-                // The timer stays silent about a revision that is already rejected, so this may be the only entry.
+                // The timer stays silent about an already rejected revision, so this may be the only log entry.
                 let line = Message::new(&error).one_line();
                 log_to_journal(&format!("{line}; {}", error.hints().join("; ")));
                 recorded.and(Err(error))
@@ -464,11 +464,11 @@ fn is_confirmed(working_copy: &WorkingCopy) -> Result<bool, Error> {
     Ok(AgentState::load(&working_copy.paths.state).confirmed == checked_out(working_copy)?)
 }
 
-/// Opens the working copy for an update to the subcluster that cluster.boot names, which may have been
-/// changed since the last one.
+/// Opens the working copy for an update to the subcluster named in cluster.boot, which may have changed since the
+/// last update.
 ///
 /// # Errors
-/// As [`Session::working_copy`], and [`Error::Refused`] if the node cannot switch subclusters by itself.
+/// Same as [`Session::working_copy`], plus [`Error::Refused`] if the node cannot switch subclusters by itself.
 pub fn working_copy_to_update(session: &Session) -> Result<WorkingCopy, Error> {
     session.recover_update()?;
     let mut working_copy = session.working_copy()?;

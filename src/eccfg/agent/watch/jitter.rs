@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
 
-/// The delay after the first failure is at most this long. It doubles with each further failure.
+/// The maximum delay after the first failure. It doubles with each further failure.
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(5);
-/// The delay between attempts does not grow beyond this.
+/// The maximum delay between attempts.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// Exponential backoff with jitter.

@@ -33,9 +33,9 @@ const MAX_WAIT: Duration = Duration::from_secs(290);
 const WATCHED_WAIT: Duration = Duration::from_secs(20);
 /// The delay before retrying a postponed or failed update.
 const UPDATE_RETRY: Duration = Duration::from_secs(60);
-/// For a server that does not support long polls.
+/// The polling interval for a server that does not support long polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
-/// When a server stops, its nodes reconnect at random moments within this time.
+/// When a server stops, its nodes spread their reconnects randomly over this period.
 const RECONNECT_SPREAD: Duration = Duration::from_secs(5);
 
 const MODE: UpdateMode = UpdateMode {
@@ -67,8 +67,8 @@ pub fn run(session: &Session) -> Result<(), Error> {
     }
 }
 
-/// Exits if the directory that holds the working copy is replaced, for example by a late mount. The server would not
-/// announce the revisions again that this process installed in the old directory.
+/// Exits if the directory that holds the working copy is replaced, for example by a late mount. Revisions installed in
+/// the old directory would otherwise be missed, because the server does not announce them again.
 fn exit_on_replacement(session: &Session) -> Result<(), Error> {
     let directory = session.layout.etc();
     let cause = "moved, unmounted or covered by a mount while eccfg watch was running";
@@ -100,7 +100,7 @@ fn is_transient(error: &Error) -> bool {
 struct Watch<'a> {
     session: &'a Session,
     shutdown: Shutdown,
-    /// The last error printed, until the server responds again.
+    /// The last error printed. Cleared when the server responds again.
     current_error: Option<String>,
 }
 
@@ -109,7 +109,7 @@ struct Watch<'a> {
 struct ServerState {
     heads: Vec<SubclusterHead>,
     etag: Option<String>,
-    /// Whether the working copy is not at these revisions yet.
+    /// Whether the working copy still needs to be updated to these revisions.
     is_update_due: bool,
 }
 
@@ -171,7 +171,7 @@ impl Watch<'_> {
         Ok(delay)
     }
 
-    /// Called when every server has an older revision than this node. The node follows if the cluster confirms that.
+    /// Called when every server has an older revision than this node. The node downgrades if a majority confirms it.
     fn pull(&self) -> Result<(), Error> {
         let _postponed = self.shutdown.postpone();
         pull(self.session, MODE)
@@ -200,7 +200,7 @@ impl Watch<'_> {
         }
     }
 
-    /// Does not repeat the same error on every retry.
+    /// Prints an error unless it is the same as the previous one.
     fn print_error_once(&mut self, error: &Error) {
         let error = error.with_hints();
         if self.current_error.as_ref() != Some(&error) {

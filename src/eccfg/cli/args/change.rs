@@ -68,7 +68,7 @@ impl DeployOptions {
 
 /// Validates a reason and collapses it to one line.
 fn reason(text: &str) -> Result<String, String> {
-    /// The server records no more characters than this.
+    /// Maximum number of characters that the server records.
     const MAX_REASON: usize = 200;
     let reason = text.split_whitespace().collect::<Vec<_>>().join(" ");
     match reason.chars().count() {
