@@ -9,7 +9,7 @@ use ecconfigd_client::trust::TrustStore;
 use super::args::{EccfgCommand, PutOptions};
 use crate::Error;
 
-/// The contents of these files, read before root switches to the service user.
+/// The contents of the files named on the command line, read before root switches to the service user.
 #[derive(Default)]
 pub struct CallerFiles {
     /// The CA certificates from `--ca-file`.

@@ -19,7 +19,7 @@ use crate::session::Session;
 /// The shell sets this variable to its own name to request completions.
 pub const VARIABLE: &str = "ECCFG_COMPLETE";
 
-/// Older revisions are rarely needed.
+/// Maximum number of revisions to offer. Older ones are rarely needed.
 const MAX_REVISIONS: usize = 30;
 
 /// Prints completions if the shell requested them, and returns whether it did.

@@ -2,7 +2,7 @@
 
 use clap::Command;
 
-/// The groups in the order of the help and the manual page. Every command belongs to exactly one.
+/// The command groups, in the order used by the help and the manual page. Every command belongs to exactly one.
 pub const GROUPS: [(&str, &[&str]); 4] = [
     (
         "Inspect",

@@ -9,7 +9,7 @@ use super::paths::{is_within, resolve};
 use crate::Error;
 use crate::history::is_revision;
 
-/// The changes to these files and directories. Without any, all changes in the working copy or the `--wc` directory.
+/// The changes under `files` or, if `files` is empty, all changes in the working copy or the `--wc` directory.
 ///
 /// # Errors
 /// [`Error::NoSuchPath`] if a path does not exist, so that a typo is not mistaken for an unchanged file.
@@ -24,7 +24,7 @@ pub fn selected_changes(
     select(working_copy, files, changes)
 }
 
-/// Filters `changes` to these files and directories or, without any, to the `--wc` directory.
+/// Filters `changes` to those under `files` or, if `files` is empty, under the `--wc` directory.
 ///
 /// # Errors
 /// [`Error::Usage`] if a path is outside the working copy.

@@ -25,8 +25,8 @@ const ORIGINAL: [&str; 18] = [
     "with-history",
 ];
 
-/// The shortest abbreviation of any other option. This prevents a short option from Subversion or git from being
-/// mistaken for a long option with the same initial.
+/// The minimum length of an abbreviation for any other option. This prevents a short option from Subversion or git
+/// from being mistaken for a long option that starts with the same letter.
 const MIN_ABBREVIATION: usize = 3;
 
 /// Finds an option by its name or abbreviation. Returns `None` if it is unknown or ambiguous.

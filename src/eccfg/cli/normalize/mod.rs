@@ -145,7 +145,7 @@ impl ArgumentReader<'_> {
         }
     }
 
-    /// `-v` means the version before a command, and more output after one.
+    /// `-v` means `--version` before the command name, and more verbose output after it.
     fn meaning_of_v(&self) -> &'static [u8] {
         match self.command.get_name() {
             "eccfg" => b"version",
