@@ -168,7 +168,7 @@ fn check_all_parts(
     Ok(needs_approval)
 }
 
-/// The commit message if there is no terminal to prompt on.
+/// The commit message to use when there is no terminal for a prompt.
 fn default_message(working_copy: &WorkingCopy, changes: &[LocalChange]) -> String {
     const LISTED: usize = 3;
     let paths: Vec<_> = changes.iter().map(|change| working_copy.path_of(change)).collect();

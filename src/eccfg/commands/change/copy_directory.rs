@@ -12,7 +12,7 @@ use crate::login::LoginAs;
 use crate::output::require_confirmation;
 use crate::session::Session;
 
-/// What happens to files that exist only in the destination.
+/// How to handle files that exist only in the destination.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ExtraFiles {
     /// `eccfg clone`

@@ -16,7 +16,7 @@ use crate::session::Session;
 /// A validated move or copy. The paths are relative to the root of the working copy.
 pub struct Transfer {
     pub from: Vec<u8>,
-    /// Does not exist yet.
+    /// The destination, which does not exist yet.
     pub to: Vec<u8>,
     /// The tracked files in the source.
     pub tracked: Vec<Vec<u8>>,

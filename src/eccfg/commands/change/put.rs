@@ -25,7 +25,7 @@ const REQUEST: &str = "config showrecurse";
 /// Overrides the command. Read from the process environment or the `environment` file.
 const VARIABLE: &str = "ECCFG_RUNNING";
 
-/// `content` is the contents of the source file.
+/// `content` holds the data read from the source file.
 pub fn run(session: &Session, options: &PutOptions, content: &[u8]) -> Result<(), Error> {
     match &options.destination {
         None if options.source == Path::new("running") => put_running(session, options),

@@ -127,8 +127,8 @@ fn warn_about_related_revisions(
     Ok(())
 }
 
-/// Shows what will be undone and asks for confirmation. With `--yes`, only revisions that this node has can be undone,
-/// because the user may not know about newer ones.
+/// Shows what will be undone and asks for confirmation. With `--yes`, only revisions that this node has pulled can be
+/// undone, because the user may not know about newer ones.
 fn confirm(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -187,7 +187,7 @@ fn print_conflicts(session: &Session, conflicts: &[MergeConflict]) {
     }
 }
 
-/// Undoes `commit` in the working copy only, so that the user can resolve the conflicts. `newest` are the latest
+/// Undoes `commit` in the working copy only, so that the user can resolve the conflicts. `newest` lists the latest
 /// commits, which must be checked out.
 ///
 /// # Errors
