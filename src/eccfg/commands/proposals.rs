@@ -106,7 +106,7 @@ fn find(
         .filter(|head| only.map_or(head.error.is_none(), |only| head.name == only))
     {
         let path = format!("{}/{}", proposals_path(subcluster), percent_encode(name));
-        // It may have been pushed to another server a moment ago.
+        // The proposal may have been pushed to another server a moment ago.
         match remote.get(&format!("{path}?consistent")) {
             Err(client::Error::NotFound(_)) => {}
             proposal => found.push((path, proposal?)),

@@ -9,7 +9,7 @@ use crate::history::with_account;
 
 const LABEL_WIDTH: usize = 13;
 
-/// One line for each fact, and then the output of the failed command.
+/// Formats one line per field, followed by the output of the failed command, if any.
 pub fn details(node: &ListedNode<'_>) -> Vec<String> {
     let own = node.own;
     let address = own.from.map(|address| format!(" from {address}")).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The server lists each node once per subcluster. This joins those rows.
+//! Merges the server's per-subcluster rows into one entry per node.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ pub struct ListedNode<'a> {
     /// The row for the node's own subcluster, or for `global` if it has no other.
     pub own: &'a NodeStatus,
     pub global: Option<&'a NodeStatus>,
-    /// How many machines have its name. A clone may have kept it.
+    /// The number of machines with this name. A cloned machine may still have the original's name.
     namesakes: usize,
 }
 
@@ -43,7 +43,7 @@ impl<'a> ListedNode<'a> {
         self.global.map_or(self.own.state, |global| global.state.min(self.own.state))
     }
 
-    /// A node that reloads no mail server is not called `ok`, because its files may not be in use.
+    /// A node that does not reload a mail server is not shown as `ok`, because its files may not be in use.
     pub fn state_word(&self) -> &'static str {
         match self.state() {
             NodeState::Ok if self.own.reload.is_none() => "no-reload",

@@ -11,18 +11,18 @@ use super::listed_node::{ListedNode, duration};
 
 /// The maximum width of a line.
 pub const WIDTH: usize = 80;
-/// A column of names is never narrowed below this.
+/// The minimum width of a name column.
 const MIN_NAME_WIDTH: usize = 10;
-/// The maximum width of the name in front of a problem.
+/// The maximum width of the node name that prefixes a problem line.
 const PROBLEM_NAME_WIDTH: usize = 32;
-/// How many nodes have their problems listed below the table.
+/// Maximum number of nodes whose problems are listed below the table.
 const MAX_PROBLEM_NODES: usize = 10;
 
 const HEADING: [&str; 6] = ["NODE", "SUBCLUSTER", "REVISION", "GLOBAL", "SEEN", "STATE"];
 /// Omitted when only one subcluster is listed.
 const GLOBAL_COLUMN: usize = 3;
 
-/// One row for each of `shown`, then their problems, then the totals of `all`.
+/// Formats one row per node in `shown`, then their problems, then the totals for `all`.
 pub fn node_table(shown: &[&ListedNode<'_>], all: &[ListedNode<'_>]) -> Vec<String> {
     let heading = std::iter::once(HEADING.map(str::to_owned).to_vec());
     let mut rows: Vec<Vec<String>> = heading.chain(shown.iter().map(|node| cells(node))).collect();
@@ -54,7 +54,7 @@ fn revision(row: &NodeStatus) -> String {
     }
 }
 
-/// The problems of the nodes in the worst states.
+/// Lists the nodes' problems, worst state first.
 fn problem_list(nodes: &[&ListedNode<'_>]) -> Vec<String> {
     let mut listed: Vec<_> = nodes.iter().map(|node| (node.state(), problems(node))).collect();
     listed.retain(|(_, lines)| !lines.is_empty());
@@ -91,7 +91,7 @@ fn problems(node: &ListedNode<'_>) -> Vec<String> {
     lines
 }
 
-/// Such as `12 nodes: 1 failed, 11 ok`. Continues on a second line if many states occur.
+/// Formats a summary such as `12 nodes: 1 failed, 11 ok`, wrapping it if it is too long.
 fn totals(nodes: &[ListedNode<'_>]) -> Vec<String> {
     let mut counts: BTreeMap<(NodeState, &str), usize> = BTreeMap::new();
     for node in nodes {

@@ -1,4 +1,4 @@
-//! `eccfg nodes times`: how long the last revisions took to reach the nodes.
+//! `eccfg nodes times`: shows how long recent revisions took to reach the nodes.
 
 use ecconfigd_api::DeliveryTimes;
 use ecconfigd_client::{percent_encode, sanitize};

@@ -15,12 +15,12 @@ use crate::cli::args::WaitOptions;
 use crate::login::LoginAs;
 use crate::session::Session;
 
-/// The minimum delay between two requests.
+/// The minimum delay between requests.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
-/// The delay between two requests as a multiple of the response time, which limits the load on the server.
+/// The delay between requests as a multiple of the response time, which limits the load on the server.
 const PAUSE_FACTOR: u32 = 10;
 
-/// Returns when all online nodes run a revision or a later one.
+/// Waits until all online nodes are running the given revision or a later one.
 ///
 /// # Errors
 /// [`Error::Refused`] as soon as a node rejects or reverts the revision, and on timeout.
@@ -48,7 +48,7 @@ pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
     }
 }
 
-/// The number of the named revision, or of the newest.
+/// Resolves the revision argument to a number, defaulting to the latest revision.
 ///
 /// # Errors
 /// If the revision does not exist yet.
@@ -57,7 +57,7 @@ pub fn awaited_revision(
     subcluster: &str,
     named: Option<&str>,
 ) -> Result<u64, Error> {
-    // The revision may just have been committed through another server.
+    // The revision may have just been committed through another server.
     let heads = remote.confirmed_subclusters(&[subcluster], None)?;
     let newest = heads.first().and_then(|head| head.revision).unwrap_or_default();
     let revision = match named {

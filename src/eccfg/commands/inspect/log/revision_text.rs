@@ -32,7 +32,7 @@ pub struct RevisionText<'a> {
     pub pushed_by: &'a BTreeMap<Id, String>,
     /// The reason given with `--force-invalid`, by commit.
     pub forced: &'a BTreeMap<Id, String>,
-    /// Provides the known signing keys.
+    /// The settings, which list the known signing keys.
     pub settings: &'a Settings,
 }
 
