@@ -16,7 +16,6 @@ use crate::cli::args::{OutputFormat, RolloutCommand, RolloutOptions};
 use crate::login::LoginAs;
 use crate::session::Session;
 
-/// The delay between two requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
@@ -105,7 +104,7 @@ fn wait(
     Ok(())
 }
 
-/// The status as a sentence. For a complete rollout it adds how many nodes run the revision.
+/// Describes the status in a sentence. For a complete rollout, adds the number of nodes running the revision.
 fn describe(remote: &mut Remote, subcluster: &str, status: &RolloutStatus) -> String {
     let revision = status.revision.unwrap_or_default();
     match status.state {

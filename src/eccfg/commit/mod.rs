@@ -37,7 +37,7 @@ pub struct PushedCommit {
     pub commit: Oid,
     /// The branch's files before this commit.
     pub before: TreeFiles,
-    /// Whether the server rebased it onto newer commits.
+    /// Whether the server rebased the commit onto newer ones.
     pub is_rebased: bool,
     /// The revision number. Only commits on [`BOOT`] have one.
     pub revision: Option<u64>,

@@ -52,7 +52,8 @@ impl Signer {
 
     fn exchange(&mut self, commit: &str) -> io::Result<String> {
         let Child { stdin, stdout, .. } = &mut self.process;
-        let (input, output) = stdin.as_mut().zip(stdout.as_mut()).expect("both are pipes");
+        let (input, output) =
+            stdin.as_mut().zip(stdout.as_mut()).expect("stdin and stdout are piped");
         write!(input, "{}\n{commit}", commit.len())?;
         let (mut output, mut signature) = (BufReader::new(output), String::new());
         while !signature.ends_with(END) {

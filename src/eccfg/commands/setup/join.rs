@@ -79,7 +79,7 @@ pub fn after_bootstrap(session: &Session, remote: &mut Remote) -> Result<(), Err
         return Ok(());
     }
     match join(session, remote, key) {
-        // The checkout has succeeded, and does not require an account that may admit servers.
+        // The checkout has succeeded, and bootstrapping does not require an account that can admit servers.
         Err(Error::Remote(
             reason @ (client::Error::Authentication(_) | client::Error::Rejected(_)),
         )) => {
@@ -130,7 +130,7 @@ fn is_configured_server(session: &Session) -> Result<bool, Error> {
 /// Requests an introduction from the cluster and stores it for this machine's ecconfigd to read at its next start.
 fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error> {
     let body = AdmitRequest { name: own_name(session)?, key: key.to_string() };
-    // Opaque to eccfg.
+    // The introduction is opaque to eccfg.
     let introduction: Value = remote.send(Method::POST, "/members", &body)?;
     let (directory, file) = (session.layout.cluster(), session.layout.introduction());
     // The log of an earlier membership is obsolete.

@@ -183,7 +183,7 @@ fn update_cluster_boot(
     Ok(())
 }
 
-/// The last step, which an interrupted takeover may have skipped.
+/// Moves the Subversion metadata aside. This is the last step, so an interrupted takeover may have skipped it.
 fn complete(session: &Session) -> Result<(WorkingCopyLock, WorkingCopy), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     if working_copy.paths.tree.join(SVN).exists() {
