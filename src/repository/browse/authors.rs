@@ -10,7 +10,7 @@ const MAX_NAME: usize = 100;
 /// The message of every reflog entry that this server writes.
 const PUSH: &str = "push";
 
-/// A commit's author name, truncated and without control characters.
+/// Returns a commit's author name, truncated and with control characters replaced.
 pub(crate) fn author_name(commit: &Commit<'_>) -> String {
     let name = commit.author();
     let name = String::from_utf8_lossy(name.name_bytes());
@@ -29,8 +29,8 @@ pub fn author_of(subcluster: &Subcluster, commit: Id) -> Result<String, Error> {
     subcluster.read(|repository| Ok(author_name(&repository.find_commit(commit.into())?)))
 }
 
-/// Searches the reflog of `boot` for revisions that were pushed by an account other than their author, among the newest
-/// `count`. Returns each commit with that account. Blocks.
+/// Searches the reflog of `boot` for those of the newest `count` revisions that were pushed by an account other than
+/// their author. Returns each commit with the account that pushed it. Blocks.
 ///
 /// # Errors
 /// If the repository cannot be read.

@@ -8,7 +8,7 @@ use crate::{Error, Subcluster};
 
 /// Maximum size of a file that is displayed as text, in bytes.
 pub const MAX_TEXT: usize = 4 << 20;
-/// Maximum number of lines in such a file, because a diff needs memory for each.
+/// Maximum number of lines in a file that is displayed as text, because a diff needs memory for each line.
 const MAX_LINES: usize = 200_000;
 
 /// The content at a path.

@@ -7,11 +7,11 @@ use git2::{DiffOptions, Patch};
 use super::files::{content, object_at};
 use crate::{Error, Subcluster};
 
-/// After this long, a search returns partial results.
+/// A search that exceeds this limit returns partial results.
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(1);
 
-/// Returns up to `count` revisions that changed a path, from `newest` backward, and the revision to continue from, or 0
-/// at the end. Blocks.
+/// Returns up to `count` revisions that changed a path, searching backward from `newest`. Also returns the revision to
+/// continue from, or 0 if the search is complete. Blocks.
 ///
 /// # Errors
 /// [`Error::NotFound`] if the revision does not exist.

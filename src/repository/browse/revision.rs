@@ -69,7 +69,7 @@ pub fn signature(subcluster: &Subcluster, commit: Id) -> Result<CommitSignature,
 /// The files that differ between two revisions. Blocks.
 ///
 /// # Errors
-/// As [`revision_info`].
+/// Same as [`revision_info`].
 pub fn changed_files(subcluster: &Subcluster, from: u64, to: u64) -> Result<Vec<String>, Error> {
     let (from, to) = (commit_or_zero(subcluster, from)?, commit_of(subcluster, to)?);
     subcluster.read(|repository| changed_between(repository, from, to))
@@ -78,7 +78,7 @@ pub fn changed_files(subcluster: &Subcluster, from: u64, to: u64) -> Result<Vec<
 /// The diff between two revisions, and whether it is complete. Blocks.
 ///
 /// # Errors
-/// As [`revision_info`].
+/// Same as [`revision_info`].
 pub fn patch_between(subcluster: &Subcluster, from: u64, to: u64) -> Result<(String, bool), Error> {
     let (from, to) = (commit_or_zero(subcluster, from)?, commit_of(subcluster, to)?);
     subcluster.read(|repository| patch(repository, from, to))

@@ -15,13 +15,13 @@ const MAX_LINE: usize = 300;
 
 /// A search match.
 pub struct SearchHit {
-    /// The file.
+    /// The path of the file.
     pub path: String,
     /// The line number and the truncated line, or `None` for a match in the file name.
     pub line: Option<(usize, String)>,
 }
 
-/// Searches a directory recursively, ignoring case. Returns the first matches and whether they are complete. Blocks.
+/// Searches a directory recursively, ignoring case. Returns the first matches and whether the list is complete. Blocks.
 ///
 /// # Errors
 /// [`Error::NotFound`] if the revision does not exist.

@@ -31,8 +31,8 @@ impl SubclusterWriter<'_> {
     /// itself. It is durable after [`Store::sync`](crate::Store::sync). Until then, the replicated log replays it after
     /// a power loss.
     ///
-    /// It locks the refs, compares their old values, publishes the pack and writes the new values, in that order, so
-    /// the loser of a race publishes nothing. After [`Self::publish_early`], the pack is already published.
+    /// The steps run in this order so that the loser of a race publishes nothing: lock the refs, compare their old
+    /// values, publish the pack, write the new values. After [`Self::publish_early`], the pack is already published.
     ///
     /// # Errors
     /// [`Error::Stale`] if a ref does not have its expected old value, or another error if the write fails.
@@ -123,8 +123,8 @@ impl SubclusterWriter<'_> {
         author: &Author,
     ) -> Result<(), Error> {
         let updates = &change.updates;
-        // One ref is updated by an atomic rename. Several need an intent record, so that the next startup can complete
-        // the update after a crash.
+        // A single ref is updated by an atomic rename. A multi-ref update needs an intent record, so that the next
+        // startup can complete it after a crash.
         let several = updates.len() > 1;
         // Rolling back needs free space too, in case the disk fills up partway through.
         let reserve =
@@ -179,14 +179,14 @@ impl SubclusterWriter<'_> {
     }
 }
 
-/// The most space that a ref update needs, in bytes: one block each for the ref, its reflog and their two directories.
+/// Maximum space needed for a ref update, in bytes: one block each for the ref, its reflog and their two directories.
 const BYTES_PER_REF: u64 = 4 * 4096;
 
 /// Reserved disk space, which is released on drop or when the process exits.
 struct DiskReserve(#[expect(dead_code, reason = "only held to reserve the space")] File);
 
 impl DiskReserve {
-    /// Reserves space for this many ref updates.
+    /// Reserves space for the given number of ref updates.
     fn allocate(dir: &Path, references: usize) -> io::Result<Self> {
         let mut file = tempfile::tempfile_in(dir)?;
         io::copy(&mut io::repeat(0).take(references as u64 * BYTES_PER_REF), &mut file)?;

@@ -59,7 +59,7 @@ impl SubclusterWriter<'_> {
         Ok(applied)
     }
 
-    /// The result of these updates, if they were published early. Call this once they are on disk.
+    /// Takes the result of `updates` if they were published early. Call this once they are on disk.
     pub(super) fn take_early_result(&self, updates: &[RefUpdate]) -> Option<Applied> {
         self.early_change().take_if(|early| early.updates == updates).map(|early| early.applied)
     }

@@ -84,7 +84,7 @@ fn complete(
                 "completed a change to subcluster {name} that was interrupted when the server stopped",
             );
         }
-        // An administrator has updated the ref since, which takes precedence.
+        // An administrator has since updated the ref, and that update takes precedence.
         Err(Error::Stale { name: reference }) => tracing::warn!(
             subcluster = %name,
             account,

@@ -1,7 +1,7 @@
 //! Applies committed changes to a repository.
 //!
-//! Refs are updated only in `write_refs`, which compares their old values under the lock that it writes the new ones
-//! with. Syncing is deferred (`unsynced`). `overrides` applies the per-subcluster state that administrators set.
+//! Refs are updated only in `write_refs`, which compares the old values and writes the new ones under the same lock.
+//! Syncing is deferred (`unsynced`). `overrides` applies the per-subcluster state that administrators set.
 
 mod apply;
 pub(super) mod early_visibility;
@@ -19,7 +19,7 @@ use crate::{Author, Error};
 
 pub use apply::Applied;
 
-/// The author for a change that this server initiates now.
+/// Returns the author for a server-initiated change, with the current time.
 pub fn server_author() -> Author {
     let from = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
     Author { who: Author::SERVER.to_owned(), from, when: unix_now() }

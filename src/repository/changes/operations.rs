@@ -27,7 +27,7 @@ impl Store {
     /// replicated log. Returns `None` if this kind of operation cannot be published early.
     ///
     /// # Errors
-    /// Like [`Store::apply`].
+    /// Same as [`Store::apply`].
     pub fn publish_early(
         &self,
         entry: &SubclusterChange,
@@ -44,7 +44,7 @@ impl Store {
     /// Replaces the overrides of a subcluster.
     ///
     /// # Errors
-    /// If they cannot be written.
+    /// If the overrides cannot be written.
     pub fn set_overrides(&self, name: &str, overrides: &Overrides) -> Result<(), Error> {
         self.get(name)?.writer().change_overrides(|current| *current = overrides.clone()).map(drop)
     }
@@ -61,9 +61,9 @@ impl Store {
             .try_for_each(|subcluster| subcluster.unsynced_files.sync())?)
     }
 
-    /// Marks the files that these updates may have written before a crash as unsynced, because replay will find them
-    /// applied and not rewrite them. The first call returns whether a power loss left a pack empty or truncated. Replay
-    /// does not replace such a pack if it was a batch. Blocks.
+    /// Marks as unsynced any files that `updates` may have written before a crash, because replay will find the updates
+    /// already applied and will not rewrite the files. The first call returns whether a power loss left a pack empty or
+    /// truncated. Replay does not replace such a pack if it held a batch. Blocks.
     ///
     /// # Errors
     /// If the packs cannot be listed.

@@ -8,7 +8,7 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::subclusters::SubclusterWriter;
 use crate::{Error, InlinePack, Quarantine, Subcluster};
 
-/// The names of the packs in the last batch whose changes have not been applied yet.
+/// The names of the packs from the last batch that are still waiting for their changes to be applied.
 #[derive(Default)]
 pub(crate) struct BatchedPacks(Mutex<HashSet<String>>);
 

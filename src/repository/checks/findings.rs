@@ -46,7 +46,7 @@ impl Findings {
         Self { text, summary, has_errors: report.has_errors(), is_fatal: false }
     }
 
-    /// Validation could not run, for a reason unrelated to the change.
+    /// The findings to report when validation could not run for a reason unrelated to the change.
     pub(crate) fn unchecked(subcluster: &Subcluster, error: &Error) -> Self {
         let name = subcluster.name();
         tracing::error!(

@@ -12,7 +12,7 @@ use crate::push_rules::changed_paths;
 use crate::settings::settings_at;
 use crate::{Error, Store, Subcluster};
 
-/// Maximum number of revisions to search for one with an identical tree.
+/// Maximum number of revisions to search for an identical tree.
 const MAX_ROLLBACK_SEARCH: usize = 1_000;
 
 /// Maximum number of changed files that are validated in isolation.
@@ -124,8 +124,8 @@ impl LiveChange<'_> {
         Ok(Findings::new(&validate_change(&before, &after, policy), &files))
     }
 
-    /// Validates only the changed files, if the change cannot affect any others. Most changes qualify, and there may be
-    /// thousands of other files.
+    /// Validates only the changed files, if the change cannot affect any others. This applies to most changes and
+    /// avoids reading what may be thousands of other files.
     fn check_in_isolation(
         &self,
         old: RevisionTree<'_>,
@@ -151,7 +151,7 @@ impl LiveChange<'_> {
     }
 
     /// Validates a change to `global` under the previous settings. Problems that it causes in other subclusters are
-    /// only reported, because those may have different administrators.
+    /// only reported, because those subclusters may have different administrators.
     fn check_global(
         &self,
         old: RevisionTree<'_>,

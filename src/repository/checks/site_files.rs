@@ -51,7 +51,7 @@ pub(super) fn with_global<T>(
     global.read(|repository| work(Some(RevisionTree::of(repository, head.commit)?)))
 }
 
-/// The files by their paths in the working copy.
+/// The files, keyed by their paths in the working copy.
 pub(super) struct SiteFiles<'a> {
     files: BTreeMap<String, File<'a>>,
     cache: &'a AnalysisCache,
@@ -84,7 +84,7 @@ impl<'a> SiteFiles<'a> {
         Ok(site)
     }
 
-    /// Lists only these paths. Returns `None` if any of them is missing or is not a regular file.
+    /// Lists only the given paths. Returns `None` if any of them is missing or is not a regular file.
     pub(super) fn only(
         RevisionTree { repository, tree }: RevisionTree<'a>,
         paths: &[String],

@@ -1,4 +1,4 @@
-//! Validation outside a push: of a new subcluster, of a manual ref update, and of the entire live configuration.
+//! Validation outside a push, for new subclusters, manual ref updates and the entire live configuration.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -36,7 +36,7 @@ impl SubclusterReport {
     /// directory. Blocks.
     ///
     /// # Errors
-    /// [`Error::NoSubcluster`] if it does not exist, or another error if a file cannot be read.
+    /// [`Error::NoSubcluster`] if the subcluster does not exist, or another error if a file cannot be read.
     pub fn of(repositories: &Path, name: &SubclusterName) -> Result<Self, Error> {
         let open = |name: &str| match libgit2::open(&repositories.join(name)) {
             Err(error) if error.code() == ErrorCode::NotFound => {
