@@ -5,8 +5,8 @@ use std::collections::HashSet;
 use ecconfigd_git::protocol::{Id, ObjectLookup};
 use git2::{Odb, OdbLookupFlags, Oid, Repository};
 
-/// Maximum number of commits read per request to decide whether the server is ready. Hitting it costs the client
-/// another round.
+/// Maximum number of commits read per request to decide whether the server is ready to send a pack. Hitting the limit
+/// costs the client another negotiation round.
 const MAX_STEPS: usize = 100_000;
 
 pub(super) struct Negotiator<'a> {
@@ -20,7 +20,7 @@ impl<'a> Negotiator<'a> {
     /// `wants` must be commits.
     pub(crate) fn new(repository: &'a Repository, wants: &'a [Oid]) -> Result<Self, git2::Error> {
         let odb = repository.odb()?;
-        // Refresh once here, or libgit2 would rescan the packs for every have that the server lacks.
+        // Refresh once here, or libgit2 would rescan the packs for every `have` that the server lacks.
         odb.refresh()?;
         Ok(Self { repository, odb, wants, steps: MAX_STEPS })
     }
@@ -50,7 +50,7 @@ impl ObjectLookup for Negotiator<'_> {
         if common.is_empty() || self.steps == 0 {
             return false;
         }
-        // Every unknown have scans all common objects, so without a limit a hostile request could take hours.
+        // Each unknown `have` scans all common objects, so without a limit a hostile request could take hours.
         self.steps = self.steps.saturating_sub(common.len());
         let common: HashSet<Oid> = common.iter().map(|&id| id.into()).collect();
         self.wants.iter().all(|&want| self.reaches(want, &common).unwrap_or(false))

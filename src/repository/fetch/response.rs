@@ -176,7 +176,7 @@ pub(crate) fn spool(
 ) -> Result<Spool, Error> {
     let mut writer = SpoolWriter::new(spool_dir);
     let mut result: Result<(), Error> = Ok(());
-    // libgit2 calls this only after the delta search, during which it calls the progress callback.
+    // libgit2 runs this callback only after the delta search. During the search, it runs the progress callback.
     let built = builder.foreach(|bytes| {
         result = match should_continue() {
             true => writer.write_all(bytes).map_err(Into::into),

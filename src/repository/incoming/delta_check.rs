@@ -34,7 +34,7 @@ pub(crate) struct PackEntry {
 /// How the pack stores an object.
 #[derive(Debug)]
 pub(crate) enum Encoding {
-    /// Undeltified.
+    /// As a complete object, not a delta.
     Full(ObjectType),
     /// As a delta against the entry with this index (OFS_DELTA in gitformat-pack(5)).
     OffsetDelta(usize),
@@ -145,7 +145,7 @@ impl<'a> Deltas<'a> {
         Ok(())
     }
 
-    /// Resolves the deltas `dependents` of one base, and all deltas that depend on their results.
+    /// Resolves the deltas in `dependents` against `base`, then all deltas that depend on the results.
     fn resolve(
         &mut self,
         kind: ObjectType,
@@ -206,7 +206,7 @@ impl<'a> Deltas<'a> {
     }
 }
 
-/// A delta base in memory. `total` is the combined size of all of them.
+/// A delta base held in memory. `total` is the combined size of all such bases.
 struct HeldContent {
     content: Vec<u8>,
     total: Rc<Cell<u64>>,

@@ -68,12 +68,12 @@ impl Inbox {
         sync_dir(&self.dir)
     }
 
-    /// Receives a pack from another member and stores it durably. Returns its quarantine, because dropping that deletes
-    /// files and can block for as long as receiving them did.
+    /// Receives a pack from another member and stores it durably. Returns the quarantine to the caller, because
+    /// dropping it deletes files and can block for as long as the transfer did.
     ///
     /// # Errors
-    /// [`Error::BadPack`] if the content does not match the name; others if the pack cannot be read
-    /// or written.
+    /// [`Error::BadPack`] if the content does not match the name, or another error if the pack cannot be read or
+    /// written.
     pub fn receive(&self, pushed: &PushedPack, input: impl BufRead) -> Result<Quarantine, Error> {
         let parent = self.dir.parent().expect("the inbox is in the repositories directory");
         let quarantine = Quarantine::receive_standalone(parent, input)?;

@@ -25,7 +25,8 @@ pub struct InlinePack {
 }
 
 impl InlinePack {
-    /// The first `objects` entries, which end at offset `length`, were pushed. Returns `None` if the pack is too large.
+    /// The pushed part is the first `objects` entries, ending at offset `length`. Returns `None` if the pack is too
+    /// large.
     pub(super) fn new(
         IndexedPack { pack, index }: IndexedPack,
         objects: u32,
@@ -71,7 +72,7 @@ impl InlinePack {
         self.pack.len() + self.index.len()
     }
 
-    /// A dummy pack of this size, for tests.
+    /// Creates a dummy pack of the given size, for tests.
     #[doc(hidden)]
     pub fn of_bytes(bytes: usize) -> Self {
         Self { objects: 0, length: 0, pack: vec![0; bytes].into(), index: Bytes::new() }
@@ -110,7 +111,7 @@ impl fmt::Debug for InlinePack {
     }
 }
 
-/// Base64 for bytes in JSON.
+/// Serializes bytes as base64 strings in JSON.
 mod text {
     use std::borrow::Cow;
 

@@ -54,7 +54,7 @@ impl PackLimits {
     };
 }
 
-/// How a pack is received.
+/// Options for receiving a pack.
 pub struct ReceiveOptions<'a> {
     /// The limits for the pack.
     pub limits: PackLimits,
@@ -63,10 +63,10 @@ pub struct ReceiveOptions<'a> {
 }
 
 impl ReceiveOptions<'static> {
-    /// For a pack that this server built for one change.
+    /// Options for a pack that this server built for a single change.
     pub(super) const TRUSTED: Self =
         Self { limits: PackLimits::ADMINISTRATOR, should_continue: &|| true };
-    /// For a pack from this server or another member that may contain an entire history.
+    /// Options for a pack that may contain an entire history, built by this server or another member.
     pub(crate) const HISTORY: Self = Self {
         limits: PackLimits {
             unpacked: PackLimits::ADMINISTRATOR.work,

@@ -50,7 +50,7 @@ pub(crate) fn index(pack: &[u8], odb: &Odb<'_>) -> Option<(InlinePack, Vec<Unpac
 
 #[derive(Default)]
 struct Unpacked {
-    /// One for each entry so far.
+    /// One object for each entry read so far.
     objects: Vec<UnpackedObject>,
     /// Delta bases read from the repository.
     bases: Vec<UnpackedObject>,
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
     use crate::Quarantine;
 
-    /// A pack of files that are so similar that most become deltas.
+    /// Builds a pack of files so similar that most are stored as deltas.
     fn pack_of(ends: &[u8]) -> Vec<u8> {
         let dir = tempfile::tempdir().unwrap();
         let repository = git2::Repository::init_bare(&dir).unwrap();
