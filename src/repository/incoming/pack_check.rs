@@ -42,7 +42,7 @@ pub(crate) struct CheckedPack<'a, R> {
     work_per_entry: Vec<u64>,
     unpacked: u64,
     work: u64,
-    /// The worst-case work for REF_DELTA entries with a large base, which is when they all form one chain.
+    /// The worst-case work for REF_DELTA entries with a large base, assuming that they all form one chain.
     ref_delta_chain: u64,
     ref_deltas: usize,
     entries: u32,
@@ -388,7 +388,7 @@ mod tests {
         assert_rejected(&bytes, PackLimits { packed: 60, ..ALL }, "is too large (limit 60 bytes)");
     }
 
-    /// A delta with a base and a result of this length, at this distance from its base.
+    /// Builds a delta whose base and result are `length` bytes long, located `distance` bytes after its base.
     fn next_in_chain(length: u64, distance: u8) -> Vec<u8> {
         let varint = [length as u8 | 0x80, (length >> 7) as u8 | 0x80, (length >> 14) as u8];
         let head = [&varint[..], &varint, &[0x80]].concat();
@@ -410,15 +410,14 @@ mod tests {
         let third = next_in_chain(length, second.len() as u8);
         let fourth = next_in_chain(length, third.len() as u8);
         let bytes = pack(&[&first, &second, &third, &fourth]);
-        // The chain costs one, two, three and four times the length, and a few bytes for the
-        // deltas.
+        // The four entries cost one, two, three and four times the length, plus a few bytes for the deltas.
         assert!(copy(&bytes, PackLimits { work: 10 * length + 100, ..ALL }).is_ok());
         assert_rejected(&bytes, PackLimits { work: 10 * length, ..ALL }, "too expensive to unpack");
     }
 
     #[test]
     fn endless_empty_deflate_blocks_are_rejected() {
-        // Empty stored blocks of deflate.
+        // Empty deflate blocks of type "stored".
         let empty = [0, 0, 0, 0xff, 0xff].repeat(2000);
         let bytes = pack(&[&[BLOB << 4 | 1][..], &[0x78, 1], &empty, &[1, 1, 0, 0xfe, 0xff, b'x']]);
         let options = ReceiveOptions { limits: ALL, should_continue: &|| true };

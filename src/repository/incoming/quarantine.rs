@@ -28,9 +28,9 @@ const WRITE_BUFFER: usize = 64 << 10;
 /// deletes the pack.
 pub struct Quarantine {
     location: Location,
-    /// `None` if no pack was sent, or one without objects.
+    /// `None` if no pack was sent or the pack has no objects.
     pack: Option<PushedPack>,
-    /// `None` if the files need no sync.
+    /// `None` if the files do not need to be synced.
     content: Option<Arc<ContentSync>>,
     /// The object directory that the pack was published to.
     published_in: Mutex<Option<PathBuf>>,
@@ -108,7 +108,7 @@ impl Quarantine {
     /// Receives a pack that this server has built.
     ///
     /// # Errors
-    /// Like [`Quarantine::receive`].
+    /// Same as [`Quarantine::receive`].
     pub fn receive_trusted(subcluster: &Subcluster, input: impl BufRead) -> Result<Self, Error> {
         Self::receive(subcluster, input, &ReceiveOptions::TRUSTED)
     }
@@ -189,7 +189,7 @@ impl Quarantine {
     /// A repository without refs that contains both the quarantined objects and the subcluster's.
     pub(crate) fn repository(&self, subcluster: &Subcluster) -> Result<Repository, Error> {
         let odb = Odb::new()?;
-        // Write these before adding the disk backends, or libgit2 would first look for each of them on disk.
+        // Write the objects before adding the disk backends, or libgit2 would first look for each one on disk.
         if let Location::Memory(_, objects) = &self.location {
             odb.add_new_mempack_backend(MEMORY_PRIORITY)?;
             objects
@@ -261,7 +261,7 @@ impl Quarantine {
 
 /// Whether a small pack could be written to this directory. If not, the push must fail before it is committed.
 fn has_free_space(objects: &Path) -> bool {
-    /// Blocks and inodes for a pack, its index, a ref and its reflogs.
+    /// Enough blocks and inodes for a pack, its index, a ref and its reflogs.
     const NEEDED: u64 = 64;
     [objects, &objects.join("pack")].iter().all(|dir| access(*dir, AccessFlags::W_OK).is_ok())
         && statvfs(objects).is_ok_and(|disk| {
@@ -294,7 +294,7 @@ fn index_pack(
     Ok(PushedPack { pack: indexer.commit()?, objects: objects.len() as u32, length })
 }
 
-/// Converts a libgit2 error about the pack, except if it contains a path, which clients must not see.
+/// Converts a libgit2 error to [`Error::BadPack`], unless it contains a path, which clients must not see.
 fn corrupt_pack(error: git2::Error) -> Error {
     match error.class() {
         ErrorClass::Indexer

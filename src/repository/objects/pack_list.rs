@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use ecconfigd_git::pack_format::{IndexedPack, PackIndex};
 
-/// Repack above this many packs, because object lookups become slow.
+/// Repacking starts when there are more packs than this, because object lookups become slow.
 const MAX_PACKS: usize = 12;
 /// Maximum number of packs that a repack leaves untouched.
 const MAX_KEPT_PACKS: usize = 3;
@@ -54,7 +54,7 @@ impl PackFile {
         fs::metadata(self.stem.with_added_extension("pack")).map_or(u64::MAX, |file| file.len())
     }
 
-    /// The open pack, and the content of its index.
+    /// Opens the pack and reads its index.
     pub(super) fn open(&self) -> io::Result<(fs::File, Vec<u8>)> {
         let [pack, index] =
             ["pack", "idx"].map(|extension| self.stem.with_added_extension(extension));
@@ -109,7 +109,7 @@ pub(crate) fn list(objects: &Path) -> io::Result<Vec<PackFile>> {
     Ok(packs)
 }
 
-/// Whether no pack is empty, truncated or missing its index.
+/// Whether all packs are intact, meaning that none is empty, truncated or missing its index.
 pub(crate) fn are_all_intact(objects: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(objects.join("pack"))? {
         let path = entry?.path();

@@ -19,12 +19,12 @@ use super::pack_list::{self, PackFile};
 const MAX_PACKS: usize = 16;
 const CHUNK: usize = 64 << 10;
 
-/// Entries that can be copied.
+/// Pack entries that can be copied without recompressing them.
 #[derive(Default)]
 pub(crate) struct StoredEntries {
     packs: Vec<File>,
     entries: HashMap<Oid, StoredEntry>,
-    /// Their IDs in pack order.
+    /// The object IDs of the entries, in pack order.
     order: Vec<Oid>,
 }
 
@@ -49,7 +49,8 @@ impl StoredEntries {
         Ok(found)
     }
 
-    /// The first pack with an object wins, so a delta base never comes from a later pack and there are no cycles.
+    /// An object is taken from the first pack that has it, so a delta base never comes from a later pack and there are
+    /// no cycles.
     fn add(&mut self, pack: &PackFile, left: &mut HashSet<Oid>) -> io::Result<()> {
         let (file, index_bytes) = pack.open()?;
         let index = verified(&index_bytes).and_then(PackIndex::parse).ok_or_else(corrupt)?;

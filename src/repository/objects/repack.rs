@@ -75,7 +75,7 @@ fn replace_packs(
     Ok(RepackOutcome::Done)
 }
 
-/// As many of these packs as can be merged in memory.
+/// Selects as many packs as can be merged in memory.
 fn mergeable(packs: &[PackFile]) -> Vec<PackFile> {
     let mut budget = MAX_MERGED_BYTES;
     let fits =
@@ -83,7 +83,7 @@ fn mergeable(packs: &[PackFile]) -> Vec<PackFile> {
     packs.iter().filter(fits).cloned().collect()
 }
 
-/// Durably writes one pack with the entries of all these packs, copied unchanged.
+/// Durably writes one pack with all entries of the `old` packs, copied unchanged.
 fn write_merged_pack(objects: &Path, old: &[PackFile]) -> Result<PackFile, Error> {
     let packs = old.iter().map(PackFile::read).collect::<Result<Vec<_>, _>>()?;
     let new = merge(&packs)
@@ -103,7 +103,7 @@ fn write_merged_pack(objects: &Path, old: &[PackFile]) -> Result<PackFile, Error
     Ok(new)
 }
 
-/// Durably writes one pack with the objects of all these packs, computing new deltas.
+/// Durably writes one pack with all objects of the `old` packs, computing new deltas.
 fn write_deltified_pack(
     repository: &Repository,
     objects: &Path,

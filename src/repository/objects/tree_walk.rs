@@ -33,7 +33,7 @@ pub(crate) type Seen = HashMap<(Oid, bool), u16>;
 /// The order in which commits must be walked; see [`walk_new`].
 pub(crate) const PARENTS_FIRST: Sort = Sort::TOPOLOGICAL.union(Sort::REVERSE);
 
-/// Visits the entries of `tree` that differ from the same paths in every one of `bases`, and that are not in `seen`.
+/// Visits the entries of `tree` that differ from the entry at the same path in each of `bases` and are not in `seen`.
 /// The cost depends on the size of the change, not the size of the tree.
 ///
 /// A tree in `seen` is skipped with all its entries, so everything in `bases` must be known or already visited. Walk

@@ -11,8 +11,8 @@ use crate::{
     Error, Origin, PreparedChange, Quarantine, RUNNING, RefUpdate, RefValue, Store, Subcluster,
 };
 
-/// Prepares a new subcluster with the branches and tags of `source`. Proposals are left out, and so is `running`,
-/// because its nodes do not belong to the new subcluster. A large pack is spooled to `spool_dir`.
+/// Prepares a new subcluster with the branches and tags of `source`. Proposals are left out, and so is `running`, which
+/// describes nodes that do not belong to the new subcluster. A large pack is spooled to `spool_dir`.
 ///
 /// # Errors
 /// If `source` has no revision, is in CONFLICT or cannot be read.

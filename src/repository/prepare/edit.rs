@@ -22,7 +22,7 @@ pub enum NewFiles<'a> {
 /// Prepares a commit on top of revision `parent`. Blocks.
 ///
 /// # Errors
-/// [`Error::BadRef`] if it would change nothing, or another error if an object cannot be read or written.
+/// [`Error::BadRef`] if the commit would change nothing, or another error if an object cannot be read or written.
 pub fn commit(
     subcluster: &Subcluster,
     parent: u64,

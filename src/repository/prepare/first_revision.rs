@@ -16,7 +16,7 @@ macro_rules! template {
 /// The templates of the subcluster `global`.
 const GLOBAL_FILES: &[(&str, &[u8])] = &[template!("msgc_server.conf")];
 
-/// The templates of any other subcluster, in its directory `default`.
+/// The templates for all other subclusters, placed in the `default` directory.
 const DEFAULT_FILES: &[(&str, &[u8])] = &[
     template!("common.conf"),
     template!("eccluster.conf"),
@@ -48,8 +48,8 @@ pub fn from_templates(
     with_files(store, name, author, files)
 }
 
-/// Prepares a new subcluster whose revision 1 is empty. A migrated site gets such a `global`,
-/// because nodes would read a sample file there instead of their own.
+/// Prepares a new subcluster whose revision 1 is empty. A migrated site gets an empty `global`, because nodes would
+/// otherwise read the sample file in it instead of their own.
 ///
 /// # Errors
 /// If the objects cannot be written.
