@@ -2,9 +2,9 @@
 //!
 //! [`ecconfigd_policy::approval`] decides which changes need approval.
 //!
-//! A proposal is the branch `proposals/NAME`. `approvals/NAME/proposed-by/ACCOUNT` and
-//! `approvals/NAME/approved-by/ACCOUNT`, which only the server writes, point to the commit that an account pushed or
-//! approved. Because they are refs, they are replicated, updated atomically and backed up like everything else.
+//! A proposal is the branch `proposals/NAME`. The branches `approvals/NAME/proposed-by/ACCOUNT` and
+//! `approvals/NAME/approved-by/ACCOUNT` point to the commit that an account pushed or approved, and only the server
+//! writes them. Because they are refs, they are replicated, updated atomically and backed up like everything else.
 
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::approval::{ChangeProposal, PROPOSALS};
@@ -92,11 +92,11 @@ const MAX_MESSAGE: usize = 1_000;
 
 /// A summary of a proposal for reviewers.
 pub struct Review {
-    /// The author of its tip.
+    /// The author of the proposal's tip commit.
     pub author: String,
-    /// The commit message of its tip, truncated.
+    /// The message of the tip commit, truncated.
     pub message: String,
-    /// The files that it changes.
+    /// The files that the proposal changes.
     pub paths: Vec<String>,
 }
 

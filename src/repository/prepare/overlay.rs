@@ -12,7 +12,7 @@ use crate::incoming::quarantine::add_objects;
 use crate::push_rules::MAX_DEPTH;
 use crate::{Author, BOOT, Error, Head, PreparedChange, RefUpdate, Subcluster};
 
-/// Prepares a commit that copies the newest files of `source` into `subcluster`, keeping files that exist only there.
+/// Prepares a commit that copies the newest files of `source` into `subcluster`, keeping files that `source` lacks.
 /// Returns `None` if nothing would change. A large pack is spooled to `spool_dir`.
 ///
 /// # Errors

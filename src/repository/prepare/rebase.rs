@@ -82,7 +82,8 @@ fn rebased_tree(
     Ok(Some(update.create_updated(repository, &head.tree()?)?))
 }
 
-/// The paths that any later revision touched, even if reverted since. A retried push must not undo its own revert.
+/// The paths touched by any revision after `base`, including changes that were later reverted. Otherwise a retried
+/// push could reapply a change that has been reverted.
 fn touched_since(
     repository: &Repository,
     base: Oid,

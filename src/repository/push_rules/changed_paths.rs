@@ -1,4 +1,4 @@
-//! Which files a push changes.
+//! Lists the files that a push changes.
 
 use git2::{ObjectType, Oid, Repository, Tree, TreeEntry};
 

@@ -10,7 +10,7 @@ use git2::{Oid, Repository};
 use super::changed_between;
 use crate::Error;
 
-/// Maximum number of commits in a push whose commits are authorized individually.
+/// Maximum number of commits in a push when each commit is authorized individually.
 const MAX_COMMITS: usize = 1_000;
 
 /// Returns the rejection if the change is not authorized. `live` is the current revision, or zero, and `paths` is the

@@ -88,7 +88,7 @@ impl PushedContent<'_> {
     /// and that it adds or modifies nothing in `.svn`. Existing `.svn` entries may stay or be deleted.
     ///
     /// # Errors
-    /// Like [`PushedContent::check`].
+    /// Same as [`PushedContent::check`].
     pub(super) fn check_live(&self, tip: Oid, changed: &[String]) -> Result<(), Error> {
         let tree = self.repository.find_commit(tip)?.tree()?;
         let mut metadata = changed.iter().filter(|path| is_subversion_metadata(path.as_bytes()));
@@ -108,7 +108,7 @@ impl PushedContent<'_> {
     /// Checks a tag and the tags that it points to.
     ///
     /// # Errors
-    /// Like [`PushedContent::check`].
+    /// Same as [`PushedContent::check`].
     pub(super) fn check_tags(&self, mut next: Option<Tag<'_>>) -> Result<(), Error> {
         while let Some(tag) = next {
             self.check_header(tag.id(), headers::check_tag)?;

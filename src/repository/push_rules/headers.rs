@@ -54,7 +54,7 @@ fn is_id(line: &str, key: &str) -> bool {
     line.strip_prefix(key).is_some_and(|hex| Id::from_hex(hex.as_bytes()).is_some())
 }
 
-/// `NAME <ADDRESS> SECONDS ZONE`
+/// Whether the line is `key` followed by `NAME <ADDRESS> SECONDS ZONE`.
 fn is_ident(line: &str, key: &str) -> bool {
     let parts = || {
         let (name, rest) = line.strip_prefix(key)?.split_once('<')?;

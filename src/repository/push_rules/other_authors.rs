@@ -8,20 +8,20 @@ use git2::{Oid, Repository};
 use crate::browse::authors::{author_name, matches_account};
 use crate::{Error, Subcluster};
 
-/// Only this many of the newest revisions in a push are inspected.
+/// Maximum number of revisions inspected per push, starting with the newest.
 const MAX_REVISIONS: usize = 1_000;
 
 /// The revisions in a push whose author is not the pushing account.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct OtherAuthorRevisions {
-    /// Their commits, newest first.
+    /// The commit IDs, newest first.
     pub commits: Vec<Id>,
-    /// The names of their authors.
+    /// The author names.
     pub authors: BTreeSet<String>,
 }
 
 impl OtherAuthorRevisions {
-    /// Searches the revisions that an update of `boot` from `old` to `tip` adds.
+    /// Searches the revisions added by updating `boot` from `old` to `tip`.
     pub(super) fn find(
         repository: &Repository,
         subcluster: &Subcluster,
