@@ -25,7 +25,7 @@ use crate::{BOOT, Error, Findings, Quarantine, RUNNING, Store, Subcluster, activ
 /// Maximum number of changed paths that are listed for the log.
 const MAX_PATHS: usize = 20;
 
-/// The account that pushes.
+/// The account that is pushing.
 #[derive(Clone, Copy, Debug)]
 pub struct Pusher<'a> {
     /// The account name.
@@ -34,14 +34,14 @@ pub struct Pusher<'a> {
     pub rights: PushRights<'a>,
     /// The reason given for deploying the change despite validation errors.
     pub force_invalid: Option<&'a str>,
-    /// Where its commits come from.
+    /// Where the commits come from.
     pub source: ChangeSource<'a>,
 }
 
 /// The result of [`validate_push`].
 #[derive(Debug, Default)]
 pub struct PushValidation {
-    /// One for each command, in order.
+    /// One verdict per command, in order.
     pub verdicts: Vec<Verdict>,
     /// Diagnostics for the new files, if the live configuration changes.
     pub findings: Findings,

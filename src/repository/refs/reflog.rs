@@ -1,7 +1,7 @@
 //! Reflogs (`logs` in gitrepository-layout(5)).
 //!
-//! They are written here because libgit2 would sync each one and its directory. Without the sync, a power loss can
-//! drop the last entries.
+//! This module writes them itself, because libgit2 would sync each reflog and its directory. Without the sync, a power
+//! loss can drop the last entries.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -16,7 +16,7 @@ use crate::{Error, FILE_MODE, RefUpdate};
 
 /// The length of a hexadecimal object ID.
 const DIGITS: usize = Id::HEX_LEN;
-/// Most lines are shorter than this, in bytes.
+/// The length in bytes that most reflog lines stay under.
 const TYPICAL_LINE_LEN: usize = 512;
 
 /// Appends a completed update to the ref's reflog, if reflogs are enabled.

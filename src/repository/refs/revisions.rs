@@ -9,7 +9,7 @@ use git2::{Oid, Repository};
 use super::revision_file::RevisionFile;
 use crate::{Error, Head};
 
-/// This many recent revisions are searched before the position map is used. Most requests are for one of them.
+/// The number of recent revisions that are scanned before the position map is used. Most requests are for one of them.
 const LINEAR_SEARCH_LEN: usize = 16;
 
 /// The commits of the live configuration in order. Revision `n` is at index `n - 1`.

@@ -49,7 +49,7 @@ impl Snapshot {
         Self { refs, head, overrides }
     }
 
-    /// A copy with different overrides.
+    /// Returns a copy with different overrides.
     pub(crate) fn with(&self, overrides: Overrides) -> Self {
         Self { refs: self.refs.clone(), head: self.head, overrides }
     }
