@@ -1,4 +1,4 @@
-//! The state of a node, from its report, its assignment and the time.
+//! Derives the state of a node from its report, its assignment and the current time.
 //!
 //! `eccfg nodes`, `nodes wait`, the console, metrics, notifications, delivery times and rollouts all use this.
 
@@ -21,7 +21,7 @@ pub struct NodeAssignment<'a> {
     pub newest: Option<Target>,
     /// The revision that the node should run now.
     pub target: Option<Target>,
-    /// Whether a rollout or a hold has chosen `target`.
+    /// Whether `target` was determined by a rollout or a hold.
     pub in_waves: bool,
     /// Whether an administrator has pinned the node to `target`.
     pub is_held: bool,
@@ -32,7 +32,7 @@ pub struct NodeAssignment<'a> {
 }
 
 impl<'a> NodeAssignment<'a> {
-    /// `node` is case-insensitive. Without `rollouts`, every node should run `newest`.
+    /// The assignment of `node`, whose name is case-insensitive. Without `rollouts`, every node should run `newest`.
     pub fn of(node: &str, newest: Option<Target>, rollouts: Option<&'a Rollouts>) -> Self {
         let Some(rollouts) = rollouts else {
             return Self { newest, target: newest, ..Self::default() };
@@ -54,12 +54,12 @@ impl<'a> NodeAssignment<'a> {
     }
 }
 
-/// How a node's mail server is doing with the node's current files.
+/// The state of a node's mail server with the node's current files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MailServerState {
     /// The mail server has reloaded the files and is healthy, or the node has no mail server.
     Running,
-    /// It is unhealthy, or has not been checked yet.
+    /// The mail server is unhealthy, or has not been checked yet.
     Unconfirmed,
     /// The reload failed, but the mail server was already unhealthy, so the files may not be the cause.
     Down,
@@ -68,7 +68,7 @@ pub enum MailServerState {
 }
 
 impl MailServerState {
-    /// If a report omits `confirmed`, the result of the reload decides.
+    /// Derives the state from a report. If the report omits `confirmed`, only the reload result is used.
     pub fn of(report: &NodeReport) -> Self {
         match report.reload {
             _ if report.no_reload => Self::Running,
@@ -90,11 +90,11 @@ impl MailServerState {
 pub struct NodeAssessment<'a> {
     /// The worst state that applies. `Offline` hides all others, because the report is out of date.
     pub state: NodeState,
-    /// As last reported.
+    /// The last reported state of the mail server.
     pub mail_server: MailServerState,
-    /// Whether the node rejected or reverted the newest or its assigned revision, and will not retry it automatically.
+    /// Whether the node rejected or reverted the newest revision or its assigned one, and will not retry automatically.
     pub has_rejected: bool,
-    /// Why it failed, even if it has gone offline since.
+    /// Why the node failed, even if it has since gone offline.
     pub failure: Option<&'a str>,
 }
 
@@ -119,7 +119,7 @@ pub fn node_state<'a>(
     let failure = (report.error.as_deref())
         .or(mail_server.has_failed().then_some("reload failed"))
         .or(has_rejected.then_some("rejected a newer revision"));
-    // A commit made on the node, or `pull --now`, puts it ahead of its assignment.
+    // A commit made on the node, or `pull --now`, puts the node ahead of its assignment.
     let is_withdrawn = part.commit.is_some_and(|commit| assignment.withdrawn.contains(&commit));
     let is_current = has(assignment.target) || has(assignment.newest) && !is_withdrawn;
     let state = match () {
@@ -149,14 +149,14 @@ pub enum WaitState {
     Skipped,
     /// The node is running this revision or a later one.
     Runs,
-    /// It may still update.
+    /// The node may still update.
     Waiting,
-    /// It has rejected the newest revision and will not update.
+    /// The node has rejected the newest revision and will not update.
     Rejected,
 }
 
 impl WaitState {
-    /// `node` is a row of the subcluster that `revision` belongs to.
+    /// The progress of `node` toward `revision`. Both must belong to the same subcluster.
     pub fn of(node: &NodeStatus, revision: u64) -> Self {
         let has_it = node.revision >= Some(revision);
         match () {

@@ -32,8 +32,8 @@ use crate::transport::server;
 /// How long a reload waits for the repositories to be checked.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a member that has lost its `cluster` directory rejects changes. A disk that is mounted late may bring
-/// the directory back and hide the new log.
+/// How long a member that has lost its `cluster` directory rejects changes. If the directory is on a disk that is
+/// mounted late, it may reappear and hide the new log.
 const LOST_LOG_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// This server's replicated log. A standalone server is the only member of its log.
@@ -43,7 +43,7 @@ pub struct Log {
     started: Instant,
     /// Held while a standalone server becomes a cluster.
     converting: Mutex<()>,
-    /// Notified afterwards.
+    /// Notified once the conversion is complete.
     converted: Notify,
 }
 
@@ -130,7 +130,7 @@ impl Log {
     }
 
     /// Like [`Log::propose`] for several subclusters, with at most one change each. The changes are atomic, even if a
-    /// server is killed. Readers see them one after another, and see all of them when this returns. Blocks.
+    /// server is killed. They become visible to readers one at a time, and all are visible when this returns. Blocks.
     ///
     /// # Errors
     /// The reason why one of them was rejected, or [`Error::OutcomeUnknown`].
@@ -167,7 +167,7 @@ impl Log {
         self.submit_blocking(Command::ChangeNodeKeys(change))
     }
 
-    /// Notified when node keys change.
+    /// Returns a receiver that is notified when the node keys change.
     pub fn watch_node_keys(&self) -> watch::Receiver<()> {
         self.member.machine.state.watch_node_keys()
     }
@@ -175,12 +175,12 @@ impl Log {
     /// Changes the outbox, and returns when this member has applied the change.
     ///
     /// # Errors
-    /// Without a quorum.
+    /// If there is no quorum.
     pub async fn change_outbox(&self, change: OutboxChange) -> Result<(), Error> {
         self.member.until_stopped(submit(&self.member, Command::ChangeNotifications(change))).await
     }
 
-    /// Takes a subcluster out of service on every member. They retain its repository for a while. Blocks.
+    /// Takes a subcluster out of service on every member. The members retain its repository for a while. Blocks.
     ///
     /// # Errors
     /// [`Error::Unreplicated`] without a quorum, or the local error on a standalone server.
@@ -196,7 +196,7 @@ impl Log {
     /// Admits the server with this name and key. The first admission turns a standalone server into a cluster. Blocks.
     ///
     /// # Errors
-    /// If another server has that name, or without a quorum.
+    /// If another server has that name, or there is no quorum.
     pub fn admit(&self, name: &str, key: KeyId) -> Result<Introduction, Error> {
         {
             let _guard = self.converting.lock();
@@ -258,7 +258,7 @@ impl Log {
         self.member.accounts_changed.send_replace(());
     }
 
-    /// Receives the names of nodes that were removed through another member.
+    /// Returns a receiver for the names of nodes that were removed through another member.
     pub fn removed_nodes(&self) -> broadcast::Receiver<String> {
         self.member.removed_nodes.subscribe()
     }
@@ -351,7 +351,7 @@ impl Log {
     /// Waits until local readers see every change that any member has acknowledged.
     ///
     /// # Errors
-    /// Without a quorum.
+    /// If there is no quorum.
     pub async fn catch_up(&self) -> Result<(), Error> {
         let Some(cluster) = self.cluster() else { return Ok(()) };
         cluster.until_stopped(cluster.catch_up()).await

@@ -1,4 +1,4 @@
-//! This crate's fuzz target: see [`crate::fuzzing`].
+//! This crate's fuzz target.
 
 use ecconfigd_api::OwnStatus;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
@@ -43,7 +43,7 @@ pub fn member_message(data: &[u8]) {
     }
 }
 
-/// Members forward what they parse, so it must survive a round trip.
+/// Checks that a parsed value survives a round trip, because members forward the messages that they parse.
 fn read<T: Serialize + DeserializeOwned>(json: &[u8]) {
     let Ok(value) = serde_json::from_slice::<T>(json) else { return };
     let written = serde_json::to_vec(&value).expect("a parsed value serializes");

@@ -94,7 +94,7 @@ impl Member {
         }
     }
 
-    /// Whether the members know this server by another key, because its certificate was replaced.
+    /// Whether this server's key differs from its key in the membership, because its certificate was replaced.
     fn has_unknown_key(&self) -> bool {
         let known = self.members().remove(&self.id);
         !self.is_standalone() && known.is_some_and(|(member, _)| member.key != self.key)

@@ -1,5 +1,5 @@
-//! Rollouts in waves: which revision each node should run, and what happens next. Decisions only, based on the
-//! replicated state and the nodes' reports.
+//! Staged rollouts: decides which revision each node should run and what happens next, based on the replicated state
+//! and the nodes' reports. No I/O.
 //!
 //! | file | contents |
 //! |---|---|

@@ -5,21 +5,21 @@ use ecconfigd_settings::{SETTINGS_FILE, Settings, wave_percent};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// Seconds that a node gets on top of its mail server's timeouts. Its check may use half of them.
+/// Seconds allowed for a node in addition to its mail server's timeouts. The node's check may take half of this time.
 const NODE_TIMEOUT: u32 = 60;
 
 /// The waves of a rollout and the conditions that stop it. Fixed when the rollout starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// The waves, in their order.
+    /// The waves, in order.
     pub waves: Vec<Wave>,
     /// The bake time: seconds to wait after all nodes of a wave run the revision.
     pub bake: u32,
-    /// With more failed nodes than this the rollout stops.
+    /// The rollout stops if more than this many nodes fail.
     pub max_failed: u32,
     /// How many nodes may update concurrently.
     pub at_once: u32,
-    /// Seconds that a node has to report the revision, from when it learns of its assignment.
+    /// Seconds within which a node must report the revision after learning of its assignment.
     #[serde(rename = "patience")]
     pub node_timeout: u32,
     /// Whether updated nodes revert when the rollout stops.
@@ -36,7 +36,7 @@ impl Plan {
         Self::requested(settings, subcluster, &PlanRequest::default()).ok()
     }
 
-    /// The plan for one revision: what its author requests, and the rest from the settings.
+    /// The plan for one revision: the settings, with its author's overrides applied.
     ///
     /// # Errors
     /// If a requested wave has no nodes, or there are neither waves nor a freeze.
@@ -70,7 +70,7 @@ impl Plan {
             bake: request.bake.unwrap_or(rollout.bake),
             max_failed: rollout.max_failed,
             at_once: rollout.at_once,
-            // The reload may take as long as the mail server then has to become healthy.
+            // The timeout applies twice: once to the reload, and once to the mail server becoming healthy.
             node_timeout: 2 * settings.nodes.of(subcluster).confirm + NODE_TIMEOUT,
             reverts_on_failure: rollout.reverts_on_failure,
             is_frozen: rollout.is_frozen,
@@ -81,12 +81,12 @@ impl Plan {
 /// Why a [`PlanRequest`] is invalid under the current settings.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
-    /// The start of the name that matches no nodes.
+    /// A wave matches no nodes. Holds its name, truncated if it is long.
     #[error(
         "invalid wave {0:?}: expected a percentage such as 10%, or a group defined in {SETTINGS_FILE}"
     )]
     UnknownWave(String),
-    /// Neither the request nor the settings have waves.
+    /// Neither the request nor the settings define any waves.
     #[error("a bake time requires waves, but none were given and {SETTINGS_FILE} defines none")]
     NoWaves,
 }
@@ -103,18 +103,18 @@ pub fn groups_of(settings: &Settings, node: &str) -> Vec<String> {
 /// Overrides of the settings for one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlanRequest {
-    /// Shares of the nodes, such as `10%`, and names of groups. Empty if the settings decide.
+    /// Percentages of the nodes, such as `10%`, and group names. If empty, the waves in the settings apply.
     pub waves: Vec<String>,
     /// See [`Plan::bake`].
     pub bake: Option<u32>,
 }
 
-/// The nodes of one wave. Those of the waves before it have the revision already.
+/// The nodes in one wave. Nodes in earlier waves already have the revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Wave {
     /// A percentage of the nodes.
     Share(u8),
-    /// The nodes with these names. These are patterns, such as `test-*`.
+    /// The nodes whose names match these patterns, such as `test-*`.
     Nodes(Vec<String>),
 }
 

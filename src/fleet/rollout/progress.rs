@@ -11,7 +11,7 @@ use crate::{MailServerState, NodeAssignment, node_state};
 
 /// A node without a long poll polls within this time.
 pub(super) const NEXT_POLL: Duration = Duration::from_secs(120);
-/// In characters. The reason for a stop is stored in the replicated state.
+/// Maximum length of a failure reason, in characters. It is limited because it is stored in the replicated state.
 const MAX_REASON: usize = 300;
 
 /// One node in a rollout.
@@ -23,25 +23,25 @@ pub(super) struct NodeProgress {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
-    /// It has not reported the revision, and still has time.
+    /// The node has not reported the revision yet, and has not timed out.
     Waiting,
-    /// Its mail server runs the revision.
+    /// The node's mail server is running the revision.
     Confirmed,
-    /// It has the revision, but its mail server proves nothing about it. The rollout does not wait for it.
+    /// The node has the revision, but its mail server's state is inconclusive. The rollout does not wait for it.
     Unproven,
-    /// It went offline before it had the revision. The rollout does not wait for it either.
+    /// The node went offline before it received the revision. The rollout does not wait for it either.
     Offline,
-    /// It has rejected or reverted the revision, or has timed out, for this reason.
+    /// The node rejected or reverted the revision, or timed out. Holds the reason.
     Failed(String),
 }
 
-/// Since when each node has been due to run the revision, by the leader's clock.
+/// Tracks how long each node has been due to run the revision, using the leader's clock.
 #[derive(Default)]
 pub(super) struct Deadlines(HashMap<String, NodeTimer>);
 
 struct NodeTimer {
     begun: (Instant, Timestamp),
-    /// Since when the node must know of its assignment.
+    /// The time from which the node is assumed to know its assignment.
     notified: Option<Instant>,
 }
 
@@ -71,7 +71,7 @@ impl Deadlines {
             (true, MailServerState::Unconfirmed | MailServerState::Down) => Progress::Unproven,
             _ if node.has_rejected => failed(),
             _ if node.state == NodeState::Offline => {
-                // Its timeout restarts when it is back.
+                // The node's timeout restarts when it comes back online.
                 self.0.remove(&report.node);
                 Progress::Offline
             }
@@ -85,7 +85,7 @@ impl Deadlines {
         Some(NodeProgress { name: report.node.clone(), progress })
     }
 
-    /// For how long the node has known that it should run the revision.
+    /// How long the node has known that it should run the revision.
     fn overdue(&mut self, node: &str, seen: Timestamp, now: (Instant, Timestamp)) -> Duration {
         let timer =
             self.0.entry(node.to_owned()).or_insert(NodeTimer { begun: now, notified: None });

@@ -17,27 +17,27 @@ const MAX_HELD: usize = 1000;
 /// Maximum number of plans for commits that are being pushed. The oldest are dropped first.
 const MAX_REQUESTED: usize = 16;
 
-/// A revision that nodes are to run.
+/// A revision that nodes should run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
-    /// Its commit.
+    /// The commit ID.
     pub commit: Id,
-    /// Its number.
+    /// The revision number.
     pub revision: u64,
 }
 
-/// Which revisions the nodes of a subcluster are to run.
+/// Determines which revision each node of a subcluster should run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollouts {
     /// Incremented by each change, so that one of two concurrent changes is rejected.
     pub serial: u64,
-    /// The revision of the nodes that no rollout has reached. None if all nodes are to run the newest one.
+    /// The revision for nodes that no rollout has reached. `None` if all nodes should run the newest one.
     pub stable: Option<Target>,
     /// The unfinished rollouts, newest last. Only the newest advances.
     pub underway: Vec<Rollout>,
     /// Revisions that nodes must revert because their rollout has stopped.
     pub withdrawn: Vec<Id>,
-    /// Nodes that an administrator holds, by their names in lower case, with the revision that each keeps.
+    /// The nodes that an administrator has put on hold, by lowercase name, with the revision that each is pinned to.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub held: BTreeMap<String, Target>,
     /// Plans requested by authors. Each is stored before its commit, so that no node gets the commit too early.
@@ -48,9 +48,9 @@ pub struct Rollouts {
 /// The plan for a commit that is being pushed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestedPlan {
-    /// The newest revision before the push. Once there is another one, the push has succeeded or never will.
+    /// The newest revision before the push. Once it is superseded, the push has either succeeded or never will.
     pub after: Id,
-    /// The commit.
+    /// The commit being pushed.
     pub commit: Id,
     /// The requested plan.
     pub plan: Plan,
@@ -59,18 +59,18 @@ pub struct RequestedPlan {
 /// The rollout of one revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollout {
-    /// The revision.
+    /// The revision being rolled out.
     pub target: Target,
-    /// Its waves and limits.
+    /// The rollout's waves and limits.
     pub plan: Plan,
     /// For each wave that has started, the highest hash bucket that has been released. See `bucket_of`.
     pub released: Vec<Option<u32>>,
     /// Running, paused or stopped.
     pub state: RolloutState,
-    /// How often it has been retried.
+    /// The number of times the rollout has been retried.
     #[serde(default)]
     pub attempt: u32,
-    /// How many nodes were known at its start. If fewer are now, the rest may report only to an unreachable server.
+    /// The number of known nodes at the start. If fewer are known now, the rest may report to an unreachable server.
     #[serde(default)]
     pub fleet: u32,
 }
@@ -78,15 +78,15 @@ pub struct Rollout {
 /// Whether a rollout is advancing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RolloutState {
-    /// It is advancing.
+    /// The rollout is advancing.
     Running,
-    /// An administrator has paused it.
+    /// An administrator has paused the rollout.
     Paused,
-    /// It has stopped, for this reason.
+    /// The rollout has stopped. Holds the reason.
     Stopped(String),
 }
 
-/// A change of the state.
+/// A change to the rollout state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RolloutChange {
     /// Starts the rollout of a new revision, with the number of known nodes.
@@ -95,15 +95,15 @@ pub enum RolloutChange {
     Release(u32),
     /// Starts the next wave.
     NextWave,
-    /// All nodes are to run the newest revision.
+    /// Assigns the newest revision to all nodes.
     Promote,
     /// Stops the newest rollout. Its nodes revert if the plan says so.
     Stop(String),
     /// Pauses the newest rollout.
     Pause,
-    /// Resumes it.
+    /// Resumes the newest rollout.
     Resume,
-    /// Restarts it from the first wave.
+    /// Restarts the newest rollout from the first wave.
     Retry,
     /// Pins a node to a revision.
     Hold(String, Target),
@@ -112,7 +112,7 @@ pub enum RolloutChange {
 }
 
 impl Rollouts {
-    /// The state in which all nodes are to run this revision, or the newest one whatever that is.
+    /// The state in which all nodes should run `stable`, or the newest revision if `stable` is `None`.
     pub fn all_at(&self, stable: Option<Target>) -> Self {
         let (held, requested) = (self.held.clone(), self.requested.clone());
         Self { serial: self.serial + 1, stable, held, requested, ..Self::default() }
@@ -143,7 +143,7 @@ impl Rollouts {
         (next.stable != self.stable || !self.underway.is_empty()).then_some(next)
     }
 
-    /// The revision that a node is to run; none if that is the newest one.
+    /// The revision that a node should run; `None` means the newest revision.
     pub fn target_for(&self, node: &str) -> Option<Target> {
         if let Some(held) = self.held.get(&node.to_ascii_lowercase()) {
             return Some(*held);
@@ -158,7 +158,7 @@ impl Rollouts {
         self.underway.last().map(|rollout| rollout.target).or(self.stable)
     }
 
-    /// The rollout of the newest revision; none if all nodes are to run that.
+    /// The rollout of the newest revision; `None` if that revision is already assigned to all nodes.
     pub fn current(&self) -> Option<&Rollout> {
         self.underway.last()
     }
@@ -246,26 +246,26 @@ impl Rollout {
         })
     }
 
-    /// Whether a node is to run the revision.
+    /// Whether the revision has been released to a node.
     pub fn reaches(&self, node: &str) -> bool {
         self.has_reached(node, bucket_of(node))
     }
 
-    /// Whether it has stopped.
+    /// Whether the rollout has stopped.
     pub fn is_stopped(&self) -> bool {
         matches!(self.state, RolloutState::Stopped(_))
     }
 
-    /// The number of the current wave, from 0.
+    /// The zero-based index of the current wave.
     pub fn wave(&self) -> usize {
         self.released.len().saturating_sub(1)
     }
 }
 
-/// How far the revision `newest` is. `rollouts` is `None` if the subcluster has never had waves.
+/// The rollout status of the revision `newest`. `rollouts` is `None` if the subcluster has never had waves.
 pub fn rollout_status(newest: Option<Target>, rollouts: Option<&Rollouts>) -> RolloutStatus {
     let commit = newest.map(|target| target.commit);
-    // The previous rollout's state does not apply to a revision that the leader has not started yet.
+    // The previous rollout's state does not apply to a revision that the leader has not started rolling out yet.
     let current = rollouts
         .and_then(Rollouts::current)
         .filter(|rollout| Some(rollout.target.commit) == commit);

@@ -12,23 +12,23 @@ use super::plan::{Wave, bucket_of};
 use super::progress::{Deadlines, NEXT_POLL, NodeProgress, Progress};
 use super::rollouts::{Rollout, RolloutChange, RolloutState, Target};
 
-/// How many failed nodes the reason for a stop names.
+/// The maximum number of failed nodes named in the reason for a stop.
 const MAX_NAMED: usize = 3;
 
-/// The timers of one subcluster's rollout. They are the leader's own, so a new leader starts them again.
+/// The timers of one subcluster's rollout. They are not replicated, so a new leader restarts them.
 #[derive(Default)]
 pub struct RolloutWatch {
     /// The revision and the attempt that the timers belong to.
     rollout: Option<(Target, u32)>,
     deadlines: Deadlines,
-    /// Since when fewer nodes are known than when the rollout began.
+    /// When the number of known nodes dropped below the number at the start of the rollout.
     incomplete: Option<Instant>,
-    /// Since when all nodes of the wave have run the revision.
+    /// When the bake time started, that is, when all nodes in the wave were running the revision.
     baking: Option<Instant>,
 }
 
 impl RolloutWatch {
-    /// What the leader does now, if anything. `reports` are those that count, each with the time of its arrival.
+    /// The leader's next change, if any. `reports` are the node reports to consider, each with its arrival time.
     pub fn next_change(
         &mut self,
         subcluster: &str,
@@ -81,7 +81,7 @@ pub(super) fn decide(rollout: &Rollout, nodes: &[NodeProgress]) -> Step {
         return Step::Wait;
     }
     if nodes.is_empty() {
-        // If there were nodes, the servers have lost their reports. They will poll again.
+        // If nodes were known at the start, the servers have lost their reports. The nodes will poll again.
         return if rollout.fleet == 0 { Step::Do(RolloutChange::Promote) } else { Step::Wait };
     }
     let mut buckets: Vec<(u32, &NodeProgress)> =

@@ -1,4 +1,4 @@
-//! Rollouts over simulated nodes that always follow their assignment.
+//! Tests rollouts with simulated nodes that always follow their assignment.
 
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
