@@ -66,7 +66,7 @@ pub enum Error {
     File { path: PathBuf, source: io::Error },
     #[error(transparent)]
     Reload(#[from] ReloadError),
-    /// The node has its previous files. `is_repeat` is set if this command only repeats an earlier result.
+    /// The node still has its previous files. `is_repeat` is set if the revision had already been rejected earlier.
     #[error("{rejection}")]
     Rejected { rejection: Box<UpdateRejection>, is_repeat: bool },
     #[error("the new files would fail the configuration check{}", quote_details(&failure_of(.0)))]
@@ -83,7 +83,7 @@ pub enum Error {
         "commit aborted: {SETTINGS_FILE} is invalid\nnote: --force-invalid does not apply to this file"
     )]
     InvalidSettings,
-    /// `options` are the options that `eccfg approve` needs for these proposals.
+    /// `options` holds the command-line options that `eccfg approve` needs for these proposals.
     #[error("{}", proposed(.proposals, .options))]
     Proposed { proposals: Vec<CreatedProposal>, options: String },
 }
@@ -191,7 +191,7 @@ impl Error {
         }
     }
 
-    /// For the journal, where systemd labels exit codes with unrelated names such as NOPERMISSION.
+    /// Describes the exit code for the journal, where systemd labels it with an unrelated name such as NOPERMISSION.
     pub(crate) fn exit_code_meaning(&self) -> &'static str {
         EXIT_CODES[usize::from(self.exit_code())].1
     }

@@ -120,7 +120,7 @@ fn print_failure(error: &Error) {
             &format!("\nnote: exit status {}: {}", error.exit_code(), error.exit_code_meaning());
     }
     match error {
-        // A proposal is the expected outcome. Its exit code only shows scripts that the change is not live.
+        // A proposal is the expected outcome. Its exit code only tells scripts that the change is not live.
         Error::Proposed { .. } => print::stderr_line(text),
         _ => print::message(Label::Error, text),
     }

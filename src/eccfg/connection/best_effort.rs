@@ -46,7 +46,7 @@ pub fn try_node_names(session: &Session, working_copy: &WorkingCopy) -> Option<V
 /// The status of a proposal, or `None` if no server responds quickly.
 pub fn try_proposal(session: &Session, subcluster: &str, name: &str) -> Option<ProposalStatus> {
     let (subcluster, name) = (percent_encode(subcluster), percent_encode(name));
-    // It may have been pushed to another server a moment ago.
+    // The proposal may have been pushed to another server a moment ago.
     let path = format!("/subclusters/{subcluster}/proposals/{name}?consistent");
     try_request(session, &session.working_copy().ok()?, move |remote| remote.get(&path))
 }

@@ -15,7 +15,7 @@ use crate::agent::report::is_node_working_copy;
 use crate::session::Session;
 
 impl Session {
-    /// The learned members, or `None` with an explicit `repo=` list, which is used unchanged.
+    /// The learned members, or `None` if `repo=` is an explicit list, which is used as is.
     pub(crate) fn known_members(&self) -> Result<Option<KnownMembers>, Error> {
         let is_auto = self.cluster_boot()?.is_none_or(|boot| boot.repo.contains(&RepoSource::Auto));
         Ok(is_auto.then(|| KnownMembers::load(&self.layout)))
@@ -49,7 +49,7 @@ impl Session {
         if let Ok(key) = tls::key_of(&self.layout.certificates())
             && !list.is_empty()
         {
-            // Not `localhost`, which may be the origin: the key may be newer than the list.
+            // Avoid `localhost`, which may be the origin, because the local key may be newer than the list.
             let address = Address { host: String::new(), port: None };
             self.store_members(working_copy, &list, &PinnedKey { key, address });
         }
@@ -88,7 +88,7 @@ impl Session {
     }
 }
 
-/// What `repo=auto` has learned about the cluster.
+/// The cluster membership learned with `repo=auto`.
 #[derive(Default)]
 pub struct Learned {
     /// Tried after the servers listed in `repo`.
@@ -131,7 +131,7 @@ fn is_same_server(one: &Address, other: &Address) -> bool {
     is_same_host && one.port == other.port
 }
 
-/// Uses the name, which covers both address families, because some machines have no 127.0.0.1.
+/// Uses `localhost` to cover both address families, because some machines have no 127.0.0.1.
 fn local_server() -> Address {
     Address { host: "localhost".to_owned(), port: None }.with_default_port()
 }

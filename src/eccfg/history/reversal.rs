@@ -73,7 +73,7 @@ impl<'r> Reversal<'r> {
     }
 
     /// The undone revisions that this node has not pulled. A revision that failed here or was rolled back counts as
-    /// pulled, because the user must not have to install it again just to undo it.
+    /// pulled, so that the user does not have to install it again just to undo it.
     pub fn unpulled(
         &self,
         working_copy: &WorkingCopy,
@@ -136,7 +136,7 @@ fn summary(Revision { number, commit }: &Revision<'_>) -> String {
 
 /// The maximum time between the two commits of one change.
 const MAX_SECONDS_APART: u64 = 60;
-/// How many of the latest revisions are searched.
+/// Maximum number of recent revisions to search.
 const MAX_SEARCHED: usize = 1000;
 
 /// The revisions of `other`, whose latest commit is `newest`, that were committed together with one of `undone`.
