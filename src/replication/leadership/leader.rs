@@ -95,8 +95,8 @@ impl Leadership {
         }
     }
 
-    /// Transfers leadership away from a witness or read replica whenever possible. It may have been elected because
-    /// it was the only member with the newest entries.
+    /// Transfers leadership away from a witness or read replica whenever possible. Such a member may have been elected
+    /// because no other member had the newest entries.
     pub async fn yield_to_serving_members_loop(&self) {
         if !self.is_witness && !self.is_read_replica {
             return;

@@ -15,12 +15,12 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 const NO_ENTRY: u64 = u64::MAX >> 1;
 
 impl Leadership {
-    /// Releases as many voters from this leader's lease as the successor needs votes, in addition to its own and this
-    /// member's.
+    /// Releases enough voters from this leader's lease to give the successor a majority, counting its own vote and
+    /// this member's.
     ///
-    /// openraft has no request for this. However, the lease belongs to the vote for this leader, and a member adopts
-    /// the later vote of any request before it looks at the entries. So the request appends after an entry that no
-    /// log has, in the successor's term. This elects nobody: a released voter still compares logs before it votes.
+    /// openraft has no request for this. However, the lease is tied to the vote for this leader, and a member adopts a
+    /// later vote from any request before it looks at the entries. So this sends an append request in the successor's
+    /// term that follows a nonexistent entry. It elects nobody: a released voter still compares logs before voting.
     pub(super) async fn release_voters(&self, next: u64) {
         let mut others = self.other_voters();
         let voters = others.len() + 1;

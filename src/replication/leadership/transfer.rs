@@ -14,7 +14,7 @@ use crate::transport::{LEAD, LinkPurpose, TRANSFER_LEADERSHIP};
 
 /// Timeout for the successor to catch up, and for each of its responses.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for one election, which takes a few disk writes. Another election is requested after it.
+/// Timeout for one election, which takes a few disk writes. When it expires, another election is requested.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -60,9 +60,9 @@ impl Leadership {
     /// Transfers leadership to one of these members, and returns the new leader.
     ///
     /// openraft has no request for this, so the leader stops its heartbeats and the successor starts an election.
-    /// This member votes for it immediately, and the others once they are released from the lease. No entry is
-    /// appended meanwhile: nobody votes for a successor that is missing an entry, and a leader steps down when it
-    /// hears of an election, whatever the result.
+    /// This member votes for it immediately, and the others do so once they are released from the lease. No entry is
+    /// appended in the meantime: no member votes for a successor that is missing an entry, and a leader steps down
+    /// when it learns of an election, whatever the result.
     async fn transfer(&self, mut successors: BTreeMap<u64, MemberInfo>) -> Option<MemberInfo> {
         let transferred = async {
             self.wait_out_own_lease().await;
@@ -90,7 +90,7 @@ impl Leadership {
         }
     }
 
-    /// Makes a member start elections until another leader emerges. Returns `None` if it does not respond.
+    /// Makes a member start elections until another leader emerges. Returns `None` if the member does not respond.
     async fn request_election(&self, next: &MemberInfo) -> Option<MemberInfo> {
         loop {
             let link = self.peers.link(next, LinkPurpose::Control);

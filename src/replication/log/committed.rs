@@ -12,9 +12,9 @@ use tokio::time::timeout;
 use super::entry_cache::EntryCache;
 use crate::raft::Types;
 
-/// With a longer backlog, a new entry would have to wait anyway.
+/// The number of unapplied entries above which new entries are delayed, since they would have to wait anyway.
 const BACKLOG: u64 = 3;
-/// The longest that a new entry is delayed.
+/// The maximum delay for a new entry.
 const MAX_HOLD: Duration = Duration::from_millis(50);
 
 /// A view of the newest entries of the log.

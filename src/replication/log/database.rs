@@ -199,7 +199,7 @@ impl Database {
         self.retry(tables::last).map(|(_, entry)| self.parse(&entry)).transpose()
     }
 
-    /// Waits until the redb file has every durable entry. The WAL may have received it first.
+    /// Waits until every durable entry is in the redb file. An entry may reach the WAL first.
     fn finish_write(&self) {
         drop(self.writer.lock());
     }

@@ -25,7 +25,7 @@ pub(crate) enum IfDamaged {
 /// The state of the database file.
 enum LogFile {
     Intact(redb::Database),
-    /// The problem, as a predicate such as "is empty".
+    /// Describes the problem as a verb phrase, such as "is empty".
     Damaged(String),
     Missing,
 }
@@ -132,7 +132,7 @@ fn warn_if_wal_is_damaged(path: &Path, found: &WalContent) {
     }
 }
 
-/// Replays the WAL into the database. If writes are missing from both, records how far the log used to go.
+/// Replays the WAL into the database. If writes are missing from both, records the ID of the last lost entry.
 fn replay_wal(path: &Path, database: &redb::Database, found: &WalContent) -> io::Result<()> {
     let before = number(database).map_err(io::Error::other)?;
     if before == 0 && !found.is_own {
@@ -415,7 +415,7 @@ mod tests {
         assert_eq!(fs::read(&path).unwrap(), b"damaged");
     }
 
-    /// A backup was restored and its log removed, as the manual instructs.
+    /// Simulates restoring a backup and removing its log, as the manual instructs.
     #[test]
     fn copied_wal_is_not_replayed_into_a_new_log() {
         let (_dir, path) = log();

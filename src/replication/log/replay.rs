@@ -51,7 +51,7 @@ fn replay_record(database: &Database, record: &Record) -> Result<bool, Error> {
         {
             return Ok(false);
         }
-        // The stored state may be older than the state that allowed the purge, and then still needs the entries.
+        // The stored state may be older than the state that allowed the purge, in which case it needs the entries.
         LogChange::Remove(0, to)
             if last_entry::applied(database)?.is_none_or(|applied| applied.index < to) =>
         {

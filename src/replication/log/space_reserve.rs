@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::sys::statvfs::statvfs;
 
-/// In bytes: enough for several of the largest entries and the pages that they change.
+/// The size of the reserve in bytes: enough for several of the largest entries and the pages that they change.
 const SIZE: u64 = 1 << 20;
 
 /// A file of zeros next to the log.
@@ -16,7 +16,7 @@ pub(super) struct SpaceReserve {
     path: PathBuf,
     /// Whether the file has its full size.
     is_filled: AtomicBool,
-    /// Whether it has been released since it was last refilled.
+    /// Whether the reserve has been released since it was last refilled.
     is_released: AtomicBool,
 }
 
