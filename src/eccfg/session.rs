@@ -25,11 +25,11 @@ pub struct Session {
     pub layout: Layout,
     pub output: Output,
     pub options: GlobalOptions,
-    /// Loaded on first use.
+    /// The login credentials, loaded on first use.
     pub(crate) credentials: OnceCell<Credentials>,
     /// The credentials entered after the server rejected a cached password.
     pub(crate) retry_credentials: OnceCell<Credentials>,
-    /// The key presented to servers, if it differs from the key of the credentials.
+    /// The key to present to servers instead of the one that belongs to the credentials.
     pub(crate) presented_key: OnceCell<NodePrivateKey>,
     /// The user who invoked eccfg, looked up on first use.
     pub(crate) caller: OnceCell<CallingUser>,
@@ -113,7 +113,7 @@ impl Session {
         })
     }
 
-    /// Looks a variable up in the process environment, then in the `environment` file.
+    /// Looks up a variable in the process environment, then in the `environment` file.
     pub fn variable(&self, name: &str) -> Result<Option<String>, Error> {
         if let Ok(value) = std::env::var(name) {
             return Ok(Some(value));
@@ -171,7 +171,7 @@ impl Session {
                 WorkingCopyLock::acquire(&paths)?
             }
         };
-        // Open it only now, because the previous lock holder may have swapped the tree.
+        // Open the working copy only after locking, because the previous lock holder may have swapped the tree.
         let mut working_copy = self.working_copy()?;
         self.recover(&lock, &mut working_copy)?;
         Ok(Some((lock, working_copy)))

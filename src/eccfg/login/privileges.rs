@@ -84,8 +84,8 @@ fn reject_foreign_link(tree: &Path) -> Result<(), Error> {
     }
 }
 
-/// Lets the user create files in this directory and rename only their own, because root's scripts read files next to
-/// the working copy.
+/// Lets the user create files in this directory, but rename only their own. The restriction is needed because root's
+/// scripts read files next to the working copy.
 fn allow_exchange(directory: &Path, user: &User) -> io::Result<()> {
     const STICKY_AND_WRITABLE: u32 = 0o1070;
     fs::create_dir_all(directory)?;
@@ -136,7 +136,7 @@ fn chown_tree(path: &Path, user: &User, mount: Option<u64>) -> io::Result<()> {
     Ok(())
 }
 
-/// Most files already belong to the user, which takes only one system call to check.
+/// Has a fast path for files that already belong to the user, as most do.
 fn chown_entry(entry: &DirEntry, user: &User, mount: u64) -> io::Result<()> {
     let metadata = entry.metadata()?;
     match belongs_to(&metadata, user) && !metadata.is_dir() {

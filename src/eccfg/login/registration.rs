@@ -15,7 +15,7 @@ use crate::session::Session;
 pub const TOKEN_VARIABLE: &str = "ECCFG_TOKEN";
 /// Matches any key that is registered for the node.
 const ANY_KEY: &str = "any";
-/// As a token, means "read it from standard input".
+/// The token argument that means "read the token from standard input".
 const STANDARD_INPUT: &str = "-";
 
 /// A registration that is ready to submit.
@@ -81,7 +81,7 @@ impl<'a> Registration<'a> {
     /// Like [`Self::submit`], but replaces any key that is registered under the name.
     ///
     /// # Errors
-    /// As [`Self::submit`].
+    /// Same as [`Self::submit`].
     pub fn submit_replacing(&mut self, remote: &mut Remote) -> Result<(), Error> {
         self.replaces = Some(ANY_KEY.to_owned());
         self.submit(remote)

@@ -1,4 +1,4 @@
-//! A quick test of whether a change might need a mail server restart. Most do not, which avoids reading other files.
+//! Quickly tests whether a change might need a mail server restart. Most changes do not, so a full check is skipped.
 
 use ecconfigd_validation::{self as validation, FileAnalysis, Format, analyze, analyze_oversized};
 use ecconfigd_worktree::{FileVersion, WorkingCopy, difference};

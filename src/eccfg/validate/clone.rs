@@ -32,7 +32,7 @@ impl GitClone {
         Some(Self { root, repository, global: None })
     }
 
-    /// The subcluster, if it was cloned from an ecconfigd.
+    /// The subcluster name, if this clone came from an ecconfigd server.
     pub fn subcluster(&self) -> Option<String> {
         let url = self.repository.config().ok()?.get_string("remote.origin.url").ok()?;
         let (_, name) = url.trim_end_matches('/').rsplit_once("/config/")?;

@@ -16,7 +16,7 @@ use super::{MAX_PASSWORD_FILE, PASSWORD_VARIABLE, first_line};
 use crate::Error;
 use crate::cli::args::GlobalOptions;
 
-/// What is known about the calling user without prompting.
+/// Information about the calling user that is available without prompting.
 pub(crate) struct CallingUser {
     account: Option<String>,
     /// `None` without a terminal, or with `--no-auth-cache`.
@@ -160,7 +160,7 @@ fn prompt(name: &str) -> Result<String, Error> {
 }
 
 const ACCOUNT_VARIABLE: &str = "ECCFG_USERNAME";
-/// Does not identify a person, so it is never the default account.
+/// Root does not identify an individual, so it is never the default account.
 const ROOT: &str = "root";
 
 /// The default account, from the first available source: [`ACCOUNT_VARIABLE`], `eccfg/account` in the user's
