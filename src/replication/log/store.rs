@@ -35,7 +35,7 @@ pub(crate) struct LogStore {
     /// This member's log ID.
     id: u64,
     vote: Arc<Mutex<Option<Vote<u64>>>>,
-    /// The large packs of the entries.
+    /// Holds the large packs that entries refer to.
     pub(crate) inbox: Arc<Inbox>,
 }
 
@@ -146,7 +146,7 @@ impl RaftLogStorage<Types> for LogStore {
         }))
     }
 
-    /// In memory only: after a restart, the leader reports it again.
+    /// Keeps the commit index in memory only, because the leader reports it again after a restart.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         self.cache.lock().committed = committed.map_or(0, |id| id.index);
         Ok(())

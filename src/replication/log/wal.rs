@@ -1,9 +1,9 @@
 //! The write-ahead log (WAL): the newest writes, in two plain files next to the database (`journal-1`, `journal-2`).
 //!
-//! A write goes to the database and the WAL in parallel, and is durable once the WAL, which is faster, has it. The next
-//! write starts only when both have finished. So either can restore what the other loses, and a damaged database can be
-//! distinguished from an interrupted last write. When one file is full, the other is overwritten, because the database
-//! already has all of its records.
+//! A write goes to the database and the WAL in parallel, and is durable as soon as it is in the WAL, which is faster.
+//! The next write starts only when both have finished. So either can restore what the other loses, and a damaged
+//! database can be distinguished from an interrupted last write. When one file is full, the other is overwritten,
+//! because all of its records are already in the database.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;

@@ -1,8 +1,8 @@
-//! The rights of each key.
+//! Determines which requests each key may make.
 //!
 //! The members are exactly those in the newest membership in this server's log. As in openraft, a membership takes
 //! effect when it is written, before it is committed: it can only be committed if a leader elected under it is
-//! accepted. A server that it omits has no vote in any membership that may still be committed, so that server can be
+//! accepted. A server omitted from it has no vote in any membership that may still be committed, so that server can be
 //! rejected immediately.
 //!
 //! A key that was revoked or replaced is rejected as soon as that entry is applied here. The leader removes the
@@ -25,9 +25,9 @@ use crate::state_machine::StateStore;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyRight {
     Nothing,
-    /// Only announcements. An administrator has admitted the server.
+    /// Announcements only. Granted to a server that an administrator has admitted.
     Announce,
-    /// The requests of local subcommands. The key is this server's own.
+    /// Requests from local subcommands. Granted to this server's own key.
     Command,
     /// All requests between members.
     Member,

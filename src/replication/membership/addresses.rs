@@ -28,9 +28,9 @@ struct KnownAddresses {
     listed: Option<String>,
     /// From `ecconfigd members --address`. Not replicated.
     by_administrator: Option<String>,
-    /// The source address of its last connection, with the port that it advertised.
+    /// The source address of the member's last connection, with the port that it advertised.
     announced: Option<String>,
-    /// The last two addresses at which it responded.
+    /// The last two addresses at which the member responded.
     worked: [Option<String>; 2],
 }
 

@@ -20,10 +20,10 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(15);
 const KEY_RELOAD_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Admits a server, and returns what it needs to join.
+/// Admits a server, and returns the information that it needs to join.
 ///
 /// # Errors
-/// [`Error::BadRef`] if another machine has its name, [`Error::Unreplicated`] without a quorum.
+/// [`Error::BadRef`] if another machine has the same name, [`Error::Unreplicated`] without a quorum.
 pub async fn add(local: &Member, name: String, key: String) -> Result<Introduction, Error> {
     reject_duplicate_name(local, &name, &key).await?;
     submit(local, Command::AdmitMember { name: name.clone(), key }).await?;

@@ -17,11 +17,11 @@ use crate::raft::MemberInfo;
 use crate::transport::{ANNOUNCE, LinkPurpose, PeerError};
 
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
-/// A listed server usually joins within this time. After it, the server logs why it is still waiting.
+/// A listed server usually joins within this time. If it takes longer, the server logs why it is still waiting.
 const USUAL_JOIN_TIME: Duration = Duration::from_secs(10);
 /// How often to check whether this server was removed, while it has a leader.
 const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Shorter, because a removed server hears nothing from the leader.
+/// The interval without a leader. It is shorter because the leader does not contact a removed server.
 const LEADERLESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member trusts another member's member list, unless its own log advances first.
@@ -109,7 +109,7 @@ pub async fn detect_removal_loop(local: Arc<Member>) {
 }
 
 /// Whether at least half of the other members respond and none of them lists this server. A lagging member may not
-/// know this server yet, so a single listing is enough. Returns `None` if too few respond.
+/// know this server yet, so one response that lists it disproves the removal. Returns `None` if too few respond.
 async fn query_removal(local: &Arc<Member>) -> Option<bool> {
     let others = local.machine.peers.others(&local.machine.state.members()).count();
     let responses = announce_to_all(local).await;
@@ -147,7 +147,7 @@ pub async fn resolve_unknown_peers_loop(local: Arc<Member>) {
 /// Records the log ID that the server with this key announces.
 ///
 /// # Errors
-/// If announcements arrive too quickly, or without a quorum.
+/// If announcements arrive too quickly, or there is no quorum.
 pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result<(), Error> {
     let state = local.machine.state.current();
     match state.admissions.by_key(&key) {
@@ -176,7 +176,7 @@ async fn announce_to_all(local: &Arc<Member>) -> Vec<Vec<MemberInfo>> {
     responses
 }
 
-/// Returns the member's member list, which is empty if it does not recognize this server's key.
+/// Announces this server to one member and returns its member list, which is empty if it does not recognize the key.
 async fn announce_to(local: &Member, member: &MemberInfo) -> Option<Vec<MemberInfo>> {
     let link = local.machine.peers.link(member, LinkPurpose::Control);
     let response = link.call(ANNOUNCE, local.id.to_string().into_bytes(), REQUEST_TIMEOUT).await;
