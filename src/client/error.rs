@@ -136,7 +136,7 @@ pub enum LocalError {
 }
 
 impl Error {
-    /// At most two next steps, which may come from the server.
+    /// Returns up to two hints, which may come from the server.
     pub fn hints(&self) -> Vec<String> {
         match self {
             Self::Authentication(rejection)
@@ -175,7 +175,7 @@ impl Error {
         }
     }
 
-    /// Whether a restarting server briefly fails this way.
+    /// Whether this error is typical of a server that is restarting.
     pub(crate) fn suggests_restart(&self) -> bool {
         use ConnectionError::{ClosedInHandshake, NotListening, Reset};
         matches!(self, Self::Connection(reason) if matches!(**reason, NotListening(_) | Reset(_) | ClosedInHandshake(_)))

@@ -26,7 +26,7 @@ impl Remote {
     /// author. Sends one request per 150 commits.
     ///
     /// # Errors
-    /// As [`Remote::subclusters`].
+    /// Same as [`Remote::subclusters`].
     pub fn subcluster(&mut self, name: &str, commits: &[Oid]) -> Result<SubclusterHead, Error> {
         let (first, rest) = commits.split_at(commits.len().min(MAX_COMMITS));
         let parameters: Vec<String> = first.iter().map(|id| format!("commit={id}")).collect();
@@ -52,7 +52,7 @@ impl Remote {
     /// The revisions of these subclusters that a new node should start with.
     ///
     /// # Errors
-    /// As [`Remote::subclusters`].
+    /// Same as [`Remote::subclusters`].
     pub fn subclusters_for(
         &mut self,
         names: &[&str],
@@ -66,7 +66,7 @@ impl Remote {
     /// majority. With `node`, returns the revisions that have been rolled out to that node.
     ///
     /// # Errors
-    /// As [`Remote::subclusters`].
+    /// Same as [`Remote::subclusters`].
     pub fn confirmed_subclusters(
         &mut self,
         names: &[&str],
@@ -115,7 +115,7 @@ pub enum HeadsResponse {
     },
     /// The latest revisions.
     Heads {
-        /// One for each subcluster.
+        /// One head per subcluster.
         heads: Vec<SubclusterHead>,
         /// The ETag of this response, if the server sent one.
         etag: Option<String>,

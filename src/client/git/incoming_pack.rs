@@ -1,4 +1,4 @@
-//! Receives a pack into the working copy's repository. It stays invisible until it is complete.
+//! Receives a pack into the working copy's repository. The pack is not visible until it is complete.
 
 use std::fs;
 use std::io::{self, Write};
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::Error;
 
-/// Leftovers of a killed process are deleted after this long.
+/// Files left behind by a killed process are deleted after this long.
 const MAX_LEFTOVER_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 /// The size of a pack without objects: header and trailing hash.
 const EMPTY_PACK_BYTES: usize = 12 + 20;

@@ -16,7 +16,7 @@ use super::request::{RequestStream, SendError};
 use crate::limits::{CLOSE_TIMEOUT, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT};
 use crate::{ConnectionError, Error};
 
-/// How often upload progress is checked.
+/// The interval between upload progress checks.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct HttpConnection {

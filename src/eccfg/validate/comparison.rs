@@ -99,7 +99,7 @@ impl<'r> Comparison<'r> {
         self.after.get(&path)?.content().ok()
     }
 
-    /// Validation uses the paths on a node. In a working copy of only `global`, their `global/` prefix does not exist.
+    /// The prefix that validation adds to paths. It uses a node's layout, which a checkout of `global` itself lacks.
     fn hidden_prefix(&self) -> &'static str {
         if self.subcluster == GLOBAL { GLOBAL_PREFIX } else { "" }
     }
