@@ -1,5 +1,5 @@
 //! The exchange of node reports between members. Reports are not in the log: each member stores the reports that it
-//! receives, and the others query it. The layer that stores the reports defines the request and response formats.
+//! receives and answers the others' queries. The layer that stores them defines the request and response formats.
 
 use std::time::{Duration, SystemTime};
 
@@ -13,7 +13,7 @@ use super::member::Member;
 use super::transport::{ErrorResponse, LinkPurpose, NODE_REPORTS, REMOVE_NODE, unavailable};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// For requests to or from a non-voter, which may be at a remote site.
+/// Timeout for requests to or from a non-voter, which may be at a remote site.
 const REMOTE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(2);
 

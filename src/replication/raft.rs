@@ -29,11 +29,11 @@ pub(super) type StorageError = openraft::StorageError<u64>;
 /// The identity and address of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct MemberInfo {
-    /// Its host name.
+    /// The host name.
     pub(super) name: String,
-    /// `HOST:PORT`.
+    /// The address, as `HOST:PORT`.
     pub(super) address: String,
-    /// Its [`ecconfigd_tls::KeyId`] as a string.
+    /// The [`ecconfigd_tls::KeyId`], as a string.
     pub(super) key: String,
 }
 
@@ -48,7 +48,7 @@ const MAX_ENTRIES_PER_REQUEST: u64 = 64;
 /// Timeout for fetching the objects of a snapshot, in milliseconds. A new member fetches all repositories.
 pub(super) const SNAPSHOT_TIMEOUT_MILLIS: u64 = 30 * 60 * 1000;
 
-/// `elect` is whether this member may start elections right away.
+/// `elect` determines whether this member may start elections right away.
 pub(super) fn config(elect: bool) -> openraft::Config {
     let lease = LEASE.get().as_millis() as u64;
     openraft::Config {

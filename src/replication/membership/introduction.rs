@@ -1,5 +1,5 @@
-//! The saved member list. A newly admitted server uses it to find the cluster, and it keeps a member that has lost
-//! its log from starting standalone.
+//! The saved member list. It lets a newly admitted server find the cluster, and keeps a member that has lost its log
+//! from starting standalone.
 
 use std::io;
 use std::path::PathBuf;

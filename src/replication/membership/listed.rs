@@ -9,7 +9,7 @@ use ecconfigd_state::{Admission, Admissions};
 
 use crate::raft::MemberInfo;
 
-/// In bytes. Each member takes only one line.
+/// The maximum file size in bytes, which is ample because each member takes only one line.
 const MAX_FILE: usize = 1 << 20;
 
 /// The servers that the newest revision of `global` lists. Blocks.

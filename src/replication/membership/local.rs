@@ -18,7 +18,7 @@ const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_millis(500);
 /// A server's own view of the membership.
 pub struct LocalMembership {
     pub access: Arc<KeyRights>,
-    /// The TLS configuration for member connections. It accepts only keys that have a right.
+    /// The TLS configuration for member connections. It rejects keys that have no rights.
     pub tls: Arc<ServerConfig>,
     pub(super) introduction: IntroductionFile,
     pub(super) announcements: AnnouncementLimit,

@@ -3,7 +3,7 @@
 //! Administrators admit servers ([`ecconfigd_state::Admissions`], part of the replicated state), and
 //! `global/msgc_server.conf` lists them. From these two the leader derives the desired membership, confirms its
 //! addresses, and moves toward it one step at a time (`reconcile`, `plan`). [`LocalMembership`] is the state that each
-//! server holds outside the log: the rights of keys, the saved member list, and whether it was removed. A server joins
+//! server holds outside the log: key rights, the saved member list, and whether the server was removed. A server joins
 //! by announcing itself to the members that it was introduced to (`announce`).
 
 mod access;

@@ -27,7 +27,7 @@ pub struct MembershipView {
 }
 
 impl MembershipView {
-    /// The view in the metrics of the member `own_id`.
+    /// Builds the view from the metrics of the member `own_id`.
     pub fn of(metrics: &RaftMetrics<u64, MemberInfo>, own_id: u64) -> Self {
         let membership = metrics.membership_config.membership();
         let last = metrics.last_log_index.unwrap_or_default();
@@ -83,8 +83,8 @@ pub fn next_step(
     (!unwanted.is_empty()).then_some(MembershipStep::Remove(unwanted))
 }
 
-/// The desired voters: an odd number, because one more tolerates no additional failure. With two members both vote,
-/// or losing one could lose entries. A voter keeps its vote while it is unreachable.
+/// The desired voters: an odd number, because one more would tolerate no additional failure. If there are only two
+/// members, both vote, since losing one could otherwise lose entries. A voter keeps its vote while it is unreachable.
 fn voters(wanted: &BTreeMap<u64, MemberInfo>, view: &MembershipView) -> BTreeSet<u64> {
     let ids = wanted.keys().copied().filter(|id| !view.non_voting.contains(id));
     let (mut old, others): (Vec<u64>, Vec<u64>) = ids.partition(|id| view.voters.contains(id));

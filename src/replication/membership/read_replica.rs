@@ -13,7 +13,7 @@ use crate::Log;
 use crate::member::Member;
 use crate::transport::{LinkPurpose, STATUS};
 
-/// A member may have been restarted with different options.
+/// Polling is repeated because a member may have been restarted with different options.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -63,8 +63,8 @@ impl ReadReplicaTracker {
 }
 
 impl Log {
-    /// The age of the data, as `behind since TIME`, if this server is a read replica that may be out of date. It keeps
-    /// serving, because its site has no other server.
+    /// The age of the data, as `behind since TIME`, if this server is a read replica that may be out of date. The
+    /// replica keeps serving, because its site has no other server.
     pub fn behind_since(&self) -> Option<String> {
         if !self.config.is_read_replica
             || !matches!(self.impairment()?, Impairment::NoLeader | Impairment::Behind)

@@ -48,7 +48,7 @@ pub async fn reconcile_loop(local: Arc<Member>) {
     }
 }
 
-/// Followers also try the listed and previous addresses of members.
+/// Records the listed and previous addresses of the members. Runs on followers too, because they also try them.
 fn update_addresses(local: &Member, peers: Option<&[Peer]>) {
     let state = &local.machine.state;
     let addresses = &local.machine.peers.addresses;

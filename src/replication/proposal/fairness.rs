@@ -1,7 +1,7 @@
 //! Fairness between members that commit to the same live branch.
 //!
-//! The leader learns of each new revision first, so its next commit would always win the race. Every member sees in
-//! the log whose commit lost, and lets that member go next. This is advisory and needs no messages: only the log
+//! The leader learns of each new revision first, so its next commit would always win the race. Every member can see
+//! from the log whose commit lost, and lets that member go next. This is advisory and needs no messages: only the log
 //! decides whether a commit is accepted.
 
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use parking_lot::{Condvar, Mutex};
 
 use super::entry::CommandResult;
 
-/// How long a member keeps its position, and the longest that another member waits. Plain git does not retry.
+/// How long a member keeps its place in the queue, and so the maximum wait for others. Plain git does not retry.
 const MAX_WAIT: Duration = Duration::from_millis(500);
 
 /// The members whose last commit lost a race, in the order in which they lost.

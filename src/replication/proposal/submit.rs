@@ -28,7 +28,7 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// How long to wait for a committed change to be applied locally. It is acknowledged even after the timeout.
+/// How long to wait for a committed change to be applied locally. The change is acknowledged even if this expires.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Proposes changes to subclusters as one command. Each quarantine holds the pack of its change. Blocks.
@@ -268,7 +268,7 @@ fn log_failure(error: &PeerError) {
     tracing::debug!("cannot send a change to a member: {error}");
 }
 
-/// `is_sent` is whether the change may have reached another member. Scripts match the words "may or may not".
+/// `is_sent` indicates whether the change may have reached another member. Scripts match the words "may or may not".
 fn no_quorum(is_sent: bool) -> Error {
     let (error, outcome): (fn(String) -> Error, _) = match is_sent {
         true => (
