@@ -71,7 +71,7 @@ impl Remote {
         self.client.waits_while_busy = waits;
     }
 
-    /// Requests the member list with any response, whenever its tag differs from `known`.
+    /// Asks the server to include its member list in a response whenever the list's tag differs from `known`.
     pub fn track_members(&mut self, known: u64) {
         self.client.known_members = Some(known);
     }
@@ -81,7 +81,7 @@ impl Remote {
         self.client.new_members.take()
     }
 
-    /// The address that was connected to.
+    /// The address of the connected server.
     pub fn address(&self) -> &Address {
         &self.client.address
     }
@@ -107,7 +107,7 @@ impl Remote {
     /// Sends a request without a body. `path` must be percent-encoded.
     ///
     /// # Errors
-    /// As [`Remote::get`].
+    /// Same as [`Remote::get`].
     pub fn call<T: DeserializeOwned>(&mut self, method: Method, path: &str) -> Result<T, Error> {
         self.request_json(method, path, RequestContent::empty())
     }
@@ -115,7 +115,7 @@ impl Remote {
     /// Sends a request with a JSON body. `path` must be percent-encoded.
     ///
     /// # Errors
-    /// As [`Remote::get`].
+    /// Same as [`Remote::get`].
     pub fn send<T: DeserializeOwned>(
         &mut self,
         method: Method,

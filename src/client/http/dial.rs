@@ -184,7 +184,7 @@ fn handshake_error(server: Address, error: io::Error) -> Error {
     failure.into()
 }
 
-/// Returns a server's certificate once it has proved that it holds the key. No request is sent.
+/// Returns a server's certificate after the server has proved that it holds the key. No request is sent.
 ///
 /// # Errors
 /// [`Error::Connection`] if the server is unreachable.

@@ -46,7 +46,7 @@ pub(crate) struct HttpClient {
     connection: Option<HttpConnection>,
     /// Whether to retry when the server is busy.
     pub(crate) waits_while_busy: bool,
-    /// The tag of the known member list. If set, the server sends its list when that differs.
+    /// The tag of the known member list. If set, the server sends its own list whenever the tags differ.
     pub(crate) known_members: Option<u64>,
     /// A member list from the server that the caller has not taken yet.
     pub(crate) new_members: Option<String>,

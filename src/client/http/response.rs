@@ -21,7 +21,7 @@ use crate::{ConnectionError, Credentials, Error};
 pub(crate) struct HttpResponse<'a> {
     runtime: &'a Runtime,
     address: &'a Address,
-    /// For error messages.
+    /// The credentials that were sent, for use in error messages.
     credentials: Option<&'a Credentials>,
     status: StatusCode,
     headers: HeaderMap,

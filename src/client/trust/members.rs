@@ -23,7 +23,7 @@ pub struct KnownMembers {
     origin_key: Option<String>,
     /// The [`member_list`] as received.
     list: String,
-    /// Replaces an empty list, in the same format: a former member that is now standalone.
+    /// If `list` is empty because a former member is now standalone, that server as a one-entry member list.
     standalone: Option<String>,
     /// See [`KnownMembers::distrust`].
     is_distrusted: bool,
@@ -35,7 +35,7 @@ impl KnownMembers {
         layout.eccfg().join("members.json")
     }
 
-    /// A missing or damaged file counts as an empty list, which the next response replaces.
+    /// Loads the list. A missing or damaged file counts as an empty list, which the next response replaces.
     pub fn load(layout: &Layout) -> Self {
         let text = fs::read(Self::path(layout)).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()
@@ -65,7 +65,7 @@ impl KnownMembers {
         if self.is_distrusted { 0 } else { member_list_tag(&self.list) }
     }
 
-    /// The keys that identify servers in addition to the pinned ones.
+    /// The learned keys to trust in addition to the pinned ones.
     pub fn trusted_keys(&self) -> impl Iterator<Item = KeyId> {
         self.keys().filter(|_| !self.is_distrusted)
     }

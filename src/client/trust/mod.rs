@@ -84,7 +84,7 @@ impl TrustStore {
     /// Like [`Self::client_config`], but also trusts these members' keys, unless CAs are in use.
     ///
     /// # Errors
-    /// As [`TrustStore::client_config`].
+    /// Same as [`TrustStore::client_config`].
     pub fn client_config_with(&self, members: &KnownMembers) -> Result<ClientConfig, Error> {
         let config = match self {
             Self::Keys(pins) => tls::trust_keys(
