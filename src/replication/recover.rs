@@ -34,7 +34,7 @@ pub struct Recovered {
     pub old_log: Option<PathBuf>,
 }
 
-/// Makes this server standalone, with everything in its repositories and its log. The server must be stopped.
+/// Makes this server standalone, keeping all data in its repositories and its log. The server must be stopped.
 /// Returns `None` if it is not a member.
 ///
 /// # Errors
@@ -65,7 +65,7 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
         Some(Err(error)) if error.kind() == io::ErrorKind::InvalidData => None,
         Some(Err(error)) => return Err(error),
     };
-    // With this file, the next start would treat the server as a member that has lost its log.
+    // If this file remained, the next start would treat the server as a member that has lost its log.
     remove_durably(&layout.cluster_members())?;
     let old_log = rename_aside(&layout.cluster(), "before-recovery")?;
     if let Some(new_log) = new_log {

@@ -1,9 +1,9 @@
 //! Handles a log that may be missing entries that this server has acknowledged.
 //!
-//! A log file that is not the original file is a copy, perhaps a restored backup. It may be missing acknowledged
-//! entries and votes, and could help other members commit conflicting entries. Until the server knows that its log
-//! is complete, it neither votes nor starts elections, and it follows a leader only if enough other voters know of
-//! no later one.
+//! A log file other than the original is a copy, perhaps a restored backup. It may be missing acknowledged entries and
+//! votes, and could help other members commit conflicting entries. Until the server knows that its log is complete, it
+//! neither votes nor starts elections, and it follows a leader only if enough other voters confirm that they know of
+//! no later leader.
 //!
 //! The same applies to a damaged log (`log::open`), except that the server still knows its vote and its last entry.
 
@@ -116,8 +116,8 @@ pub(super) async fn may_vote(local: &Member, request: &VoteRequest<u64>) -> bool
     newest.is_some_and(|newest| newest <= request.last_log_id)
 }
 
-/// Whether this server may follow a leader. A lost vote may have elected a later leader, so it queries enough voters
-/// to overlap with any quorum that included this server.
+/// Whether this server may follow a leader. A vote missing from the log may have elected a later leader, so this
+/// queries enough voters to overlap with any quorum that included this server.
 pub(super) async fn may_follow(local: &Member, vote: &Vote<u64>) -> bool {
     let followed = || local.stale_log.followed.lock();
     // A server whose log was damaged still knows its vote.

@@ -41,7 +41,7 @@ const LOG_FORMAT: u32 = 2;
 /// This version does not support the log's format. A restart does not help.
 #[derive(Debug, thiserror::Error)]
 pub enum LogFormatError {
-    /// The members of a cluster cannot be upgraded one by one.
+    /// The log belongs to a cluster of version 4.2 or older, whose members cannot be upgraded one at a time.
     #[error(
         "this server belongs to a cluster of ecconfigd 4.2 or older, which cannot be upgraded one member at \
          a time\n\
@@ -62,7 +62,7 @@ pub enum LogFormatError {
 /// The configuration and resources of a [`crate::Log`].
 #[derive(Clone)]
 pub struct LogConfig {
-    /// All paths.
+    /// The paths of the server's files.
     pub layout: Layout,
     /// The repositories.
     pub store: Arc<Store>,
@@ -148,7 +148,7 @@ impl LogConfig {
         self.runtime.block_on(Member::start(parts, self)).map(Arc::new)
     }
 
-    /// Records the names in the original's password file at the time this server starts sharing its accounts.
+    /// Records the names in the original ecconfigd's password file when this server starts sharing its accounts.
     pub(super) fn store_htdigest_names(&self, state: &StateStore) -> io::Result<()> {
         state.store_htdigest_names(accounts::htdigest_names(&self.layout.htdigest()))
     }
@@ -201,7 +201,7 @@ impl LogConfig {
     }
 }
 
-/// The current and the stored identity. In a cluster (`is_clustered`), the stored name is kept: other members use it.
+/// Returns the current and the stored identity. In a cluster, the stored name is kept because other members use it.
 fn identity(
     database: &Database,
     name: &str,

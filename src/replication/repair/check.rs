@@ -47,8 +47,8 @@ impl Repairer {
         self.check_requested.notify_one();
     }
 
-    /// Repairs repositories that match no state in the log. Gives up after a few seconds, and the remaining repairs
-    /// run while clients are served.
+    /// Repairs repositories that match no state in the log. Returns after a few seconds at most, and any remaining
+    /// repairs run while clients are being served.
     pub async fn repair_before_serving(&self) {
         let _ = timeout(STARTUP_TIMEOUT, self.repair_diverged()).await;
     }
@@ -181,12 +181,12 @@ impl Repairer {
 }
 
 impl StateMachine {
-    /// Whether a repository is intact and has the references and overrides of the log. Blocks.
+    /// Whether a repository is intact and its references and overrides match the log. Blocks.
     fn is_consistent(&self, name: &str) -> bool {
         let (refs, overrides) = (self.refs_of(name), self.state.current().overrides_of(name));
         !self.differs_from_log(name)
             && repair::is_intact(&self.store, name, &refs, &overrides).unwrap_or(false)
-            // git may have repacked it.
+            // git may have repacked the repository.
             && self.store.get(name).is_ok_and(|subcluster| subcluster.reread().is_ok())
     }
 

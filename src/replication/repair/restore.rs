@@ -76,7 +76,7 @@ impl StateMachine {
         if self.differs_from_log(name) {
             repair::take_offline(&self.store, name)?;
         } else if self.is_intact(name, refs, overrides).await {
-            // The disk may be rejecting writes, so keep serving what it has.
+            // The disk may be rejecting writes, so keep serving the existing data.
             return Ok(None);
         }
         let damaged = self.blocking(name, repair::isolate_corrupt_files).await?;

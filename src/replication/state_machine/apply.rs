@@ -26,15 +26,16 @@ struct Attempt {
     ticket: u64,
     /// This entry and later ones may have been applied before the server restarted.
     is_replay: bool,
-    /// A failure may abort the command and go to its client: no other member exists, and nothing has been written yet.
+    /// Whether a failure may abort the command and be returned to the client: no other member exists, and nothing has
+    /// been written yet.
     may_abort: bool,
     /// The command has no other effect, so its client can get the response early.
     is_only_effect: bool,
 }
 
 impl StateMachine {
-    /// Applies the entry at this index to `state`, a copy of the current state. The current state stays in force
-    /// meanwhile, and a repair resets a repository to it.
+    /// Applies the entry at this index to `state`, a copy of the current state. The current state remains in effect in
+    /// the meantime, so a repair resets a repository to the state before this entry.
     pub(super) async fn apply_entry(
         &self,
         state: &mut State,
@@ -76,8 +77,8 @@ impl StateMachine {
         result
     }
 
-    /// The result of a command that changed nothing. A command that was resubmitted after a lost response has
-    /// succeeded even if other commits followed it, which only the repository's history can show.
+    /// The result of a command that changed nothing. A command that was resubmitted after a lost response counts as
+    /// successful even if other commits have followed it. Only the repository's history reveals that case.
     async fn result_of_unapplied(
         &self,
         proposal: &Proposal,
@@ -182,7 +183,7 @@ impl StateMachine {
                 match self.repair(name).await {
                     Ok(()) if retries.is_first() => continue,
                     Ok(()) => {}
-                    // An administrator must restore it. Do not block the other subclusters meanwhile.
+                    // An administrator must restore the repository. Do not block the other subclusters meanwhile.
                     Err(other) if self.is_only_member() && other.is_broken() => {
                         tracing::error!(
                             subcluster = name,
@@ -217,7 +218,7 @@ impl StateMachine {
         self.peers.others(&self.state.members()).next().is_none()
     }
 
-    /// Fails only for local reasons. Blocks.
+    /// Applies a change to its repository. Fails only for local reasons. Blocks.
     fn change_repository(
         &self,
         change: &SubclusterChange,
@@ -249,8 +250,8 @@ impl StateMachine {
                 self.pending.resolve(ticket, Ok(CommandResult::Applied(vec![applied])));
             }
         };
-        // An error here occurs again below. A standalone server responds only once its repository has the change,
-        // because administrators inspect that repository directly.
+        // Errors can be ignored here, because they recur below. A standalone server responds only once its repository
+        // has the change, because administrators inspect that repository directly.
         if !self.is_only_member()
             && let Ok(Some(applied)) = self.store.publish_early(change, quarantine)
         {

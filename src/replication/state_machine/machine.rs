@@ -35,11 +35,11 @@ use crate::transport::Peers;
 
 /// The delay between a change and the next checkpoint, which also covers the changes made in between.
 static DELAY: Tunable = Tunable::new("CHECKPOINT_DELAY", Duration::from_secs(1));
-/// After this many entries without a checkpoint, applying waits for one. It must be less than the number of entries
+/// After this many entries without a checkpoint, a checkpoint is forced. This must be less than the number of entries
 /// that the log retains after a snapshot.
 const MAX_UNSAVED: u64 = 500;
 
-/// The parts of this server that entries change.
+/// The parts of this server that are modified by applying entries.
 #[derive(Clone)]
 pub(crate) struct StateMachine {
     pub(crate) store: Arc<Store>,
@@ -124,7 +124,7 @@ impl StateMachine {
             });
             restored.map_err(io::Error::other)?;
         }
-        // These were deleted while this server was behind.
+        // Remove the subclusters that were deleted while this server was behind.
         for name in
             self.state.current().subcluster_names().filter(|name| !state.has_subcluster(name))
         {
@@ -191,7 +191,7 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        // Capture it now, because more entries may be applied before the builder runs.
+        // Capture the snapshot now, because more entries may be applied before the builder runs.
         self.has_snapshot = true;
         SnapshotBuilder(self.snapshot())
     }
