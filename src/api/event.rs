@@ -10,9 +10,9 @@ pub struct Event {
     pub id: String,
     /// The event type, such as `node_failed`. A string, so that members can store types added in later versions.
     pub event: String,
-    /// When it was detected, in seconds since 1970.
+    /// When the event was detected, in Unix seconds.
     pub time: i64,
-    /// The member that detected it.
+    /// The member that detected the event.
     pub server: String,
     /// A human-readable summary on one line.
     pub text: String,

@@ -7,7 +7,7 @@ use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
-// The limits of a stored or reported failure. Text is measured in bytes.
+// Size limits for a stored or reported failure. Text is measured in bytes.
 const MAX_REVISIONS: usize = 2;
 const MAX_NAME: usize = 64;
 const MAX_COMMAND: usize = 200;
@@ -28,7 +28,7 @@ pub enum FailureStage {
     Health,
     /// `ECCFG_HOOK`, which runs last.
     Hook,
-    /// Recorded by another version.
+    /// A stage recorded by a different version of eccfg.
     #[default]
     #[serde(other)]
     Unknown,
@@ -44,7 +44,7 @@ pub struct SubclusterRevision {
 }
 
 impl SubclusterRevision {
-    /// Names a release in the singular, such as `revision 14 with global revision 3`. `None` if it is empty.
+    /// Describes a release, such as `revision 14 with global revision 3`. `None` if the release is empty.
     pub fn describe<'a>(release: impl IntoIterator<Item = &'a Self>) -> Option<String> {
         let names: Vec<String> = release.into_iter().map(Self::to_string).collect();
         (!names.is_empty()).then(|| names.join(" with "))
@@ -68,19 +68,19 @@ pub struct NodeFailure {
     pub revisions: Vec<SubclusterRevision>,
     /// The shell command line. Empty if an earlier version recorded the failure.
     pub command: String,
-    /// `None` if the command was killed or could not be started. It can be 0: the mail server reports some errors
-    /// only in its output.
+    /// The exit status, or `None` if the command was killed or could not be started. It can be 0, because the mail
+    /// server reports some errors only in its output.
     pub exit_status: Option<i32>,
     /// The signal that killed the command.
     pub signal: Option<i32>,
-    /// The seconds after which eccfg killed the command.
+    /// The timeout in seconds, if eccfg killed the command for exceeding it.
     pub timeout: Option<u64>,
     /// Standard output followed by standard error, split into lines.
     pub output: Vec<String>,
 }
 
 impl NodeFailure {
-    /// What failed, such as `revision 14 failed its health check`.
+    /// Summarizes the failure, such as `revision 14 failed its health check`.
     pub fn summary(&self) -> String {
         let Some(release) = SubclusterRevision::describe(&self.revisions) else {
             return self.stage_summary().to_owned();
@@ -113,7 +113,7 @@ impl NodeFailure {
         }
     }
 
-    /// The command's output, followed by the command and its outcome unless the output is explanation enough.
+    /// The command's output, followed by the command and its outcome unless the output already explains the failure.
     pub fn details(&self) -> Vec<String> {
         let is_explained = self.exit_status.is_some() && !self.output.is_empty();
         let outcome = (!is_explained && !self.command.is_empty())

@@ -1,8 +1,8 @@
-//! The requests, responses, reports, events and errors that cross the network, for the server and all its clients.
+//! The wire types shared by the server and its clients: requests, responses, reports, events and errors.
 //!
-//! Invariant: pure, and each version reads what the previous one wrote. `golden/` pins the formats. Readers of
-//! responses, reports and events ignore unknown fields and accept unknown codes and states. Request bodies reject
-//! unknown fields, so that a server never executes a request that it only partly understands.
+//! Invariant: the crate is pure, and each version reads what the previous one wrote. `golden/` pins the formats.
+//! Readers of responses, reports and events ignore unknown fields and accept unknown codes and states. Request bodies
+//! reject unknown fields, so that a server never executes a request that it only partly understands.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

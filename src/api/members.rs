@@ -11,11 +11,11 @@ const ADDRESS_COLUMN: usize = 1;
 
 type TableRow = [String; COLUMNS.len()];
 
-/// The response to `GET /members`, which displays as the table of `ecconfigd members`. Both lists are empty on a
-/// standalone server.
+/// The response to `GET /members`. `Display` formats it as the table for `ecconfigd members`. Both lists are empty on
+/// a standalone server.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct MemberList {
-    /// Sorted by name.
+    /// The current members, sorted by name.
     pub members: Vec<MemberStatus>,
     /// Servers that have been admitted but have not joined.
     pub admitted: Vec<Admitted>,
@@ -24,21 +24,21 @@ pub struct MemberList {
 /// The status of one member, as seen from another.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct MemberStatus {
-    /// Its host name.
+    /// The member's host name.
     pub name: String,
     /// The `HOST:PORT` that other members connect to.
     pub address: String,
-    /// `sha256//BASE64`.
+    /// The member's key, as `sha256//BASE64`.
     pub key: String,
-    /// Its raft role.
+    /// The member's raft role.
     pub role: MemberRole,
-    /// Its address in `msgc_server.conf`, if that differs from `address` and is not confirmed yet.
+    /// The address in `msgc_server.conf`, if it differs from `address` and is not confirmed yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listed: Option<String>,
     /// The member's self-reported status; `None` if it is unreachable.
     #[serde(rename = "standing")]
     pub own: Option<OwnStatus>,
-    /// How many log entries it is behind, if it responds.
+    /// The member's lag in log entries; `None` if it is unreachable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behind: Option<u64>,
 }
@@ -50,7 +50,7 @@ pub struct MemberStatus {
 pub enum MemberRole {
     /// Appends entries to the log.
     Leader,
-    /// It votes.
+    /// A voting member other than the leader.
     Follower,
     /// A non-voter: a read replica, or a member that is still catching up.
     Learner,
@@ -59,33 +59,33 @@ pub enum MemberRole {
     Unknown,
 }
 
-/// What a member reports about itself.
+/// A member's self-reported status.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct OwnStatus {
-    /// Such as `4.1.0+7db2718`.
+    /// The ecconfigd version, such as `4.1.0+7db2718`.
     pub version: String,
-    /// The index of its last log entry.
+    /// The index of the last log entry.
     pub log: u64,
     /// The index of the last applied entry.
     pub applied: u64,
-    /// Whether it votes but serves no clients.
+    /// Whether the member votes but serves no clients.
     #[serde(alias = "only_votes")]
     pub witness: bool,
-    /// Whether it serves clients but never votes.
+    /// Whether the member serves clients but never votes.
     #[serde(alias = "only_follows")]
     pub read_replica: bool,
-    /// Why it cannot serve clients normally.
+    /// Why the member cannot serve clients normally.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impairment: Option<Impairment>,
 }
 
 impl MemberStatus {
-    /// `None` if it is healthy or does not respond.
+    /// The member's impairment; `None` if it is healthy or unreachable.
     pub fn impairment(&self) -> Option<Impairment> {
         self.own.as_ref()?.impairment
     }
 
-    /// A description of its problem; `None` if it responds and is healthy.
+    /// Describes the member's problem; `None` if it is reachable and healthy.
     pub fn problem(&self) -> Option<String> {
         match &self.own {
             Some(own) => own.impairment.map(|impairment| impairment.to_string()),
@@ -119,7 +119,7 @@ impl MemberStatus {
 }
 
 impl MemberList {
-    /// One line if all members that respond run the same version, otherwise one line per member.
+    /// One line if all reachable members run the same version, otherwise one line per member.
     fn versions(&self) -> Vec<String> {
         let versions = self
             .members
@@ -171,14 +171,14 @@ fn column_widths(rows: &[TableRow]) -> [usize; COLUMNS.len()] {
 /// A server that has been admitted but is not a member yet.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Admitted {
-    /// Its host name.
+    /// The server's host name.
     pub name: String,
-    /// `sha256//BASE64`.
+    /// The server's key, as `sha256//BASE64`.
     pub key: String,
-    /// Whether it has contacted the cluster.
+    /// Whether the server has contacted the cluster.
     #[serde(alias = "came")]
     pub announced: bool,
-    /// Its address in `msgc_server.conf`, if it is listed.
+    /// The server's address in `msgc_server.conf`, if it is listed.
     pub listed: Option<String>,
 }
 
@@ -203,23 +203,23 @@ impl Admitted {
     }
 }
 
-/// A problem of a server. It displays as `word: description`; the word is stable, because monitoring matches it.
+/// Why a server is unhealthy. Displays as `word: description`. The word is stable, because monitoring matches on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Impairment {
-    /// It has been admitted but has no repositories yet.
+    /// The server has been admitted but has no repositories yet.
     Joining,
-    /// The other members report that it has been removed.
+    /// The other members report that the server has been removed.
     Removed,
-    /// Its key differs from the key that the members know.
+    /// The server's key differs from the one that the other members know.
     UnknownKey,
-    /// A committed entry cannot be applied on its host.
+    /// The server cannot apply a committed entry.
     Stuck,
-    /// It has no disk space for another change.
+    /// The server has too little disk space to accept changes.
     DiskFull,
-    /// It knows no leader, or is the leader and has no quorum.
+    /// The server has no known leader, or is the leader and has no quorum.
     NoLeader,
-    /// It has not applied changes that were committed several seconds ago.
+    /// The server has not applied changes that were committed several seconds ago.
     Behind,
     /// An impairment added by a later version.
     #[serde(other)]

@@ -37,9 +37,9 @@ pub enum NodeState {
     Drift,
     /// Some changes need a mail server restart to take effect.
     Restart,
-    /// An administrator has pinned it to its revision.
+    /// An administrator has pinned the node to its current revision.
     Held,
-    /// The rollout of a newer revision has not reached it yet.
+    /// The rollout of a newer revision has not reached the node yet.
     Pending,
     /// The node is running the latest revision.
     Ok,
@@ -65,11 +65,11 @@ impl NodeState {
 /// A node's status in one subcluster: an element of `GET /nodes`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// In lower case.
+    /// The node's name, in lower case.
     pub node: String,
     /// The address that the node polls from, or its network for IPv6.
     pub from: Option<IpAddr>,
-    /// A node has one element for its own subcluster and one for `global`.
+    /// The subcluster. Each node has one element for its own subcluster and one for `global`.
     pub subcluster: String,
     /// The worst state that applies.
     pub state: NodeState,
@@ -95,9 +95,9 @@ pub struct NodeStatus {
     pub since: Option<u64>,
     /// The revision that the node rejected or reverted. It is not retried automatically.
     pub rejected: Option<u64>,
-    /// Whether it is held, whatever its state.
+    /// Whether the node is held, regardless of `state`.
     pub held: bool,
-    /// The node groups in the settings that it belongs to.
+    /// The groups that the settings assign the node to.
     pub groups: Vec<String>,
     /// When the node last polled.
     pub seen: u64,
@@ -107,9 +107,9 @@ pub struct NodeStatus {
     pub confirmed: Option<bool>,
     /// The result of the last reload; `None` if the node has no mail server to reload or does not report it.
     pub reload: Option<ReloadResult>,
-    /// Why its last update failed, on one line.
+    /// Why the last update failed, on one line.
     pub error: Option<String>,
-    /// The details of `error`, if a command failed and the node reports them. Omitted when very many nodes have failed.
+    /// The details of `error`, if a command failed and the node reports them. Omitted when too many nodes have failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<Box<NodeFailure>>,
     /// The changes that need a mail server restart.
@@ -134,7 +134,7 @@ pub struct NodeRemoval {
 /// An element of `GET /node-keys`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RegisteredKey {
-    /// In lower case.
+    /// The node's name, in lower case.
     pub node: String,
     /// The subcluster that the node specified at registration.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -148,7 +148,7 @@ pub struct RegisteredKey {
 /// How long a revision took to reach the nodes. Delays are in milliseconds, and `None` until a node is running it.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct DeliveryTimes {
-    /// `None` if `commit` is no longer a revision.
+    /// The revision number; `None` if `commit` is no longer a revision.
     pub revision: Option<u64>,
     /// The commit of the revision.
     pub commit: Id,
@@ -160,8 +160,8 @@ pub struct DeliveryTimes {
     pub p50: Option<u64>,
     /// The 95th percentile.
     pub p95: Option<u64>,
-    /// The delay of `slowest`.
+    /// The longest delay.
     pub max: Option<u64>,
-    /// The node that was last to run it.
+    /// The node with the longest delay.
     pub slowest: Option<String>,
 }

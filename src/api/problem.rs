@@ -100,7 +100,7 @@ pub struct Problem {
     pub status: u16,
     /// A one-line description. Sanitize it before printing if it came from the network.
     pub detail: String,
-    /// What to do next, without the `hint:` label. Servers up to 5.0 send none.
+    /// Suggested next steps, without the `hint:` label. Servers up to 5.0 send none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hints: Vec<String>,
     /// The subcluster that is missing, already exists, is in CONFLICT or cannot be read.
@@ -154,7 +154,7 @@ impl Problem {
             PROBLEM_JSON => serde_json::from_slice(body).unwrap_or_default(),
             "text/plain" => {
                 let text = String::from_utf8_lossy(body);
-                // Compares text: the label marks a body in the layout of `Message`.
+                // Compares text: the label shows that the body is a rendered `Message`.
                 match text.strip_prefix("error: ") {
                     Some(message) => Self::new(ErrorCode::Unknown, message),
                     None => Self { detail: text.into_owned(), ..Self::default() },

@@ -45,12 +45,12 @@ impl Problem {
 pub enum PushNotice {
     /// The push became this revision.
     Committed(u64),
-    /// Other commits arrived first, so the server rebased the pushed commit to this one.
+    /// Other commits arrived first, so the server rebased the pushed commit. Holds the new commit ID.
     Rebased(Id),
 }
 
 impl PushNotice {
-    /// `None` for any other line.
+    /// Parses a progress line. Returns `None` if it is not a notice.
     pub fn parse(line: &str) -> Option<Self> {
         // Compares text: these two lines are wire format, and the second is the original's documented output.
         match line.strip_prefix("Rebased as ") {

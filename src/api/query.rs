@@ -23,7 +23,7 @@ pub fn decode(encoded: &str) -> Result<String, Problem> {
 /// The first value of a query parameter.
 ///
 /// # Errors
-/// As [`decode`].
+/// Same as [`decode`].
 pub fn parameter(query: Option<&str>, key: &str) -> Result<Option<String>, Problem> {
     parameters(query, key).next().transpose()
 }

@@ -16,13 +16,13 @@ use crate::{ErrorCode, NodeFailure, Problem};
 const MAX_SUBCLUSTERS: usize = 8;
 /// Maximum length of `error`, `restart` and `edited`, in characters.
 const MAX_TEXT: usize = 300;
-/// In bytes. A longer `differs` is truncated.
+/// Maximum length of `differs`, in bytes. Longer values are truncated.
 const MAX_OPTIONS: usize = 200;
 const MAX_VERSION: usize = 32;
-/// In bytes. If `error`, `restart` and `edited` together are longer, `failure` is dropped, so that it does not add to
-/// the size of the largest possible report.
+/// If `error`, `restart` and `edited` together exceed this many bytes, `failure` is dropped, so that it does not
+/// increase the maximum size of a report.
 const MAX_TEXTS_WITH_FAILURE: usize = 1 << 10;
-/// In bytes. Servers reject URLs over 8 KiB, and the path and the other parameters need the rest.
+/// Maximum query length in bytes. Servers reject URLs over 8 KiB, and the path and other parameters need the rest.
 const MAX_QUERY: usize = 7 << 10;
 
 /// One node's report.
@@ -65,14 +65,14 @@ pub struct NodeReport {
 pub struct ReportedSubcluster {
     /// The subcluster's name.
     pub subcluster: String,
-    /// `None` before the first checkout.
+    /// The checked-out commit; `None` before the first checkout.
     pub commit: Option<Id>,
     /// When this commit was first reported. Set by the server.
     pub since: Timestamp,
-    /// The commit that the node last rejected or reverted, until it installs another one.
+    /// The commit that the node last rejected or reverted. Cleared when it installs another one.
     #[serde(rename = "refused", default, skip_serializing_if = "Option::is_none")]
     pub rejected: Option<Id>,
-    /// The retry count of that commit's rollout at the time.
+    /// The retry count of the rollout at the time that `rejected` was rejected.
     #[serde(default)]
     pub attempt: u32,
 }
@@ -88,8 +88,8 @@ pub enum ReloadResult {
 }
 
 impl NodeReport {
-    /// Decodes the query of a poll for the subclusters `names`. `None` without `node=`. Unknown parameters are
-    /// ignored.
+    /// Decodes the query of a poll for the subclusters `names`. Returns `None` if there is no `node=` parameter.
+    /// Unknown parameters are ignored.
     ///
     /// # Errors
     /// `invalid-request` if a value is malformed or too long.
@@ -119,7 +119,7 @@ impl NodeReport {
             confirmed: parameter(query, "confirmed")?.map(|text| text == "yes"),
             was_unhealthy: parameter(query, "unjudged")?.is_some(),
             error: parameter(query, "error")?.filter(|error| !error.is_empty()),
-            // Ignore the format of a later version instead of rejecting the poll.
+            // Ignore an unknown format from a later version instead of rejecting the poll.
             failure: parameter(query, "failure")?.and_then(|json| serde_json::from_str(&json).ok()),
             restart: parameter(query, "restart")?.filter(|reasons| !reasons.is_empty()),
             edited: parameter(query, "edited")?.filter(|edits| !edits.is_empty()),
@@ -159,7 +159,7 @@ impl NodeReport {
         Ok(self)
     }
 
-    /// The parameters that [`Self::parse`] reads, except `name=`. Texts are shortened to fit the server's limits.
+    /// Encodes the parameters that [`Self::parse`] reads, except `name=`. Text is shortened to the server's limits.
     pub fn to_query(&self) -> String {
         let mut query = format!("node={}", encode(&self.node));
         let mut add = |key: &str, value: Option<String>| {
@@ -198,7 +198,7 @@ impl NodeReport {
         self.parts.iter().find(|part| part.subcluster == subcluster)
     }
 
-    /// When the node first reported this commit, if it still has it.
+    /// When the node first reported this commit, if it is still checked out.
     pub fn has_since(&self, subcluster: &str, commit: Option<Id>) -> Option<Timestamp> {
         self.part(subcluster).filter(|part| part.commit == commit).map(|part| part.since)
     }
@@ -245,7 +245,7 @@ fn invalid_request(detail: impl Into<String>) -> Problem {
 pub struct Timestamp(u64);
 
 impl Timestamp {
-    /// False for the default.
+    /// Whether the time is known, meaning nonzero.
     pub fn is_known(self) -> bool {
         self.0 != 0
     }
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_survives_the_query_and_an_unreadable_one_is_ignored() {
+    fn failure_round_trips_and_an_unreadable_one_is_ignored() {
         let failure = NodeFailure { output: vec!["a \"b\" & c".into()], ..NodeFailure::default() };
         let failure = Some(Box::new(failure));
         let report = NodeReport { node: "mta1".into(), failure, ..NodeReport::default() };

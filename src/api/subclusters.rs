@@ -14,7 +14,7 @@ use crate::is_default;
 pub struct SubclusterHead {
     /// The name of the subcluster.
     pub name: String,
-    /// `None` in an empty repository.
+    /// The revision number; `None` in an empty repository.
     pub revision: Option<u64>,
     /// The commit of `revision`.
     pub commit: Option<Id>,
@@ -49,7 +49,7 @@ pub struct SubclusterHead {
 /// The response to `DELETE /subclusters/NAME`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SubclusterDeletion {
-    /// For how many days it can be undeleted.
+    /// The number of days during which the subcluster can be undeleted.
     pub days_kept: u64,
 }
 
@@ -59,7 +59,7 @@ pub struct SubclusterDeletion {
 pub struct CopyRequest {
     /// The destination subcluster.
     pub to: String,
-    /// True creates the destination with the full history. False commits the newest files to an existing subcluster.
+    /// If true, creates the destination with the full history. Otherwise commits the newest files to an existing one.
     pub history: bool,
 }
 
@@ -74,7 +74,7 @@ pub struct OverrideRequest {
 /// The response to `GET /subclusters/NAME/leader`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Leader {
-    /// The host name of the member that accepts commits. A standalone server names itself.
+    /// The host name of the member that accepts commits. A standalone server returns its own name.
     pub leader: String,
     /// Whether an administrator has pinned the leader.
     pub r#override: bool,
@@ -83,9 +83,9 @@ pub struct Leader {
 /// The response to `GET /subclusters/NAME/followers`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Followers {
-    /// The host names of the other members that respond.
+    /// The host names of the other reachable members.
     pub followers: Vec<String>,
-    /// How many log entries each follower is behind.
+    /// Each follower's lag in log entries.
     #[serde(default, skip_serializing_if = "is_default")]
     pub behind: BTreeMap<String, u64>,
 }
@@ -103,7 +103,7 @@ pub struct RolloutStatus {
     pub reason: Option<String>,
     /// The current wave, starting at 1; `None` before the first wave and after the last.
     pub wave: Option<usize>,
-    /// The total number of waves; `None` if `wave` is.
+    /// The total number of waves; `None` whenever `wave` is `None`.
     pub waves: Option<usize>,
     /// The newest revision whose rollout is complete.
     #[serde(alias = "finished")]
@@ -135,15 +135,15 @@ pub enum RolloutPhase {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RolloutRequest {
-    /// Version 4.0 calls this `order`.
+    /// The action to take. Version 4.0 calls this field `order`.
     #[serde(alias = "order")]
     pub command: RolloutAction,
-    /// Required for `hold` and `unhold`.
+    /// The node to act on. Required for `hold` and `unhold`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
 }
 
-/// What an administrator can do to a rollout.
+/// An administrator's action on a rollout.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RolloutAction {
@@ -170,7 +170,7 @@ pub struct ProposalStatus {
     pub subcluster: String,
     /// The branch name, without `proposals/`.
     pub name: String,
-    /// Its newest commit.
+    /// The newest commit on the branch.
     pub commit: Id,
     /// The author of `commit`.
     pub author: String,
@@ -201,7 +201,7 @@ pub struct ProposalStatus {
 pub struct ApprovalRequest {
     /// The commit that the administrator has reviewed.
     pub commit: Id,
-    /// As for `git push -o`.
+    /// Push options, as for `git push -o`.
     #[serde(default)]
     pub options: Vec<String>,
 }
@@ -209,18 +209,18 @@ pub struct ApprovalRequest {
 /// The response to `PUT /config/NAME/running/NODE/FILE`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SavedCommit {
-    /// `None` if the content was unchanged.
+    /// The new commit; `None` if the content was unchanged.
     pub commit: Option<Id>,
 }
 
 /// An element of a directory listing below `/config/`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct IndexEntry {
-    /// Relative to the directory.
+    /// The entry's name, relative to the directory.
     pub name: String,
-    /// Subclusters and branches are directories.
+    /// The entry's type. Subclusters and branches are listed as directories.
     pub kind: IndexKind,
-    /// In bytes; `None` for a directory.
+    /// The size in bytes; `None` for a directory.
     pub size: Option<u64>,
     /// The git object ID, if any.
     pub id: Option<Id>,
