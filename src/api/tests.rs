@@ -1,4 +1,4 @@
-//! The files in `golden/` are what released versions send. Add files; change one only by adding an optional field.
+//! The files in `golden/` record the formats of released versions. Change one only to add an optional field.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
