@@ -99,7 +99,7 @@ impl<'r> Comparison<'r> {
         self.after.get(&path)?.content().ok()
     }
 
-    /// The prefix that validation adds to paths. It uses a node's layout, which a checkout of `global` itself lacks.
+    /// Validation uses a node's paths. This is the prefix that they have but a checkout of `global` itself lacks.
     fn hidden_prefix(&self) -> &'static str {
         if self.subcluster == GLOBAL { GLOBAL_PREFIX } else { "" }
     }
