@@ -99,7 +99,7 @@ impl<'r> Comparison<'r> {
         self.after.get(&path)?.content().ok()
     }
 
-    /// Validation uses a node's paths. This is the prefix that they have but a checkout of `global` itself lacks.
+    /// The prefix to strip from validated paths, since a checkout of `global` itself has no `global/` directory.
     fn hidden_prefix(&self) -> &'static str {
         if self.subcluster == GLOBAL { GLOBAL_PREFIX } else { "" }
     }
