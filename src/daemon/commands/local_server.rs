@@ -20,7 +20,7 @@ pub(crate) fn is_running_or_activated(args: &Args) -> bool {
     const START_TIME: Duration = Duration::from_secs(60);
     let runs = || lock::server_address(&args.layout()).is_some();
     if !runs() && args.root.is_none() {
-        // The server closes this non-TLS connection once it is up. If nothing is listening, connecting fails at the start.
+        // The server closes this non-TLS connection once it is up. If nothing is listening, the connect call fails.
         let _ = TcpStream::connect_timeout(&address(args), START_TIME).and_then(|mut stream| {
             stream.set_read_timeout(Some(START_TIME))?;
             stream.write_all(b"GET /livez HTTP/1.0\r\n\r\n")?;
