@@ -18,7 +18,7 @@ use ecconfigd_tls as tls;
 /// The log target of fatal errors, which are logged at every log level.
 pub(super) const TARGET: &str = module_path!();
 
-/// This user may not read the files needed for the result.
+/// The exit code for a user who may not read the files that the command needs.
 const UNKNOWN: u8 = 3;
 const EX_USAGE: u8 = 64;
 const EX_DATAERR: u8 = 65;
@@ -46,7 +46,7 @@ impl Failure {
         Self { code, message: message.to_string() }
     }
 
-    /// Fails if there are any failures, with the exit code of the first. Prints all messages except the last, which
+    /// Fails with the first failure's exit code if there are any failures. Prints every message except the last, which
     /// the caller reports.
     pub(super) fn from_all(failures: impl IntoIterator<Item = Self>) -> Result<(), Self> {
         let combined = failures.into_iter().reduce(|previous, next| {
@@ -108,7 +108,7 @@ impl Failure {
         Self::cannot_create(format!("cannot write {}: {error}{advice}", path.display()))
     }
 
-    /// The log below this directory cannot be used.
+    /// The replication log in `dir` cannot be used.
     pub(super) fn log_unusable(dir: &Path, error: &io::Error) -> Self {
         let is_format = error.get_ref().is_some_and(|cause| cause.is::<LogFormatError>());
         match error.kind() {
@@ -139,7 +139,7 @@ impl Failure {
         Self::new(code, format!("cannot use the repositories in {dir}: {error}{advice}"))
     }
 
-    /// The cluster's log failed while the server was running.
+    /// The replication log failed while the server was running.
     pub(super) fn log(cause: &str) -> Self {
         Self::system(format!(
             "exiting because the replication log failed: {cause}\n\
@@ -162,13 +162,13 @@ impl Failure {
         Self::new(EX_CONFIG, message)
     }
 
-    /// Reports the error and returns the exit code. A log gets one line, and anything else gets the usual layout.
+    /// Reports the error and returns the exit code. Logs get a single line, and other outputs get the full message.
     pub(super) fn report(&self) -> ExitCode {
         let Self { code, message } = self;
         super::logging::flush();
         if libsystemd::logging::connected_to_journal() {
-            // An old journald cannot find the unit of a datagram whose sender has exited, so `journalctl -u`
-            // would miss it. It does know the unit of standard error. 3 is the priority (sd-daemon(3)).
+            // Old versions of journald cannot attribute a datagram to a unit once its sender has exited, so
+            // `journalctl -u` would miss it. Standard error is always attributed. 3 is the priority (sd-daemon(3)).
             print::stderr_line(format_args!("<3>{}", super::logging::single_line(message.clone())));
         } else if tracing::dispatcher::has_been_set() && !io::stderr().is_terminal() {
             tracing::error!(target: TARGET, "{message}");
@@ -183,7 +183,7 @@ impl Failure {
     }
 }
 
-/// A hint line to append to the error, or nothing if there is no clear remedy.
+/// A hint line to append to the error, or an empty string if there is no clear remedy.
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::PermissionDenied => {

@@ -21,7 +21,7 @@ pub fn command() -> clap::Command {
     Args::command()
 }
 
-/// Runs the program `ecconfigd`. The exit code is one of sysexits(3).
+/// Runs `ecconfigd` and returns a sysexits(3) exit code.
 pub fn main() -> ExitCode {
     process::harden();
     ecconfigd_base::audit::remember_operator();

@@ -65,7 +65,8 @@ pub(crate) fn passwd(layout: &Layout, options: &PasswdOptions) -> Result<(), Fai
     let name = &account.name;
     let accounts = load_for(layout, name)?;
     let is_new = !accounts.contains(name);
-    // Without any accounts the name is not a typo: the file is either new or lost, and the latter is reported later.
+    // If no accounts exist, skip the typo check: the accounts file is either new or lost, and a lost file is reported
+    // later.
     if is_new && accounts.list().next().is_some() && !create && !confirm_creation(name)? {
         return Err(Failure::usage(format!(
             "{}\nhint: to create it, run `ecconfigd users add {name}`",

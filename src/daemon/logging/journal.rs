@@ -1,5 +1,5 @@
-//! Sends events to the journal from the queue's thread. tracing-journald writes to a blocking socket and cannot
-//! be given another writer, so each event is copied and replayed to it.
+//! Sends events to the journal from the queue's thread. tracing-journald writes to a blocking socket and does not
+//! accept a custom writer, so each event is copied, queued and replayed into its layer.
 
 use std::fmt::Debug;
 use std::os::unix::net::UnixDatagram;
@@ -20,7 +20,7 @@ pub(super) fn is_available() -> bool {
     libsystemd::logging::connected_to_journal() && UnixDatagram::unbound().and_then(connect).is_ok()
 }
 
-/// An event, or a span, that has outlived its call site.
+/// An owned copy of an event or span, which can outlive its call site.
 #[derive(Clone)]
 pub(super) struct OwnedEvent {
     metadata: &'static Metadata<'static>,
@@ -74,10 +74,10 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for QueuedJournal {
     }
 }
 
-/// A function that writes an event to the journal, and blocks while that is stalled.
+/// Returns a function that writes an event to the journal, blocking while the journal is stalled.
 ///
-/// `registry` must filter as the global subscriber does: tracing disables a call site only if all subscribers
-/// agree.
+/// `registry` must use the same filter as the global subscriber, because tracing disables a call site only if all
+/// subscribers agree.
 pub(super) fn writer<S>(registry: impl Fn() -> S) -> impl FnMut(OwnedEvent)
 where
     S: Subscriber + for<'a> LookupSpan<'a> + Send + Sync,

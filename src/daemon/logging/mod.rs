@@ -1,7 +1,7 @@
 //! Logging. If standard error is connected to the journal, entries go there with structured fields. Otherwise they go
 //! to standard error as text. Either way, each entry is one line.
 //!
-//! Both can stall, so messages go through a bounded queue. Only a regular file is written directly.
+//! Either destination can stall, so messages go through a bounded queue, unless standard error is a regular file.
 
 mod journal;
 mod queue;
@@ -33,7 +33,7 @@ use super::failure;
 /// The log target of the warning about dropped messages.
 const DROPPED: &str = module_path!();
 
-/// Set if messages are queued.
+/// The queue's backlog. Unset if messages are written directly.
 static BACKLOG: OnceLock<Arc<Backlog>> = OnceLock::new();
 
 /// Starts logging at a syslog level from 0 to 7. Fatal errors are logged at every level. tracing's levels are offset by
@@ -69,7 +69,7 @@ pub(super) fn start(level: u8) -> io::Result<()> {
     let layer = tracing_subscriber::fmt::layer()
         .with_writer(writer)
         .with_ansi(use_color(&stderr()))
-        // Logging them would panic if standard error has been closed.
+        // Logging internal errors would panic if standard error has been closed.
         .log_internal_errors(false)
         .fmt_fields(format::debug_fn(write_field))
         .event_format(TextLine);
@@ -105,7 +105,7 @@ fn start_queue<T: Send + 'static>(write: impl FnMut(T) + Send + 'static) -> io::
     Ok(queue)
 }
 
-/// Queues one formatted message. The fmt layer writes each in one call.
+/// Queues one formatted message. The fmt layer writes each message in a single call.
 struct LineWriter<'a>(&'a Queue<Vec<u8>>, Level);
 
 impl<'a> MakeWriter<'a> for Queue<Vec<u8>> {
@@ -131,7 +131,7 @@ impl Write for LineWriter<'_> {
     }
 }
 
-/// Time, level, message and fields. The default format would put the fields of spans in front of the message.
+/// Formats an event as time, level, message and fields. The default format would put span fields before the message.
 struct TextLine;
 
 impl<S, N> FormatEvent<S, N> for TextLine

@@ -1,4 +1,4 @@
-//! A bounded queue between the threads that log and the one that writes.
+//! A bounded queue between the logging threads and the writer thread.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +12,7 @@ use tracing::Level;
 
 /// Maximum number of queued messages.
 const CAPACITY: usize = 4096;
-/// Request logs and debug output may fill this much. The rest is for errors, warnings and the audit trail.
+/// The queue limit for request logs and debug output. The rest is reserved for errors, warnings and the audit trail.
 const VERBOSE_CAPACITY: usize = CAPACITY * 3 / 4;
 /// A stalled log must not delay the exit for longer than this.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -22,7 +22,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Backlog(AtomicUsize);
 
 impl Backlog {
-    /// Gives up after [`FLUSH_TIMEOUT`]. Blocks.
+    /// Blocks until the queue is empty, for at most [`FLUSH_TIMEOUT`].
     pub(super) fn wait_until_empty(&self) {
         let start = Instant::now();
         while self.len() > 0 && start.elapsed() < FLUSH_TIMEOUT {
@@ -45,7 +45,7 @@ pub(super) struct Queue<T> {
 
 impl<T: Send + 'static> Queue<T> {
     /// Starts the thread that calls `write` for each message. `dropped` counts the messages lost to a full queue.
-    /// Once the queue has drained, `report` is called with their number.
+    /// Once the queue has drained, `report` is called with the number of lost messages.
     ///
     /// # Errors
     /// If the thread cannot be started.

@@ -56,7 +56,7 @@ fn quoted(path: &Path) -> String {
     shlex::try_quote(&path).map_or_else(|_| path.to_string(), String::from)
 }
 
-/// The address as the host and port of a URL.
+/// Formats the address as the host and port of a URL.
 fn host(address: &SocketAddr) -> String {
     let port = address.port();
     match address.ip() {

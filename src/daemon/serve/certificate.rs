@@ -17,8 +17,8 @@ use tokio::time::sleep;
 
 use crate::daemon::failure::Failure;
 
-/// How often to poll the files, the clock and the host name. No event reports a change behind several symbolic links,
-/// or a clock adjustment.
+/// How often to poll the files, the clock and the host name. Polling is needed because no event reports a change behind
+/// a chain of symbolic links, or a clock adjustment.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The key and certificate are replaced one after the other, and should match again after this delay.
 const REPLACEMENT_TIME: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ pub(crate) struct Certificate {
     seen: Mutex<Seen>,
 }
 
-/// The state at the last poll, which has already been handled.
+/// The state seen at the last poll, so that each change is handled only once.
 #[derive(Default)]
 struct Seen {
     files: Option<[FileStamp; 2]>,
@@ -156,7 +156,7 @@ impl Certificate {
         }
     }
 
-    /// Logs if the host was renamed after the certificate was created, as happens to a cloned VM. The certificate is
+    /// Logs a notice if the host was renamed after the certificate was created, as with a cloned VM. The certificate is
     /// not replaced right away, because that would break clients that trust a copy of it.
     fn report_host_name_change(&self) {
         let host = gethostname().unwrap_or_default();

@@ -89,8 +89,8 @@ fn prepare<'a>(
     Ok(prepared)
 }
 
-/// Runs every step that does not stop or change the original, and discards the results. Continues
-/// after an error, so that one run reports all of them.
+/// Runs every step that does not stop or change the original, and discards the results. Continues after an error, so
+/// that a single run reports every error.
 pub(super) fn dry_run(
     args: &Args,
     plan: &TakeoverPlan<'_>,
@@ -123,7 +123,7 @@ fn try_preparing(
     });
     let create = || {
         let directory = tempfile::tempdir()?;
-        // The service user must be able to reach its own directory inside.
+        // The service user must be able to reach its own subdirectory.
         fs::set_permissions(&directory, Permissions::from_mode(0o711)).map(|()| directory)
     };
     let directory =
@@ -215,14 +215,15 @@ impl<'a> Prepared<'a> {
         Ok(Self { plan, staging, store, authors, running, imported: Vec::new() })
     }
 
-    /// Writes the accounts, key and certificate. Returns a report on the last two.
+    /// Writes the accounts, key and certificate. Returns a message describing what happened to the key and certificate.
     fn write_credentials(&self) -> Result<&'static str, Failure> {
         let _owner = self.staging.act_as_owner()?;
         self.staging.write_accounts(&self.plan.site.rights)?;
         Ok(self.staging.write_pair(self.plan.site.pair.as_ref())?)
     }
 
-    /// Returns the latest revision. The log does not exist yet, and the first start creates it from the repositories.
+    /// Imports a repository and returns its latest revision. This bypasses the replication log, which the first start
+    /// creates from the repositories.
     fn import(&self, repository: &OriginalRepository, done: &str) -> Result<u64, Failure> {
         let (source, name) = (DumpSource::open(&repository.path, &[])?, repository.name.as_str());
         let _owner = self.staging.act_as_owner()?;

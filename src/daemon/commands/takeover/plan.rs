@@ -1,4 +1,4 @@
-//! The plan of a takeover: the output of `--plan`, and the prechecks.
+//! Takeover planning: the output of `--plan`, and the prechecks.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -80,7 +80,7 @@ impl<'a> TakeoverPlan<'a> {
         let obstacles = TakeoverRecord::obstacles(self.layout).into_iter().chain(shortage);
         let unwritable =
             [self.layout.state(), self.layout.takeover()].into_iter().filter_map(|path| {
-                // The trailing slash turns a file in place of the directory into an error.
+                // The trailing slash makes the check fail if the path is a file instead of a directory.
                 let existing =
                     path.ancestors().find(|dir| dir.symlink_metadata().is_ok())?.join("");
                 Some(Failure::cannot_write(
@@ -222,7 +222,7 @@ impl<'a> TakeoverPlan<'a> {
     }
 }
 
-/// Sanitizes the lines, because they contain names that users other than root chose.
+/// Prints indented lines. They are sanitized, because they contain names chosen by non-root users.
 fn list(lines: impl Iterator<Item = impl Display>) {
     for line in lines {
         print::line(format!("     {line}").chars().map(print::printable_char).collect::<String>());
