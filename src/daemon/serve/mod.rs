@@ -1,4 +1,4 @@
-//! Starting the server, running it, and stopping it.
+//! Server startup, main loop and shutdown.
 
 mod banner;
 pub(super) mod certificate;
@@ -35,7 +35,7 @@ use super::systemd::{notify, watchdog};
 /// Starts the server and runs it until it receives a signal to stop.
 ///
 /// # Errors
-/// If the server cannot be started, or the cluster's log or a background task fails.
+/// If the server cannot be started, or the replication log or a background task fails.
 pub(crate) fn serve(args: &Args, passed: &mut PassedSockets) -> Result<(), Failure> {
     // These must run before any thread is spawned.
     system_limits::set_umask();

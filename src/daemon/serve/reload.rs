@@ -92,7 +92,7 @@ fn read_events(mut inotify: Inotify, changed: impl Fn()) {
     loop {
         let events = match inotify.read_events_blocking(&mut buffer) {
             Ok(events) => events,
-            // Linux before 3.8 does this after SIGSTOP and SIGCONT.
+            // Linux before 3.8 returns EINTR after SIGSTOP and SIGCONT.
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return tracing::error!("cannot watch the account files: {error}"),
         };

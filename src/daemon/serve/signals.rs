@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
-/// A signal that repeats within this time is a duplicate, because timeout(1) signals both the process and its group.
+/// A signal repeated within this interval is a duplicate, because timeout(1) signals both the process and its group.
 const REPEAT_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) struct Signals {

@@ -13,7 +13,7 @@ use crate::daemon::systemd::sockets::PassedSockets;
 
 /// A server that has run this long is considered stable.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
-/// Also the longest that the server stays down after the cause has been fixed.
+/// The maximum backoff delay, which also bounds how long the server stays down once the cause has been fixed.
 const MAX_DELAY: Duration = Duration::from_secs(15);
 
 /// The file that counts consecutive failed runs. A run counts as failed until it resets the file, so that SIGKILL
@@ -27,7 +27,7 @@ impl FailureCount {
     }
 
     /// Waits for the backoff delay and counts this run. Rejects clients in the meantime, so that they fail over
-    /// without a timeout.
+    /// without waiting for a timeout.
     pub(crate) fn wait_and_count(&self, sockets: &PassedSockets) {
         // Only a service manager restarts the server.
         if std::env::var_os("NOTIFY_SOCKET").is_none() {

@@ -83,11 +83,11 @@ pub(crate) fn empty_spool(layout: &Layout) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Moves a joining server's repositories aside, because the cluster's will replace them. Returns whether this server is
-/// a member that has lost its cluster directory.
+/// Moves a joining server's repositories aside, because the cluster's repositories will replace them. Returns whether
+/// this server is a member that has lost its cluster directory.
 ///
 /// # Errors
-/// If they cannot be moved.
+/// If the repositories cannot be moved.
 pub(crate) fn move_repositories_aside(layout: &Layout) -> Result<bool, Failure> {
     let failed = |e| {
         let path = layout.repositories();

@@ -68,7 +68,7 @@ fn credential(layout: &Layout, name: &str) -> Result<Option<String>, Failure> {
     let failed = |e| Failure::config(format!("cannot read the credential {}: {e}", path.display()));
     match fs::metadata(&path) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
-        // The directory may simply be empty, since systemd creates it with mode 700.
+        // systemd creates the directory with mode 700, so this does not mean that a credential exists.
         Err(e) if e.kind() == io::ErrorKind::PermissionDenied => {
             if !is_passed_by_systemd {
                 tracing::warn!(

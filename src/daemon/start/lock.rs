@@ -15,7 +15,7 @@ use nix::libc::{self, F_UNLCK, F_WRLCK, O_NOFOLLOW, SEEK_SET};
 use crate::daemon::failure::Failure;
 use crate::daemon::systemd::socket_unit;
 
-/// The kernel releases this lock when the process exits, for any reason.
+/// The server's exclusive lock. The kernel releases it however the process exits.
 pub(crate) struct ServerLock {
     file: File,
 }

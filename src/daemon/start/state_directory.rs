@@ -1,5 +1,5 @@
-//! Ensures that `/var/ecconfigd` is the directory with the server's data. A server that started on an empty one would
-//! create a new installation and serve the sample configuration to the nodes.
+//! Ensures that `/var/ecconfigd` really holds the server's data. A server started on an empty directory would create a
+//! new installation and serve the sample configuration to the nodes.
 
 use std::{fs, process};
 
@@ -23,10 +23,10 @@ pub(crate) fn check_available(layout: &Layout) -> Result<(), Failure> {
     })
 }
 
-/// Exits the process as soon as the directory is replaced.
+/// Starts watching the state directory, and exits the process as soon as it is replaced.
 ///
 /// # Errors
-/// If that happened to the previous process, and the directory now holds no data.
+/// If the directory was replaced during the previous run and now holds no data.
 pub(crate) fn guard(layout: &Layout) -> Result<(), Failure> {
     let (state, marker) = (layout.state(), layout.runtime().join("state-replaced"));
     if marker.exists() && !layout.accounts().exists() {

@@ -28,15 +28,15 @@ pub(crate) fn raise_descriptors() -> u64 {
     }
 }
 
-/// Threads that an idle server needs besides one worker per core: about six permanent ones, and some for
-/// blocking work.
+/// The number of threads that an idle server needs besides one worker per core: about six permanent threads, and a few
+/// for blocking work.
 const MIN_OTHER_THREADS: usize = 12;
 
-/// Checks that the server can start the threads that it needs. tokio panics if it gets none, and queues work forever
-/// if it gets too few.
+/// Checks that the server can start the threads that it needs. tokio panics if it cannot start any, and queues work
+/// forever if it can start only a few.
 ///
 /// # Errors
-/// The error of the first thread that cannot be started.
+/// If a thread cannot be started.
 pub(crate) fn check_threads() -> io::Result<()> {
     let needed = thread::available_parallelism().map_or(1, usize::from) + MIN_OTHER_THREADS;
     let gate = RwLock::new(());
@@ -45,7 +45,7 @@ pub(crate) fn check_threads() -> io::Result<()> {
         let start = |_| thread::Builder::new().spawn_scoped(scope, || drop(gate.read()));
         let started: io::Result<Vec<_>> = (0..needed).map(start).collect();
         drop(closed);
-        // Unlike the end of the scope, a join waits until the kernel has released the thread.
+        // Join explicitly, because leaving the scope does not wait until the kernel has released the threads.
         started.map(|threads| threads.into_iter().for_each(|thread| _ = thread.join()))
     })
 }
@@ -69,8 +69,8 @@ pub(crate) fn return_freed_memory() {
             .then_some((libc::M_ARENA_MAX, arenas as libc::c_int));
         for (option, value) in [(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD)].into_iter().chain(arenas)
         {
-            // SAFETY: mallopt takes two numbers, and there is no second thread yet.
-            // If it fails, the allocator only keeps more free memory.
+            // SAFETY: mallopt takes only integers, and the process is still single-threaded.
+            // If it fails, the allocator merely keeps more free memory.
             unsafe { libc::mallopt(option, value) };
         }
     }
@@ -78,14 +78,14 @@ pub(crate) fn return_freed_memory() {
 
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Periodically returns free memory to the system. On its own, glibc trims only the tops of its arenas, so each stays
-/// at its peak size (malloc_trim(3)).
+/// Periodically returns free memory to the system. On its own, glibc trims only the top of each arena, so the arenas
+/// stay at their peak size (malloc_trim(3)).
 #[expect(unsafe_code, reason = "nothing wraps malloc_trim")]
 pub(crate) async fn trim_continuously() {
     loop {
         tokio::time::sleep(TRIM_INTERVAL).await;
         #[cfg(target_env = "gnu")]
-        // SAFETY: malloc_trim takes a number, and may be called from any thread.
+        // SAFETY: malloc_trim takes only an integer, and may be called from any thread.
         let _ = tokio::task::spawn_blocking(|| unsafe { libc::malloc_trim(0) }).await;
     }
 }

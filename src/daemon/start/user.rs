@@ -14,8 +14,8 @@ use super::first_start;
 use crate::daemon::args::{Args, HostCommand};
 use crate::daemon::failure::Failure;
 
-/// Switches to the service user if this is root running the system installation. Call it before a second thread
-/// starts.
+/// Switches to the service user when running as root on the system installation. Must be called before any thread is
+/// spawned.
 ///
 /// # Errors
 /// If the switch fails.

@@ -22,8 +22,8 @@ enum Message {
     Flush(SyncSender<()>),
 }
 
-/// The thread that sends the messages. systemd's socket buffers only a few and then blocks, so threads that serve
-/// requests must not write to it.
+/// The channel to the sender thread. systemd's socket buffers only a few messages and then blocks, so threads that
+/// serve requests must not write to it.
 static SENDER: LazyLock<SyncSender<Message>> = LazyLock::new(|| {
     let (sender, messages) = sync_channel(MAX_QUEUED);
     let started = thread::Builder::new().name("notify".into()).spawn(supervisor::thread(

@@ -7,7 +7,7 @@ use std::process::Command;
 /// Exists if systemd is running (sd_booted(3)).
 const SYSTEMD: &str = "/run/systemd/system";
 
-/// The hint for a user who needs the port or the lock while the unit is active.
+/// The hint shown when the active unit holds the port or the lock that the user needs.
 pub(crate) const STOP_HINT: &str = "first run `systemctl stop ecconfigd.socket ecconfigd.service`";
 
 /// The unit's first address, which the administrator may have changed.
@@ -20,7 +20,7 @@ pub(crate) fn is_active() -> bool {
     property("ActiveState").is_some_and(|state| state.trim() == "ActiveState=active")
 }
 
-/// Lines of the form `NAME=VALUE`. systemd 219 has no `--value`.
+/// Returns a property of the unit as `NAME=VALUE` lines, because systemd 219 has no `--value`.
 fn property(name: &str) -> Option<String> {
     if !Path::new(SYSTEMD).exists() {
         return None;

@@ -19,7 +19,7 @@ use crate::daemon::failure::Failure;
 
 /// The minimum interval between client-triggered starts while the configuration is invalid.
 const RETRIGGER_INTERVAL: Duration = Duration::from_secs(2);
-/// The longest that a client waits before it is rejected.
+/// The maximum time that a client waits before it is rejected.
 const REJECT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Named sockets inherited from systemd or another parent process.
@@ -29,7 +29,7 @@ pub(crate) struct PassedSockets {
 }
 
 impl PassedSockets {
-    /// Takes the sockets from the environment. Call it before a second thread starts.
+    /// Takes the sockets from the environment. Must be called before any thread is spawned.
     ///
     /// # Errors
     /// If a passed descriptor is not a listening TCP socket.
@@ -59,7 +59,7 @@ impl PassedSockets {
         }
     }
 
-    /// Closes every connection that arrives during this time. Blocks.
+    /// Blocks for `time`, closing every connection that arrives.
     pub(crate) fn reject_clients_for(&self, time: Duration) {
         let start = Instant::now();
         while start.elapsed() < time {
@@ -68,7 +68,7 @@ impl PassedSockets {
         }
     }
 
-    /// Returns how many connections were waiting.
+    /// Closes all pending connections and returns their count.
     fn close_backlog(&self) -> usize {
         /// Matches `Backlog=` in the unit. The limit prevents a connection flood from stalling this loop.
         const MAX_WAITING: usize = 4096;

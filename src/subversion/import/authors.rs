@@ -1,4 +1,4 @@
-//! Converts a revision's author, date and message for a commit.
+//! Converts a revision's author, date and message to git's commit format.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +59,7 @@ impl AuthorMap {
     }
 }
 
-/// What `svn log` shows for a revision without an author.
+/// The placeholder that `svn log` shows for a revision without an author.
 const NO_AUTHOR: &str = "(no author)";
 
 /// A revision's message, with a trailing newline.
@@ -74,7 +74,7 @@ fn person(name: &str, address: &str) -> String {
     format!("{} <{}>", plain(name), plain(address))
 }
 
-/// Subversion did not enforce UTF-8 before version 1.6.
+/// Decodes a property as UTF-8, falling back to Windows-1252. Subversion did not enforce UTF-8 before version 1.6.
 fn property(revision: &SvnRevision, name: &str) -> String {
     let bytes = revision.properties.get(name).cloned().unwrap_or_default();
     String::from_utf8(bytes)

@@ -14,7 +14,7 @@ use super::import_tag::IMPORT_TAG;
 use super::trees::Trees;
 use super::{Error, ImportSettings, authors};
 
-/// By Subversion's convention, each directory in one of these is a branch or a tag.
+/// By Subversion convention, each subdirectory of these directories is a branch or a tag.
 pub const CONTAINERS: [&str; 2] = ["branches", "tags"];
 
 /// A directory with its own history. The branch only moves forward, and survives the directory's deletion.
@@ -112,12 +112,12 @@ impl SvnBranches {
         Ok(files.find(files.root(), self.live.as_str())?.filter(|node| node.is_directory()))
     }
 
-    /// The commit of `boot` for a revision.
+    /// The `boot` commit for a revision.
     pub fn boot_at(&self, revision: u64) -> Option<Oid> {
         self.by_path.get(self.live.as_str())?.at(revision)
     }
 
-    /// A name that is invalid in git, reserved, or already in use is percent-encoded under `svn/`.
+    /// The reference for a path. Names that are invalid in git, reserved or taken are percent-encoded under `svn/`.
     fn name_for(&self, path: &str, running: &str) -> String {
         let (kind, name) = match path.split_once('/') {
             _ if path == self.live.as_str() => return BOOT.into(),

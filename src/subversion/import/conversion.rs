@@ -19,11 +19,11 @@ use super::trees::Trees;
 use super::verify::Verification;
 use super::{AuthorMap, Error};
 
-/// How a dump is converted, and for which subcluster.
+/// The conversion options and the target subcluster.
 pub struct ImportSettings<'a> {
     /// The subcluster name.
     pub subcluster: &'a str,
-    /// Its repository, which need not exist.
+    /// The subcluster's repository, which need not exist.
     pub repository: &'a Path,
     /// The directory for the pack and other temporary files.
     pub temporary: &'a Path,
@@ -45,7 +45,7 @@ pub struct Conversion {
     pub pack: NamedTempFile,
     /// The reference updates. Empty if there are no new revisions.
     pub updates: Vec<RefUpdate>,
-    /// The newest revision that was imported before, or 0.
+    /// The newest previously imported revision, or 0.
     pub known: u64,
     /// The newest revision of the dump.
     pub newest: u64,
@@ -80,7 +80,7 @@ impl Conversion {
         let last = last.ok_or_else(|| Error::Rejected("the source has no revisions".into()))?;
         let survey = Survey::of(&files, &branches, &trees)?;
         let (mut report, newest) = (survey.lines(), last.number);
-        let commit = branches.boot_at(newest).expect("each revision has a commit of boot");
+        let commit = branches.boot_at(newest).expect("every revision has a boot commit");
         let tag = ImportTag {
             revision: newest,
             commit,

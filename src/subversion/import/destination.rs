@@ -15,7 +15,7 @@ pub struct Destination {
     refs: BTreeMap<String, Id>,
     /// The earlier import that this one continues.
     earlier: Option<ImportTag>,
-    /// Whether its only revision is the sample configuration, as in `default` and `global` after installation.
+    /// Whether the subcluster holds only the sample configuration, as `default` and `global` do after installation.
     is_unused: bool,
 }
 
@@ -42,7 +42,7 @@ impl Destination {
         }
     }
 
-    /// The newest revision that was imported before, or 0.
+    /// The newest previously imported revision, or 0.
     pub fn known(&self) -> u64 {
         self.earlier.as_ref().map_or(0, |tag| tag.revision)
     }
