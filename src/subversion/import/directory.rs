@@ -42,7 +42,7 @@ impl SvnNode {
         }
     }
 
-    /// The line ending that a checkout on Linux gives this file, if it converts it.
+    /// The line ending that a checkout on Linux converts this file to, if any.
     pub fn line_ending(self, texts: &TextStore) -> Result<Option<LineEnding>, Error> {
         let properties = self.properties(texts)?;
         let style =

@@ -18,10 +18,10 @@ use super::dump::properties;
 use super::import_tag::ImportTag;
 use super::trees::LINK_PREFIX;
 
-/// Writes the revisions of `boot` after this one, or after the last imported one, and returns their numbers.
+/// Writes the revisions of `boot` that follow `after` (default: the last imported one), and returns their range.
 ///
 /// # Errors
-/// [`Error::Rejected`] if the old repository could not continue from there with the same revision numbers.
+/// [`Error::Rejected`] if loading the dump into the old repository would not preserve the revision numbers.
 pub fn export(
     repository: &Path,
     after: Option<u64>,
@@ -68,12 +68,12 @@ fn commits_since(repository: &Repository, last: Option<Oid>) -> Result<Vec<Oid>,
 struct Writer<'a> {
     repository: &'a Repository,
     live: &'a LiveDirectory,
-    /// The directories that only Subversion has.
+    /// The empty directories, which exist only in Subversion.
     empty: &'a mut BTreeSet<String>,
     to: &'a mut dyn Write,
 }
 
-/// The mode and the id of a file or directory.
+/// The mode and object ID of a file or directory.
 type Entry = (i32, Oid);
 
 impl Writer<'_> {

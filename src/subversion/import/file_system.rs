@@ -17,7 +17,7 @@ use super::text_store::{TextId, TextStore};
 const MAX_NAMES: usize = 256;
 const MISSING: &str = "the path does not exist (was the dump filtered?)";
 
-/// All revisions so far.
+/// The file trees of all revisions read so far.
 pub struct FileSystem {
     pub texts: TextStore,
     /// The root of each revision, starting at revision 0.
@@ -96,7 +96,7 @@ impl FileSystem {
         if names.len() > MAX_NAMES {
             return Err(Error::corrupt("the path is nested too deeply"));
         }
-        // The root is in no branch, so its properties do not matter.
+        // The root does not belong to any branch, so its properties do not matter.
         let Some(name) = names.pop() else { return Ok(()) };
         let parent =
             names.into_iter().try_fold(root, |parent, name| parent.open(name, &self.texts))?;
@@ -197,7 +197,7 @@ impl OpenDirectory {
         Ok(self.open.entry(name.to_owned()).or_insert(opened))
     }
 
-    /// Stores the changes, as a new version of `node`.
+    /// Stores the changes as a new version of `node`.
     fn close(mut self, node: SvnNode, texts: &mut TextStore) -> io::Result<SvnNode> {
         for (name, directory) in self.open {
             let closed = directory.close(self.entries[&name], texts)?;

@@ -22,7 +22,7 @@ pub struct ImportTag {
 }
 
 impl ImportTag {
-    /// `None` if nothing was imported into this repository.
+    /// Reads the tag. Returns `None` if nothing was imported into this repository.
     pub fn read(repository: &Repository) -> Result<Option<Self>, Error> {
         let tag = match repository.refname_to_id(IMPORT_TAG).and_then(|id| repository.find_tag(id))
         {

@@ -18,7 +18,7 @@ use super::text_store::{TextId, TextStore, common_ends};
 
 /// Maximum length of a delta chain.
 const MAX_DEPTH: u8 = 20;
-/// Larger objects, in bytes, are stored without a delta. One delta instruction can copy twice as much.
+/// Objects larger than this many bytes are stored without a delta. One delta instruction can copy twice this size.
 const MAX_WITH_DELTA: usize = 8 << 20;
 
 pub struct DeltaPackWriter {

@@ -1,4 +1,4 @@
-//! The sources of dumps.
+//! Opens a dump from a file, a repository, a URL or standard input.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -98,7 +98,7 @@ impl Program {
                  hint: install the subversion package, or import a dump created on another host"
             ))
         })?;
-        Ok(Self { name, output: child.stdout.take().expect("the output is a pipe"), child })
+        Ok(Self { name, output: child.stdout.take().expect("stdout is piped"), child })
     }
 }
 

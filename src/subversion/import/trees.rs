@@ -41,7 +41,7 @@ impl Trees {
         self.pack.add(ObjectType::Tree, &content, Some(""))
     }
 
-    /// The reason, if any, why this node is not allowed at this path of a branch.
+    /// The reason, if any, why this node is not allowed at this path in a branch.
     pub fn obstacle(
         &self,
         texts: &TextStore,
@@ -112,7 +112,7 @@ impl Trees {
     }
 }
 
-/// The mode and the content of a file in git.
+/// A file's mode and content as git stores them.
 fn git_file(texts: &TextStore, file: SvnNode) -> Result<(FileMode, Vec<u8>), Error> {
     let (properties, mut text) = (file.properties(texts)?, texts.get(file.text)?);
     if let Some(ending) = file.line_ending(texts)? {

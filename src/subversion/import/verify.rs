@@ -1,4 +1,4 @@
-//! Reads every file of every commit back, as git does, and compares it with the checksum in the dump.
+//! Reads back every file of every commit, as git would, and compares it with the checksum in the dump.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, File};
@@ -22,7 +22,7 @@ pub struct Verification<'a> {
 }
 
 impl Verification<'_> {
-    /// Returns the number of file versions. Objects are read from `pack` and from the subcluster's repository.
+    /// Returns the number of file versions verified. Objects are read from `pack` and the subcluster's repository.
     pub fn run(
         mut self,
         branches: &SvnBranches,
@@ -67,7 +67,7 @@ impl Verification<'_> {
         Ok(Some(Md5::digest(ending.apply(&stored)).into()))
     }
 
-    /// The first path that differs. `found` is the mode and the id that git has for `node`.
+    /// The first path that differs. `found` is the mode and object ID that git has for `node`.
     fn difference(
         &mut self,
         repository: &Repository,

@@ -1,8 +1,8 @@
 //! Migrates the original ecconfigd's data on this host.
 //!
-//! `original_site` locates it with the help of `apache_conf`, and `rights` converts its users to accounts and rules.
-//! `staging` holds the new server's files while the original is still serving. `record` swaps the two and can undo the
-//! swap. `daemon/commands/takeover` runs the steps in order.
+//! `original_site` locates the data using `apache_conf`, and `rights` converts the original's users to accounts and
+//! rules. `staging` holds the new server's files while the original is still serving. `record` swaps the old and new
+//! files and can undo the swap. `daemon/commands/takeover` runs the steps in order.
 
 mod apache_conf;
 mod original_site;
@@ -46,7 +46,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Fails if one of `names` is not among those that are `known`.
+    /// Fails if any of `names` is not in `known`.
     fn check_names<'a>(
         kind: &'static str,
         mut names: impl Iterator<Item = &'a String>,

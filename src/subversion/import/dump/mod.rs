@@ -1,4 +1,4 @@
-//! Subversion's dump format, versions 2 and 3, as `notes/dump-load-format.txt` in its sources describes it.
+//! Subversion's dump format, versions 2 and 3, as described in `notes/dump-load-format.txt` in Subversion's sources.
 
 pub(super) mod properties;
 mod reader;

@@ -24,7 +24,7 @@ pub fn apply(mut properties: Properties, mut block: &[u8]) -> Result<Properties,
     Ok(properties)
 }
 
-/// The block that sets these properties.
+/// Encodes properties as a property block.
 pub fn encode(properties: &Properties) -> Vec<u8> {
     let mut block = Vec::new();
     for (name, value) in properties {

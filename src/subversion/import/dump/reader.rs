@@ -37,7 +37,7 @@ pub enum NodeText {
 
 pub struct DumpReader<R> {
     input: R,
-    /// The headers that ended the last revision.
+    /// The next record's headers, if they were read ahead while looking for another node.
     next: Option<Headers>,
     offset: u64,
     revision: u64,
@@ -157,10 +157,10 @@ fn unreadable(error: io::Error) -> Error {
 pub struct Headers(Vec<(String, String)>);
 
 impl Headers {
-    /// Maximum number of headers of one record. Subversion writes fewer than twenty.
+    /// Maximum number of headers per record. Subversion writes fewer than twenty.
     const MAX: usize = 64;
 
-    /// Adds a line, given without its newline.
+    /// Adds a header line, which must not include the newline.
     pub(super) fn push(&mut self, line: &[u8]) -> Result<(), Error> {
         let parts = str::from_utf8(line).ok().and_then(|line| line.split_once(": "));
         let Some((name, value)) = parts.filter(|_| self.0.len() < Self::MAX) else {
