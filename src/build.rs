@@ -8,9 +8,9 @@ fn main() {
     println!("cargo::rustc-env=ECCONFIGD_VERSION={}{suffix}", env!("CARGO_PKG_VERSION"));
 }
 
-/// The abbreviated id of `HEAD`, or `None` if the sources are not a git checkout.
+/// The abbreviated commit ID of `HEAD`, or `None` if the sources are not a git checkout.
 fn commit() -> Option<String> {
-    // Without any such line, cargo runs this script again whenever any file of the package changes.
+    // Without at least one rerun-if-changed line, cargo reruns this script whenever any file in the package changes.
     println!("cargo::rerun-if-changed=src/build.rs");
     // Commits and checkouts change HEAD or its reflog. Cargo counts a missing file as always changed.
     for name in ["HEAD", "logs/HEAD"] {
@@ -23,8 +23,8 @@ fn commit() -> Option<String> {
 }
 
 fn git(arguments: &[&str]) -> Option<String> {
-    // With an explicit directory, git neither finds a repository in which a source archive was unpacked nor
-    // rejects a checkout that another user owns.
+    // An explicit --git-dir stops git from finding an enclosing repository that a source archive was unpacked into, and
+    // from rejecting a checkout owned by another user.
     let output = Command::new("git").arg("--git-dir=.git").args(arguments).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

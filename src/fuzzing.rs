@@ -19,7 +19,7 @@ use ecconfigd_validation::{
     self as validation, FileAnalysis, Files, Format, Site, human, validate_all,
 };
 
-/// Parsed pkt-lines round-trip.
+/// Checks that parsed pkt-lines round-trip.
 pub fn pkt_line(data: &[u8]) {
     let mut reader = PktReader::new(data);
     while let Ok(Some(line)) = reader.read_raw() {
@@ -126,7 +126,7 @@ impl Files for OneFile<'_> {
     }
 }
 
-/// `msgc_server.conf` and `mbus.conf`.
+/// Parses `msgc_server.conf` and `mbus.conf`.
 pub fn peers(data: &[u8]) {
     for peers in [peers::from_msgc_server(data), peers::from_mbus(data)] {
         for peer in peers.into_iter().flatten() {
@@ -135,7 +135,7 @@ pub fn peers(data: &[u8]) {
     }
 }
 
-/// `cluster.boot`.
+/// Parses `cluster.boot`.
 pub fn cluster_boot(data: &[u8]) {
     if let Ok(Ok(boot)) = std::str::from_utf8(data).map(ClusterBoot::parse) {
         assert!(!boot.cluster_name.is_empty() && !boot.repo.is_empty());

@@ -10,7 +10,7 @@
 //! | programs | `daemon` | this package: arguments, socket activation, sd_notify, the journal, commands on the host |
 //! | | `eccfg` | the command on the nodes, and their agent: pull, watch, check, confirm, revert |
 //! | interfaces | `server` | routes, authentication and metrics: parses a request, calls `control`, formats the response |
-//! | | `console` | the web console, on the same functions of `control` |
+//! | | `console` | the web console, which calls the same `control` functions |
 //! | | `client` | the typed HTTP and git client, trust and pinning |
 //! | services | `control` | use cases: push, approve, roll out, register a node, save a file, notify |
 //! | | `backup` | creates, verifies and restores archives of a server |
@@ -22,12 +22,12 @@
 //! | | `settings` (pure) | `global/ecconfigd.conf` as one type |
 //! | | `policy` (pure) | who may do what: roles, writers, approvals, signatures |
 //! | | `fleet` (pure) | the state of a node, and the waves of a rollout |
-//! | | `state` (pure) | the replicated state, and what each command does to it |
+//! | | `state` (pure) | the replicated state, and how each command changes it |
 //! | | `validation` | checks of the mail server's configuration |
 //! | | `notify` | delivers an event by webhook or mail |
 //! | foundations | `momentum` | the vendor's syntax and files |
 //! | | `git` | wire protocol, pack format, signatures, libgit2 settings |
-//! | | `http` | connections, admission control, quotas, long-poll parking, draining; knows no route |
+//! | | `http` | connections, admission control, quotas, long-poll parking, draining; independent of routes |
 //! | | `tls` | certificates, their renewal, and pinned keys |
 //! | | `accounts` | names, roles and password hashes |
 //! | | `base` | paths, atomic files, time, backoff, supervision, metrics |

@@ -1,4 +1,4 @@
-//! Finds the original's repositories, users and certificate. Nothing is changed here.
+//! Finds the original's repositories, users and certificate, without modifying anything.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -48,23 +48,23 @@ pub struct OriginalSite {
 /// The repository of one subcluster.
 #[derive(PartialEq)]
 pub struct OriginalRepository {
-    /// The subcluster.
+    /// The subcluster name.
     pub name: SubclusterName,
-    /// Its directory.
+    /// The repository's directory.
     pub path: PathBuf,
     /// The directory that nodes check out.
     pub live: LiveDirectory,
 }
 
 impl OriginalRepository {
-    /// Its current latest revision. `None` for a Berkeley DB repository.
+    /// Reads the repository's latest revision. Returns `None` for a Berkeley DB repository.
     pub fn newest(&self) -> Option<u64> {
         DumpSource::newest_revision(&self.path)
     }
 }
 
 impl OriginalSite {
-    /// Looks at the paths in `ecconfigd.conf`, falling back to the documented defaults.
+    /// Locates the installation using the paths in `ecconfigd.conf`, falling back to the documented defaults.
     ///
     /// # Errors
     /// If that file, the password file or the access file cannot be read, or an option names something unknown.
@@ -118,7 +118,7 @@ impl OriginalSite {
         Ok(Self { repositories, rights, pair: pair.map(Into::into), paths, not_migrated })
     }
 
-    /// Whether both have the same subclusters, accounts and rights.
+    /// Whether both sites have the same subclusters, accounts and permissions.
     pub fn is_same_as(&self, other: &Self) -> bool {
         self.repositories == other.repositories && self.rights == other.rights
     }

@@ -1,7 +1,7 @@
-//! Swaps the original's data with the new server's, and back. The record is durable before the first rename, and an
-//! undo can start from any intermediate state.
+//! Swaps the original's data with the new server's, and swaps it back on undo. The record is durable before the first
+//! rename, and an undo can start from any intermediate state.
 //!
-//! Root works in a directory that the service user owns, so it only renames, and only between open directories.
+//! This runs as root in a directory owned by the service user, so it only renames, and only between open directories.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::staging::create_private;
 use super::{Error, Staging};
 
-/// The directories that both servers may have. The original's get the suffix [`ORIGINAL`].
+/// The directories that both servers may have. The original's are renamed with the suffix [`ORIGINAL`].
 const SHARED: [&str; 3] = ["repo", "apache", "tmp"];
 const ORIGINAL: &str = ".original";
 
@@ -36,10 +36,10 @@ pub struct TakeoverRecord {
 }
 
 impl TakeoverRecord {
-    /// `None` if there is nothing to undo.
+    /// Reads the record. Returns `None` if there is nothing to undo.
     ///
     /// # Errors
-    /// If it cannot be read.
+    /// If the record cannot be read.
     pub fn read(layout: &Layout) -> Result<Option<Self>, Error> {
         match fs::read(path(layout)).and_then(|text| Ok(serde_json::from_slice(&text)?)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -73,7 +73,7 @@ impl TakeoverRecord {
     /// Writes the record and moves the staged files into place. Both servers must be stopped.
     ///
     /// # Errors
-    /// If a directory cannot be renamed. [`TakeoverRecord::restore_original`] undoes what was done.
+    /// If a directory cannot be renamed. [`TakeoverRecord::restore_original`] reverts any partial changes.
     pub fn put_in_place(layout: &Layout, staging: &Staging) -> Result<(), Error> {
         let state = layout.state();
         let heads = staging.act_as_owner().and_then(|_owner| heads(&staging.layout))?;
@@ -112,7 +112,7 @@ impl TakeoverRecord {
             .collect())
     }
 
-    /// Restores the original's directories, and returns the new server's files' location. Both servers must be stopped.
+    /// Restores the original's directories and returns where the new files were moved. Both servers must be stopped.
     ///
     /// # Errors
     /// If a rename fails. It is safe to call this again.
@@ -121,8 +121,7 @@ impl TakeoverRecord {
         let now = names(&state)?;
         let undone =
             (1..).map(|number| format!("undone-{number}")).find(|name| !now.contains(name));
-        let undone =
-            state.join(undone.expect("a directory has fewer entries than there are numbers"));
+        let undone = state.join(undone.expect("a directory has finitely many entries"));
         let is_aside =
             |name: &str| SHARED.contains(&name) && now.contains(&format!("{name}{ORIGINAL}"));
         let exchange = || -> io::Result<()> {
@@ -156,7 +155,7 @@ impl TakeoverRecord {
         Self { is_complete: true, ..Self::read(layout)?.unwrap_or_default() }.write(layout)
     }
 
-    /// The expected path of the original's repositories, if they are missing from it.
+    /// The expected path of the original's repositories, if they are no longer there.
     pub fn missing_original(&self, layout: &Layout) -> Option<PathBuf> {
         let had_them = self.names.as_ref().is_some_and(|names| names.contains("repo"));
         let has_ours =

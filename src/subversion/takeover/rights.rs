@@ -29,14 +29,14 @@ pub enum RoleSource {
     Named,
     /// The users that `svn-access` lets commit.
     SvnAccess,
-    /// Neither, so `admin` is the only one.
+    /// No names and no `svn-access` file, so `admin` is the only administrator.
     Default,
 }
 
 /// A subcluster, and a path in its Subversion repository at which rights may change.
 struct AccessPath<'a> {
     subcluster: &'a str,
-    /// The live directory, which `path` is in.
+    /// The live directory that contains `path`.
     live: &'a Path,
     path: &'a Path,
 }
@@ -152,7 +152,7 @@ impl MigratedRights {
     }
 }
 
-/// The role of an account that would get `role` if no administrators were named.
+/// Adjusts an account's default `role` for the administrators named on the command line.
 fn chosen_role(user: &str, role: Role, named: &[String]) -> Role {
     match role {
         _ if named.iter().any(|name| name == user) => Role::Administrator,

@@ -19,7 +19,7 @@ use rustls::server::ParsedCertificate;
 
 use super::{Error, MigratedRights};
 
-/// A directory that is removed when this is dropped. Its files are written while acting as its owner.
+/// The staging directory, which is removed on drop. Its files are written with its owner's privileges.
 pub struct Staging {
     /// The paths inside the staging directory.
     pub layout: Layout,
@@ -62,7 +62,8 @@ impl Staging {
         Ok(AccountsFile::of(&self.layout).lock()?.write(&accounts.collect::<Result<_, _>>()?)?)
     }
 
-    /// Keeps the key and certificate as far as modern clients accept them, and returns a report.
+    /// Keeps the original key and certificate if modern clients accept them, and otherwise creates new ones. Returns a
+    /// message describing the outcome.
     ///
     /// # Errors
     /// If they cannot be written.
