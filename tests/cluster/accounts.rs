@@ -73,7 +73,7 @@ fn account_deleted_on_one_member_is_deleted_on_all() {
     (0..3).for_each(|number| eventually("the account is deleted", || !accepts_login(number)));
 }
 
-/// The member sees both files that `passwd` writes at the same time, so it is notified only once.
+/// The member sees both of the files that `passwd` writes in a single batch, so it is notified only once.
 #[test]
 fn first_account_change_on_the_founding_member_is_replicated() {
     let machines = Machines::cluster(2);

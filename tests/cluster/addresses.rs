@@ -104,7 +104,7 @@ fn member_is_found_at_its_previous_address() {
     });
 }
 
-/// It can reach the others and become their leader before they know its new address.
+/// The moved member can reach the others and become their leader before they know its new address.
 #[test]
 fn member_that_moves_before_it_is_listed_is_found_at_its_source_address() {
     let mut machines = Machines::cluster(3);

@@ -26,7 +26,7 @@ fn each_member_lists_all_nodes_and_the_unreachable_members() {
     let reply = machines.curl(0, "/nodes").send();
     assert_eq!(names(&reply.json()), ["mta0", "mta1"]);
     assert_eq!(reply.header("x-silent-members"), Some("m2"));
-    // Its node fails over to another member.
+    // The killed member's node fails over to another member.
     report(&machines, 1, &format!("node=mta2&commit={first}"));
     assert_eq!(names(&machines.curl(0, "/nodes").send().json()), ["mta0", "mta1", "mta2"]);
 }
@@ -52,7 +52,7 @@ fn latest_report_wins_regardless_of_the_member() {
     let clone = machines.git(0).clone_of("default");
     let first = clone.rev("HEAD");
     let second = clone.push_file("a.conf", "a\n");
-    // Within one second, as in an update.
+    // All reports arrive within one second, as they do during an update.
     for (member, commit) in [(0, &first), (1, &second), (0, &first), (1, &second)] {
         report(&machines, member, &format!("node=mta&instance=7&commit={commit}"));
         for queried in 0..2 {

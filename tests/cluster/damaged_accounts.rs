@@ -1,4 +1,4 @@
-//! A damaged accounts file on one member loses no password on any member.
+//! A damaged accounts file on one member does not cause any member to lose a password.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -70,7 +70,7 @@ fn file_damaged_at_runtime_is_rewritten_without_rejecting_logins() {
 }
 
 #[test]
-fn old_copy_of_the_file_restores_no_old_password() {
+fn old_copy_of_the_file_does_not_restore_old_passwords() {
     let mut machines = Machines::cluster_with(2, Options::real_accounts);
     let passwd = |machines: &Machines, password: &str| {
         let server = machines.all[0].running();
@@ -107,7 +107,7 @@ fn member_does_not_create_initial_accounts() {
     }
     machines.start(1);
     assert_all_accept_login(&machines, "right after startup");
-    // The only match is from when it was standalone.
+    // The only match is from before the server joined the cluster.
     assert_eq!(machines.all[1].log().matches("created account admin").count(), 1);
     assert!(!file(&machines, 1).with_file_name("initial-passwords").exists());
 }
@@ -159,7 +159,7 @@ fn first_committed_password_wins() {
 }
 
 #[test]
-fn recovered_server_has_the_accounts_of_the_cluster() {
+fn recovered_server_keeps_the_cluster_accounts() {
     let mut machines = Machines::cluster_with(2, Options::real_accounts);
     machines.stop(0);
     machines.stop(1);

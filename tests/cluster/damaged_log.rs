@@ -69,7 +69,7 @@ fn bit_flip_in_a_followers_last_write_loses_nothing() {
     assert_all_have(&machines, "acknowledged\n");
 }
 
-/// The offset of an occurrence of `wanted` that `before` does not have.
+/// The offset of an occurrence of `wanted` that is in `content` but not in `before`.
 fn find(content: &[u8], before: &[u8], wanted: &[u8]) -> Option<usize> {
     let mut found = content.windows(wanted.len()).enumerate().filter(|(_, text)| *text == wanted);
     found.find(|(at, text)| before.get(*at..*at + text.len()) != Some(*text)).map(|(at, _)| at)
@@ -187,7 +187,7 @@ fn damaged_wal_is_recreated() {
     assert_all_have(&machines, "after\n");
 }
 
-/// Otherwise it would start standalone, and lose the changes that it acknowledges when it rejoins.
+/// Otherwise the server would start standalone, and any changes it acknowledged would be lost when it rejoined.
 #[test]
 fn member_that_lost_its_cluster_directory_remains_a_member() {
     let mut machines = Machines::cluster(3);
