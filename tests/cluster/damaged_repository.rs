@@ -79,7 +79,7 @@ fn flip(file: &Path) {
     write(file, &content);
 }
 
-/// Atomic, because a running server may be writing there.
+/// Removes a directory atomically, because a running server may be writing to it.
 fn remove(dir: &Path) {
     let renamed = dir.with_added_extension("away");
     fs::rename(dir, &renamed).unwrap();
@@ -117,7 +117,7 @@ fn repository_damaged_while_the_member_is_down_is_repaired_at_startup() {
     machines.assert_same("default");
 }
 
-/// According to `git fsck`.
+/// Whether `git fsck` finds errors in the member's repository.
 fn is_damaged(machines: &Machines, number: usize) -> bool {
     let mut git = std::process::Command::new("git");
     git.args(["-c", "safe.directory=*", "-C"]).arg(repository(machines, number));
@@ -179,7 +179,7 @@ fn corrupt_file_is_never_served_and_is_repaired() {
     let commit = machines.all[0].running().bare("default", &["rev-parse", "boot"]);
     let path = format!("/config/default/boot/big.conf?r={}", commit.trim());
     machines.curl(1, "/subclusters?consistent").send();
-    // In place, like real bit rot.
+    // Corrupt the pack in place, like real bit rot.
     let pack = newest(&repository(&machines, 1), "pack");
     let middle = fs::metadata(&pack).unwrap().len() / 2;
     fs::set_permissions(&pack, fs::Permissions::from_mode(0o600)).unwrap();

@@ -7,11 +7,11 @@ use std::process::{Child, Command, Stdio};
 use crate::fixture::{Options, Server, eventually, fails, succeeds, text};
 use crate::machines::Machines;
 
-/// eccfg under a root directory, which may be a member's.
+/// An eccfg installation under a root directory, which may be shared with a member.
 struct Node(PathBuf);
 
 impl Node {
-    /// Trusts only the first member.
+    /// Bootstraps a node that trusts only the first member.
     fn bootstrap(machines: &Machines, root: &Path, name: &str) -> Self {
         let (node, server) = (Self(root.to_owned()), machines.all[0].running());
         let fingerprint = ecconfigd_tls::fingerprint(&server.state("apache")).unwrap().to_string();
@@ -75,7 +75,7 @@ fn key(machines: &Machines, number: usize) -> String {
 fn members_and_nodes_fail_over_without_manual_configuration() {
     let mut machines = Machines::standalone(3);
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    // These two predate the cluster, and no command is run on them afterwards.
+    // These two nodes predate the cluster, and are never reconfigured afterward.
     let member = Node::bootstrap(&machines, machines.all[0].root(), "m0");
     let watcher = Node::bootstrap(&machines, dirs[0].path(), "watcher");
     let _watch = Watch(watcher.eccfg(&["watch"]).stdout(Stdio::null()).spawn().unwrap());

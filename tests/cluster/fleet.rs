@@ -15,8 +15,8 @@ use crate::machines::Machines;
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 const NODES: u64 = 6;
 
-/// A node with a fake mail server. A reload loads `a.conf` unless it contains `invalid`. The health check fails if it
-/// contains `unhealthy`, and hangs if it contains `hangs`.
+/// A node with a fake mail server. A reload loads `a.conf` unless the file contains `invalid`. The health check fails
+/// if the file contains `unhealthy`, and hangs if it contains `hangs`.
 struct Node {
     dir: TempDir,
     name: String,
@@ -74,7 +74,7 @@ impl Node {
         self.dir.path().join("opt/msys/ecelerity/etc")
     }
 
-    /// The configuration that its mail server has loaded.
+    /// The configuration that the node's mail server has loaded.
     fn loaded_config(&self) -> PathBuf {
         self.dir.path().join("loaded")
     }

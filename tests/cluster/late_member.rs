@@ -10,7 +10,7 @@ use crate::machines::Machines;
 /// The changes are spread over this many files.
 const FILES: usize = 100;
 const SUBCLUSTERS: [&str; 3] = ["default", "north", "south"];
-/// Commits to wait for before and after the join.
+/// The number of commits to wait for before and after the join.
 const COMMITS: usize = 20;
 /// Ten times the duration of a leader change, although none is expected.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
