@@ -63,7 +63,7 @@ fn recovery_applies_entries_that_are_only_in_the_log() {
     for value in ["one\n", "two\n", "acknowledged\n"] {
         succeeds(machines.push(leader, "default", "some.conf", value));
     }
-    // It has the entries once it reports the same log index as the others.
+    // The survivor has the entries once it reports the same log index as the others.
     eventually("the survivor has the log", || {
         let output = text(&machines.ecconfigd(survivor, &["members"]));
         let logs = column(&output, "LOG");

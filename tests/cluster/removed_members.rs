@@ -28,7 +28,7 @@ fn root(machines: &Machines, number: usize) -> PathBuf {
     machines.all[number].root().to_owned()
 }
 
-/// A connection to `to` with the key of `number`.
+/// Connects to member `to` using the key of member `number`.
 fn connect(machines: &Machines, number: usize, to: usize) -> Result<MemberClient, String> {
     connect_with(&root(machines, number), machines, to)
 }
@@ -41,7 +41,7 @@ fn connect_with(
     MemberClient::connect(key, machines.all[to].running().address, &root(machines, to))
 }
 
-/// Asserts that the server `to` rejects every request with the key of `number`.
+/// Asserts that member `to` rejects every request made with the key of member `number`.
 #[track_caller]
 fn assert_is_rejected(machines: &Machines, number: usize, to: usize) {
     assert_key_is_rejected(&root(machines, number), machines, to);
@@ -73,7 +73,7 @@ fn unlisted_member_is_rejected_immediately_and_after_restarts() {
     eventually("open connections are closed", || open.iter().all(MemberClient::is_closed));
     (0..2).for_each(|to| assert_is_rejected(&machines, 2, to));
 
-    // It is still admitted, so it may announce itself.
+    // The removed member is still admitted, so it may announce itself.
     let (status, members) = connect(&machines, 2, 0).unwrap().request("/v2/announce", "7").unwrap();
     assert_eq!(status, 200, "{members}");
     let output = text(&machines.ecconfigd(0, &["members"]));
@@ -109,7 +109,7 @@ fn new_member_rejects_previously_removed_members() {
     succeeds(machines.push(3, "default", "some.conf", "x\n"));
 }
 
-/// The other members were introduced to it when they joined.
+/// The other members were introduced to the founder when they joined.
 #[test]
 fn founding_leader_is_rejected_after_its_removal() {
     let mut machines = Machines::cluster(3);

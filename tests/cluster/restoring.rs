@@ -16,7 +16,7 @@ fn backup(machines: &Machines, number: usize) -> String {
     file
 }
 
-/// Replaces its disk with an empty one.
+/// Kills a member and deletes its state directory.
 fn lose_disk(machines: &mut Machines, number: usize) {
     machines.kill(number);
     fs::remove_dir_all(state(machines, number)).unwrap();
@@ -39,13 +39,13 @@ fn restored_member_rejoins_and_catches_up() {
     assert!(output.contains("cannot be used with"), "{output}");
     succeeds(machines.ecconfigd(lost, &["restore", "--member", &file]));
     machines.start(lost);
-    // Wait until the others have replaced its old log ID with the new one.
+    // Wait until the others have replaced the member's old log ID with the new one.
     machines.all[lost].server.as_mut().unwrap().wait_for(" 3 members");
     eventually("the member has caught up", || {
         let reply = machines.curl(lost, "/config/default/boot/some.conf?consistent").send();
         reply.status == 200 && reply.text() == "after\n"
     });
-    // It is a voter again, so the cluster tolerates another failure.
+    // The member is a voter again, so the cluster tolerates another failure.
     machines.kill(other);
     eventually("two members acknowledge a commit", || {
         machines.push(lost, "default", "other.conf", "by two\n").status.success()
@@ -58,7 +58,7 @@ fn restored_member_rejoins_and_catches_up() {
     machines.assert_same("default");
 }
 
-/// Its old log ID has cast votes that the restored member knows nothing about.
+/// The member's old log ID has cast votes that the restored member knows nothing about.
 #[test]
 fn restored_member_gets_a_new_log() {
     let mut machines = Machines::cluster(3);

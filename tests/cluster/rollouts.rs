@@ -30,7 +30,7 @@ impl Node {
     }
 }
 
-/// Three members with a rollout policy, and nodes on the current revision.
+/// Starts three members with a rollout policy, and nodes on the current revision.
 fn start_cluster(rollout: &str) -> (Machines, Vec<Node>) {
     let machines = Machines::cluster(3);
     let settings = format!(

@@ -11,7 +11,7 @@ use nix::unistd::mkfifo;
 use crate::fixture::{Clone, eventually, succeeds};
 use crate::machines::Machines;
 
-/// A push that one member cannot finish applying: its reflog is a FIFO, so opening it blocks.
+/// A push that one member cannot finish applying, because the reflog is a FIFO and opening it blocks.
 struct SlowPush {
     pipe: PathBuf,
     client: Child,
@@ -44,7 +44,7 @@ impl SlowPush {
         }
     }
 
-    /// Returns whether the push succeeded.
+    /// Unblocks the member and returns whether the push succeeded.
     fn end(mut self) -> bool {
         self.release();
         self.client.wait().unwrap().success()
@@ -129,7 +129,7 @@ fn repository_check_does_not_revert_a_slow_entry() {
 fn applied_commit_survives_a_restart_and_reload_without_a_quorum() {
     let mut machines = with_west(Machines::cluster(3));
     let follower = machines.follower();
-    // Stopping checkpoints the state, including the new subcluster.
+    // A clean shutdown checkpoints the state, including the new subcluster.
     machines.stop(follower);
     machines.start(follower);
     machines.catch_up(follower);

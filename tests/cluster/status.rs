@@ -115,7 +115,7 @@ fn lag_is_measured_against_the_other_members() {
     });
 }
 
-/// These members start no elections, which is how other members notice that the leader is down.
+/// These members never start elections, which is the usual way for a member to notice that the leader is down.
 #[test]
 fn learner_and_member_with_a_copied_log_report_no_leader() {
     let mut machines = Machines::cluster(4);

@@ -22,7 +22,7 @@ fn two_servers_and_a_witness_tolerate_one_failure() {
 }
 
 #[test]
-fn change_acknowledged_by_a_server_and_the_witness_survives_that_server() {
+fn change_acknowledged_by_a_server_and_the_witness_survives_losing_that_server() {
     let mut machines = cluster_with_witness();
     machines.kill(0);
     eventually("commits are accepted", || {
