@@ -33,7 +33,7 @@ pub struct Machine {
 }
 
 impl Machines {
-    /// Starts a cluster of `count` members, and waits until its voters are final.
+    /// Starts a cluster of `count` members, and waits until the set of voters is stable.
     #[track_caller]
     pub fn cluster(count: usize) -> Self {
         Self::cluster_with(count, Options::default)
@@ -59,7 +59,7 @@ impl Machines {
         machines
     }
 
-    /// Starts standalone servers. Those that join will get the first server's password.
+    /// Starts standalone servers. Servers that join later get the first server's password.
     pub fn standalone(count: usize) -> Self {
         Self::standalone_with(count, Options::default)
     }
@@ -302,7 +302,7 @@ impl Machine {
         &self.server.as_ref().or(self.stopped.as_ref()).unwrap().root
     }
 
-    /// Its log output across all restarts.
+    /// The server's log output across all restarts.
     pub fn log(&self) -> String {
         self.server.as_ref().or(self.stopped.as_ref()).unwrap().log()
     }

@@ -32,7 +32,7 @@ fn three_thousand_nodes_are_listed_within_the_limit() {
         .map(|round| {
             let started = Instant::now();
             let mut reply = None;
-            // A member that takes a second counts as unreachable. Retries are included in the time.
+            // A member that takes longer than a second counts as unreachable. The measured time includes retries.
             eventually("all members respond", || {
                 let reply = reply.insert(machines.curl(round % 3, "/nodes").send());
                 reply.header("x-silent-members").is_none()

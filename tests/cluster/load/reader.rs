@@ -14,7 +14,7 @@ pub(super) struct Reader {
     shared: Arc<Shared>,
     endpoint: usize,
     connection: Connection,
-    /// The last line count of each subcluster's file.
+    /// The line count last seen in each subcluster's file.
     lines: HashMap<String, usize>,
     pub(super) reads: usize,
     /// Failed reads, and reads that went backward.
