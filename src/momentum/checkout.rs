@@ -7,8 +7,8 @@ pub const GLOBAL: &str = "global";
 /// Maximum length of a symbolic link's target, in bytes: Linux's PATH_MAX without the terminating NUL.
 const MAX_TARGET: usize = 4095;
 
-/// Why nodes of this subcluster cannot check out a file at `path`, as a predicate that follows the path in a message.
-/// `link` is the target if the file is a symbolic link.
+/// Why nodes of this subcluster cannot check out a file at `path`, worded to follow the path in a message. `link` is
+/// the target if the file is a symbolic link.
 pub fn checkout_obstacle(
     subcluster: &str,
     path: &[u8],

@@ -5,7 +5,7 @@ use super::address::{Address, AddressError};
 /// The default port of a configuration server.
 pub const DEFAULT_PORT: u16 = 2027;
 
-/// The contents of `cluster.boot`: which configuration a node uses, and where and how it pulls it.
+/// The contents of `cluster.boot`: which configuration a node uses, and how and from where it is pulled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterBoot {
     /// What a pull may do to the working copy.
@@ -14,7 +14,7 @@ pub struct ClusterBoot {
     pub node_name: Option<String>,
     /// The node's subcluster.
     pub cluster_name: String,
-    /// Where to pull from, in the order to try.
+    /// The sources to pull from, in the order they are tried.
     pub repo: Vec<RepoSource>,
     /// Whether the mail server reloads after a pull that has changed files.
     pub reload_config_on_update: bool,
@@ -49,7 +49,7 @@ impl AutoUpdate {
 /// An entry of the `repo` key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RepoSource {
-    /// The source of the existing working copy.
+    /// The server that the existing working copy was checked out from.
     Auto,
     /// The server on this machine.
     Local,
@@ -95,7 +95,7 @@ impl ClusterBoot {
     /// Parses the file. If a key is set more than once, the last line wins.
     ///
     /// # Errors
-    /// At the first invalid line, or if `cluster_name` is missing.
+    /// If a line is invalid or `cluster_name` is missing.
     pub fn parse(text: &str) -> Result<Self, ClusterBootError> {
         let mut boot = Self::of_cluster("");
         for (index, line) in text.lines().enumerate() {

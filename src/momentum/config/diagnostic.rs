@@ -11,11 +11,11 @@ use super::span::{Position, Span};
 pub struct Diagnostic {
     /// The primary location.
     pub span: Span,
-    /// Whether it is an error, a warning or a note.
+    /// Whether this is an error, a warning or a note.
     pub severity: Severity,
     /// The stable identifier. `docs/diagnostics.md` has a section for each code.
     pub code: Code,
-    /// The problem, on one line.
+    /// A one-line description of the problem.
     pub message: String,
     /// A suggested fix, if one is known.
     pub help: Option<String>,

@@ -149,7 +149,7 @@ impl<'t> Lexer<'t> {
     }
 
     /// Whether a string that ends at `end` spans several lines, and its closing quotation mark looks more like the
-    /// opening one of the next string.
+    /// start of the next string.
     fn is_likely_unterminated(&self, inner: &str, end: usize) -> bool {
         if self.layout == LexerLayout::Ignored {
             return false;
@@ -215,7 +215,7 @@ impl<'t> Lexer<'t> {
         let rest = self.rest();
         let visible = rest.trim_start_matches(is_invisible);
         let length = rest.len() - visible.len();
-        // Include the next character in the span, because a caret under a zero-width one would be invisible.
+        // Include the next character in the span, because a zero-width character would get no caret.
         let following = visible.chars().next().filter(|c| !c.is_ascii_whitespace());
         let shown = length + following.map_or(0, char::len_utf8);
         if self.at == 0 && rest.starts_with('\u{feff}') {
@@ -313,7 +313,7 @@ fn pattern_length(text: &str) -> usize {
     0
 }
 
-/// Whether this character is invisible in an editor, but part of a word to the mail server.
+/// Whether this character is invisible in an editor, but the mail server treats it as part of a word.
 fn is_invisible(c: char) -> bool {
     match c {
         '\0'..='\u{1f}' | '\u{7f}' => !c.is_ascii_whitespace(),

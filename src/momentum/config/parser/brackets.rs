@@ -23,8 +23,8 @@ pub(super) fn unclosed_value(parser: &mut Parser<'_>, opener: Token, closer: cha
     })
 }
 
-/// Guesses the index of the token that starts the next statement: on the first line that is not indented deeper than
-/// `opener`'s, or on the line that cannot be part of a value.
+/// Guesses which token starts the next statement, and returns its index. Picks the first line that is indented no
+/// deeper than `opener`'s line, or else the line that cannot be part of a value.
 fn next_statement(parser: &Parser<'_>, opener: Token) -> usize {
     let from = parser.tokens.partition_point(|token| token.span.start <= opener.span.start);
     let is_outside = |token: &Token| token.starts_line && token.indent <= opener.indent;

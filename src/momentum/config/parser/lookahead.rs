@@ -3,7 +3,7 @@
 use super::Parser;
 use crate::config::token::{Kind, Token};
 
-/// The opening bracket that is missing before the next value, if the value has only a closing one.
+/// The opening bracket that is missing before the next value, if the value has a closing bracket only.
 pub(super) fn missing_opener(parser: &Parser<'_>) -> Option<char> {
     let is_within_value = parser.brackets.last().is_some_and(|&enclosing| enclosing != '{');
     let rest = &parser.tokens[parser.next..];

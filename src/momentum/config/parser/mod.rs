@@ -16,8 +16,8 @@ use super::span::Span;
 use super::token::{Kind, Token};
 use super::tree::{Scope, Word};
 
-/// Maximum nesting depth of stanzas, lists and dictionaries. Real files stay below ten. The parser is recursive, so
-/// the limit protects the stack from hostile files.
+/// Maximum nesting depth of stanzas, lists and dictionaries. Real files have fewer than ten levels. The parser is
+/// recursive, so the limit prevents a hostile file from overflowing the stack.
 pub const MAX_DEPTH: usize = 64;
 
 /// Maximum number of errors reported per file.
@@ -76,7 +76,7 @@ struct Parser<'t> {
     /// The enclosing brackets, innermost last.
     brackets: Vec<char>,
     layout: LexerLayout,
-    /// The number of `{` minus the number of `}` in the entire file, adjusted as errors are recovered from.
+    /// The number of `{` minus the number of `}` in the entire file, adjusted during error recovery.
     open_braces: isize,
     /// Whether the last value was unclosed, so that the next token starts a new statement.
     is_value_unclosed: bool,
@@ -109,7 +109,7 @@ impl<'t> Parser<'t> {
         self.peek_at(0)
     }
 
-    /// The token `distance` tokens after the next one, or [`Kind::End`] past the end of the file.
+    /// Looks `distance` tokens beyond the next token. Returns [`Kind::End`] past the end of the file.
     fn peek_at(&self, distance: usize) -> Token {
         let last = self.tokens.len() - 1;
         self.tokens[(self.next + distance).min(last)]

@@ -60,7 +60,7 @@ impl<'t> Parser<'t> {
         }
     }
 
-    /// Describes a body that starts at the next token.
+    /// Creates the [`Opener`] for a body that starts at the next token.
     pub(super) fn opener(&self, head: Token, brace: Token) -> Opener {
         let first = self.peek();
         Opener { head, brace, is_indented: first.starts_line && first.indent > head.indent }
@@ -82,7 +82,7 @@ impl<'t> Parser<'t> {
             && is_outside
     }
 
-    /// Whether a closing brace is an extra one: it is indented deeper than the stanza that it would close.
+    /// Whether a closing brace is superfluous, judging by its being indented deeper than the stanza it would close.
     fn is_extra_brace(&self, opener: Opener, brace: Token) -> bool {
         self.layout == LexerLayout::Trusted
             && self.open_braces < 0
