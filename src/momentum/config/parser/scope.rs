@@ -82,7 +82,7 @@ impl<'t> Parser<'t> {
             && is_outside
     }
 
-    /// Whether a closing brace is superfluous, judging by its being indented deeper than the stanza it would close.
+    /// Whether a closing brace appears to be extra, because it is indented deeper than the stanza it would close.
     fn is_extra_brace(&self, opener: Opener, brace: Token) -> bool {
         self.layout == LexerLayout::Trusted
             && self.open_braces < 0
