@@ -1,4 +1,4 @@
-//! Normalizes a configuration so that two can be compared regardless of comments, order, letter case, quoting and
+//! Normalizes configurations so that they can be compared regardless of comments, order, letter case, quoting and
 //! includes.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,7 @@ const MAX_STANZA_PATH: usize = 400;
 pub enum IncludeTarget {
     /// A file with this content.
     File(Vec<u8>),
-    /// A directory with files of these names.
+    /// A directory, with the names of its files.
     Directory(Vec<String>),
 }
 
@@ -50,7 +50,7 @@ impl EffectiveOptions {
         reader.include(MAIN_FILE, "global", "", 0).then_some(reader.options)
     }
 
-    /// Whether all options within these stanzas are known.
+    /// Whether all options under this stanza path are known.
     pub fn is_complete(&self, stanzas: &str) -> bool {
         !self.incomplete.iter().any(|enclosing| stanzas.starts_with(enclosing))
     }
@@ -74,7 +74,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Returns whether the file parsed without errors, as does [`Self::include`].
+    /// Reads a file's options, and returns whether it parsed without errors. [`Self::include`] returns the same.
     fn file(&mut self, content: &[u8], directory: &str, stanzas: &str, depth: usize) -> bool {
         let (text, _) = decode(content);
         let syntax = parse(&text);

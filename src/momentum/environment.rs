@@ -85,7 +85,7 @@ fn rest_of_line(line: &str) -> Option<Vec<(String, String)>> {
     let (name, value) = line.trim().split_once('=')?;
     let is_plain =
         is_name(name) && !value.starts_with(['"', ' ']) && !value.contains(SHELL_CHARACTERS);
-    // Otherwise the line has an unclosed quotation mark, which is an error in any case.
+    // Splitting fails on an unclosed quotation mark, which is always an error.
     let is_plain = is_plain && shlex::split(value).is_some();
     is_plain.then(|| vec![(name.to_owned(), value.to_owned())])
 }

@@ -1,4 +1,4 @@
-//! Line endings, as Subversion's property `svn:eol-style` converts them.
+//! Line ending conversion for Subversion's `svn:eol-style` property.
 
 /// A line terminator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

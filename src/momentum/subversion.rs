@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::{fmt, fs};
 
-/// The directory of a repository that nodes check out. The vendor documents `boot` for subclusters,
-/// and nothing for `global`.
+/// The repository directory that nodes check out. The vendor documents `boot` for subclusters, but does not specify
+/// a directory for `global`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LiveDirectory(String);
 
@@ -40,8 +40,8 @@ impl fmt::Display for LiveDirectory {
     }
 }
 
-/// Whether a path is or is inside a `.svn` directory. Subversion clients cannot update past a revision that contains
-/// one.
+/// Whether a path is a `.svn` directory or is inside one. Subversion clients cannot update past a revision that
+/// contains such a path.
 pub fn is_subversion_metadata(path: &[u8]) -> bool {
     path.split(|&byte| byte == b'/').any(|name| name.eq_ignore_ascii_case(b".svn"))
 }

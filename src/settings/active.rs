@@ -1,5 +1,5 @@
 //! Decides which version of the settings file applies. The result depends only on the history of `global`, so all
-//! members and nodes agree on it, also after a restart.
+//! members and nodes agree on it, even after a restart.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ pub const MAX_SEARCHED_REVISIONS: usize = 10_000;
 /// Maximum number of earlier versions of the file that are parsed in that search.
 const MAX_SEARCHED_VERSIONS: usize = 100;
 
-/// The settings that apply.
+/// The settings that are currently in effect.
 #[derive(Clone, Debug, Default)]
 pub struct ActiveSettings {
     /// The newest valid version, or the most restrictive settings if no version is valid.
@@ -22,28 +22,28 @@ pub struct ActiveSettings {
     pub problem: Option<SettingsProblem>,
 }
 
-/// The newest version of the file cannot be used. Displays the error and its consequence.
+/// Why the newest version of the file cannot be used. `Display` prints the error and its consequence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SettingsProblem {
-    /// It is invalid.
+    /// The newest version is invalid.
     Invalid {
         /// The errors in the file.
         error: InvalidSettings,
-        /// The newest commit with a valid version, if the search has found one.
+        /// The newest commit with a valid version, if the search found one.
         fallback: Option<Id>,
     },
-    /// The repository of `global` cannot be read.
+    /// The `global` repository cannot be read.
     Unreadable,
 }
 
 impl ActiveSettings {
-    /// Selects from the versions of the file, newest first, each with the newest commit that has it.
+    /// Selects the settings to apply. `versions` yields the file's versions, newest first, each with its latest commit.
     ///
-    /// The search stops at a revision without the file. The defaults would disable every rule in the invalid file, and
-    /// older versions were removed on purpose.
+    /// The search stops at a revision without the file, because the defaults would disable every rule in the invalid
+    /// file, and any older versions were removed on purpose.
     ///
     /// # Errors
-    /// The first error among the versions that are needed.
+    /// If `versions` yields an error before the search ends.
     pub fn select<E>(
         mut versions: impl Iterator<Item = Result<(Id, CommittedFile), E>>,
     ) -> Result<Self, E> {
@@ -77,7 +77,7 @@ impl ActiveSettings {
         Self { settings, problem: Some(problem) }
     }
 
-    /// Whether the rules are unknown, so that only a repair of the file may be authorized.
+    /// Whether the rules are unknown, in which case only changes that repair the file may be authorized.
     pub fn is_locked(&self) -> bool {
         self.problem.is_some() && self.fallback().is_none()
     }

@@ -1,11 +1,11 @@
-//! Declares a stanza once, for the type, the parser and the reference.
+//! Generates a stanza's type, parser and reference documentation from a single declaration.
 
 use std::sync::Arc;
 
 use ecconfigd_momentum::config::{Assignment, Code, Diagnostic, Span, Value};
 
 /// Declares a struct whose fields are the options of a stanza, each as `"option" => field: Type = form`. The doc
-/// comments are also the text of the reference.
+/// comments are also used in the reference documentation.
 macro_rules! stanza {
     (
         $(#[doc = $doc:literal])+
@@ -47,16 +47,16 @@ macro_rules! stanza {
 }
 pub(crate) use stanza;
 
-/// A type that [`stanza!`] has declared.
+/// A type declared with [`stanza!`].
 pub(crate) trait Declared: Clone + Default {
     const DECLARATION: StanzaDeclaration;
 
-    /// Stores the value of an option that the declaration lists.
+    /// Parses and stores the value of a declared option.
     fn set(&mut self, option: &Assignment<'_>) -> Result<(), Diagnostic>;
 }
 
 pub(crate) struct StanzaDeclaration {
-    /// Empty for the options outside of stanzas.
+    /// The stanza's keyword, or an empty string for the top-level options.
     pub keyword: &'static str,
     pub doc: &'static [&'static str],
     pub options: &'static [OptionDeclaration],
@@ -86,7 +86,7 @@ pub(crate) trait ValueForm {
     fn describe(&self) -> [String; 2];
 }
 
-/// Words with their values, and the default.
+/// A choice of keywords. Holds each keyword with its value, followed by the default value.
 pub(crate) struct OneOf<T: 'static>(pub &'static [(&'static str, T)], pub T);
 
 impl<T: Copy + PartialEq> ValueForm for OneOf<T> {
@@ -140,7 +140,7 @@ impl ValueForm for Integer {
     }
 }
 
-/// An optional string: its parser, and a description of the accepted values.
+/// An optional string. Holds its parser and a description of the accepted values.
 pub(crate) struct StringOf<T>(pub fn(&str) -> Option<T>, pub &'static str);
 
 impl<T> ValueForm for StringOf<T> {
@@ -159,8 +159,8 @@ impl<T> ValueForm for StringOf<T> {
     }
 }
 
-/// A list: the item parser, a description of the accepted items, and the default (empty, or all possible items).
-/// Lists are shared, because each per-subcluster stanza starts as a copy of the cluster-wide one.
+/// A list. Holds the item parser, a description of the accepted items, and the default (no items or all of them).
+/// Lists are reference-counted, because each per-subcluster stanza starts as a copy of the cluster-wide one.
 pub(crate) struct ListOf<T: 'static>(pub fn(&str) -> Option<T>, pub &'static str, pub &'static [T]);
 
 impl<T: Clone> ValueForm for ListOf<T> {

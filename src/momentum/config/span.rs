@@ -5,14 +5,14 @@ use std::fmt;
 /// A byte range in a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Span {
-    /// The first byte.
+    /// The inclusive start offset, in bytes.
     pub start: usize,
     /// The exclusive end offset, in bytes.
     pub end: usize,
 }
 
 impl Span {
-    /// The span from the start of this one to the end of a later one.
+    /// Extends this span to the end of `later`.
     pub fn to(self, later: Self) -> Self {
         Self { start: self.start, end: later.end.max(self.end) }
     }

@@ -5,15 +5,15 @@ use super::span::Span;
 /// A token. Concatenated, the tokens of a file reproduce it exactly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Token {
-    /// What kind of token it is.
+    /// The type of the token.
     pub kind: Kind,
-    /// Its byte range, including any quotation marks.
+    /// The token's byte range, including any quotation marks.
     pub span: Span,
-    /// The zero-based line on which it starts.
+    /// The zero-based line on which the token starts.
     pub line: u32,
     /// The indentation of that line, in columns.
     pub indent: u32,
-    /// Whether only whitespace and comments precede it on that line.
+    /// Whether only whitespace and comments precede the token on that line.
     pub starts_line: bool,
 }
 

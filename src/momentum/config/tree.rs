@@ -54,7 +54,7 @@ impl<'t> Statement<'t> {
 pub struct Word<'t> {
     /// The text without its quotation marks.
     pub text: &'t str,
-    /// Its byte range, including any quotation marks.
+    /// The word's byte range, including any quotation marks.
     pub span: Span,
 }
 
@@ -104,7 +104,7 @@ pub struct Stanza<'t> {
     pub argument: Option<Word<'t>>,
     /// The statements between the braces.
     pub body: Scope<'t>,
-    /// Its byte range, from the name to the closing brace.
+    /// The stanza's byte range, from the name to the closing brace.
     pub span: Span,
 }
 

@@ -11,7 +11,7 @@ pub use msgc_server::{from_msgc_server, read as read_msgc_server};
 use super::address::Address;
 use super::config::{Code, Diagnostic, ParseError, Span, decode, excerpt};
 
-/// The names of the two files, in the order in which [`from_files`] expects them.
+/// The names of the messaging bus files, in the order that [`from_files`] expects.
 pub const FILES: [&str; 2] = ["msgc_server.conf", "mbus.conf"];
 
 /// A host in the cluster.
@@ -36,7 +36,7 @@ pub struct PeersError {
 /// Parses the peers from `msgc_server.conf`, or from the older `mbus.conf` if the former does not exist.
 ///
 /// # Errors
-/// Like [`from_msgc_server`] and [`from_mbus`].
+/// The same as for [`from_msgc_server`] and [`from_mbus`].
 pub fn from_files(
     msgc_server: Option<&[u8]>,
     mbus: Option<&[u8]>,

@@ -140,6 +140,6 @@ enum Entry<'t> {
     Read(Assignment<'t>),
     /// The entry was invalid, and the error has been reported.
     Skipped,
-    /// The supposed dictionary is really a list.
+    /// The value looked like a dictionary but is really a list.
     List(Value<'t>),
 }

@@ -94,7 +94,7 @@ fn messages_truncate_long_text() {
     }
 }
 
-/// A generated syntax tree. It prints with quotation marks wherever they are allowed.
+/// A generated syntax tree. It is printed with quotation marks wherever they are allowed.
 #[derive(Clone, Debug)]
 enum Generated {
     Text(String),
@@ -191,7 +191,7 @@ fn any_statement() -> impl Strategy<Value = Generated> {
     })
 }
 
-/// Nearly valid files find more bugs than random text.
+/// Generates random token sequences, which find more bugs than random text because they are closer to valid files.
 fn any_tokens() -> impl Strategy<Value = String> {
     let tokens = vec![
         "a",
