@@ -21,7 +21,7 @@ const MAX_RECEIVERS: usize = 16;
 /// Names in messages are truncated to this many characters.
 const MAX_QUOTED: usize = 40;
 
-/// Why a version of the file cannot be used. Displays the first error with its line.
+/// Why a version of the file cannot be used. `Display` prints the first error with its position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{first}")]
 pub struct InvalidSettings {
@@ -48,7 +48,7 @@ impl Settings {
     /// Parses the file as stored in a commit. A missing file counts as empty.
     ///
     /// # Errors
-    /// If it is not a regular file, or if [`Self::parse`] fails.
+    /// If the file is not a regular file, or if [`Self::parse`] fails.
     pub fn from_file(file: &CommittedFile) -> Result<Self, InvalidSettings> {
         match file {
             CommittedFile::Missing => Ok(Self::default()),
@@ -132,7 +132,7 @@ impl Reader<'_> {
                 (Statement::Option(option), None)
                     if ClusterSettings::DECLARATION.option(name.text).is_some() =>
                 {
-                    // Top-level options may be repeated. Setting the default does not undo an earlier line.
+                    // Top-level options may be repeated. A later line with the default value is ignored.
                     let mut single = ClusterSettings::default();
                     match single.set(option) {
                         Ok(()) if single != ClusterSettings::default() => cluster.set(option).err(),
@@ -217,7 +217,7 @@ impl Reader<'_> {
         receivers
     }
 
-    /// Without a name the stanza would have no effect, and with an empty list it would lock everyone out.
+    /// Rejects a stanza without a name, which would have no effect, or with an empty list, which locks everyone out.
     fn require_name_and_list(&mut self, keyword: &str, name: &str, option: &str, item: &str) {
         let stanzas = self.file.stanzas(keyword);
         for stanza in stanzas.filter(|it| it.argument.is_none() || items(it, option).is_empty()) {
@@ -230,7 +230,7 @@ impl Reader<'_> {
         }
     }
 
-    /// A wave that is neither a percentage nor a group would be empty, so the next wave would start immediately.
+    /// Rejects a wave that is neither a percentage nor a group. It would be empty, so the next would start immediately.
     fn require_groups(&mut self, settings: &Settings) {
         let groups: HashSet<&str> = settings.groups.iter().map(|(name, _)| name.as_str()).collect();
         for wave in self.file.stanzas("rollout").flat_map(|rollout| items(rollout, "waves")) {
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn ineffective_and_locking_rules_are_rejected() {
+    fn rules_that_have_no_effect_or_lock_users_out_are_rejected() {
         for (text, expected) in [
             ("shared_node_password = no", "must be one of on, off"),
             ("signatures = required", "no signer is defined"),

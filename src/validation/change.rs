@@ -35,7 +35,7 @@ pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings)
             diagnostics.extend(apply(policy, found, is_preexisting));
         }
     }
-    // The nodes of a new subcluster start their mail servers anyway.
+    // A new subcluster needs no restart notes, because its nodes have yet to start their mail servers.
     if !before.files.is_empty() {
         let notes = restarts(before, after).into_iter().map(note);
         diagnostics.extend(notes.filter_map(|note| apply(policy, note, false)));
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_errors_reject_and_existing_errors_warn() {
+    fn new_errors_are_rejected_and_existing_errors_become_warnings() {
         let found = |file: &str, severity| {
             let diagnostic = Diagnostic::error(Span::default(), Code::Comma, "");
             let diagnostic = Diagnostic { severity, ..diagnostic };

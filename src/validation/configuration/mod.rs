@@ -25,7 +25,7 @@ pub(super) use outline::{
 use self::duplicates::SeenOptions;
 use super::options::{OptionScope, OptionSpec, specs};
 
-/// Maximum number of problems reported per file, which bounds the cost of a hostile one.
+/// Maximum number of problems reported per file, which bounds the cost of a hostile file.
 const MAX_PROBLEMS: usize = 100;
 
 /// Maximum number of unknown names per file for which a suggestion is computed.
@@ -47,7 +47,7 @@ pub(super) fn outline<'t>(text: &'t str, scope: &'t config::Scope<'t>) -> Outlin
 
 struct Reader<'t> {
     text: &'t str,
-    /// The last byte offset whose line was computed, and that line.
+    /// The most recent byte offset passed to `line`, and its line number.
     counted: (usize, u32),
     unknown_names: usize,
     outline: Outline,
@@ -60,7 +60,7 @@ struct Parent {
     context: StatementScope,
     /// A hash of the names and arguments of all enclosing stanzas.
     path: u64,
-    /// Whether every change inside it requires a mail server restart.
+    /// Whether every change inside the enclosing stanza requires a mail server restart.
     needs_restart: bool,
 }
 

@@ -97,7 +97,7 @@ fn describe_scopes(valid_scopes: impl Iterator<Item = OptionScope>) -> String {
     }
 }
 
-/// `Binding, Domain or Host`
+/// Formats scopes as a list, such as `Binding, Domain or Host`.
 fn listed(scopes: impl Iterator<Item = OptionScope>) -> String {
     let mut labels: Vec<_> = scopes.map(OptionScope::label).collect();
     labels.sort_unstable();

@@ -32,7 +32,7 @@ pub(crate) struct TopLevel {
     pub name: Box<str>,
     pub span: Span,
     pub known: &'static [OptionSpec],
-    /// A problem that it has in every core scope, and whether that also applies in module scopes.
+    /// A problem that the statement has in every core scope, and whether it also applies in module scopes.
     pub problem: Option<Box<(Diagnostic, bool)>>,
 }
 
@@ -88,7 +88,7 @@ const REFERENCES: [(&str, &[OptionScope]); 7] = [
 /// Thread pools that exist without being defined by a stanza.
 const BUILT_IN: [&str; 2] = ["IO", "CPU"];
 
-/// Whether an option with this name refers to a stanza.
+/// Whether this option's value refers to a stanza.
 pub(super) fn is_reference(spec: &OptionSpec) -> bool {
     REFERENCES.iter().any(|(name, _)| *name == spec.name)
 }
@@ -96,7 +96,7 @@ pub(super) fn is_reference(spec: &OptionSpec) -> bool {
 impl Outline {
     /// The approximate memory usage, in bytes.
     pub fn size(&self) -> usize {
-        /// A short string, including allocator overhead.
+        /// The estimated heap size of a short string in bytes, including allocator overhead.
         const TEXT: usize = 32;
         self.problems.len() * (size_of::<StatementProblem>() + 4 * TEXT)
             + self.top_level.len() * (size_of::<TopLevel>() + TEXT)
