@@ -12,7 +12,7 @@ pub const RUNNING_FILE: &str = "running.conf";
 /// A patch of the node's latest uncommitted changes, in the same directory.
 pub const EDITS_FILE: &str = "edits.diff";
 
-/// An option whose running value differs from the committed one. Displays as patch lines.
+/// An option whose running value differs from the committed one. `Display` formats it as patch lines.
 #[derive(Debug)]
 pub struct DriftedOption {
     /// The option's name, prefixed with its enclosing stanzas.
@@ -21,8 +21,8 @@ pub struct DriftedOption {
     running: BTreeSet<String>,
 }
 
-/// Compares a running configuration with a node's files, which `find` looks up. Returns nothing if either side cannot
-/// be parsed.
+/// Compares a running configuration with a node's files, which `find` looks up. Returns an empty list if either side
+/// cannot be parsed.
 pub fn drifted_options(
     running: &[u8],
     node: &str,

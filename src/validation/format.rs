@@ -5,19 +5,19 @@ use ecconfigd_settings::{MAX_SETTINGS_SIZE, SETTINGS_FILE};
 /// How a file is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Format {
-    /// The mail server's configuration: `ecelerity.conf` and all that it includes.
+    /// The mail server's configuration: `ecelerity.conf` and the files it includes.
     Configuration,
-    /// `msgc_server.conf`: the same syntax, plus the list of peers.
+    /// `msgc_server.conf`, which uses the configuration syntax and lists the peers.
     MsgcServer,
     /// `mbus.conf`.
     Mbus,
-    /// A script in Lua 5.1.
+    /// A Lua 5.1 script.
     Lua,
     /// JSON.
     Json,
     /// XML.
     Xml,
-    /// Certificates and private keys in PEM.
+    /// Certificates and private keys in PEM format.
     Pem,
     /// `cluster.boot`.
     ClusterBoot,
@@ -27,8 +27,8 @@ pub enum Format {
     Settings,
 }
 
-/// Maximum size of a configuration file that is checked. The largest known ones have a stanza per domain and are a few
-/// megabytes. Parsing a hostile file takes about sixty times its size in memory.
+/// Maximum size of a configuration file that is checked. The largest known files have one stanza per domain and reach a
+/// few megabytes. Parsing a hostile file takes about sixty times its size in memory.
 const MAX_CONFIGURATION: usize = 4 << 20;
 
 /// Maximum size of any other file that is checked.

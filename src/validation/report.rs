@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ecconfigd_momentum::config::{Diagnostic, Severity};
 use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE};
 
-/// A diagnostic with its file.
+/// A diagnostic and the file it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileDiagnostic {
     /// The path of the file in the working copy.
@@ -34,7 +34,7 @@ impl Report {
         self.diagnostics.iter().any(|found| found.diagnostic.severity == Severity::Error)
     }
 
-    /// How many diagnostics have this severity.
+    /// The number of diagnostics with this severity.
     pub fn count(&self, severity: Severity) -> usize {
         self.diagnostics.iter().filter(|found| found.diagnostic.severity == severity).count()
     }

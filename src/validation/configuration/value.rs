@@ -5,7 +5,7 @@ use ecconfigd_momentum::config::{Code, Diagnostic, Value, Word};
 use super::outline::is_reference;
 use crate::options::{OptionSpec, ValueType, similar};
 
-/// The manuals document the first eight, and some defaults use the last two.
+/// The boolean keywords. The manuals document the first eight, and some default values use the last two.
 const BOOLEANS: [&str; 10] =
     ["true", "false", "on", "off", "enabled", "disabled", "1", "0", "yes", "no"];
 

@@ -1,4 +1,4 @@
-//! Certificates and private keys in PEM.
+//! Parses certificates and private keys in PEM format.
 
 use ecconfigd_momentum::config::{Code, Diagnostic, Span};
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;

@@ -11,7 +11,7 @@ use super::invalid;
 /// Maximum nesting depth of expressions and blocks, which is Lua's own limit.
 const MAX_DEPTH: usize = 200;
 
-/// Up to this depth the parser fits on any thread's stack. It uses 20 kB per level.
+/// Up to this depth, the parser can run on any thread's stack. It uses 20 kB per level.
 const SHALLOW: usize = 40;
 
 /// A stack size that is sufficient for [`MAX_DEPTH`].
@@ -53,7 +53,7 @@ fn parse(text: &str) -> Option<Error> {
 /// The script's maximum nesting depth. Each operator in an expression counts as a level.
 fn depth(text: &str) -> Result<usize, TokenizerError> {
     let mut lexer = Lexer::new_lazy(text, LuaVersion::lua51());
-    // The operator count of each open expression or block, and their total.
+    // Track the number of operators in each open expression or block, and the total across all of them.
     let (mut open, mut operators, mut deepest) = (vec![0], 0, 0);
     while let Some(result) = lexer.process_next() {
         let token = match result {

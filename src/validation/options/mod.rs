@@ -1,6 +1,6 @@
 //! The stanzas and options that the mail server's manuals document.
 //!
-//! The `generate` script creates the table from the manuals. It is sorted by name, so it needs no setup at run time.
+//! The `generate` script creates the table from the manuals. The table is sorted by name and needs no run-time setup.
 
 mod similar;
 mod table;
@@ -17,15 +17,15 @@ const MAX_NAME: usize = 64;
 pub struct OptionSpec {
     /// The name, in lower case.
     pub name: &'static str,
-    /// The scopes in which it is valid.
+    /// The scopes in which the option is valid.
     pub scopes: &'static [OptionScope],
-    /// The type of its value.
+    /// The type of the option's value.
     pub value_type: ValueType,
     /// The default value, or an empty string if it is unknown.
     pub default: &'static str,
     /// Whether a change takes effect only after a mail server restart.
     pub needs_restart: bool,
-    /// Whether it is known only from an example, and so may be valid in more scopes.
+    /// Whether the option is known only from an example, and so may be valid in more scopes.
     pub is_example: bool,
 }
 
@@ -73,7 +73,7 @@ impl OptionScope {
         SCOPES[self as usize].label
     }
 
-    /// Whether it belongs to the core server, whose options are all documented, rather than to a module.
+    /// Whether this scope belongs to the core server, whose options are all documented, rather than to a module.
     pub fn is_core(self) -> bool {
         SCOPES[self as usize].is_core
     }
@@ -127,7 +127,7 @@ impl OptionSpec {
         Self { is_example: true, ..self }
     }
 
-    /// Whether it is valid in any core scope.
+    /// Whether the option is valid in any core scope.
     pub fn is_core(&self) -> bool {
         self.scopes.iter().any(|scope| scope.is_core())
     }

@@ -66,7 +66,7 @@ static KNOWN: LazyLock<Vec<Known>> = LazyLock::new(|| {
     all
 });
 
-/// A bit set of the letters that occur.
+/// A bit set of the letters that occur in a name.
 fn letter_set(letters: &str) -> u32 {
     letters.bytes().fold(0, |set, byte| set | 1 << (byte % 32))
 }
@@ -91,7 +91,7 @@ fn is_numbered(a: &str, b: &str) -> bool {
     a != b && a[..stem(a)] == b[..stem(b)]
 }
 
-/// Capitalizes the known name like the written one: `TLS_Verify` for `TLS_Verfy`.
+/// Capitalizes `known` to match `written`. For example, `TLS_Verfy` yields `TLS_Verify`.
 pub fn match_case(written: &str, known: &str) -> String {
     let is_upper = |word: &str| word.len() > 1 && !word.contains(|c: char| c.is_ascii_lowercase());
     if !written.starts_with(|c: char| c.is_ascii_uppercase()) {

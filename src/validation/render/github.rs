@@ -33,12 +33,12 @@ pub fn github(report: &Report, content: &Content<'_>) -> String {
     commands
 }
 
-/// Escapes a message like `@actions/core`.
+/// Escapes a message the way `@actions/core` does.
 fn data(text: &str) -> String {
     text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }
 
-/// Escapes a property value like `@actions/core`.
+/// Escapes a property value the way `@actions/core` does.
 fn property(text: &str) -> String {
     data(text).replace(':', "%3A").replace(',', "%2C")
 }

@@ -105,7 +105,7 @@ fn shown(diagnostic: &Diagnostic, snippet: &Snippet) -> shown::Diagnostic<()> {
         .with_notes_iter(help)
 }
 
-/// Makes a message safe to print, because it may quote the file.
+/// Sanitizes a message for printing, since it may quote the file.
 fn line(text: &str) -> String {
     text.chars().map(printable_char).collect()
 }

@@ -35,7 +35,7 @@ pub enum ReportFormat {
 }
 
 impl ReportFormat {
-    /// Renders the report in this format. The last argument only affects human-readable text.
+    /// Renders the report in this format. `style` only affects human-readable text.
     pub fn show(self, report: &Report, content: &Content<'_>, style: TextStyle) -> String {
         match self {
             Self::Human => human_styled(report, content, style),

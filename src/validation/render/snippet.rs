@@ -17,7 +17,7 @@ const TAB: &str = "    ";
 pub(super) struct Snippet {
     name: String,
     text: String,
-    /// Where each line is in `text`, by its index in the file.
+    /// The range of each line in `text`, keyed by the line's index in the file.
     lines: BTreeMap<usize, Range<usize>>,
     /// The highlighted spans: their ranges in `text`, and their start positions in the file.
     marks: Vec<(Range<usize>, Position)>,
@@ -32,7 +32,7 @@ impl Snippet {
         for (mark, span) in spans.iter().enumerate() {
             wanted.entry(line_of(span)).or_default().push(mark);
         }
-        // Show a one-line gap instead of eliding it.
+        // If only one line separates two shown lines, show it instead of an ellipsis.
         let shown: Vec<usize> = wanted.keys().copied().collect();
         for pair in shown.windows(2).filter(|pair| pair[1] - pair[0] == 2) {
             wanted.entry(pair[0] + 1).or_default();

@@ -2,7 +2,7 @@
 
 use crate::tests::TestFiles;
 
-/// The diagnostics for an ecelerity.conf, each as its code, line and help.
+/// The diagnostics for an ecelerity.conf, each reduced to its code, line number and help text.
 fn diagnostics(text: &str) -> Vec<String> {
     let lines = TestFiles::new(&[("default/ecelerity.conf", text)]).diagnostics();
     let short = |line: String| {
