@@ -123,7 +123,7 @@ impl Checkout {
         generation.map(|generation| generation.head(self.repository.path())).transpose()
     }
 
-    /// The current index. It is reread only if the file has changed, because that dominates a single-file update.
+    /// The current index. It is reread only if the file has changed, because reading it dominates a single-file update.
     pub(crate) fn index(&self, generation: Option<Generation>) -> Result<Ref<'_, Index>, Error> {
         let mut cached = self.index.borrow_mut();
         let is_current = cached
@@ -150,7 +150,7 @@ impl Checkout {
         generation.change_index(self.repository.path(), change)
     }
 
-    /// The files in a commit, or none for `None`.
+    /// The files in a commit. Empty if `commit` is `None`.
     ///
     /// # Errors
     /// [`Error::Git`] if the commit cannot be read.
@@ -217,11 +217,11 @@ fn create_repository(directory: &Path, subcluster: &str) -> Result<Repository, E
     config.set_bool("core.trustctime", false)?;
     let info = directory.join("info");
     std::fs::create_dir_all(&info).map_err(Error::file(&info))?;
-    // Takes precedence over `.gitattributes`. The server rejects any that would convert files.
+    // This takes precedence over `.gitattributes`. The server rejects attributes that would convert files.
     let attributes = info.join("attributes");
     let unconverted = "* -text -ident -filter !working-tree-encoding\n";
     std::fs::write(&attributes, unconverted).map_err(Error::file(&attributes))?;
-    // So that git reports the same changes as eccfg.
+    // Make git report the same changes as eccfg.
     let other_checkout = if subcluster == GLOBAL { String::new() } else { format!("/{GLOBAL}/\n") };
     let exclude = info.join("exclude");
     let ignored = format!("{DEFAULT_IGNORE_PATTERNS}{other_checkout}");

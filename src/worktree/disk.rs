@@ -68,7 +68,7 @@ pub fn content(path: &Path, mode: u32) -> Result<Vec<u8>, Error> {
 pub enum PathState {
     /// Nothing exists here, and a file can be created.
     Free,
-    /// A file cannot be created here, because the path prefix of this length is not a directory.
+    /// A file cannot be created here, because a parent is not a directory. Holds the length of that parent's path.
     Blocked(usize),
     /// A file, a link or a directory.
     Occupied(Metadata),
@@ -120,8 +120,8 @@ impl<'a> LastDirectory<'a> {
         Self { root, last: None }
     }
 
-    /// A file's open directory and its name there. Returns `None` if the directory cannot be opened, in which case the
-    /// caller should retry with the full path to get the error.
+    /// Opens a file's directory, and returns it with the file name. Returns `None` if the directory cannot be opened,
+    /// in which case the caller should retry with the full path to get the error.
     pub fn of<'p>(&mut self, path: &'p [u8]) -> Option<(&File, &'p [u8])> {
         let (directory, name) = split_name(path);
         if self.last.as_ref().is_none_or(|(last, _)| last != directory) {

@@ -43,7 +43,7 @@ impl TreeEditor<'_> {
     /// Restores a file to its checked-out version. An added file stays on disk and becomes untracked.
     ///
     /// # Errors
-    /// [`Error::Blocked`] if something is in the way, [`Error::File`] or [`Error::Git`] if it cannot be written.
+    /// [`Error::Blocked`] if another file is in the way, [`Error::File`] or [`Error::Git`] if writing fails.
     pub fn revert(&self, change: &LocalChange) -> Result<(), Error> {
         let checkout = &self.working_copy.checkouts[change.checkout];
         match change.before {
@@ -85,14 +85,14 @@ impl TreeEditor<'_> {
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the file cannot be read or the index cannot be changed.
     pub fn add(&self, change: &LocalChange) -> Result<(), Error> {
-        // Both copy the file's current state to the index.
+        // Adding and resolving both copy the file's current state to the index.
         self.resolve(change)
     }
 
     /// Writes another version of a file as a local change. `number` is the index of its checkout.
     ///
     /// # Errors
-    /// As [`Self::revert`].
+    /// The same as for [`Self::revert`].
     pub fn write_version(
         &self,
         number: usize,
@@ -112,7 +112,7 @@ impl TreeEditor<'_> {
     /// Copies a file with its permissions and adds the copy. Takes tree paths, and returns whether `from` exists.
     ///
     /// # Errors
-    /// As [`Self::revert`].
+    /// The same as for [`Self::revert`].
     pub fn copy(&self, from: &[u8], to: &[u8]) -> Result<bool, Error> {
         let ((number, path), tree) =
             (self.working_copy.locate_index(to), &self.working_copy.paths.tree);
@@ -219,8 +219,8 @@ impl TreeEditor<'_> {
         Ok(version.map(|(_, version)| version))
     }
 
-    /// Records that the server accepted these edits. `head` is the new commit, if it contains no other changes. If
-    /// others have committed too, the node uses a local commit with only these edits until the next pull.
+    /// Records that the server accepted these edits. `head` is the new commit, provided that it contains no other
+    /// changes. Otherwise the node uses a local commit with only these edits until the next pull.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the index or the commit cannot be written.
@@ -291,8 +291,8 @@ fn remove_index_entries(index: &mut Index, path: &[u8]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Removes a file and any directories that this leaves empty. Skips paths through a link, whose target is not part of
-/// the tree.
+/// Removes a file and any directories that become empty as a result. Skips paths that lead through a symbolic link,
+/// because its target is not part of the tree.
 pub(crate) fn remove_from_tree(root: &Path, path: &[u8]) -> Result<(), Error> {
     if disk::file_at(root, path)?.is_none_or(|metadata| metadata.is_dir()) {
         return Ok(());
@@ -313,7 +313,7 @@ pub(crate) fn remove_from_tree(root: &Path, path: &[u8]) -> Result<(), Error> {
 /// New file versions by checkout path. `None` marks a deletion.
 pub type FileEdits = BTreeMap<Vec<u8>, Option<FileVersion>>;
 
-/// `files` with the edits applied.
+/// Returns a copy of `files` with the edits applied.
 pub fn with_edits(files: &TreeFiles, edits: &FileEdits) -> TreeFiles {
     let mut files = files.clone();
     for (path, version) in edits {

@@ -16,7 +16,7 @@ use crate::options::{OptionScope, similar};
 /// Maximum number of suggestions to compute. Each one searches all files or names.
 const MAX_SUGGESTIONS: usize = 20;
 
-/// The diagnostics so far, by file index.
+/// The diagnostics collected so far, keyed by file index.
 struct SiteFindings<'s> {
     policy: &'s ValidationSettings,
     found: BTreeMap<usize, Vec<Diagnostic>>,

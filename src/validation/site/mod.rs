@@ -39,7 +39,7 @@ pub trait Files {
     fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>>;
 
     /// Whether this top-level directory is on the mail server's search path. Unless the caller validates for one
-    /// specific node, any directory could be a node's own.
+    /// specific node, any directory could belong to a node.
     fn is_searched(&self, _directory: &str) -> bool {
         true
     }
@@ -106,7 +106,7 @@ impl Site {
         &rest[..rest.partition_point(|inclusion| inclusion.file == file)]
     }
 
-    /// The statement behind a resolved include.
+    /// The include statement that an inclusion was resolved from.
     fn include(&self, inclusion: &Inclusion) -> Option<&OutlineInclude> {
         self.analysis(inclusion.file)?.outline.includes.get(inclusion.include)
     }

@@ -19,7 +19,7 @@ pub struct RestartNeeded {
     pub line: u32,
     /// The name as written in the file.
     pub option: String,
-    /// Its location in the new file, or `None` if it was removed.
+    /// The option's location in the new file, or `None` if it was removed.
     pub span: Option<Span>,
 }
 
@@ -55,7 +55,7 @@ pub fn may_need_restart(before: &FileAnalysis, after: &FileAnalysis) -> bool {
     is_readable(before) && is_readable(after) && !is_same
 }
 
-/// The file's restart-only options and their values, independent of their order.
+/// The file's options that require a restart, with their values, sorted so that their order does not matter.
 fn values(file: &FileAnalysis) -> Vec<(u64, u64, StatementScope)> {
     let options = file.outline.restarts.iter();
     let mut values: Vec<_> = options.map(|it| (it.option, it.value, it.context)).collect();
@@ -72,7 +72,7 @@ fn includes(file: &FileAnalysis) -> Vec<(&str, StatementScope)> {
 
 type Setting<'s> = (&'s str, &'s Restart);
 
-/// Every assignment of each restart-only option, across all nodes.
+/// Every assignment of each option that requires a restart, across all nodes.
 fn options(site: &Site) -> HashMap<u64, Vec<Setting<'_>>> {
     let mut options: HashMap<u64, Vec<Setting<'_>>> = HashMap::new();
     for (file, scope_set) in file_scopes(site).iter().enumerate() {

@@ -3,15 +3,16 @@
 use ecconfigd_base::glob::matches_stars;
 use ecconfigd_momentum::include_path::{WORKING_COPY, joined};
 
-/// An index of a working copy's paths, for resolving includes like the mail server.
+/// An index of a working copy's paths, for resolving includes the way the mail server does.
 #[derive(Debug, Default)]
 pub(super) struct Tree {
-    /// In alphabetical order.
+    /// All paths, in alphabetical order.
     paths: Vec<String>,
     /// For each path, whether its top-level directory is on the search path.
     searched: Vec<bool>,
-    /// The indexes of all files, and of those in a searched directory, sorted by their path within it.
+    /// The indexes of all files.
     all: Vec<usize>,
+    /// The indexes of the files in searched top-level directories, sorted by their path within that directory.
     below: Vec<usize>,
 }
 
@@ -24,7 +25,7 @@ pub(super) enum IncludedFiles {
     OneOf(Vec<usize>),
     /// A file outside the working copy, or one that cannot be determined.
     Elsewhere,
-    /// No file.
+    /// No file matches.
     Missing,
 }
 
@@ -62,7 +63,7 @@ impl Tree {
     }
 
     /// Resolves an include in `file`: first relative to that file, then along the default search path (`etc`,
-    /// `etc/conf/global`, `etc/conf/NODENAME`, `etc/conf/default`). Any top-level directory could be a node's.
+    /// `etc/conf/global`, `etc/conf/NODENAME`, `etc/conf/default`). Any top-level directory could belong to a node.
     ///
     /// `steps` is the remaining budget of files to visit.
     pub(super) fn find(&self, written: &str, file: usize, steps: &mut usize) -> IncludedFiles {
@@ -102,7 +103,7 @@ impl Tree {
         found.find(|files| !files.is_empty()).map(IncludedFiles::Files)
     }
 
-    /// Resolves a path relative to every top-level directory, because each could be a node's.
+    /// Resolves a path relative to every top-level directory, because any of them could belong to a node.
     fn on_some_node(&self, written: &str, steps: &mut usize) -> IncludedFiles {
         let path = joined("", written).filter(|path| !path.is_empty());
         let files = path.map(|path| self.select(&self.below, without_top, &path, steps));
@@ -112,7 +113,7 @@ impl Tree {
         }
     }
 
-    /// The file at a path, or a directory's files except hidden ones and those in subdirectories.
+    /// Selects the file at `path`, or the files in that directory, excluding hidden files and subdirectories.
     fn select(
         &self,
         order: &[usize],

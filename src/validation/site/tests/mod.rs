@@ -119,7 +119,7 @@ fn undefined_references_are_reported_if_all_files_are_known() {
 }
 
 #[test]
-fn change_reports_what_it_breaks_in_other_files() {
+fn change_that_breaks_another_file_is_reported() {
     let before = TestFiles::new(&[
         (ROOT, "Max_Retrys = 5\ninclude \"a.conf\""),
         ("default/a.conf", "Max_Retries = 5"),
