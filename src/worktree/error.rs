@@ -86,7 +86,7 @@ impl Error {
         Self::Damaged { file: file.to_owned(), problem }
     }
 
-    /// At most two next steps. Commands use absolute paths, so they work from any directory.
+    /// Suggests at most two next steps. The commands use absolute paths, so they work from any directory.
     pub fn hints(&self) -> Vec<String> {
         const START_OVER: &str = "to start over, move the working copy aside, run `eccfg bootstrap SERVER`, \
                                   and copy your local changes back";
@@ -154,7 +154,7 @@ fn move_aside(path: &Path) -> String {
     format!("to move it aside, run `mv -i {0} {0}.orig`", shell_quote(path))
 }
 
-/// A path as one word of a shell command.
+/// Quotes a path for use as a single shell argument.
 pub(crate) fn shell_quote(path: &Path) -> String {
     // Trailing slashes are dropped, so that a suffix can be appended.
     let path: PathBuf = path.components().collect();

@@ -1,7 +1,7 @@
 //! Git's metadata for a checked-out tree: its commit and its index.
 //!
-//! Each repository holds two generations of it, stored like linked worktrees (`gitrepository-layout(5)`, worktrees/).
-//! The tree's `.git` file names the one that describes it, so a tree and its metadata are swapped together.
+//! Each repository holds two generations, stored like linked worktrees (`gitrepository-layout(5)`, worktrees/). A
+//! tree's `.git` file names its generation, so the tree and its metadata are swapped together.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -17,7 +17,7 @@ use crate::{Error, disk};
 /// The checked-out commit, as a per-worktree reference so that git never prunes it.
 const BASE: &str = "refs/worktree/eccfg";
 const BASE_DIRECTORY: &str = "refs/worktree";
-/// The temporary and final names of the files that hold the checked-out commit. `HEAD` is only for git.
+/// The temporary and final names of the files that hold the checked-out commit. Only git reads `HEAD`.
 const HEAD_FILES: [(&str, &str); 2] = [("new-base", BASE), ("new-head", "HEAD")];
 
 /// The file that names the tree's subcluster.
@@ -189,7 +189,7 @@ impl Generation {
     }
 }
 
-/// The path from one absolute directory to another.
+/// The relative path from one absolute directory to another.
 fn relative_path(from: &Path, to: &Path) -> PathBuf {
     let common = from.components().zip(to.components()).take_while(|(one, other)| one == other);
     let common = common.count();
@@ -197,14 +197,14 @@ fn relative_path(from: &Path, to: &Path) -> PathBuf {
     up.chain(to.components().skip(common)).collect()
 }
 
-/// Syncs the file, so that it cannot be empty after a rename and a power failure.
+/// Writes and syncs a file, so that a power failure after a later rename cannot leave it empty.
 fn write_durably(file: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = File::create(file)?;
     file.write_all(content)?;
     file.sync_all()
 }
 
-/// Opens an index, replacing a damaged one with an empty one.
+/// Opens an index. A damaged index is replaced with an empty one.
 fn open_index(file: &Path) -> Result<Index, Error> {
     match Index::open(file) {
         Ok(index) => Ok(index),

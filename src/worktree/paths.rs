@@ -1,4 +1,4 @@
-//! The paths of a working copy and its state, and its lock.
+//! The paths of a working copy's files and state, and the lock that protects them.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -22,7 +22,7 @@ pub struct WorkingCopyPaths {
     pub scope: Vec<u8>,
     /// Whether the working copy was given on the command line.
     pub is_named: bool,
-    /// The tree being built, or after the swap the replaced one: `etc/.conf.new`.
+    /// The tree being built or, after the swap, the replaced tree: `etc/.conf.new`.
     pub other_tree: PathBuf,
     /// A file that is about to be moved into the tree: `etc/.conf.file`.
     pub(crate) staged_file: PathBuf,
@@ -61,7 +61,7 @@ impl WorkingCopyPaths {
     /// existing or future working copy.
     ///
     /// # Errors
-    /// As [`WorkingCopyPaths::of`].
+    /// The same as for [`WorkingCopyPaths::of`].
     pub fn around(directory: &Path) -> Result<Self, Error> {
         let canonical = directory.canonicalize().unwrap_or_default();
         for tree in canonical.ancestors().skip(1).filter(|tree| tree.parent().is_some()) {
@@ -85,7 +85,7 @@ impl WorkingCopyPaths {
         self.tree.parent().expect("`of` rejects a tree without a parent")
     }
 
-    /// A number that is currently unique to this working copy on this machine.
+    /// A number that distinguishes this working copy from others that currently exist on this machine.
     ///
     /// # Errors
     /// [`Error::File`] if the state directory is missing.
@@ -107,12 +107,12 @@ impl WorkingCopyPaths {
         self.intent().exists()
     }
 
-    /// Holds the `.svn` directories until a takeover is finished.
+    /// The directory that holds the `.svn` directories until a takeover is finished.
     pub fn subversion(&self) -> PathBuf {
         self.state.join("subversion")
     }
 
-    /// Holds the parts of replaced trees that could not be removed.
+    /// The directory that holds the parts of replaced trees that could not be removed.
     pub fn leftovers(&self) -> PathBuf {
         self.state.join("remains")
     }

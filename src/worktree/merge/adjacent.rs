@@ -38,12 +38,12 @@ pub fn merge_adjacent(texts: [&[u8]; 3]) -> Result<Option<Vec<u8>>, git2::Error>
     Ok(are_lines_terminated.then(|| merged.concat()))
 }
 
-/// `lines` is `new` split into lines.
+/// Diffs `old` against `new`. `lines` is `new` split into lines.
 fn hunks<'a>(old: &[u8], new: &[u8], lines: &'a [&'a [u8]]) -> Result<Vec<Hunk<'a>>, git2::Error> {
     let mut options = DiffOptions::new();
     options.context_lines(0).interhunk_lines(0).force_text(true);
     let patch = Patch::from_buffers(old, None, new, None, Some(&mut options))?;
-    // Lines count from 1, and an empty range has the number of the line before it.
+    // Hunk line numbers are 1-based, and an empty range uses the number of the preceding line.
     let range = |start: u32, count: u32| {
         let start = (start - u32::from(count > 0)) as usize;
         start..start + count as usize

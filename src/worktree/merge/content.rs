@@ -11,7 +11,7 @@ use crate::tree_files::{FILE, FileVersion, index_entry};
 pub const MARKER_SIZE: u16 = 7;
 
 /// Merges a file that exists on both sides, and possibly in their common ancestor. Also returns whether the merge was
-/// clean. If not, the result has conflict markers of the given size, or is the local side for links and binary files.
+/// clean. On a conflict, text files get markers of the given size, and links and binary files keep the local version.
 pub fn merge_versions(
     repository: &Repository,
     base: Option<FileVersion>,
@@ -27,7 +27,7 @@ pub fn merge_versions(
     if base_id == Some(local.id) {
         return Ok((FileVersion { id: upstream.id, mode }, is_clean));
     }
-    // A link has no lines in common with a file: both sides are then treated as new.
+    // A link has no lines in common with a regular file, so treat both sides as new if the type has changed.
     let base = base.filter(|base| base.is_link() == local.is_link());
     for version in [base, Some(local), Some(upstream)].into_iter().flatten() {
         if version.is_link() || is_binary(repository, version)? {

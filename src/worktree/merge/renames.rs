@@ -1,4 +1,4 @@
-//! Follows renames, so that one side's change reaches a file that the other side renamed.
+//! Follows renames, so that one side's changes are applied to a file that the other side renamed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +47,7 @@ fn find_renames(
     let mut diff = repository.diff_tree_to_tree(Some(&base), Some(&tree), None)?;
     diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
     let empty = Oid::hash_object(ObjectType::Blob, b"")?;
-    // All empty files are identical, so that is no evidence of a rename.
+    // All empty files are identical, so a match between two of them is not evidence of a rename.
     let renamed = diff
         .deltas()
         .filter(|delta| delta.status() == Delta::Renamed && delta.old_file().id() != empty);
@@ -74,13 +74,13 @@ impl RenameMerge<'_> {
         self.all.entry(path.to_vec()).or_default()
     }
 
-    /// Both sides gave the file the same name.
+    /// Handles a file that both sides renamed to the same path.
     fn renamed_identically(&mut self, old: &[u8], new: &[u8]) {
         let base = self.all.remove(old).and_then(|sides| sides.versions[BASE]);
         self.sides_of(new).versions[BASE] = base;
     }
 
-    /// The sides chose different names, which is a conflict. Both files get the changes from both sides.
+    /// Handles a file that each side renamed differently, which is a conflict. Both files get both sides' changes.
     fn renamed_differently(&mut self, old: &[u8], here: &[u8], there: &[u8]) -> Result<(), Error> {
         let base = self.sides_of(old).versions[BASE];
         let local = self.sides_of(here).versions[LOCAL];
@@ -99,7 +99,7 @@ impl RenameMerge<'_> {
         Ok(())
     }
 
-    /// Only `side` renamed the file.
+    /// Handles a file that only `side` renamed.
     fn renamed_by_one(
         &mut self,
         old: &[u8],

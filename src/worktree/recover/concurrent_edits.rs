@@ -2,8 +2,8 @@
 //!
 //! An edit that conflicts with the new revision is saved next to its file as `FILE.mine`.
 //!
-//! The new tree is already live, and this step may be interrupted and repeated. So every file is moved into place
-//! atomically, and nothing unexpected is overwritten.
+//! The new tree is already live, and this step may be interrupted and repeated, so every file is moved into place
+//! atomically and nothing unexpected is overwritten.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
@@ -171,8 +171,8 @@ impl CarryOver<'_> {
         duplicate(&old, self.free_staged_file()?).map_err(Error::file(&old))
     }
 
-    /// Replaces a file in the new tree with the staged one, if it still has the `expected` version. Otherwise it has a
-    /// newer edit and is kept.
+    /// Replaces a file in the new tree with the staged file, provided that it still has the `expected` version. A file
+    /// that has been edited since then is left in place.
     fn replace(&mut self, path: &[u8], expected: FileVersion) -> Result<(), Error> {
         let (staged, new) = (&self.paths.staged_file, disk::join(self.new, path));
         match exchange_files(staged, &new) {
@@ -188,7 +188,7 @@ impl CarryOver<'_> {
         self.record_conflict(path)
     }
 
-    /// Adds a file to the new tree, which has nothing at this path.
+    /// Adds a file at a path that is unused in the new tree.
     fn add(&mut self, path: &[u8]) -> Result<(), Error> {
         match link_file(self.old, self.new, path, path) {
             Err(error) if is_occupied(&error) => self.record_conflict(path),
@@ -196,7 +196,7 @@ impl CarryOver<'_> {
         }
     }
 
-    /// Keeps an edited file in the new tree under another name.
+    /// Saves an edited file in the new tree under a backup name.
     fn set_aside(&mut self, path: &[u8]) -> Result<(), Error> {
         let edited = disk::metadata(&disk::join(self.old, path))?;
         // An interrupted run may already have saved this edit.

@@ -13,7 +13,7 @@ use crate::paths::{WorkingCopyPaths, remove_file};
 use crate::scan::FileStat;
 use crate::tree_files::{DIRECTORY, FileVersion};
 
-/// A swap that is about to happen, or has happened but whose concurrent edits have not been carried over yet.
+/// A swap that is about to happen, or a completed swap whose concurrent edits have not been carried over yet.
 #[derive(Clone, Debug)]
 pub enum UpdateIntent {
     /// Swaps the entire tree.
@@ -58,7 +58,7 @@ pub enum UpdateIntent {
 pub struct SeenFiles {
     /// The tracked files, as a tree in the repository.
     pub tracked: Oid,
-    /// The untracked files, with the metadata that detects changes.
+    /// The untracked files, with the metadata used to detect changes.
     pub untracked: BTreeMap<Vec<u8>, FileStat>,
 }
 
@@ -78,8 +78,8 @@ pub struct SingleFileChange {
 }
 
 impl SingleFileChange {
-    /// Whether the path is a directory, whose versions are trees. This occurs only in recovery: eccfg 4.2 and earlier
-    /// may have been killed while swapping a directory, and that update must not lose edits.
+    /// Whether the path is a directory, in which case the versions are trees. This occurs only in recovery: eccfg 4.2
+    /// and earlier may have been killed while swapping a directory, and that update must not lose edits.
     pub fn is_directory(&self) -> bool {
         self.after.mode == DIRECTORY
     }

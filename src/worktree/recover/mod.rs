@@ -17,7 +17,7 @@ use crate::{Checkout, Error, Updater, WorkingCopy};
 pub struct RecoveredUpdate {
     /// The backup files created for conflicting edits.
     pub set_aside: Vec<Vec<u8>>,
-    /// Whether new files were live without having been accepted, and the previous ones were restored.
+    /// Whether the previous files were restored because the new ones went live but were never accepted.
     pub has_reverted: bool,
 }
 
@@ -49,7 +49,7 @@ impl Updater<'_> {
             }
             _ => Vec::new(),
         };
-        // This also deletes an incomplete record, which means that nothing was swapped.
+        // This also deletes an incomplete record. In that case nothing was swapped.
         UpdateIntent::clear(&self.working_copy.paths)?;
         self.working_copy.checkouts.iter().try_for_each(Checkout::remove_stale_lock)?;
         self.working_copy.paths.clear_staged_file()?;
@@ -57,8 +57,8 @@ impl Updater<'_> {
         Ok(RecoveredUpdate { set_aside, has_reverted })
     }
 
-    /// Restores the old tree or file if live validation failed or was interrupted, and returns whether it did. The
-    /// caller must then carry over any edits made to the new one.
+    /// Restores the old tree or file if live validation failed or was interrupted. Returns true in that case, and the
+    /// caller must then carry over any edits made to the new files.
     fn undo_trial(&mut self) -> Result<bool, Error> {
         let Some(current) = self.working_copy.generation else { return Ok(false) };
         let before = current.other();
