@@ -13,7 +13,7 @@ use nix::unistd::{UnlinkatFlags, unlinkat};
 use crate::paths::WorkingCopyPaths;
 use crate::{Error, disk};
 
-/// Removal is retried if someone creates a file in the tree concurrently.
+/// Maximum number of attempts to remove a tree. Removal is retried if another process creates a file in it.
 const MAX_ATTEMPTS: usize = 10;
 
 /// Removes a tree if it exists. Does not follow links or descend into mounts.
@@ -34,7 +34,7 @@ pub fn remove_tree(tree: &Path) -> Result<(), Error> {
 /// update tries again.
 ///
 /// # Errors
-/// [`Error::File`] if it cannot be moved either.
+/// [`Error::File`] if the tree can be neither removed nor moved.
 pub fn discard_other_tree(paths: &WorkingCopyPaths) -> Result<(), Error> {
     let leftovers = paths.leftovers();
     if leftovers.exists() {
@@ -93,8 +93,8 @@ fn empty(directory: &File, path: &Path, mount: u64) -> Result<(), Error> {
     first_failure
 }
 
-/// Opens a directory and makes it writable, since trees inherit read-only modes from their predecessors. Also returns
-/// its mount ID, which must equal `above`.
+/// Opens a directory and makes it writable, since a new tree inherits read-only modes from the old one. Also returns
+/// the directory's mount ID, which must equal `above`.
 fn open_directory(path: &Path, above: Option<u64>) -> io::Result<(File, u64)> {
     const OWNER: u32 = 0o700;
     let flags = (OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_DIRECTORY).bits();

@@ -1,4 +1,4 @@
-//! Saves a displaced edit next to its file as `FILE.mine`.
+//! Backs up a local edit as `FILE.mine`, next to the original file.
 
 use std::fs::{self, Metadata};
 use std::io::{self, ErrorKind};
@@ -74,7 +74,7 @@ fn backup_name(tree: &Path, path: &[u8], number: u32) -> Result<Vec<u8>, Error> 
     Ok([&path[..end], b".mine", number.as_bytes(), &path[end..]].concat())
 }
 
-/// Links a file from the tree `old` into the tree `new`. Skips it if it has been deleted in the meantime.
+/// Links a file from the tree `old` into the tree `new`. Does nothing if the file has been deleted in the meantime.
 pub fn link_file(old: &Path, new: &Path, path: &[u8], new_path: &[u8]) -> io::Result<()> {
     let (old, new) = (disk::join(old, path), disk::join(new, new_path));
     fs::create_dir_all(new.parent().expect("every file in a tree has a parent"))?;

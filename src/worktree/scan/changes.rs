@@ -64,7 +64,7 @@ impl WorkingCopy {
     /// The files that git ignores, which [`WorkingCopy::changes`] omits.
     ///
     /// # Errors
-    /// As [`WorkingCopy::changes`].
+    /// The same as for [`WorkingCopy::changes`].
     pub fn ignored_files(&self) -> Result<Vec<LocalChange>, Error> {
         let mut all = Vec::new();
         for (number, checkout) in self.checkouts.iter().enumerate() {
@@ -83,11 +83,11 @@ impl WorkingCopy {
         self.checkouts[change.checkout].tree_path(&change.path)
     }
 
-    /// Fails while any file is in conflict. Markers are not valid configuration, and a second conflict would be
+    /// Fails if any file is in conflict. Conflict markers are not valid configuration, and a second conflict would be
     /// indistinguishable from the first.
     ///
     /// # Errors
-    /// [`Error::Conflicts`] names the files.
+    /// [`Error::Conflicts`] with the paths of the conflicting files.
     pub fn ensure_no_conflicts(&self) -> Result<(), Error> {
         let mut paths = Vec::new();
         for checkout in &self.checkouts {
@@ -101,7 +101,7 @@ impl WorkingCopy {
         }
     }
 
-    /// The outermost parent of an untracked file that contains no tracked files.
+    /// The outermost directory that contains this untracked file but no tracked files.
     ///
     /// # Errors
     /// [`Error::Git`] if the repository cannot be read.
@@ -153,7 +153,7 @@ impl WorkingCopy {
         Ok(paths.into_iter().filter_map(change).collect())
     }
 
-    /// The untracked files that git could track: either the ignored ones or the rest.
+    /// The untracked files that git could track. `is_ignored` selects whether ignored or non-ignored files are listed.
     fn untracked_files(
         &self,
         checkout: &Checkout,
@@ -180,7 +180,7 @@ impl WorkingCopy {
     /// The local changes, excluding untracked files.
     ///
     /// # Errors
-    /// As [`WorkingCopy::changes`].
+    /// The same as for [`WorkingCopy::changes`].
     pub fn tracked_changes(&self) -> Result<Vec<LocalChange>, Error> {
         if self.checkouts.iter().all(|checkout| self.is_unchanged(checkout) == Some(true)) {
             return Ok(Vec::new());
@@ -191,8 +191,8 @@ impl WorkingCopy {
         Ok(changes)
     }
 
-    /// Runs after every update, so it lists no directories and reads no trees. Each file is compared with its index
-    /// entry, and the entries must hash to the ID of the checked-out tree.
+    /// A fast check for local changes. It runs after every update, so it avoids listing directories and reading trees.
+    /// Each file must match its index entry, and the entries must hash to the ID of the checked-out tree.
     fn is_unchanged(&self, checkout: &Checkout) -> Option<bool> {
         let index = checkout.index(self.generation).ok().filter(|index| !index.has_conflicts())?;
         let (entries, root) = (Vec::from_iter(index.iter()), checkout.root_in(&self.paths.tree));
@@ -225,7 +225,7 @@ pub enum FileStatus {
 }
 
 impl FileStatus {
-    /// The status in machine-readable output.
+    /// The name of the status in machine-readable output.
     pub fn word(self) -> &'static str {
         match self {
             Self::Added => "added",

@@ -14,7 +14,7 @@ use crate::{Error, disk};
 
 const FILE: &[u8] = b".gitignore";
 
-/// Temporary and backup files of editors and package managers. A `.gitignore` can override these patterns.
+/// Temporary and backup files created by editors and package managers. A `.gitignore` can override these patterns.
 pub const DEFAULT_IGNORE_PATTERNS: &str = r"*~
 .*.sw?
 \#*#
@@ -96,7 +96,7 @@ fn parse(content: &[u8]) -> Vec<Pattern> {
     gix_ignore::parse(content, false).map(|(pattern, ..)| pattern).collect()
 }
 
-/// The patterns in a file. Git does not follow links to such files.
+/// Reads the patterns in an ignore file. Like git, this does not follow symbolic links.
 fn read(file: &Path) -> Result<Vec<Pattern>, Error> {
     if disk::metadata(file)?.is_none_or(|metadata| !metadata.is_file()) {
         return Ok(Vec::new());

@@ -22,7 +22,7 @@ use crate::{Error, disk};
 pub struct ScannedTree {
     /// Tracked files, except those missing on disk.
     pub tracked: BTreeMap<Vec<u8>, ScannedFile>,
-    /// All other non-directories.
+    /// All other entries except directories.
     pub untracked: BTreeMap<Vec<u8>, FileStat>,
     /// Every directory, parents first.
     pub directories: Vec<Vec<u8>>,
@@ -31,9 +31,9 @@ pub struct ScannedTree {
 /// A tracked file on disk.
 #[derive(Clone, Copy, Debug)]
 pub struct ScannedFile {
-    /// Its content and mode.
+    /// The file's content and mode.
     pub version: FileVersion,
-    /// The metadata that detects changes, or `None` if the file is too recent for that to be reliable.
+    /// The metadata used to detect changes, or `None` if the file was modified too recently for it to be reliable.
     pub stat: Option<FileStat>,
 }
 
@@ -70,7 +70,7 @@ pub fn scan(
             }
             _ => disk::version(&disk::join(root, &path), &metadata)?,
         };
-        // It may have been deleted since its directory was read.
+        // The file may have been deleted since its directory was read.
         if let Some(version) = version {
             let stat = stat.is_reliable(now).then_some(stat);
             scanned.tracked.insert(path, ScannedFile { version, stat });
@@ -81,16 +81,16 @@ pub fn scan(
 
 /// The coarsest timestamp resolution, apart from file systems that store only whole seconds.
 const RESOLUTION: Duration = Duration::from_millis(10);
-/// How long until a new file's metadata is reliable. The file system clock advances at least every 10 ms.
+/// How long it takes for a new file's metadata to become reliable. The file system clock ticks at least every 10 ms.
 pub const RELIABLE_AFTER: Duration = RESOLUTION.saturating_mul(2);
 
 /// A file's mtime, inode and size. The ctime is omitted because it changes when another hard link is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileStat {
-    /// Unix time in seconds, and nanoseconds.
+    /// The mtime, as Unix seconds and nanoseconds.
     pub modified: (i64, i64),
     pub inode: u64,
-    /// In bytes.
+    /// The size in bytes.
     pub size: u64,
 }
 
@@ -112,7 +112,7 @@ impl FileStat {
             && self.size > 0
     }
 
-    /// Whether any later write will change these values. A very recent file could get the same timestamp again.
+    /// Whether any later write is certain to change these values. A very recent file could get the same mtime again.
     pub fn is_reliable(&self, now: Duration) -> bool {
         let (seconds, nanoseconds) = self.modified;
         let modified = Duration::new(seconds.max(0) as u64, nanoseconds.max(0) as u32);
@@ -120,7 +120,7 @@ impl FileStat {
     }
 }
 
-/// Unix time by the coarse clock that file timestamps use, which lags behind the precise one.
+/// The current Unix time according to the coarse clock that file timestamps use, which lags behind the precise clock.
 pub fn now() -> Duration {
     // If the clock is set before 1970, no recorded value is reliable.
     let now = ClockId::CLOCK_REALTIME_COARSE.now().ok().filter(|now| now.tv_sec() >= 0);
@@ -130,7 +130,7 @@ pub fn now() -> Duration {
 /// Everything in a directory tree.
 #[derive(Debug, Default)]
 pub struct DirectoryWalk {
-    /// All non-directories.
+    /// All entries except directories.
     pub files: Vec<(Vec<u8>, Metadata)>,
     /// Every directory, parents first.
     pub directories: Vec<Vec<u8>>,

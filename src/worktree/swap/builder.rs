@@ -79,7 +79,7 @@ impl<'a> TreeBuilder<'a> {
         Ok(placed.into_iter().collect())
     }
 
-    /// Writes all other files.
+    /// Writes the files that are new or have changed.
     fn write_changed(&mut self, files: &TreeFiles) -> Result<Vec<(Vec<u8>, ScannedFile)>, Error> {
         let is_new = |&(path, &version): &(&Vec<u8>, &FileVersion)| {
             self.in_old_tree(path, version).is_none()
@@ -168,8 +168,8 @@ impl<'a> TreeBuilder<'a> {
         }
     }
 
-    /// Copies each directory's owner and mode from the old tree. Runs last and innermost first, because a read-only
-    /// directory cannot be filled.
+    /// Copies each directory's owner and mode from the old tree. This runs last, starting with the innermost directory,
+    /// because files cannot be added to a read-only directory.
     fn copy_directory_metadata(&self) -> Result<(), Error> {
         for path in self.directories.iter().rev() {
             let (old, new) = (disk::join(self.old, path), &disk::join(self.new, path));

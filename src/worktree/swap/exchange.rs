@@ -34,8 +34,8 @@ pub fn exchange_trees(paths: &WorkingCopyPaths) -> Result<(), Error> {
     }
 }
 
-/// Fails if anything is mounted inside the tree. A mount stays attached to its directory, so it would leave with the
-/// old tree, and its contents would be deleted with it.
+/// Fails if anything is mounted inside the tree. A mount stays attached to its directory, so it would be swapped out
+/// with the old tree, and its contents would be deleted along with that tree.
 pub fn ensure_no_mount_points(tree: &Path) -> Result<(), Error> {
     let table = Path::new("/proc/self/mountinfo");
     let mount_points = mount_points_below(tree).map_err(Error::file(table))?;

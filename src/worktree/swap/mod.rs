@@ -1,8 +1,8 @@
 //! Updates a working copy to other commits atomically.
 //!
 //! `plan` merges in memory. Then `tree` swaps the entire tree, or `single_file` swaps the only changed file. Some
-//! validators need the new files to be live. The intent record marks such a trial before the swap, so that the next
-//! command restores the old files if eccfg is killed during it.
+//! validators need the new files to be live, which is called a trial. The intent record notes a trial before the swap,
+//! so that the next command restores the old files if eccfg is killed during validation.
 
 pub mod builder;
 pub mod exchange;
@@ -86,7 +86,7 @@ pub enum UpdateOutcome {
     Updated(UpdatedFiles),
 }
 
-/// What an update changed in the tree.
+/// The changes that an update made to the tree.
 #[derive(Debug, Default)]
 pub struct UpdatedFiles {
     /// The status and tree path of each changed file.
@@ -108,13 +108,13 @@ pub trait TreeValidator {
     fn validate(&self, tree: &Path) -> Result<(), TreeRejection>;
 }
 
-/// Why a validator rejected a new tree. Nodes store it.
+/// Why a validator rejected a new tree. Nodes store this on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{reason}")]
 pub struct TreeRejection {
-    /// The validator that rejected it.
+    /// The validator that rejected the tree.
     pub by: RejectedBy,
-    /// The cause on one line.
+    /// A one-line description of the cause.
     pub reason: String,
     /// The failed command. Versions up to 5.0.0 stored only `reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -134,9 +134,9 @@ pub enum RejectedBy {
 /// The validators for an update.
 #[derive(Clone, Copy, Default)]
 pub struct Validators<'a> {
-    /// Runs before the tree is visible.
+    /// The validator that runs before the tree goes live.
     pub hidden: Option<&'a dyn TreeValidator>,
-    /// These run in order once the tree is live. If one rejects it, the old tree is restored.
+    /// The validators that run, in order, once the tree is live. If any of them rejects it, the old tree is restored.
     pub live: &'a [&'a dyn TreeValidator],
 }
 

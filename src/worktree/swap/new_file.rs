@@ -19,11 +19,11 @@ use crate::tree_files::{EXECUTABLE, FileVersion, LINK};
 
 /// A file to be written.
 pub struct NewFile {
-    /// Its path on disk. The parent directory must exist.
+    /// The path on disk. The parent directory must exist.
     pub file: PathBuf,
     pub version: FileVersion,
     pub content: Vec<u8>,
-    /// The file that it replaces, whose owner, permissions and extended attributes it inherits.
+    /// The file being replaced. The new file inherits its owner, permissions and extended attributes.
     pub replaces: Option<(PathBuf, Metadata)>,
 }
 
@@ -53,7 +53,7 @@ pub fn create_file(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     file.write_all(content)
 }
 
-/// Adjusts the execute bits to a git mode: set for every reader of an executable file, and cleared otherwise.
+/// Adjusts the execute bits to match a git mode. An executable file gets them wherever it has read permission.
 pub fn with_execute_bits(permissions: u32, mode: u32) -> u32 {
     let readers = (permissions & 0o444) >> 2;
     match mode == EXECUTABLE {
@@ -68,7 +68,7 @@ pub fn with_execute_bits(permissions: u32, mode: u32) -> u32 {
 pub fn copy_metadata(path: &Path, old: &Path, before: &Metadata, mode: u32) -> io::Result<()> {
     let current = fs::symlink_metadata(path)?;
     if (current.uid(), current.gid()) != (before.uid(), before.gid()) {
-        // Only root may chown files, so other users keep ownership.
+        // Only root may change a file's owner. For other users, the new file remains their own.
         match lchown(path, Some(before.uid()), Some(before.gid())) {
             Err(error) if error.kind() != io::ErrorKind::PermissionDenied => return Err(error),
             _ => {}
@@ -98,7 +98,7 @@ pub struct ParallelWriter {
 }
 
 impl ParallelWriter {
-    /// Starts as many threads as this number of files justifies.
+    /// Starts a number of threads suitable for writing `files` files.
     pub fn start<'scope>(scope: &'scope Scope<'scope, '_>, files: usize) -> Self {
         let threads = (files / FILES_PER_THREAD).min(MAX_THREADS);
         let (result_sender, results) = mpsc::channel();

@@ -14,15 +14,15 @@ use crate::tree_files::{
 };
 use crate::{Checkout, Error, FileStatus, WorkingCopy, disk};
 
-/// What an update will do.
+/// The changes that an update will make.
 pub struct UpdatePlan {
-    /// One for each checkout.
+    /// The plan for each checkout.
     pub(crate) checkouts: Vec<CheckoutPlan>,
     /// Conflicts between local changes and the new revision.
     pub conflicts: Vec<MergeConflict>,
 }
 
-/// What an update will do to the files of one checkout.
+/// The changes that an update will make to one checkout.
 pub(crate) struct CheckoutPlan {
     /// The commit to check out.
     pub target: Oid,
@@ -44,7 +44,7 @@ impl WorkingCopy {
     /// Plans an update to `targets`, one commit per checkout. Writes git objects but changes nothing else.
     ///
     /// # Errors
-    /// If something in the tree is in the way, or [`Error::File`] or [`Error::Git`] if it cannot be read.
+    /// If something in the tree is in the way, or [`Error::File`] or [`Error::Git`] if the tree cannot be read.
     pub fn plan(&self, targets: &[Oid], strategy: MergeStrategy) -> Result<UpdatePlan, Error> {
         let plans: Vec<CheckoutPlan> = (self.checkouts.iter().zip(targets))
             .map(|(checkout, &target)| self.plan_checkout(checkout, target, strategy))
@@ -120,7 +120,7 @@ impl CheckoutPlan {
     }
 }
 
-/// Where one side has a file and the other a directory, only one of them can be in the tree.
+/// Fails if one side has a file where the other has a directory, because the tree cannot hold both.
 fn ensure_no_file_directory_conflict(
     tree: &Path,
     checkout: &Checkout,
@@ -161,7 +161,7 @@ fn ensure_safe_paths(checkout: &Checkout, upstream: &TreeFiles) -> Result<(), Er
 }
 
 /// Stores every changed file in the repository and returns the local side of the merge: the tracked files on disk,
-/// plus untracked files that collide with `upstream`. Those become tracked, in `scanned` too.
+/// plus untracked files that collide with `upstream`. The colliding files are also marked as tracked in `scanned`.
 pub fn local_files(
     working_copy: &WorkingCopy,
     checkout: &Checkout,
