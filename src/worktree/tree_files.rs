@@ -61,7 +61,7 @@ pub fn split_name(path: &[u8]) -> (&[u8], &[u8]) {
     }
 }
 
-/// Reads the files in a tree, or none for `None`.
+/// Reads the files in a tree. The result is empty if `tree` is `None`.
 ///
 /// # Errors
 /// If a tree cannot be read.

@@ -28,7 +28,7 @@ impl WorkingCopy {
     /// Opens the working copy at `paths`, or returns `None` if there is none.
     ///
     /// # Errors
-    /// [`Error::Damaged`], [`Error::Foreign`] if it is not eccfg's, [`Error::File`] if it cannot be read.
+    /// [`Error::Damaged`] if it is damaged, [`Error::Foreign`] if eccfg did not create it, [`Error::File`] on I/O errors.
     pub fn open(paths: &WorkingCopyPaths) -> Result<Option<Self>, Error> {
         let Some(generation) = Generation::of(&paths.tree)? else { return Ok(None) };
         let subcluster = Checkout::open(&paths.state, false, generation)?;
@@ -44,7 +44,7 @@ impl WorkingCopy {
     /// Whether a working copy exists at `paths`.
     ///
     /// # Errors
-    /// As [`WorkingCopy::open`].
+    /// The same as for [`WorkingCopy::open`].
     pub fn exists_at(paths: &WorkingCopyPaths) -> Result<bool, Error> {
         Ok(Generation::of(&paths.tree)?.is_some())
     }
@@ -71,7 +71,7 @@ impl WorkingCopy {
         TreeEditor { working_copy: self }
     }
 
-    /// An updater, which also performs recovery.
+    /// Returns an updater, which applies updates and recovers from interrupted ones.
     pub fn updater<'a>(&'a mut self, _lock: &'a WorkingCopyLock) -> Updater<'a> {
         Updater { working_copy: self }
     }
@@ -116,7 +116,7 @@ impl WorkingCopy {
     /// The checked-out commit of each checkout, or `None` before the first checkout.
     ///
     /// # Errors
-    /// As [`WorkingCopy::head`].
+    /// The same as for [`WorkingCopy::head`].
     pub fn heads(&self) -> Result<Vec<Option<Oid>>, Error> {
         self.checkouts.iter().map(|checkout| checkout.head(self.generation)).collect()
     }
@@ -124,7 +124,7 @@ impl WorkingCopy {
     /// Whether `targets` are checked out and no interrupted update is pending.
     ///
     /// # Errors
-    /// As [`WorkingCopy::head`].
+    /// The same as for [`WorkingCopy::head`].
     pub fn is_at(&self, targets: &[Oid]) -> Result<bool, Error> {
         let heads = self.heads()?;
         let is_same = heads.iter().zip(targets).all(|(head, target)| *head == Some(*target));
@@ -167,7 +167,7 @@ impl WorkingCopy {
         disk::join(&self.paths.tree, path).symlink_metadata().is_ok()
     }
 
-    /// The later of a file's mtime and ctime, or its directory's if the file was deleted.
+    /// The later of a file's mtime and ctime. For a deleted file, uses the nearest existing parent directory.
     pub fn last_touched(&self, change: &LocalChange) -> Option<SystemTime> {
         let root = self.checkouts[change.checkout].root_in(&self.paths.tree);
         let file = disk::join(&root, &change.path);

@@ -46,11 +46,11 @@ impl<'a> FileSwap<'a> {
         Self { working_copy, paths, checkout, change }
     }
 
-    /// Checks out `targets` if that changes a single file that has no local changes. Returns `None` without changing
-    /// anything if a full swap is needed. Validators see the complete tree, including the new file.
+    /// Checks out `targets` if they change exactly one file and that file has no local changes. Returns `None` without
+    /// changing anything if a full swap is needed. Validators see the complete tree, including the new file.
     ///
     /// # Errors
-    /// As [`crate::Updater::apply`].
+    /// The same as for [`crate::Updater::apply`].
     pub fn update(
         working_copy: &'a WorkingCopy,
         targets: &[Oid],
@@ -69,7 +69,7 @@ impl<'a> FileSwap<'a> {
         let is_trial = !validators.live.is_empty();
         let exchanged = timed("swap one file", || self.exchange_file(is_trial));
         let Ok(Some(directory)) = exchanged else {
-            // If the problem also prevents a full swap, that will report it.
+            // Fall back to a full swap, which reports the problem if it is also affected.
             exchanged
                 .inspect_err(|error| tracing::debug!("cannot swap the single file: {error}"))
                 .ok();
@@ -94,7 +94,7 @@ impl<'a> FileSwap<'a> {
         Ok(Some(UpdatedFiles { files, set_aside, ..UpdatedFiles::default() }))
     }
 
-    /// Swaps the old and new files and returns their directory. Any other result means that nothing was swapped.
+    /// Swaps the old and new files and returns their directory. `None` or an error means that nothing was swapped.
     fn exchange_file(&self, is_trial: bool) -> Result<Option<File>, Error> {
         if self.open_directory()?.is_none() {
             return Ok(None);
@@ -215,7 +215,7 @@ impl<'a> FileSwap<'a> {
             .collect())
     }
 
-    /// Finishes an update that was killed after the swap. Does nothing if it was killed before.
+    /// Finishes an update that was killed after the swap. Does nothing if the swap had not happened yet.
     pub fn recover(&self) -> Result<Vec<Vec<u8>>, Error> {
         let replaced = self.spare_file();
         let is_exchanged = match disk::metadata(&replaced)? {
@@ -259,7 +259,7 @@ impl<'a> FileSwap<'a> {
         for (path, _) in &found.files {
             let file = disk::join(tree, path);
             match duplicate(&file, &disk::join(copy, path)) {
-                // Either this is the new file, or it was deleted concurrently.
+                // Either the path holds the new file, or the file was deleted concurrently.
                 Err(error)
                     if error.kind() == ErrorKind::AlreadyExists || disk::is_absent(&error) => {}
                 done => done.map_err(Error::file(&file))?,
@@ -268,7 +268,7 @@ impl<'a> FileSwap<'a> {
         Ok(())
     }
 
-    /// Records the intent to swap in the file outside the tree, either to start a trial or to undo one.
+    /// Records the intent to swap the spare file into the tree, either to start a trial or to undo one.
     fn write_trial(&self, is_restore: bool) -> Result<(), Error> {
         let (generation, _) = self.git_state();
         let spare_inode = self.spare_inode()?.unwrap_or_default();
@@ -296,7 +296,7 @@ impl<'a> FileSwap<'a> {
     }
 
     fn restore_old_file(&self) -> Result<(), Error> {
-        // If its directory no longer exists, the old file is saved like a concurrent edit.
+        // If the directory no longer exists, the old file is saved like a concurrent edit.
         let Some(directory) = self.open_directory()? else { return Ok(()) };
         let old = self.spare_file();
         let name = old.file_name().expect("a file path ends with a name");

@@ -24,8 +24,8 @@ impl Updater<'_> {
     /// Applies the plan atomically.
     ///
     /// # Errors
-    /// [`Error::Rejected`] if a validator rejects the new tree. It may already be live, so the caller must then call
-    /// [`Updater::recover`].
+    /// [`Error::Rejected`] if a validator rejects the new tree. That tree may already be live, so the caller must then
+    /// call [`Updater::recover`].
     ///
     /// [`Error::File`] or [`Error::Git`] if the new tree cannot be written, [`Error::NoExchange`] if the file system
     /// cannot swap it. The old tree remains in place.
@@ -207,8 +207,8 @@ impl Updater<'_> {
     }
 }
 
-/// Waits if too many files are too recent for the index to record their timestamps, and returns the current time. They
-/// are not live yet, so they cannot be edited in the meantime.
+/// Waits if too many files are too recent for the index to record their timestamps, and returns the current time. The
+/// files are not live yet, so they cannot be edited in the meantime.
 fn wait_for_reliable_stats(placed: &BTreeMap<Vec<u8>, ScannedFile>) -> Duration {
     let (stats, start) = (placed.values().filter_map(|file| file.stat), now());
     if stats.filter(|stat| !stat.is_reliable(start)).count() > MAX_WITHOUT_STAT {

@@ -25,14 +25,14 @@ const COMMITS: &str = ".commits";
 pub struct ModeDifferences {
     /// Files whose mode was changed to match.
     pub changed: Vec<Vec<u8>>,
-    /// Scripts and programs that stay executable, as a local change: the mail server may run them.
+    /// Scripts and programs that stay executable as a local change, because the mail server may run them.
     pub kept: Vec<Vec<u8>>,
 }
 
 /// Records these commits, one per checkout, as the base of the files on disk.
 ///
 /// # Errors
-/// [`Error::File`] or [`Error::Git`]. The tree remains a Subversion working copy.
+/// [`Error::File`] or [`Error::Git`] if reading or writing fails. The tree remains a Subversion working copy.
 pub fn take_over(
     working_copy: &mut WorkingCopy,
     _lock: &WorkingCopyLock,
@@ -41,7 +41,7 @@ pub fn take_over(
     let mut trees = Vec::new();
     for (checkout, (base, svn)) in working_copy.checkouts.iter().zip(bases) {
         let files = checkout.files(Some(*base))?;
-        // Reject a tree that could never be updated before changing anything.
+        // Before changing anything, reject a tree that could never be updated.
         checkout.scan(&working_copy.paths.tree, &files, &Index::new()?)?;
         trees.push((checkout, files, svn));
     }
@@ -175,7 +175,7 @@ impl WorkingCopyPaths {
     }
 }
 
-/// Moves each `.svn` to the same path in another tree, the top-level one last.
+/// Moves each `.svn` directory to the same path in another tree. The top-level directory is moved last.
 fn move_directories(from: &Path, to: &Path) -> Result<(), Error> {
     let mut found = walk(from, None)?.directories;
     found.retain(|path| disk::join(from, path).ends_with(SVN));

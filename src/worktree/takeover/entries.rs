@@ -11,16 +11,16 @@ use super::{BaseFile, FileProperties, Pristine, SVN, SvnCheckout, url_path};
 
 const NAME: usize = 0;
 const KIND: usize = 1;
-/// Empty if it equals the revision of the directory, which is the first entry.
+/// This field is empty if the entry has the same revision as its directory, which is the first entry.
 const REVISION: usize = 2;
-/// Empty unless the file is switched.
+/// This field is empty unless the file is switched.
 const URL: usize = 3;
 const SCHEDULE: usize = 5;
 const CHECKSUM: usize = 7;
-/// Property, text and tree conflicts.
+/// The fields that mark property, text and tree conflicts.
 const CONFLICTS: [usize; 3] = [15, 17, 34];
 const COPIED: usize = 19;
-/// Placeholders for entries that were deleted by a commit or are unreadable to the user.
+/// The fields that mark placeholders for entries that a commit deleted or that the user may not read.
 const ABSENT: [usize; 2] = [22, 23];
 const FILE_EXTERNAL: usize = 35;
 
@@ -29,7 +29,7 @@ pub(crate) fn read(root: &Path) -> Result<SvnCheckout, String> {
     read_directory(&mut checkout, root, "", Directory::default()).map(|()| checkout)
 }
 
-/// What the entries of a directory inherit from it.
+/// The state that entries inherit from their directory.
 #[derive(Clone, Copy, Default)]
 struct Directory {
     revision: usize,
@@ -38,7 +38,7 @@ struct Directory {
     is_new: bool,
 }
 
-/// `prefix` is empty, or ends in a slash.
+/// Reads a directory's entries recursively. `prefix` is empty or ends in a slash.
 fn read_directory(
     checkout: &mut SvnCheckout,
     root: &Path,
@@ -65,7 +65,7 @@ fn read_directory(
     if prefix.is_empty() {
         (checkout.url, checkout.revision) = (own.field(URL).to_owned(), directory.revision);
     } else if !directory.is_new && own.is_switched(&checkout.url, own_path) {
-        // A checkout of the repository `global` is read separately.
+        // A checkout of the `global` repository is read separately.
         checkout.switched.extend((own_path != GLOBAL).then(|| own_path.to_owned()));
         return Ok(());
     } else if !parent.is_new && directory.is_new && own.field(SCHEDULE) == "replace" {
@@ -108,7 +108,7 @@ fn read_directory(
     Ok(())
 }
 
-/// The first of the two files exists only if properties were changed, and the second only if there are any.
+/// Reads a file's properties. `props` has them only if they were changed, and `prop-base` only if there are any.
 fn read_properties(metadata: &Path, name: &str) -> io::Result<FileProperties> {
     for file in [format!("props/{name}.svn-work"), format!("prop-base/{name}.svn-base")] {
         match fs::read(metadata.join(file)) {
@@ -122,7 +122,7 @@ fn read_properties(metadata: &Path, name: &str) -> io::Result<FileProperties> {
 struct Entry<'a>(&'a str);
 
 impl Entry<'_> {
-    /// Trailing empty fields are omitted from the file.
+    /// Returns a field, or an empty string if it is missing. Subversion omits trailing empty fields.
     fn field(&self, number: usize) -> &str {
         self.0.split('\n').nth(number).unwrap_or_default()
     }

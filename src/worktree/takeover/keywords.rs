@@ -1,6 +1,6 @@
 //! Subversion keywords, which expand `$Rev$` in the repository to `$Rev: 47 $` in a working copy.
 
-/// Naming one keyword of a group in `svn:keywords` enables all of them.
+/// Groups of synonymous keywords. Listing one of them in `svn:keywords` enables the entire group.
 const GROUPS: [&[&str]; 6] = [
     &["Author", "LastChangedBy"],
     &["Date", "LastChangedDate"],
@@ -10,7 +10,7 @@ const GROUPS: [&[&str]; 6] = [
     &["Rev", "Revision", "LastChangedRevision"],
 ];
 
-/// The keywords that a value of `svn:keywords` enables. `NAME=FORMAT` defines a custom one.
+/// The keywords that an `svn:keywords` value enables. `NAME=FORMAT` defines a custom keyword.
 pub(crate) fn enabled_by(property: &str) -> Vec<String> {
     let names = |word: &str| match word.split_once('=') {
         Some((name, _)) => vec![name.to_owned()],
@@ -42,10 +42,10 @@ pub(crate) fn contract(text: &[u8], keywords: &[String]) -> Vec<u8> {
     result
 }
 
-/// `inside` is the text between two dollar signs. Returns `None` if it is not this keyword.
+/// Strips the value from `inside`, the text between two dollar signs. Returns `None` if it is not the keyword `name`.
 fn without_value(inside: &[u8], name: &str) -> Option<Vec<u8>> {
     match inside.strip_prefix(name.as_bytes())? {
-        // A keyword of fixed width.
+        // A fixed-width keyword.
         [b':', b':', b' ', .., b' ' | b'#'] => {
             let mut blank = format!("{name}::").into_bytes();
             blank.resize(inside.len(), b' ');

@@ -80,7 +80,7 @@ impl TakeoverError {
 pub struct SvnCheckout {
     /// The checkout's URL, such as `https://HOST:2027/config/default/boot`.
     pub url: String,
-    /// The root's revision. Files that were committed or updated individually may have another.
+    /// The root's revision. Files that were committed or updated individually may be at a different revision.
     pub revision: usize,
     files: BTreeMap<String, BaseFile>,
     /// The properties of each versioned file that is not scheduled for deletion.
@@ -89,8 +89,8 @@ pub struct SvnCheckout {
     pub added: BTreeSet<String>,
     /// Files scheduled for deletion.
     deleted: BTreeSet<String>,
-    /// Directories that a copy replaces, each with a final slash and its revision. Subversion 1.6 does
-    /// not record which files they had.
+    /// Directories that were replaced by a copy, each with a trailing slash, mapped to their revision. Subversion 1.6
+    /// does not record which files they contained.
     replaced: BTreeMap<String, usize>,
     /// Paths that `svn switch` has pointed to another URL.
     switched: Vec<String>,
@@ -107,17 +107,17 @@ struct BaseFile {
 /// The text of a file as the repository stores it, before line endings are converted.
 #[derive(Debug)]
 struct Pristine {
-    /// MD5 or SHA-1.
+    /// The MD5 or SHA-1 checksum, in hexadecimal.
     checksum: String,
     /// Subversion's copy of the text, which may be missing.
     copy: PathBuf,
 }
 
 impl SvnCheckout {
-    /// Returns `None` if the directory is not a Subversion working copy.
+    /// Reads the checkout at `root`. Returns `None` if the directory is not a Subversion working copy.
     ///
     /// # Errors
-    /// If it cannot be read, or has conflicts or switched paths.
+    /// If the working copy cannot be read, or has conflicts or switched paths.
     pub fn read(root: &Path) -> Result<Option<Self>, TakeoverError> {
         if !root.join(SVN).exists() {
             return Ok(None);

@@ -14,7 +14,7 @@ pub struct FileProperties {
 }
 
 impl FileProperties {
-    /// Reads the format of Subversion 1.6: `K LENGTH`, a name, `V LENGTH` and a value, each on a line.
+    /// Parses the Subversion 1.6 format: `K LENGTH`, a name, `V LENGTH` and a value, each on its own line.
     pub(crate) fn from_hash_file(mut content: &[u8]) -> Self {
         Self::from_names_and_values(std::iter::from_fn(|| {
             content.split_off(.."K ".len())?;
@@ -23,7 +23,7 @@ impl FileProperties {
         }))
     }
 
-    /// Reads the format of `wc.db`: a list in parentheses of words, or of `LENGTH BYTES`.
+    /// Parses the `wc.db` format: a parenthesized list whose items are either words or `LENGTH BYTES`.
     pub(crate) fn from_skel(content: &[u8]) -> Self {
         let mut content = content.strip_prefix(b"(").unwrap_or_default();
         Self::from_names_and_values(std::iter::from_fn(|| {

@@ -1,4 +1,4 @@
-//! Reads `.svn/wc.db` of Subversion 1.7 and later. The schema is in `libsvn_wc/wc-metadata.sql`.
+//! Reads `.svn/wc.db`, which Subversion 1.7 and later use. The schema is in `libsvn_wc/wc-metadata.sql`.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
