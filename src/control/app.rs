@@ -37,7 +37,7 @@ use crate::push::CommitQueues;
 use crate::saved_files::SaveQueue;
 use crate::{notifications, rollouts};
 
-/// The running server, shared by the API and the console. Each component owns its state.
+/// The state of the running server, shared by the API and the console. Each component owns its own state.
 pub struct App {
     /// The repositories.
     pub store: Arc<Store>,
@@ -47,25 +47,25 @@ pub struct App {
     pub tls: Arc<ServerTls>,
     /// Signals waiting requests that the server is shutting down.
     pub drain: Drain,
-    /// Where request bodies, prepared commits and copies of large files are spooled.
+    /// The directory in which request bodies, prepared commits and copies of large files are spooled.
     pub spool_dir: PathBuf,
     /// Threads for blocking work.
     pub pools: Pools,
-    /// Memory for requests.
+    /// Resource limits for requests in progress.
     pub quotas: Quotas,
     /// Names, roles and password hashes.
     pub accounts: AccountStore,
-    /// Logins in progress, failed and successful.
+    /// The state of pending, failed and successful logins.
     pub logins: Logins,
-    /// What nodes have reported, to this member and to the others.
+    /// The reports that nodes have sent to this member and to the others.
     pub nodes: NodeReports,
     /// Wakes long polls when the membership changes.
     pub member_list: MemberListWatch,
-    /// Files saved by nodes that are waiting to be committed.
+    /// The queue of files that nodes have saved and that are not yet committed.
     pub saves: SaveQueue,
     /// Serializes the commits to each subcluster.
     pub commit_queues: CommitQueues,
-    /// For readers that must not block. It can be slightly stale, so changes are authorized with [`active_settings`].
+    /// A copy for readers that must not block. It can be stale, so changes are authorized with [`active_settings`].
     pub(crate) settings: watch::Sender<Arc<ActiveSettings>>,
     /// Held while unreadable repositories are being reopened.
     reopening: Arc<Mutex<()>>,
@@ -197,7 +197,7 @@ impl App {
             return Ok(opened?);
         }
         let app = self.clone();
-        // Boxed, so that it does not enlarge the future of every request.
+        // Boxed to keep the future of every request small.
         Ok(Box::pin(self.pools.reads.run_for(caller, move || app.store.get(&name))).await??)
     }
 
@@ -247,7 +247,7 @@ impl App {
         }
     }
 
-    /// Records when each revision is published, for the delivery times.
+    /// Records when each revision is published, so that its delivery times can be measured.
     async fn record_publications(self: Arc<Self>) {
         let heads = || {
             let names = self.store.names().into_iter().map(|name| name.as_str().to_owned());
@@ -284,7 +284,7 @@ impl App {
         loop {
             let mut changes = ChangeListener::new(&self, &[GLOBAL.to_owned()]);
             let app = self.clone();
-            // If they cannot be read, the previous settings stay in effect.
+            // If the settings cannot be read, the previous ones stay in effect.
             if let Ok(Ok(settings)) =
                 task::spawn_blocking(move || active_settings(&app.store)).await
             {

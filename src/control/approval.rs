@@ -30,7 +30,7 @@ pub async fn approve(
     (name, commit): (String, Id),
     options: PushOptions,
 ) -> Result<ProposalStatus, Error> {
-    // Others may have approved it, or changed the rules, through another member.
+    // Other administrators may have approved the proposal, or changed the rules, through another member.
     administrator.app.log.catch_up().await?;
     let work = move |administrator: &Administrator| {
         let subcluster = administrator.app.store.get(&subcluster)?;
@@ -46,7 +46,7 @@ pub async fn approve(
     administrator.run(work).await
 }
 
-/// Returns `None` if the approvals must be recounted, because another one may have been recorded concurrently.
+/// Returns `None` if the approvals must be recounted, because another approval may have been recorded concurrently.
 fn try_approve(
     administrator: &Administrator,
     subcluster: &Subcluster,

@@ -1,4 +1,4 @@
-//! Request errors and their messages for clients. The cause of a server error only goes to the log.
+//! Request errors and their messages for clients. The cause of a server error is logged but never sent.
 
 use std::borrow::Cow;
 use std::error::Error as _;
@@ -159,7 +159,7 @@ impl Error {
             Self::Repository(Unreadable { name, .. }) => {
                 format!("{}\n{LOG_HINT}", unreadable(name))
             }
-            // The name comes straight from the request, and a line break in it would add a hint.
+            // The name comes straight from the request, so a line break in it could inject a hint.
             Self::Repository(NoSubcluster(name)) => {
                 NoSubcluster(printable(name.as_bytes()).to_string()).to_string()
             }

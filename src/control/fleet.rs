@@ -12,10 +12,10 @@ use crate::app::App;
 use crate::node_reports::{self, AllReports, ReceivedReport};
 use crate::rollouts::newest;
 
-/// How many nodes are in each of [`NodeState::ALL`].
+/// The number of nodes in each state, in the order of [`NodeState::ALL`].
 pub type StateCounts = [usize; NodeState::ALL.len()];
 
-/// The revision that a node should run of the snapshot's subcluster.
+/// The revision of the snapshot's subcluster that a node should run.
 pub fn assignment<'a>(snapshot: &'a Snapshot, node: &str) -> NodeAssignment<'a> {
     NodeAssignment::of(node, newest(snapshot), snapshot.overrides.rollouts.as_ref())
 }
@@ -79,7 +79,7 @@ impl<'a> FleetRow<'a> {
         &self.received.report.node
     }
 
-    /// Details of the state; may be empty.
+    /// An explanation of the state, or an empty string.
     pub fn reason(&self) -> &'a str {
         let NodeReport { edited, differs, restart, .. } = &self.received.report;
         match self.state() {

@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use crate::node_keys::{self, NodeKeyRequest};
 use crate::{App, Error, login};
 
-/// A token has enough entropy for a fast hash to be safe.
+/// The length of a token. It gives enough entropy for a fast hash to be safe.
 const TOKEN_BYTES: usize = 20;
 
 /// Generates a token in hexadecimal.
@@ -49,7 +49,7 @@ pub async fn register(
     let change = wanted.registration(key, "", Some(hash.clone()))?;
     let is_valid =
         || key.is_some_and(|key| app.log.state().node_keys.allows(&hash, key, unix_now()));
-    // Another member may have created it a moment ago.
+    // Another member may have created the token a moment ago.
     let throttle = &app.logins.throttle;
     if !is_valid() && !throttle.was_rejected(client, &digest) && !throttle.is_throttled(client) {
         let _ = app.log.catch_up().await;

@@ -14,7 +14,7 @@
 //! | [`members`] | admit or remove a member |
 //! | `notifications` | detect events, and send webhooks and mail |
 //!
-//! Invariant: every change goes through the replicated log, and every change of a subcluster's files through
+//! Invariant: every change goes through the replicated log, and every change to a subcluster's files also goes through
 //! [`push::Push`], so that no interface can bypass a rule. Nothing here parses a request.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]

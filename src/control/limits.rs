@@ -35,7 +35,7 @@ pub static KEEP_ALIVE_INTERVAL: Tunable =
 
 /// Maximum memory used by one node's report, in bytes.
 pub const NODE_BYTES: usize = 4 << 10;
-/// Maximum number of nodes in the registry. When it is full, nodes of the address with the most nodes are evicted.
+/// Maximum number of nodes in the registry. When it is full, nodes are evicted from the address that has the most.
 pub const MAX_NODES: usize = 20_000;
 /// The per-address share of [`MAX_NODES`]. An address that exceeds it evicts its own nodes.
 pub const MAX_NODES_PER_ADDRESS: usize = 5_000;

@@ -1,6 +1,6 @@
 //! Password checks in progress.
 //!
-//! A check outlives the request that started it, or a client could guess without being counted by disconnecting.
+//! A check outlives the request that started it, so that a client cannot disconnect to keep a guess from being counted.
 //! Concurrent requests with the same password from the same address share one check, so a fleet of nodes with an
 //! outdated password counts as a single guess.
 
@@ -24,7 +24,7 @@ type LoginResult = Option<Result<Account, LoginError>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LoginError {
-    /// The name is unknown or the password wrong.
+    /// The name is unknown or the password is wrong.
     WrongPassword,
     /// The address has too many failed logins and too many delayed ones.
     TooMany,
@@ -44,7 +44,7 @@ struct PendingLogins {
     by_network: HashMap<IpAddr, usize>,
 }
 
-/// The obligation to run a check. Dropping it unregisters the attempt.
+/// A check that its holder must run. Dropping it unregisters the attempt.
 pub(crate) struct LoginAttempt {
     attempts: Arc<LoginAttempts>,
     key: Key,
@@ -154,7 +154,7 @@ mod tests {
         for pending in [first, second] {
             assert!(matches!(pending.result().await, Err(Error::Unauthorized)));
         }
-        assert!(attempts.join(HERE, tag(1)).unwrap().1.is_some(), "a new attempt");
+        assert!(attempts.join(HERE, tag(1)).unwrap().1.is_some(), "a new attempt should start");
     }
 
     #[test]

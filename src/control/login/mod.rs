@@ -29,10 +29,10 @@ pub(crate) use self::password::reject_login;
 #[cfg(test)]
 pub(crate) use self::throttle::REJECTED_BYTES;
 
-/// How many failed logins are remembered. They are not replicated, or anyone could flush the audit trail with them.
+/// Maximum number of failed logins kept. They stay out of the replicated audit trail, which anyone could then flood.
 const MAX_FAILURES: usize = 100;
 
-/// The replicated accounts and those in this host's files.
+/// Combines the replicated accounts with the accounts in this host's files.
 pub struct AccountStore {
     current: CurrentAccounts,
     file: AccountsFile,
@@ -55,7 +55,7 @@ impl AccountStore {
     /// Reloads the accounts. Blocks.
     ///
     /// # Errors
-    /// If they cannot be read, in which case the previous accounts stay in use.
+    /// If the accounts cannot be read, in which case the previous ones stay in use.
     pub fn reload(&self) -> Result<(), accounts::Error> {
         self.current.reload(|previous| {
             let replicated = self.log.accounts();
@@ -107,7 +107,7 @@ impl Logins {
         self.last.save(|name| accounts.contains(name));
     }
 
-    /// An unknown name is not recorded, because it may be a password typed into the wrong field.
+    /// Records a failed login. An unknown name is omitted, because it may be a password typed into the wrong field.
     fn record_failure(&self, name: &str, is_known: bool, client: IpAddr) {
         let who = if is_known { name } else { "an unknown user" };
         let mut failures = self.failures.lock();
@@ -125,7 +125,7 @@ impl Logins {
     }
 }
 
-/// The longest name, in bytes, that is looked up.
+/// Maximum length of an account name, in bytes. Longer names are rejected without a lookup.
 const MAX_NAME: usize = 64;
 
 /// Authenticates a name and password from a header or a form. `bytes` returns the memory that the request holds while
@@ -151,7 +151,7 @@ pub async fn log_in(
         return admit(app, account, client);
     }
     let _share = app.quotas.requests.take(client, bytes())?;
-    // Boxed, so that it does not enlarge the future of every request.
+    // Boxed to keep the future of every request small.
     let account = Box::pin(check(app, (name, password), client)).await?;
     admit(app, account, client)
 }
@@ -197,7 +197,7 @@ async fn check(
 /// Checks that a password is still valid and still grants the role that the request started with.
 ///
 /// # Errors
-/// As [`log_in`].
+/// Same as [`log_in`].
 pub async fn confirm(
     app: &Arc<App>,
     (name, password): (&str, &str),
@@ -214,7 +214,7 @@ pub async fn confirm(
     }
 }
 
-/// Changes the caller's password from `old`. The new password is in effect when this returns.
+/// Changes the caller's password if it is still `old`. The new password is in effect when this returns.
 ///
 /// # Errors
 /// [`Error::BadRequest`] if the new password is invalid or weak, and [`Error::Unauthorized`] if `old` is out of date.

@@ -88,7 +88,6 @@ fn rehash(app: &App, account: &Account, password: &str) {
     }
 }
 
-/// Counts a failed login and logs it.
 pub(crate) fn reject_login(app: &App, name: &str, client: IpAddr, tag: [u8; 32]) -> LoginError {
     METRICS.auth_failures.inc();
     let failures = app.logins.throttle.failed(client, tag);
