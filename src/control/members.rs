@@ -1,4 +1,4 @@
-//! Admitting and removing servers, and the member list that clients get so that they can fail over.
+//! Admitting and removing servers, and the member list that is sent to clients so that they can fail over.
 //! See [`member_list_tag`].
 
 use std::sync::Arc;

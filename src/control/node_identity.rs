@@ -15,7 +15,7 @@ use crate::error::Error;
 /// A node that authenticated with its key in the TLS handshake.
 #[derive(Clone, Debug)]
 pub struct AuthenticatedNode {
-    /// Its name, in lower case.
+    /// The node's name, in lower case.
     pub name: String,
     /// The subcluster specified at registration.
     subcluster: String,
@@ -38,7 +38,7 @@ impl AuthenticatedNode {
     /// Checks that the key is still valid.
     ///
     /// # Errors
-    /// As [`Self::caller`].
+    /// Same as [`Self::caller`].
     pub fn check(&self, app: &App) -> Result<(), Error> {
         known(app, &self.key).map(drop)
     }
@@ -100,8 +100,8 @@ pub fn may_report(
     }
 }
 
-/// The caller to commit a saved file as. All nodes with keys map to one account, so that their files can be batched
-/// into one commit.
+/// Returns the identity under which a saved file is committed. All nodes with keys map to one account, so that their
+/// files can be batched into one commit.
 ///
 /// # Errors
 /// [`Error::Forbidden`] if a node with a key saves another node's file, or if the shared node password is used to save

@@ -67,7 +67,7 @@ impl NodeKeyRequest {
     }
 }
 
-/// Registers a node for an administrator. `key` is the key that the connection authenticated with.
+/// Registers a node on behalf of an administrator. `key` is the key that the connection authenticated with.
 ///
 /// # Errors
 /// [`Error::BadRequest`] if a name is malformed or the key is missing. Also fails if the change cannot be committed.
@@ -87,7 +87,7 @@ pub async fn register(
 /// # Errors
 /// If the node has no key, or the change cannot be committed.
 pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<(), Error> {
-    // Another member may have registered it a moment ago.
+    // Another member may have registered the node a moment ago.
     app.log.catch_up().await?;
     if !revoke_if_any(app, node, caller).await? {
         let node = node.escape_debug();
@@ -101,7 +101,7 @@ pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<(), E
     Ok(())
 }
 
-/// Removes a node from all members: its key, its hold and its reports.
+/// Removes a node's key, hold and reports from all members.
 ///
 /// # Errors
 /// [`Error::Forbidden`] unless the caller is an administrator. Also fails if a change cannot be committed.

@@ -146,8 +146,8 @@ impl LoginThrottle {
         record.failures
     }
 
-    /// Records a successful login. This does not reset the failure count, or anyone who knows one password could guess
-    /// the others indefinitely.
+    /// Records a successful login. This does not reset the failure count; otherwise, anyone who knows one password
+    /// could guess the others indefinitely.
     pub(crate) fn succeeded(&self, client: IpAddr, account: &str) {
         let mut addresses = self.addresses.lock();
         record(&mut addresses, client).trust(account);

@@ -4,7 +4,7 @@ use std::time::{Instant, SystemTime};
 
 use ecconfigd_api::Timestamp;
 
-/// In milliseconds. Smaller differences are slewing or the time between two readings.
+/// The smallest step detected, in milliseconds. Smaller differences are due to slewing or the delay between readings.
 const MIN_STEP: i64 = 5000;
 
 /// The current time on this server's clock.

@@ -19,7 +19,7 @@ use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
 use crate::shared_keys::SharedKeys;
 
-/// How stale the cluster's reports may be when they are only displayed.
+/// The maximum age of the merged reports when they are only needed for display.
 const RECENT: Duration = Duration::from_secs(1);
 
 /// The latest report of each node, whichever member received it.
@@ -39,7 +39,7 @@ pub struct NodeReports {
     log: Arc<Log>,
     /// The start and end of the last query, and its result.
     last: Mutex<Option<(Range<Instant>, Weak<AllReports>)>>,
-    /// Serializes queries for deliveries. It is a separate lock, so that they cannot delay rollouts.
+    /// Serializes queries for deliveries. They have their own lock so that they cannot delay rollouts.
     deliveries_lock: Mutex<()>,
 }
 
@@ -58,7 +58,7 @@ impl NodeReports {
         self.collect_within(Duration::ZERO).await
     }
 
-    /// Like [`Self::collect`], but up to a second old, which limits the load on the other members.
+    /// Like [`Self::collect`], but the result may be up to a second old, which limits the load on the other members.
     pub async fn recent(&self) -> Arc<AllReports> {
         self.collect_within(if self.log.is_member() { RECENT } else { Duration::ZERO }).await
     }
@@ -80,7 +80,7 @@ impl NodeReports {
         let all = Arc::new(all.expect("merging lists does not panic"));
         *last = Some((started..Instant::now(), Arc::downgrade(&all)));
         let retained = all.clone();
-        // Not supervised: it only keeps the result alive for a moment.
+        // Not supervised: this task only keeps the result alive for a moment.
         tokio::spawn(async move {
             sleep(age).await;
             drop(retained);
@@ -187,7 +187,7 @@ mod tests {
         let reports = [received("mta", 7, "::", 1), received("mta", 7, elsewhere, 60)];
         assert_eq!(remaining(&reports), [(7, "::".into())]);
         let reports = [received("mta", 7, here, 60), received("mta", 8, elsewhere, 1)];
-        assert_eq!(remaining(&reports).len(), 2, "another machine");
+        assert_eq!(remaining(&reports).len(), 2, "different machines should both be listed");
     }
 
     #[test]
@@ -199,7 +199,7 @@ mod tests {
         let reports = [received("mta", 7, one, offline), received("mta", 8, other, 1)];
         assert_eq!(remaining(&reports), [(8, other.into())]);
         let reports = [received("mta", 7, one, offline), received("mta1", 8, other, 1)];
-        assert_eq!(remaining(&reports).len(), 2, "a different name");
+        assert_eq!(remaining(&reports).len(), 2, "different names should both be listed");
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub struct RevisionDelivery {
     pub commit: Id,
     /// When the server published the revision.
     pub known: Timestamp,
-    /// When each node started running it. A node that reverted and then updated again appears twice.
+    /// When each node started running the revision. A node that reverted and then updated again appears twice.
     arrivals: Vec<(Sender, Timestamp)>,
 }
 

@@ -36,7 +36,7 @@ pub(crate) fn respond(nodes: &NodeRegistry, request: Value) -> Option<Vec<u8>> {
     match serde_json::from_value(request).ok()? {
         ReportRequest::Reports => {
             let mut reports = nodes.all();
-            // A bad revision can fail on every node, and then the reports matter more than their details.
+            // If a bad revision fails on every node, the response may be too large. Omit the details, not the reports.
             write(&reports).or_else(|| {
                 reports.iter_mut().for_each(|received| received.report.failure = None);
                 write(&reports)
@@ -77,8 +77,8 @@ pub(super) fn read_deliveries(
         .map(|(delivery, offset): (RevisionDelivery, _)| delivery.shifted(offset))
 }
 
-/// Parses the elements of a response, each paired with the milliseconds by which our clock is ahead. Elements in an
-/// unknown format are skipped.
+/// Parses the elements of a response and pairs each with our clock's offset from the sender's, in milliseconds.
+/// Elements in an unknown format are skipped.
 fn read<T: DeserializeOwned>(
     received_at: SystemTime,
     response: &[u8],

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use ecconfigd_api::{NodeReport, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// Identifies a node. The name is not enough, because a cloned machine may still have the same one.
+/// Identifies a node. The name is not enough, because a cloned machine may still have the original's name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Sender {
     pub(super) node: String,
@@ -26,7 +26,7 @@ pub struct ReceivedReport {
     /// The report as the node sent it.
     #[serde(flatten)]
     pub report: NodeReport,
-    /// When it was received.
+    /// When the report was received.
     pub seen: Timestamp,
     /// When the node was first seen.
     pub(super) since: Timestamp,

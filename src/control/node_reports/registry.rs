@@ -1,10 +1,10 @@
 //! The latest report of each node, in memory and in a file that survives restarts. The file is written with a delay, so
 //! the last few seconds can be lost, but nodes soon report again.
 //!
-//! Nodes may share one account, so only the address distinguishes a node from an attacker with its password. Each
-//! address may therefore report for a limited number of nodes. When the registry is full, nodes of the address with the
-//! most nodes are evicted: offline nodes first, then the most recently added. A flood of forged names thus evicts
-//! itself instead of real nodes.
+//! Nodes may share one account, so only the address distinguishes a node from an attacker who has the password. Each
+//! address may therefore report for a limited number of nodes. When the registry is full, nodes are evicted from the
+//! address that has the most: offline nodes first, then the most recently added. In a flood of forged names, the forged
+//! entries therefore displace each other instead of real nodes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -287,7 +287,7 @@ mod tests {
         let started = 100;
         (0..20)
             .for_each(|number| insert(&nodes, received(&format!("mta{number}"), ago(started), 1)));
-        // These share their address with the attacker.
+        // These nodes share their address with the attacker.
         (0..20)
             .for_each(|number| insert(&nodes, received(&format!("near{number}"), ago(started), 2)));
         for number in 0..1000 {

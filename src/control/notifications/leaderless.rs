@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::INTERVAL;
 use crate::app::App;
 
-/// Longer than any election.
+/// How long to wait for a leader before notifying. This is longer than any election takes.
 const GRACE_PERIOD: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 

@@ -1,7 +1,7 @@
 //! Turns events into notifications. The leader compares the cluster's state with the last state recorded in the
 //! replicated outbox (`observer`), writes the differences to the log, and sends pending notifications (`sender`). A new
-//! leader therefore loses nothing, and at most repeats what the old one was sending. Each member monitors its own
-//! certificate, and reports the lack of a leader itself (`leaderless`).
+//! leader therefore loses nothing, and at worst repeats a notification that the old leader was sending. Each member
+//! monitors its own certificate, and reports the lack of a leader itself (`leaderless`).
 
 mod leaderless;
 mod observer;

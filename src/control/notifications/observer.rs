@@ -1,4 +1,4 @@
-//! Detects what has changed since the state recorded in the outbox. Everything here blocks.
+//! Detects changes relative to the state recorded in the outbox. All functions in this module block.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,13 +17,13 @@ use crate::app::App;
 use crate::fleet::{self, FleetRow};
 use crate::node_reports::AllReports;
 
-/// A larger batch of new revisions is reported as a single event.
+/// Maximum number of new revisions that are reported individually. A larger batch is reported as a single event.
 const MAX_SINGLE_COMMITS: u64 = 20;
 /// Maximum number of observations in one log entry.
 const MAX_OBSERVATIONS: usize = 500;
 /// Maximum number of nodes listed in an event.
 const MAX_NAMED: usize = 20;
-/// Days before a certificate expires at which to notify. The server renews its own certificates earlier.
+/// The number of days before a certificate expires at which to notify. The server renews its own certificates earlier.
 const CERTIFICATE_DAYS: [i64; 5] = [1, 3, 7, 14, 28];
 
 /// One pass over the cluster's state.
