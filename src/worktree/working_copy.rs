@@ -28,7 +28,7 @@ impl WorkingCopy {
     /// Opens the working copy at `paths`, or returns `None` if there is none.
     ///
     /// # Errors
-    /// [`Error::Damaged`] if it is damaged, [`Error::Foreign`] if eccfg did not create it, [`Error::File`] on I/O errors.
+    /// [`Error::Damaged`], [`Error::Foreign`] if eccfg did not create the tree, or [`Error::File`] if reading fails.
     pub fn open(paths: &WorkingCopyPaths) -> Result<Option<Self>, Error> {
         let Some(generation) = Generation::of(&paths.tree)? else { return Ok(None) };
         let subcluster = Checkout::open(&paths.state, false, generation)?;

@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn well_known_options_are_in_the_table() {
-        let [spool] = specs("SpoolBase") else { panic!("one fact") };
+        let [spool] = specs("SpoolBase") else { panic!("expected exactly one spec") };
         assert_eq!((spool.scopes, spool.value_type), (&[OptionScope::Global][..], ValueType::Path));
         assert!(spool.needs_restart && spool.default == "/var/spool/ecelerity");
         assert_eq!(

@@ -12,7 +12,7 @@ use super::{BaseFile, Pristine, SvnCheckout, TakeoverError};
 use crate::{Checkout, Error, FileVersion, TreeFiles, revisions, write_tree};
 
 impl SvnCheckout {
-    /// The commit that matches the checked-out files. With mixed revisions, creates a local commit on top of the oldest.
+    /// The commit with the checked-out files. For mixed revisions, creates a local commit on top of the oldest.
     ///
     /// # Errors
     /// [`Error::Takeover`] if the history up to `newest` does not match this working copy.
