@@ -108,7 +108,7 @@ async fn attempt(
     }
 }
 
-/// The message and the patch of a commit, or the names of nodes. Blocks.
+/// The message and patch of a commit event, or the node names of any other event. Blocks.
 fn details(app: &App, event: &Event) -> Option<String> {
     let Some((from, to)) = event.previous.zip(event.revision) else {
         return Some(event.nodes.join("\n"));

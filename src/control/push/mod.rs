@@ -264,8 +264,8 @@ impl Push<'_> {
         outcomes
     }
 
-    /// Updates independent references in batches of one log entry each. If one reference fails a batch, the batch is
-    /// bisected.
+    /// Updates independent references in batches of one log entry each. If a single reference causes a batch to fail,
+    /// the batch is bisected.
     fn change_each(&self, commands: &[RefCommand], pushed: Pushed<'_>) -> Vec<CommandOutcome> {
         use repository::Error::{BadRef, Locked, Stale};
         let halves = || {

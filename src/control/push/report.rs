@@ -1,4 +1,4 @@
-//! The report on a push, including the lines that git prints after `remote:`.
+//! The status report for a push, including the lines that git prints after `remote:`.
 
 use ecconfigd_api::{Problem, PushNotice};
 use ecconfigd_git::protocol::{FORCE_INVALID, PushRequest, RefCommand, RefResult, report};
@@ -34,7 +34,7 @@ impl Push<'_> {
     }
 }
 
-/// The `error:` and `hint:` lines of the distinct problems that have hints, which do not fit in git's one-line reason.
+/// Renders each distinct problem that has hints as `error:` and `hint:` lines. git's one-line reason cannot hold hints.
 pub(super) fn hint_lines<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> String {
     let mut distinct = Vec::new();
     for problem in problems {

@@ -123,8 +123,8 @@ fn is_running(rollouts: &Rollouts) -> bool {
     rollouts.current().is_some_and(|rollout| rollout.state == RolloutState::Running)
 }
 
-/// The reports that affect a rollout. Once any node has a key, only nodes with keys count, or anyone with the shared
-/// password could stop a rollout. Held nodes are excluded.
+/// The reports that affect a rollout, excluding held nodes. Once any node has a key, only nodes with keys count;
+/// otherwise, anyone with the shared password could stop a rollout.
 fn trusted_reports<'a>(
     app: &App,
     reports: &'a AllReports,

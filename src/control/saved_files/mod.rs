@@ -45,7 +45,7 @@ struct BatchKey {
 
 struct QueuedFile {
     file: Arc<SavedFile>,
-    /// Its share of the request body quota.
+    /// The file's share of the request body quota.
     _share: QuotaShare,
     result: Sender<Result<Option<Id>, Error>>,
 }
@@ -54,7 +54,7 @@ impl SaveQueue {
     /// Commits a file and returns the commit, or `None` if the content is unchanged.
     ///
     /// # Errors
-    /// As [`Push::commit`].
+    /// Same as [`Push::commit`].
     pub async fn save(
         &self,
         app: &Arc<App>,
@@ -70,8 +70,8 @@ impl SaveQueue {
         let waiting = QueuedFile { file: file.into(), _share, result };
         if self.add(key.clone(), waiting) {
             let task = CommitTask { app: app.clone(), subcluster, caller: caller.clone() };
-            // A separate task, so that other nodes' files are saved even if this client disconnects. It is supervised
-            // because a panic would leave the entry behind, and all later files would wait forever.
+            // Use a separate task, so that other nodes' files are saved even if this client disconnects. It is
+            // supervised because a panic would leave the entry behind, and all later files would wait forever.
             let save_all = async move { task.save_all(&key).await };
             tokio::spawn(supervisor::finite_task("saved files", save_all));
         }

@@ -4,16 +4,16 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// The sustained interval between commits.
+/// The interval between commits under sustained load.
 const INTERVAL: Duration = Duration::from_secs(3);
 /// The number of commits allowed without delay after an idle period.
 const BURST: u32 = 20;
-/// The number of files within one interval that counts as a herd, as when cron starts all nodes in the same second.
+/// This many files within one interval count as a thundering herd, as when cron starts all nodes in the same second.
 const HERD: usize = 60;
-/// The maximum delay during a herd, whose last files would otherwise wait in vain for more.
+/// The maximum delay during a herd, so that its last files do not wait long for a batch that will never fill.
 const HERD_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The recent commits and files of one queue.
+/// Tracks the recent commits and file arrivals of one queue.
 pub(super) struct RateLimiter {
     /// A token bucket for commits, represented by the time at which it will be full again.
     full_at: Instant,

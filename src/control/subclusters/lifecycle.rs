@@ -64,8 +64,8 @@ pub(super) fn propose(
     }
 }
 
-/// Validates the files of a new subcluster. Errors are only logged if the files were already live, either in another
-/// subcluster or in this one before it was deleted.
+/// Validates the files of a new subcluster. If the files were already live, either in another subcluster or in this one
+/// before it was deleted, errors are logged instead of rejecting the change.
 fn check(
     administrator: &Administrator,
     name: &SubclusterName,
@@ -92,7 +92,7 @@ const MAX_ATTEMPTS: usize = 5;
 /// Copies a subcluster. With `history`, creates `to` as a full copy. Otherwise, commits the newest files to `to`.
 ///
 /// # Errors
-/// If a subcluster is missing, `to` already exists with `history`, or the change cannot be committed.
+/// If a subcluster is missing, `history` is set and `to` already exists, or the change cannot be committed.
 pub async fn copy(
     administrator: Administrator,
     source: String,
