@@ -14,7 +14,7 @@ use hyper::header::HeaderName;
 use hyper::{Method, Request, Response};
 use tracing::Span;
 
-/// Returns the request ID to the client, for requests that change something.
+/// The header that returns the request ID to the client. It is only sent for requests that may change something.
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
@@ -60,13 +60,13 @@ impl RequestLog {
     /// A span that adds the request ID to every entry logged for a change. It is disabled for other requests.
     pub(crate) fn span(&self) -> Span {
         match self.is_change() {
-            // At this level it is enabled whenever anything is logged.
+            // At the error level, the span is enabled whenever anything is logged.
             true => tracing::error_span!("change", request_id = %self.id),
             false => Span::none(),
         }
     }
 
-    /// The method and the path. The query and the headers may hold secrets.
+    /// The method and the path. The query and the headers are omitted because they may contain secrets.
     fn summary(&self) -> impl Display {
         fmt::from_fn(|f| write!(f, "{} {}", self.method, self.path.escape_default()))
     }

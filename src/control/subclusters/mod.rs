@@ -19,7 +19,7 @@ pub use self::overrides::{enter_conflict, override_leader, resolve_conflict};
 pub struct Administrator {
     /// The server that received the request.
     pub app: Arc<App>,
-    /// Always has the administrator role.
+    /// The caller, which always has the administrator role.
     pub caller: Caller,
 }
 

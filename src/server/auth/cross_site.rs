@@ -11,7 +11,7 @@ use hyper::{Method, Request};
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
-/// Rejects cross-site requests, except for following a link.
+/// Rejects cross-site requests, unless the user is following a link.
 ///
 /// # Errors
 /// [`Error::Forbidden`].

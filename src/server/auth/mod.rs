@@ -35,7 +35,7 @@ pub(crate) async fn authenticate(
 /// head, and the account may have been changed or deleted in between.
 ///
 /// # Errors
-/// As [`authenticate`].
+/// Same as [`authenticate`].
 pub(crate) async fn confirm(
     app: &Arc<App>,
     headers: &HeaderMap,

@@ -7,7 +7,7 @@ use ecconfigd_control::Error;
 use hyper::header::HOST;
 use hyper::{Method, Request, Version};
 
-/// Rejects methods that cannot exist. Method names are case-sensitive, and all standard ones are upper case (RFC 9110,
+/// Rejects method names that cannot be valid. Names are case-sensitive, and all standard ones are upper case (RFC 9110,
 /// section 9.1).
 ///
 /// # Errors

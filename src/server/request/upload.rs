@@ -22,7 +22,7 @@ const CHUNK: usize = 256 << 10;
 pub(crate) struct Upload {
     spool: Spool,
     is_gzip: bool,
-    /// Its share of the request body quota.
+    /// The body's share of the request body quota.
     _share: QuotaShare,
 }
 
@@ -35,9 +35,9 @@ impl Upload {
     /// Receives the body without blocking a thread on the client.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] if it exceeds `limit`. It is still read to the end, because git ignores an earlier response.
-    /// Also [`Error::TooSlow`], [`Error::ClientDisconnected`], [`Error::Busy`] if the quota is exhausted, and disk
-    /// errors.
+    /// [`Error::TooLarge`] if the body exceeds `limit`. It is still read to the end, because git ignores an early
+    /// response. Also [`Error::TooSlow`], [`Error::ClientDisconnected`], [`Error::Busy`] if the quota is exhausted, and
+    /// disk errors.
     pub(crate) async fn receive(
         headers: &HeaderMap,
         body: RequestBody,
@@ -153,7 +153,7 @@ impl BodySpooler {
         let write = move || writer.write_all(&data).map(|()| writer);
         let written = match cannot_block {
             true => write(),
-            // Counted until the write finishes, because the chunk stays in memory even if the client disconnects.
+            // Hold the permit until the write ends, because the chunk stays in memory even if the client disconnects.
             false => app.pools.writes.run(caller.client, write).await?,
         };
         let written = written.map_err(|failure| repository::Error::from(failure).into());

@@ -35,7 +35,7 @@ pub(crate) fn add_commit(headers: &mut HeaderMap, commit: Id, revision: Option<u
 
 pub(crate) enum FileContent {
     Memory(Bytes),
-    /// Stored in a copy on disk.
+    /// The content is in a temporary copy on disk.
     Large(Arc<LargeFile>),
 }
 
@@ -145,7 +145,7 @@ pub(crate) struct TaggedContent {
 }
 
 impl TaggedContent {
-    /// The tag is a hash of the content.
+    /// Tags the content with its hash.
     pub(crate) fn new(content: Vec<u8>) -> Self {
         let hash: [u8; 32] = Sha256::digest(&content).into();
         let (half, _) = hash.split_first_chunk().expect("the hash has 32 bytes");

@@ -24,7 +24,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 pub(crate) struct LargeFile {
     pub(crate) spool: Spool,
     pub(crate) is_text: bool,
-    /// Its share of the disk quota, charged to the first client that requested the file.
+    /// The copy's share of the disk quota, charged to the first client that requested the file.
     _share: QuotaShare,
 }
 
@@ -42,8 +42,8 @@ impl Default for LargeFiles {
 }
 
 impl LargeFiles {
-    /// Returns the copy of a file, creating it in `spool_dir` if needed. That blocks, and briefly loads the entire file
-    /// into memory.
+    /// Returns the copy of a file, creating it in `spool_dir` if needed. Creating it blocks, and briefly loads the
+    /// entire file into memory.
     ///
     /// # Errors
     /// [`Error::Busy`] if the disk quota is exhausted, and I/O errors.

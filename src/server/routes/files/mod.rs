@@ -77,7 +77,7 @@ pub(crate) async fn get(
     {
         return file.respond(request.headers);
     }
-    // Boxed, so that it does not enlarge the future of every request.
+    // Boxed to keep the future of every request small.
     Box::pin(read(server, subcluster, &request, branch, path)).await
 }
 
@@ -211,7 +211,7 @@ fn file(path: &str, blob: Blob, resolved: &ResolvedRevision) -> Representation {
         .at(resolved.commit, resolved.revision)
 }
 
-/// Text, JSON or binary, and never a type that a browser would execute.
+/// Chooses between text, JSON and binary. Never returns a type that a browser would execute.
 fn content_type(path: &str, is_text: bool) -> &'static str {
     match is_text {
         true if path.ends_with(".json") => JSON,

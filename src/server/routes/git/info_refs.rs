@@ -1,4 +1,4 @@
-//! `GET NAME/info/refs?service=…`: the references of a subcluster, from memory.
+//! `GET NAME/info/refs?service=…`: lists a subcluster's references from memory.
 
 use ecconfigd_control::{Caller, Error};
 use ecconfigd_git::protocol::{Service, Version, advertise, advertise_v2};

@@ -29,7 +29,7 @@ pub(crate) fn check_content_type(headers: &HeaderMap, service: Service) -> Resul
     }
 }
 
-/// A response of the service. `kind` is `advertisement` or `result`.
+/// Builds a response with the service's content type. `kind` is `advertisement` or `result`.
 pub(crate) fn service_response(service: Service, kind: &str, body: Body) -> Response<Body> {
     let content_type = format!("application/x-{}-{kind}", service.name());
     new_response(StatusCode::OK, &content_type, body)
