@@ -78,8 +78,8 @@ pub(crate) enum Resource {
     InfoRefs(Service),
     /// `NAME/git-upload-pack` or `NAME/git-receive-pack`
     Rpc(Service),
-    /// `NAME/`, `NAME/BRANCH/PATH`: the branches, a directory or a file. `path` is what follows the name, and `slash`
-    /// is whether it had a trailing slash.
+    /// `NAME/`, `NAME/BRANCH/PATH`: the branches, a directory or a file. `path` is the part after the name, and `slash`
+    /// is set if the URL has a trailing slash.
     File { path: String, slash: bool, revision: Option<String> },
 }
 

@@ -19,9 +19,9 @@ use hyper::{Request, Response, StatusCode};
 
 use crate::request::{json, require_method};
 
-/// Lists the members that did not respond with their node reports.
+/// The header that lists the members whose node reports could not be fetched.
 const X_SILENT_MEMBERS: HeaderName = HeaderName::from_static("x-silent-members");
-/// How many rows of a list include `failure`. The others have only `error`, because eccfg reads at most 16 MiB.
+/// Maximum number of rows that include `failure`. The rest have only `error`, because eccfg reads at most 16 MiB.
 const MAX_DETAILED_FAILURES: usize = 1000;
 
 #[derive(Debug, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use hyper::{Request, Response, StatusCode};
 
 use crate::request::{json, require_method};
 
-/// Changes the caller's password. The new password is in effect when this responds.
+/// Changes the caller's password. The new password is in effect by the time the response is sent.
 ///
 /// # Errors
 /// [`Error::BadMethod`], [`Error::Forbidden`] for a service account, and the errors of [`login::change_password`].

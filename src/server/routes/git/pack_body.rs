@@ -16,7 +16,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 /// How many bytes of the pack are read and framed at a time. A slow client holds at most two chunks in memory, because
 /// hyper only requests the next one when the previous one is almost sent.
 const CHUNK: usize = STREAMED_RESPONSE_BYTES / 2;
-/// Enough for the packet headers of one chunk, even with the smallest packet size.
+/// Space for the packet headers of one chunk, which is enough even with the smallest packet size.
 const FRAMING: usize = 512;
 
 /// Sends `lines`, followed by the pack on the side-band.
@@ -39,7 +39,7 @@ struct PackBody {
     next: Next,
 }
 
-/// What the next poll returns.
+/// The next step in producing the body.
 enum Next {
     Ready(Vec<u8>),
     Chunk,

@@ -122,7 +122,7 @@ fn rejection(error: Error) -> Result<Body, Error> {
         | Error::Repository(
             InConflict(_) | NotFound(_) | Protocol(TooMany { .. } | Unsupported(_) | Filter(_)),
         ) => {
-            // No side-band precedes an `ERR` line, so the hints have to be part of it.
+            // An `ERR` line is sent without a side-band, so the hints have to be part of the line.
             let (problem, mut lines) = (error.problem(), Vec::new());
             let hints: String = problem.hints.iter().flat_map(|hint| ["; ", hint]).collect();
             pkt::line(&mut lines, format_args!("ERR {}{hints}", problem.to_git_reason()));

@@ -76,7 +76,7 @@ struct EventSource {
     /// The tag of the last state sent to the client.
     known: Option<String>,
     deadline: Instant,
-    /// Its share of the long-poll quota.
+    /// The stream's share of the long-poll quota.
     _share: QuotaShare,
 }
 

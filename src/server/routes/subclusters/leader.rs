@@ -37,7 +37,7 @@ async fn leader_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Lead
 /// `GET /subclusters/NAME/followers`
 ///
 /// # Errors
-/// As [`leader`].
+/// Same as [`leader`].
 pub(super) async fn followers(
     app: &Arc<App>,
     caller: &Caller,

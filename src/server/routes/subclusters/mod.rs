@@ -40,7 +40,7 @@ pub(crate) async fn handle(
             query.check(&request)?;
             query.handle(app, caller, request).await
         }
-        // Boxed, so that it does not enlarge the future of every poll.
+        // Boxed to keep the future of every poll small.
         SubclustersRoute::One(name, resource) => {
             Box::pin(handle_one(app, name, resource, caller, *request)).await
         }

@@ -100,7 +100,7 @@ pub(super) fn status_list(
         match app.store.get_if_open(name) {
             Some(Ok(subcluster)) => list.push(head(name, &subcluster.snapshot(), node)),
             Some(Err(error)) if is_named => return Err(error.into()),
-            // It was deleted a moment ago.
+            // The subcluster was deleted a moment ago.
             Some(Err(_)) => {}
             None => {
                 list.push(unreadable_head(name));
@@ -114,8 +114,8 @@ pub(super) fn status_list(
     Ok(TaggedContent::new(json::line(&list)))
 }
 
-/// Waits until the status has a tag other than `known`, and returns it. Returns the unchanged status on timeout or
-/// shutdown.
+/// Waits until the status has a tag other than `known`, and returns the new status. Returns the unchanged status on
+/// timeout or shutdown.
 ///
 /// # Errors
 /// If one of the subclusters is deleted.

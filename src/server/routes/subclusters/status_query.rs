@@ -1,5 +1,5 @@
-//! `GET /subclusters`: the poll. Every node polls continuously, so the response comes from memory and is usually 304. A
-//! poll that includes a node report uses POST, because any web page can make a browser send a GET.
+//! `GET /subclusters`: the polling endpoint. Every node polls continuously, so the response comes from memory and is
+//! usually 304. A poll that includes a node report uses POST, because any web page can make a browser send a GET.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub(crate) struct StatusQuery {
     wait: Duration,
     /// The polling node's report. Boxed, so that its memory is freed during the long poll.
     report: Option<Box<NodeReport>>,
-    /// The node whose assigned revisions to return. By default, the newest revisions are returned.
+    /// If set, the revisions assigned to this node are returned instead of the newest ones.
     node: Option<String>,
 }
 
@@ -97,7 +97,7 @@ impl StatusQuery {
         request.body().in_flight().mark_long_poll();
         // Free the request's buffer and any unread body before waiting.
         drop((request, status));
-        // Boxed, so that it does not enlarge the future of every connection.
+        // Boxed to keep the future of every connection small.
         let long_poll = Box::pin(async {
             tokio::select! {
                 status = wait_for_change(app, (&names, node.as_deref()), &known, self.wait) => status,
