@@ -22,7 +22,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A listening socket.
 pub struct Listener {
-    /// Already bound and listening.
+    /// The socket, which must already be bound and listening.
     pub socket: std::net::TcpListener,
     /// Whether another process, such as systemd, also holds the socket, so that its backlog survives our exit.
     pub is_shared: bool,

@@ -53,7 +53,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts its background tasks on the current runtime.
+    /// Creates the server and starts its background tasks on the current runtime.
     pub fn start(app: Arc<App>) -> Self {
         let (console, files) =
             (Console::new(app.clone(), subclusters::all_events), FileService::default());
@@ -155,7 +155,7 @@ fn wants_problem<B>(request: &Request<B>) -> bool {
         || is_api && accepts("*/*") && !accepts("text/plain") && !accepts("text/html")
 }
 
-/// What is known about a request by the time it succeeds or fails.
+/// The information gathered while a request is handled, which is needed whether it succeeds or fails.
 #[derive(Default)]
 struct Progress {
     /// Set after authentication.
@@ -219,7 +219,7 @@ async fn respond(
     }
     let route = route?;
     if request.uri().query().is_some_and(|query| query.split('&').any(|word| word == CONSISTENT)) {
-        // Boxed, like the handlers below, so that it does not enlarge the future of every request.
+        // Boxed, like the handlers below, to keep the future of every request small.
         let _share = app.quotas.requests.take(client, request_bytes(&request))?;
         Box::pin(app.log.catch_up()).await?;
     }

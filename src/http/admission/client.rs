@@ -19,12 +19,12 @@ static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// The client of one connection.
 pub struct ConnectedClient {
-    /// Its IPv4 address, or the /64 of its IPv6 address.
+    /// The client's IPv4 address, or the /64 of its IPv6 address.
     pub(crate) network: IpAddr,
-    /// The ID of the node key that it authenticated with, if any.
+    /// The ID of the node key that the client authenticated with, if any.
     key: OnceLock<Arc<str>>,
     is_authenticated: AtomicBool,
-    /// In milliseconds since [`EPOCH`].
+    /// The time of the last activity, in milliseconds since [`EPOCH`].
     last_active: AtomicU64,
     /// The total size of the request heads that are waiting for authentication.
     waiting_heads: AtomicUsize,
@@ -120,7 +120,7 @@ impl ConnectedClient {
         let bytes = head_bytes(request.headers());
         let before = self.waiting_heads.fetch_add(bytes, Ordering::Relaxed);
         let head = WaitingHead { client: self.clone(), bytes };
-        // A single head is always allowed, because the connection's own limit has accepted it.
+        // A single head is always allowed, because it has already passed the connection's size limit.
         match before == 0 || before + bytes <= MAX_UNAUTHENTICATED_HEADS {
             true => Ok((request, Some(head))),
             false => Err(Error::TooManyLogins),
@@ -128,7 +128,7 @@ impl ConnectedClient {
     }
 }
 
-/// A request, with a guard for its head if that is being counted.
+/// A request and, if its head is being counted, the guard for that head.
 pub(crate) type CountedRequest<B> = (Request<B>, Option<WaitingHead>);
 
 /// Counts a request head as waiting for authentication. Drop it once the password has been checked.

@@ -48,7 +48,7 @@ enum Admission {
     Admitted,
     /// The client must wait for this signal.
     Waiting(oneshot::Receiver<()>),
-    /// Too many clients from its network are already waiting.
+    /// Too many clients from the same network are already waiting.
     Rejected,
 }
 
@@ -277,7 +277,7 @@ mod tests {
         active[0].authenticated();
         assert!(ready.try_recv().is_ok());
         assert_eq!(evicted(&active), 0);
-        // It now holds the unauthenticated slot that was freed.
+        // The client that was waiting now holds the freed slot.
         mark_busy(std::slice::from_ref(&waiting));
         let other = slots.take(address(1)).unwrap();
         assert!(matches!(other.admit(), Admission::Waiting(_)));

@@ -69,7 +69,7 @@ impl SlotTable {
         }
     }
 
-    /// Evicts an unauthenticated connection in favor of `newcomer`, if that is fair. Returns whether it did.
+    /// Evicts an unauthenticated connection in favor of `newcomer`, if that is fair. Returns whether one was evicted.
     pub(crate) fn evict_for(&mut self, newcomer: IpAddr, shortage: Shortage) -> bool {
         let Some(client) = self.eviction_candidate(newcomer, shortage) else { return false };
         let (from, total) = (client.network, self.unauthenticated);
@@ -87,8 +87,8 @@ impl SlotTable {
 
     /// The longest-idle client of the network with the most connections of this kind.
     ///
-    /// No connection yields to a network that has more connections, and no busy connection yields to a network that has
-    /// as many. Within one network, any connection yields to a new one.
+    /// A connection is never evicted for a network that has more connections than its own, and a busy connection is not
+    /// evicted for a network that has equally many. Within one network, any connection can be evicted for a new one.
     fn eviction_candidate(
         &self,
         newcomer: IpAddr,
@@ -105,7 +105,7 @@ impl SlotTable {
         (most > own + 1 || most >= own && (may_be_busy || is_idle())).then(|| oldest.clone())
     }
 
-    /// Admits waiting clients while there are free slots, starting with the networks that have the fewest.
+    /// Admits waiting clients while slots are free, starting with the networks that hold the fewest slots.
     pub(crate) fn admit_waiting(&mut self, max_unauthenticated: usize) {
         while self.waiting > 0 && self.unauthenticated < max_unauthenticated {
             let waiting = self.networks.values_mut().filter(|network| !network.waiting.is_empty());

@@ -15,7 +15,7 @@ tokio::task_local! {
 /// Tracks a client's progress in reading a response.
 #[derive(Default)]
 pub(crate) struct Delivery {
-    /// When the chunk that the client has not read yet was offered.
+    /// The time at which the unread chunk was offered to the client, if there is one.
     offered: Mutex<Option<Instant>>,
     started: Notify,
 }

@@ -38,7 +38,7 @@ impl<H: Handler> Connection<H> {
         has_unsent: &Arc<AtomicBool>,
         delivery: &Delivery,
     ) -> hyper::Result<()> {
-        // Boxed, so that its memory is freed while the connection is parked.
+        // Boxed, so that the future's memory is freed while the connection is parked.
         while let Some(parked) = Box::pin(self.until_parked(stream, has_unsent, delivery)).await? {
             let Some(open) = self.respond_parked(parked).await? else { break };
             stream = open;
@@ -114,7 +114,7 @@ impl<H: Handler> Connection<H> {
         }
         let is_last = response.headers().get(CONNECTION).is_some_and(|value| value == CLOSE);
         Box::pin(parking::write_response(&mut stream, response)).await?;
-        // Stay parked: all nodes get their responses together, and update their files before they poll again.
+        // Stay parked: all nodes receive their responses at the same time, and update their files before polling again.
         let is_needed = !is_last
             && tokio::select! {
                 sent = timeout(HEAD_TIMEOUT, stream.fill_buf()) => matches!(sent, Ok(Ok([_, ..]))),

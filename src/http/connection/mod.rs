@@ -40,7 +40,7 @@ use crate::limits::{
 use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
 
-/// Boxed, so that it does not enlarge every future that it passes through.
+/// A TLS stream, boxed to keep the futures that hold it small.
 type Stream = Box<TlsStream<Socket>>;
 
 pub(crate) struct Connection<H> {
@@ -60,7 +60,7 @@ impl<H: Handler> Connection<H> {
         }
         let socket = Socket::new(stream, self.slot.client().read_ahead.clone());
         let has_unsent = socket.has_unsent.clone();
-        // Boxed, so that its memory is freed while the connection waits for requests.
+        // Boxed, so that the handshake's memory is freed while the connection waits for requests.
         let handshake = Box::pin(self.handshake(socket));
         let stream = match timeout(HANDSHAKE_TIMEOUT.get(), handshake).await {
             Ok(Ok(stream)) => stream,
@@ -78,7 +78,7 @@ impl<H: Handler> Connection<H> {
         self.slot.client().record_activity();
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
         let result = match is_http2 {
-            // Boxed, because nodes use HTTP/1, whose future is smaller.
+            // Boxed, so that nodes, which use HTTP/1, do not pay for the larger HTTP/2 future.
             true => Box::pin(self.http2(stream, &has_unsent)).await,
             false => {
                 let delivery = Arc::new(Delivery::default());
@@ -105,8 +105,8 @@ impl<H: Handler> Connection<H> {
         start.into_stream(config).await.map(Box::new)
     }
 
-    /// Serves a member in a separate task, which keeps running while client connections drain, because their last
-    /// requests need the other members.
+    /// Serves a member in a separate task. The task keeps running while client connections drain, because their last
+    /// requests depend on the other members.
     fn serve_member(self, stream: TlsStream<Socket>) {
         let Some(key) = client_key(&stream) else { return };
         // The handshake has proved that the peer is a member.
@@ -174,7 +174,7 @@ impl<H: Handler> Connection<H> {
             let (handler, drain, slot) = (handler.clone(), drain.clone(), slot.clone());
             let in_flight = requests.start();
             let counted = slot.client().count_head(request);
-            // Boxed, so that it does not enlarge every future that it passes through during a long poll.
+            // Boxed to keep the futures that hold the request during a long poll small.
             let counted = counted.map(|(request, head)| {
                 (Box::new(RequestBody::of(request, in_flight.clone())), head)
             });

@@ -1,7 +1,7 @@
 //! During a long poll, an HTTP/1 connection is *parked*: it is detached from hyper until the response is ready.
 //!
-//! hyper holds 16 kB of buffers per connection, which is half the cost of a waiting node. It has no other state between
-//! requests, so a new hyper connection can continue where the old one stopped.
+//! hyper holds 16 kB of buffers per connection, which is half the memory that a waiting node uses. hyper keeps no other
+//! state between requests, so a new hyper connection can continue where the old one stopped.
 
 use std::convert::Infallible;
 use std::future::{pending, poll_fn, ready};
@@ -54,7 +54,7 @@ impl Parking {
                 .all(|value| value.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
     }
 
-    /// Wraps the response future for hyper. Once it has moved to [`Parking::taken`], the wrapper never completes.
+    /// Wraps the response future for hyper. Once the future has moved to [`Parking::taken`], the wrapper never completes.
     pub(super) fn offer<F>(
         self: Arc<Self>,
         is_allowed: bool,
