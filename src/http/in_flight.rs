@@ -74,7 +74,7 @@ impl InFlight {
         self.0.is_long_poll.store(true, Ordering::Relaxed);
     }
 
-    /// Whether its connection has no other request in flight.
+    /// Whether this is the only request in flight on its connection.
     pub(crate) fn is_only_request(&self) -> bool {
         self.0.count() == 1
     }

@@ -4,8 +4,8 @@
 //! HTTP/1.1 or HTTP/2, and passes each request to a [`Handler`]. [`Quota`] allocates memory, [`WorkPool`] allocates
 //! threads for blocking work, and [`limits`] defines the limits.
 //!
-//! Invariant: this crate knows no route, account or repository, and whatever a client can make it hold (connections,
-//! bytes, queue entries, time) is bounded, in total and per address.
+//! Invariant: this crate knows nothing about routes, accounts or repositories, and every resource that a client can tie
+//! up (connections, bytes, queue entries, time) is bounded, in total and per address.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
@@ -52,8 +52,8 @@ pub enum Error {
     Panicked,
 }
 
-/// The application that serves requests. Its futures are not boxed, so every waiting node costs their full size in
-/// memory.
+/// The application that serves requests. Its futures are not boxed, so their full size adds to the memory used by every
+/// waiting node.
 pub trait Handler: Send + Sync + 'static {
     /// Responds to a request. The handler drops the [`WaitingHead`] and calls [`ConnectionSlot::authenticated`] once it
     /// knows who the client is.

@@ -13,7 +13,7 @@ pub trait Requester: Sync {
     /// The address that the request came from.
     fn address(&self) -> IpAddr;
 
-    /// Whether it may use the reserve for administrators.
+    /// Whether the sender may use the share reserved for administrators.
     fn is_privileged(&self) -> bool;
 }
 

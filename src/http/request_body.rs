@@ -28,7 +28,7 @@ impl RequestBody {
         request.map(|body| Self { body: Some(body), in_flight })
     }
 
-    /// The request that this belongs to.
+    /// The request that this body belongs to.
     pub fn in_flight(&self) -> &InFlight {
         &self.in_flight
     }

@@ -16,9 +16,9 @@ use crate::response::Body;
 /// A response body. Until it is dropped, its request counts as in flight and its memory counts against the quota.
 ///
 /// hyper drops a body as soon as it has the last chunk, which can then stay in hyper's buffers for as long as the
-/// client likes. But it only polls for another chunk when its buffers have space. The last byte is therefore sent as a
-/// separate chunk: by the time hyper polls for it, everything before it has been sent. Large chunks are split, so that
-/// a slow client's progress is visible.
+/// client delays reading. However, hyper only polls for another chunk when its buffers have space. The last byte is
+/// therefore sent as a separate chunk: by the time hyper polls for it, everything before it has been sent. Large chunks
+/// are split, so that a slow client's progress is visible.
 pub(crate) struct ResponseBody {
     body: Body,
     /// Data from the inner body that hyper has not polled for yet.

@@ -32,7 +32,7 @@ pub struct CountedStream(pub Arc<QuotaShare>);
 /// The memory for responses that clients have not read yet.
 pub struct ResponseQuota {
     large: Arc<Quota>,
-    /// Includes the HTTP/2 streams that they are sent on.
+    /// The quota for small responses, including the overhead of their HTTP/2 streams.
     small: Arc<Quota>,
 }
 
@@ -87,7 +87,7 @@ impl ResponseQuota {
             _ => STREAMED_RESPONSE_BYTES,
         };
         let is_small = content <= SMALL_RESPONSE;
-        // It fits in hyper's HTTP/1 buffer, which the connection has anyway.
+        // The response fits in hyper's HTTP/1 buffer, which the connection has anyway.
         if is_small && !in_flight.is_http2() {
             return Ok(response);
         }

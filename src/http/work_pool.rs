@@ -47,7 +47,7 @@ impl WorkPool {
     /// Runs blocking work for a caller, whose role determines whether it may use a reserved permit.
     ///
     /// # Errors
-    /// As [`WorkPool::run`].
+    /// Same as [`WorkPool::run`].
     pub async fn run_for<T: Send + 'static>(
         &self,
         caller: &impl Requester,
@@ -60,7 +60,7 @@ impl WorkPool {
     /// [`Sender::is_closed`], may continue after sending, and holds its permit until it returns.
     ///
     /// # Errors
-    /// As [`WorkPool::run`].
+    /// Same as [`WorkPool::run`].
     pub async fn run_with_sender<T: Send + 'static>(
         &self,
         caller: &impl Requester,

@@ -102,7 +102,7 @@ impl Paragraph {
     }
 }
 
-/// On a narrow screen each row is a list, whose labels come from `data-label`.
+/// A table. On a narrow screen, each row is shown as a list whose labels come from `data-label`.
 #[derive(Template)]
 #[template(
     ext = "html",

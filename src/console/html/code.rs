@@ -19,9 +19,9 @@ const MAX_NOTES: usize = 3;
 /// A text that has been split into lines and tokens.
 pub(crate) struct SourceFile<'a> {
     pub(super) text: &'a str,
-    /// Where each line begins.
+    /// The start offset of each line.
     starts: Vec<usize>,
-    /// Where each token ends, with its class.
+    /// The end offset and CSS class of each token.
     tokens: Vec<(usize, &'static str)>,
     diagnostics: Vec<Diagnostic>,
 }

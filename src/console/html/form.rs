@@ -55,7 +55,7 @@ impl HtmlForm {
         Self { method: "post", ..Self::get(page) }.hidden("token", token)
     }
 
-    /// `kind` is a type of `input`, or `area`.
+    /// Adds a field. `kind` is the `type` of an `input` element, or `area` for a `textarea`.
     pub(crate) fn field(
         mut self,
         kind: &'static str,
