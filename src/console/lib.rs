@@ -54,7 +54,7 @@ pub struct Console {
 }
 
 impl Console {
-    /// Live pages reload themselves whenever `events` sends something.
+    /// Creates the console. Live pages reload themselves whenever `events` sends an event.
     pub fn new(app: Arc<App>, events: EventStream) -> Self {
         Self { app, state: ConsoleState::new(), events }
     }

@@ -1,4 +1,4 @@
-//! Console authentication, by HTTP Basic or by the session cookie from the login form. Both are throttled alike.
+//! Console authentication, by HTTP Basic or by the session cookie from the login form. The same throttling covers both.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -18,7 +18,7 @@ use crate::{Console, is_page};
 
 /// The prefix makes browsers accept the cookie from this host only (RFC 6265bis, section 4.1.3.2).
 const COOKIE: &str = "__Host-ecconfigd";
-/// Marks the script's automatic refreshes.
+/// The header that marks the script's automatic refreshes.
 const REFRESH: &str = "ecconfigd-refresh";
 /// Maximum size of the login form, in bytes.
 const MAX_FORM: usize = 8 << 10;
@@ -37,7 +37,7 @@ impl Visitor {
     /// Authenticates a request. Node keys are not accepted.
     ///
     /// # Errors
-    /// As [`login::log_in`].
+    /// Same as [`login::log_in`].
     pub(crate) async fn of(
         Console { app, state, .. }: &Console,
         client: IpAddr,

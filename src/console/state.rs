@@ -94,7 +94,7 @@ impl ConsoleSession {
 fn random() -> [u8; 32] {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes)
-        .expect("the system's random number generator has already worked for TLS");
+        .expect("the system's random number generator should work, since TLS has already used it");
     bytes
 }
 

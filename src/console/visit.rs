@@ -88,7 +88,7 @@ impl Visit {
     pub(crate) fn location(&self) -> Result<Location<'_>, Error> {
         let (name, path) =
             (self.parameters.get("s"), self.parameters.get("path").trim_matches('/'));
-        // Errors quote the path, and a line break in it would add a hint.
+        // Errors quote the path, so a line break in it could inject a hint.
         if path.contains(char::is_control) {
             return Err(Error::BadUrl);
         }

@@ -47,7 +47,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     Ok(page)
 }
 
-/// The Enter key activates the first button, so that one must not commit.
+/// Builds the editor's form. The Enter key activates the first button, so that button must not commit.
 fn form(visit: &Visit, at: &Location<'_>, text: &str) -> HtmlForm {
     let form = visit.form("edit", at).field("area", "content", "Content", text);
     form.field("text", "message", "Message", visit.parameters.get("message"))
@@ -73,7 +73,7 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     match result {
         Ok(Some(response)) => return Ok(response),
         Ok(None) => {}
-        // Not "rejected": the outcome may be unknown, and the message says so.
+        // Do not report this as rejected, because the outcome may be unknown. The error message explains that.
         Err(error) if error.status().is_server_error() => {
             tracing::error!("cannot commit a console edit of {}: {}", at.title(), error.chain());
             page.fail(error.status(), &error.public());

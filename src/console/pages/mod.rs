@@ -1,4 +1,4 @@
-//! The content of each page. All of these functions block.
+//! The content of each page. All page functions block.
 
 mod actions;
 mod changes;

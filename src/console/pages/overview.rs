@@ -26,7 +26,7 @@ const LAST_CHANGES: usize = 8;
 /// A certificate needs attention this many days before it expires. The server renews its own certificates earlier.
 const CERTIFICATE_DAYS: i64 = 28;
 
-/// Where the problem is, what it is, and what to do.
+/// The location of a problem, its description, and the suggested next step.
 type Issue = [Phrase; 3];
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
