@@ -207,7 +207,7 @@ impl AccountsFile {
     /// Changes made on this member that are not yet committed to the cluster's log.
     ///
     /// # Errors
-    /// If their file cannot be read.
+    /// If the file of pending changes cannot be read.
     pub fn pending_changes(&self) -> Result<Vec<AccountChange>, Error> {
         let path = changes::path(&self.path);
         changes::read(&path).map_err(|source| Error::File { action: "read", path, source })
@@ -307,7 +307,7 @@ pub fn check_name(name: &str) -> Result<(), Error> {
 /// An account as stored in the file and in the cluster's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredAccount {
-    /// What the account may do.
+    /// The account's role.
     pub role: Role,
     /// The password hash in PHC string format.
     pub hash: String,
@@ -317,8 +317,8 @@ pub struct StoredAccount {
 pub type StoredAccounts = BTreeMap<String, StoredAccount>;
 
 /// Opens or creates the lock file. Symbolic links are not followed, because the directory's owner could use one to
-/// point root, running `ecconfigd passwd`, at any file. The file gets the directory's owner, so that the unprivileged
-/// server can open it.
+/// make `ecconfigd passwd` open an arbitrary file as root. The file is given to the directory's owner, so that the
+/// unprivileged server can open it.
 ///
 /// # Errors
 /// If the file cannot be opened or is a symbolic link.

@@ -21,7 +21,7 @@ impl HtDigest {
     }
 }
 
-/// `owner` is `USER:REALM`.
+/// Computes the hex-encoded MD5 digest of a password. `owner` is `USER:REALM`.
 pub(super) fn digest(owner: &str, password: &str) -> String {
     let digest = Md5::digest(format!("{owner}:{password}"));
     HEXLOWER.encode(&digest)

@@ -20,7 +20,7 @@ use super::{Error, MAX_PASSWORD, Role, password};
 pub struct Account {
     /// The account's name.
     pub name: String,
-    /// What the account may do.
+    /// The account's role.
     pub role: Role,
 }
 
@@ -30,14 +30,14 @@ pub struct ClusterAccounts {
     /// The accounts in the cluster's log.
     pub accounts: StoredAccounts,
     /// Names that may log in with a password from the original's file, which turns them into cluster accounts. Other
-    /// names in that file may not, or anyone with write access to it, or an old copy, could create accounts.
+    /// names in that file are ignored, so that editing the file or restoring an old copy cannot create accounts.
     pub htdigest_names: BTreeSet<String>,
 }
 
 /// A snapshot of all accounts, with a cache of the passwords verified since it was taken.
 pub struct Accounts {
     passwords: BTreeMap<String, PasswordHash>,
-    /// Digests in the original's file that are ignored because the account has a password here.
+    /// Digests in the original's file that are ignored because the account already has an argon2 hash.
     overridden: BTreeMap<String, HtDigest>,
     /// The cluster's accounts, if this server is a member.
     cluster: Option<ClusterAccounts>,
@@ -120,12 +120,12 @@ impl Accounts {
         self.passwords.contains_key(name)
     }
 
-    /// An account and a value that changes with its password, which sessions use to expire.
+    /// An account and a stamp that changes with its password, so that a password change invalidates sessions.
     pub fn with_stamp(&self, name: &str) -> Option<(Account, &str)> {
         let known = self.passwords.get(name)?;
         let stamp = match known {
             PasswordHash::Argon2(entry) => &entry.hash,
-            // Replaced at the first login.
+            // The digest is replaced with a hash at the first login.
             PasswordHash::HtDigest(_) => "",
         };
         Some((Account { name: name.to_owned(), role: known.role(name) }, stamp))
@@ -193,7 +193,7 @@ impl PasswordHash {
     }
 }
 
-/// Readers never wait for a reload, and older accounts never replace newer ones.
+/// The accounts currently in use. Readers never wait for a reload, and older accounts never replace newer ones.
 pub struct CurrentAccounts {
     accounts: ArcSwap<Accounts>,
     reloading: Mutex<()>,

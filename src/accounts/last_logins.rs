@@ -104,6 +104,6 @@ mod tests {
         assert_eq!(saved["editor"].from, from);
         fs::remove_file(&path).unwrap();
         LastLogins { by_name: saved.into(), ..logins }.save(|_| true);
-        assert!(!path.exists(), "nothing had changed");
+        assert!(!path.exists(), "unchanged logins should not be saved");
     }
 }

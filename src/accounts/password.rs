@@ -38,7 +38,7 @@ pub(super) fn hash(password: &str) -> Result<String, Error> {
 /// The prefix of a hashed htdigest digest. `USER:REALM` follows in base64.
 const DIGEST_PREFIX: &str = "$htdigest$";
 
-/// Hashes a password's MD5 digest, which makes it as expensive to crack as any other. `owner` is `USER:REALM`.
+/// Hashes a password's MD5 digest, making it as expensive to crack as any other hash. `owner` is `USER:REALM`.
 pub(super) fn hash_digest(owner: &str, digest: &str) -> Result<String, Error> {
     Ok(format!("{DIGEST_PREFIX}{}{}", BASE64_STANDARD.encode(owner), hash(digest)?))
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ADMIN, SERVICE};
 
-/// What an account may do.
+/// The level of access that an account has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {

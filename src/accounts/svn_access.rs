@@ -20,7 +20,7 @@ pub struct SvnAccess {
     /// The members of each `@group`, and the name behind each `&alias`.
     groups: BTreeMap<String, String>,
     rules: Vec<Rule>,
-    /// Lines that are malformed or irrelevant to accounts and live directories, with their numbers.
+    /// Lines that are malformed or irrelevant to accounts and live directories, with their line numbers.
     pub other_lines: Vec<(usize, String)>,
 }
 

@@ -8,8 +8,8 @@ use tokio::time::timeout;
 
 use super::TIME_LIMIT;
 
-/// Connects to the host's first allowed and reachable address. The name is resolved only once, so that it cannot
-/// change after the check.
+/// Connects to the host's first allowed and reachable address. The name is resolved only once, so that the address
+/// cannot change after the check.
 pub(super) async fn connect(host: &str, port: u16, listed: &[IpNet]) -> Result<TcpStream, String> {
     let addresses = lookup_host((host, port))
         .await

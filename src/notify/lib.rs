@@ -30,10 +30,10 @@ const TIME_LIMIT: Duration = Duration::from_secs(10);
 /// Maximum length of an error, in characters. It may quote the receiver.
 const MAX_REASON: usize = 300;
 
-/// Makes one attempt to send an event. `details` is called only for a mail, and may block.
+/// Makes one attempt to send an event. `details` is only called for mail, and may block.
 ///
 /// # Errors
-/// Why delivery failed, on one line and without secrets.
+/// The reason that delivery failed, on one line and without secrets.
 pub async fn send(
     receiver: &EventReceiver,
     event: Event,

@@ -12,7 +12,7 @@ use super::{Event, TIME_LIMIT};
 /// How many characters of the event's text go into the subject.
 const MAX_SUBJECT: usize = 120;
 
-/// Blocks.
+/// Sends the event as a mail message. Blocks.
 pub(super) fn send(mail: &Mail, event: &Event, details: &str) -> Result<(), String> {
     let (host, port) = mail
         .server
@@ -52,12 +52,12 @@ fn message(
         .body(format!("{text}\n\n{details}"))?)
 }
 
-/// lettre gives up at the first rejected recipient. Returns whether any recipient accepted the mail.
+/// Sends to each recipient separately, because lettre gives up at the first rejection. Returns whether any succeeded.
 fn send_to_each(transport: &SmtpTransport, message: &Message) -> bool {
     let (all, mut is_sent) = (message.envelope(), false);
     for to in all.to() {
-        let envelope =
-            Envelope::new(all.from().cloned(), vec![to.clone()]).expect("it has a recipient");
+        let envelope = Envelope::new(all.from().cloned(), vec![to.clone()])
+            .expect("the envelope has a recipient");
         match transport.send_raw(&envelope, &message.formatted()) {
             Ok(_) => is_sent = true,
             Err(error) => tracing::warn!("cannot deliver a notification to {to}: {error}"),

@@ -27,7 +27,7 @@ use tokio_rustls::TlsConnector;
 
 use super::{Event, TIME_LIMIT, blocking, destination};
 
-/// How many bytes are read from a file that the settings name.
+/// Maximum number of bytes read from a file that is named in the settings.
 const MAX_FILE: u64 = 1 << 20;
 
 pub(super) async fn send(webhook: Webhook, event: &Event) -> Result<(), String> {
@@ -105,7 +105,7 @@ async fn exchange(
     }
 }
 
-/// Blocks.
+/// Reads up to [`MAX_FILE`] bytes of a non-empty regular file. Blocks.
 fn read(path: &str) -> Result<Vec<u8>, String> {
     let mut content = Vec::new();
     let read = fs::metadata(path).and_then(|file| match file.is_file() && file.len() > 0 {
