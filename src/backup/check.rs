@@ -14,7 +14,7 @@ use super::manifest::{ArchiveFormat, SubclusterSummary};
 use super::reader::Reader;
 use super::{Error, file_rules};
 
-/// Attempts before a repository counts as corrupt. A running server may repack during a check.
+/// The number of attempts before a repository counts as corrupt. A running server may repack during a check.
 const MAX_ATTEMPTS: u32 = 3;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -46,7 +46,7 @@ pub fn check_archive(from: impl Read, bases: Vec<Box<dyn Read>>) -> Result<Check
     Ok(CheckReport { format: Some(format), intact, problems: Vec::new() })
 }
 
-/// Checks what has been extracted below `dir`.
+/// Checks the accounts and repositories that have been extracted below `dir`.
 pub(super) fn check_extracted(
     dir: &Path,
     summaries: &BTreeMap<String, SubclusterSummary>,

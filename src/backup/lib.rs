@@ -3,7 +3,7 @@
 //! `ecconfigd/…` in the archive mirrors `/var/ecconfigd`: usable repositories, accounts, key, certificate and the
 //! cluster's member list, but not the replicated log. The first file, `ecconfigd-backup/format.json`, identifies the
 //! format version. The last, `ecconfigd-backup/manifest.json`, holds each file's checksum and each subcluster's state.
-//! An archive without it is incomplete.
+//! An archive without a manifest is incomplete.
 //!
 //! The server may change its files during a backup, so `create` reads the references first, and then adds packs until
 //! every reachable object is archived.

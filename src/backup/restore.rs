@@ -23,17 +23,17 @@ use super::reader::Reader;
 
 /// The directory into which the archive is extracted.
 const UNFINISHED: &str = ".restoring";
-/// The directory after verification, when its content only remains to be moved.
+/// The directory's name after verification, when all that remains is to move its content into place.
 const EXTRACTED: &str = ".restored";
-/// Files that may exist in an empty directory.
+/// Names that are ignored when checking that the directory is empty.
 const IGNORED_NAMES: [&str; 4] = ["lock", "lost+found", UNFINISHED, EXTRACTED];
 
 /// The role of the restored server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreMode {
-    /// A standalone server, as before.
+    /// A standalone server, restored from a standalone server's backup.
     Standalone,
-    /// The same member of a cluster that is still running. It gets a new member ID and all data from the others.
+    /// The same member, in a cluster that is still running. It receives a new member ID and all data from the others.
     Member,
     /// The first member of a new cluster, because the old cluster is lost.
     NewCluster,
