@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn only_administrator_cannot_be_demoted() {
+    fn last_administrator_cannot_be_demoted() {
         let (dir, file) = file();
         let htdigest = dir.path().join("missing");
         file.set_password("admin", None, "one").unwrap();
