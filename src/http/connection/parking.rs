@@ -54,7 +54,7 @@ impl Parking {
                 .all(|value| value.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
     }
 
-    /// Wraps the response future for hyper. Once the future has moved to [`Parking::taken`], the wrapper never completes.
+    /// Wraps the response future for hyper. Once the future moves to [`Parking::taken`], the wrapper never completes.
     pub(super) fn offer<F>(
         self: Arc<Self>,
         is_allowed: bool,
