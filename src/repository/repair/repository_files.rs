@@ -110,7 +110,7 @@ impl RepositoryFiles {
     /// Opens the repository at `path`.
     ///
     /// # Errors
-    /// [`Error::Subversion`] if it is a Subversion repository, others if it cannot be opened.
+    /// [`Error::Subversion`] if it is a Subversion repository, or another error if it cannot be opened.
     pub fn open(path: &Path) -> Result<Self, Error> {
         if is_subversion_repository(path) {
             return Err(Error::Subversion);
@@ -124,7 +124,7 @@ impl RepositoryFiles {
         &self.path
     }
 
-    /// Opens a new handle, which has no stale list of packs.
+    /// Opens a new handle, so that its list of packs is up to date.
     fn handle(&self) -> Result<Repository, Error> {
         Ok(Repository::open_bare(&self.path)?)
     }
@@ -223,7 +223,7 @@ impl RepositoryFiles {
         Ok(files)
     }
 
-    /// The reflogs, without the entries that refer to an object for which `exists` returns false.
+    /// Reads the reflogs, omitting entries that refer to an object for which `exists` returns false.
     ///
     /// # Errors
     /// If a log cannot be read.

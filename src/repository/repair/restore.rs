@@ -16,7 +16,7 @@ use crate::{
 /// A full ref name and its value.
 pub type Ref = (String, Id);
 
-/// The haves and wants for fetching `refs`. A subcluster that does not exist is created empty.
+/// Returns the haves and wants for fetching `refs`. Creates an empty subcluster if it does not exist.
 ///
 /// # Errors
 /// If the repository cannot be read or created.
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
     use crate::repair::{bring_online, take_offline};
 
-    /// Repairs one repository to each name in turn, so that a ref replaces a directory and a directory replaces a ref.
+    /// Repairs a repository repeatedly, so that a ref replaces a directory and then a directory replaces a ref.
     fn replace_conflicting_refs(repair: fn(&Store, &[Ref])) {
         let dir = tempfile::tempdir().unwrap();
         let repository = git2::Repository::init_bare(dir.path().join("west")).unwrap();

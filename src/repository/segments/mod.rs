@@ -2,13 +2,13 @@
 //!
 //! A segment file is a pack followed by a table of contents (`table`). The pack contains the objects that are reachable
 //! from the segment's *tips* but not from its *bases*. It may be thin: its delta bases are in the pack or reachable
-//! from the bases. A segment without bases is a *base pack* (`base`). Every other segment is an accepted change
-//! (`pending`), which reuses the pushed pack if that has exactly the right objects (`pushed`) and is otherwise built
+//! from the bases. A segment without bases is a *base pack* (`base`). Every other segment holds an accepted change
+//! (`pending`). It reuses the pushed pack if that pack has exactly the right objects (`pushed`), and is otherwise built
 //! once. Tips and bases are commit IDs, so a segment stays valid regardless of ref updates and repacks.
 //!
 //! A client's pack is assembled from segments (`plan`, `assemble`) or, failing that, built from the repository. Either
-//! way, clients with the same request share it (`pack_cache`). Segments are only a cache (`segment_store`). They are
-//! never synced, are verified on use, and are rebuilt if they are missing or corrupt.
+//! way, clients with the same request share one pack (`pack_cache`). Segments are only a cache (`segment_store`). They
+//! are never synced, are verified on use, and are rebuilt if they are missing or corrupt.
 
 mod assemble;
 mod base;

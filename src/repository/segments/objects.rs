@@ -52,7 +52,7 @@ impl Objects {
         }
     }
 
-    /// Objects with these ids, without names.
+    /// Creates a set from object IDs, without name hints.
     pub(super) fn of(ids: Vec<Oid>) -> Self {
         let mut objects = Self::default();
         ids.into_iter().for_each(|id| objects.add(id, None));
@@ -67,7 +67,7 @@ impl Objects {
         self.ids.contains(id)
     }
 
-    /// The parents that are not among the commits, sorted.
+    /// The parent commits that are outside this set, sorted.
     pub(super) fn boundary(&self, repository: &Repository) -> Result<Vec<Oid>, Error> {
         let mut parents = Vec::new();
         for &id in &self.commits {
@@ -101,7 +101,7 @@ impl Objects {
         copied().map_or_else(|| self.build(repository, spool_dir), Ok)
     }
 
-    /// The table of a segment with all these objects.
+    /// Builds the table for a segment that contains these objects.
     pub(super) fn table(&self, bases: Vec<Oid>, tips: Vec<Oid>) -> Table {
         let mut ids: Vec<Oid> = self.ids.iter().copied().collect();
         ids.sort();

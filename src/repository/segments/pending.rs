@@ -11,12 +11,12 @@ use super::segment_file::Segment;
 use super::segment_store::Pending;
 use crate::{Error, Quarantine, RefUpdate, Spool};
 
-/// A change to more refs than this gets no segments. Each segment needs its own walk, whereas a single walk serves a
-/// fetch of all of them.
+/// A change that updates more refs than this gets no segments. Each segment needs its own history walk, whereas a
+/// fetch of all the refs needs only one.
 const MAX_SEGMENTS_PER_CHANGE: usize = 8;
 /// Beyond this many pending changes, the queue is dropped. No client has fetched them, and one pack can serve them all.
 const MAX_PENDING: usize = 128;
-/// More pending changes than this means that they arrive faster than clients fetch them.
+/// A queue longer than this means that changes are arriving faster than clients fetch them.
 const BACKLOG_THRESHOLD: usize = 8;
 
 impl Segments {
@@ -135,7 +135,7 @@ impl Segments {
         }
         let mut bases = objects.boundary(repository)?;
         // A client that has the old tip has everything reachable from it. Use it as the base only if the new tip
-        // descends from it, or a response would include unwanted objects.
+        // descends from it. Otherwise a response would include unwanted objects.
         if let [old] = pending.bases[..]
             && bases.contains(&old)
         {

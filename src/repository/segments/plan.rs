@@ -45,14 +45,14 @@ pub(super) struct CommitRange<'a, N> {
 }
 
 impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
-    /// The common commits, without revisions that are ancestors of another.
+    /// The common commits, omitting revisions that are ancestors of another common revision.
     pub(super) fn useful_common(&self) -> Vec<Oid> {
         let newest = self.newest(self.common);
         let is_useful = |&&id: &&Oid| (self.number)(id).is_none_or(|number| number == newest);
         self.common.iter().filter(is_useful).copied().collect()
     }
 
-    /// The wants, without revisions that are ancestors of another.
+    /// The wants, omitting revisions that are ancestors of another wanted revision.
     pub(super) fn tips(&self) -> Vec<Oid> {
         let newest = self.newest(self.wants);
         let is_tip = |&&id: &&Oid| (self.number)(id).is_none_or(|number| number >= newest);
@@ -143,7 +143,7 @@ pub(crate) struct SegmentQuery<'a, N> {
     pub(crate) common: &'a [Oid],
     /// Tags that are always sent.
     pub(crate) tags: &'a [Oid],
-    /// Pairs of tag and commit. The tag is sent if its commit is (`include-tag`).
+    /// Pairs of a tag and its commit. The tag is sent if the commit is sent (`include-tag`).
     pub(crate) followed_tags: &'a [(Oid, Oid)],
     /// Returns the revision number of a commit, if it is a revision of the live configuration.
     pub(crate) number: N,

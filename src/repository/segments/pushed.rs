@@ -74,7 +74,7 @@ impl PushedPack {
     }
 }
 
-/// Whether the trees of these commits contain all these objects.
+/// Whether the trees of `commits` contain all of `objects`.
 fn commits_contain(
     repository: &Repository,
     commits: &[Oid],
@@ -102,7 +102,7 @@ fn commits_contain(
     Ok(missing.is_empty())
 }
 
-/// Reads the input, followed by the hash of the input.
+/// A reader that yields its input followed by the input's hash.
 struct HashAppender<R> {
     input: R,
     hash: Sha1,

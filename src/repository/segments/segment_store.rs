@@ -16,7 +16,7 @@ use crate::InlinePack;
 /// The limits on the number and total size of change segments. A node that is further behind gets a custom pack.
 const MAX_UPDATES: usize = 1000;
 const MAX_UPDATE_BYTES: u64 = 128 << 20;
-/// Maximum number of base packs: one for all branches, one for only `boot`, and one for other clones.
+/// Maximum number of base packs: one for full clones, one for clones of only `boot`, and one for any others.
 const MAX_BASES: usize = 3;
 
 pub(super) struct SegmentStore {

@@ -46,8 +46,7 @@ impl Table {
         bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&pack.to_be_bytes());
         for list in lists {
-            let count =
-                u32::try_from(list.len()).expect("the header of a pack has a 32-bit count too");
+            let count = u32::try_from(list.len()).expect("a pack's object count fits in 32 bits");
             bytes.extend_from_slice(&count.to_be_bytes());
         }
         bytes.extend_from_slice(&self.joined.to_be_bytes());
@@ -56,7 +55,7 @@ impl Table {
         bytes
     }
 
-    /// `footer` is the decoded end of `bytes`.
+    /// Decodes a table. `footer` must have been decoded from the end of `bytes`.
     pub(super) fn decode(bytes: &[u8], footer: &Footer) -> io::Result<Self> {
         let (content, hash) = bytes.split_last_chunk::<HASH>().ok_or_else(corrupt)?;
         if Sha1::digest(content)[..] != hash[..] {

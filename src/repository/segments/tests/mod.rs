@@ -6,7 +6,7 @@ use tempfile::TempDir;
 use super::{SegmentQuery, Segments};
 use crate::{Error, RefUpdate};
 
-/// A repository with a linear history of this length.
+/// Creates a repository with a linear history of `commits` commits.
 fn repository(commits: usize) -> (TempDir, Repository, Vec<Oid>) {
     let dir = tempfile::tempdir().unwrap();
     let repository = Repository::init_bare(dir.path()).unwrap();
