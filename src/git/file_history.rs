@@ -13,8 +13,8 @@ pub enum CommittedFile {
     Content(Vec<u8>),
 }
 
-/// The versions of the top-level file `name`, newest first, each with the newest commit that has it. Reads lazily,
-/// at most `max_commits` commits and no file of more than `max_size` bytes. A zero `tip` has no versions.
+/// The versions of the top-level file `name`, newest first, each with the newest commit that has it. The iterator is
+/// lazy, and reads at most `max_commits` commits and no file larger than `max_size` bytes. A zero `tip` yields nothing.
 #[cfg(feature = "libgit2")]
 pub fn versions<'a>(
     repository: &'a git2::Repository,

@@ -1,7 +1,7 @@
 //! git's wire protocol, pack format and commit signatures, and libgit2's global options.
 //!
-//! Invariant: it knows nothing about subclusters or revisions. Without the feature `libgit2` it does no I/O and
-//! does not link libgit2, so that the pure crates can use [`protocol::Id`].
+//! Invariant: this crate knows nothing about subclusters or revisions. Without the `libgit2` feature, it does no I/O
+//! and does not link libgit2, so that the pure crates can use [`protocol::Id`].
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

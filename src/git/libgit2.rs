@@ -11,8 +11,8 @@ use rustix::fs::{MemfdFlags, memfd_create};
 
 /// Size limit of libgit2's object cache across all repositories, in bytes.
 const OBJECT_CACHE: isize = 16 << 20;
-/// Size limit of a cached tree, in bytes. With the default of 4 kB, every push check would inflate and hash a directory
-/// of more than about a hundred files again.
+/// Size limit of a cached tree, in bytes. With the default of 4 kB, a directory of more than about a hundred files
+/// would be inflated and hashed again for every push check.
 const MAX_CACHED_TREE: usize = 4 << 20;
 /// Maximum size of an object in a pushed pack, in bytes. Reading an object takes this much memory, and resolving a
 /// delta takes twice as much.

@@ -10,10 +10,10 @@ use bytes::Bytes;
 use rustix::io::{ReadWriteFlags, preadv2};
 use tempfile::{SpooledData, SpooledTempFile};
 
-/// Maximum size of content in memory, in bytes.
+/// Content up to this size, in bytes, stays in memory.
 const IN_MEMORY: usize = 256 << 10;
 
-/// Finished content. Several threads can read it at the same time.
+/// A fully written buffer. Several threads can read it at the same time.
 #[derive(Clone, Debug)]
 pub enum Spool {
     /// Content in memory.
@@ -22,11 +22,11 @@ pub enum Spool {
     File(Arc<File>, u64),
 }
 
-/// Content that is being written.
+/// Writes the content of a [`Spool`].
 pub struct SpoolWriter(SpooledTempFile, usize);
 
 impl SpoolWriter {
-    /// Spools large content into a file in `dir`.
+    /// Creates a writer that spills large content to a file in `dir`.
     pub fn new(dir: &Path) -> Self {
         Self(SpooledTempFile::new_in(IN_MEMORY, dir), 0)
     }
@@ -96,7 +96,7 @@ impl Spool {
         (read == chunk.len()).then(|| chunk.into())
     }
 
-    /// Reads up to `limit` bytes at `offset`, or none at the end. Blocks if the content is in a file.
+    /// Reads up to `limit` bytes at `offset`. The result is empty at the end. Blocks if the content is in a file.
     ///
     /// # Errors
     /// If the file cannot be read.
@@ -116,13 +116,13 @@ impl Spool {
         }
     }
 
-    /// Reads the content from its beginning.
+    /// Returns a reader positioned at the start of the content.
     pub fn reader(&self) -> SpoolReader<'_> {
         SpoolReader { spool: self, offset: 0 }
     }
 }
 
-/// A reader of a [`Spool`].
+/// Reads a [`Spool`] sequentially.
 pub struct SpoolReader<'a> {
     spool: &'a Spool,
     offset: u64,

@@ -8,24 +8,24 @@ use git2::Oid;
 const HEAD: usize = 8;
 const FANOUT: usize = 256 * 4;
 const HASH: usize = 20;
-/// An offset with this bit is an index into the table of 64-bit offsets.
+/// An offset with this bit set is an index into the table of 64-bit offsets.
 const LARGE: u32 = 1 << 31;
 
-/// The objects of a pack, sorted by id, with their offsets in the pack.
+/// The objects of a pack, sorted by ID, with their offsets in the pack.
 pub struct PackIndex(pub Vec<(Oid, u64)>);
 
 impl PackIndex {
     /// Reads an index file.
     ///
     /// # Errors
-    /// If the file cannot be read or is not an index of version 2.
+    /// If the file cannot be read or is not a version 2 index.
     pub fn read(path: &Path) -> io::Result<Self> {
         let bytes = std::fs::read(path)?;
         Self::parse(&bytes)
             .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "corrupt pack index"))
     }
 
-    /// Parses a version 2 index (gitformat-pack(5)). Returns `None` if it is truncated or of another version.
+    /// Parses a version 2 index (gitformat-pack(5)). Returns `None` if it is truncated or has a different version.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let rest = bytes.strip_prefix(b"\xfftOc\0\0\0\x02")?;
         let count = number(rest, FANOUT - 4)? as usize;
@@ -54,7 +54,7 @@ impl PackIndex {
     /// The number of objects in the index at `path`. Reads only the header.
     ///
     /// # Errors
-    /// If the file cannot be read or is not an index of version 2.
+    /// If the file cannot be read or is not a version 2 index.
     pub fn count(path: &Path) -> io::Result<u32> {
         use std::os::unix::fs::FileExt;
         let mut count = [0; 4];

@@ -88,8 +88,8 @@ pub(crate) fn create_files(path: &Path, name: &str) -> Result<(), Error> {
     config.set_bool("core.logAllRefUpdates", true)?;
     config.set_i64("core.bigFileThreshold", BIG_FILE_THRESHOLD)?;
     config.set_i64("pack.deltaCacheSize", DELTA_CACHE_SIZE)?;
-    // Purging the package deletes a repository only if this setting matches its name, which spares copies. See the
-    // purge script in packaging/lib.
+    // Purging the package deletes a repository only if this setting matches its name, so copies are left alone. See
+    // the purge script in packaging/lib.
     config.set_str("ecconfigd.repository", name)?;
     Ok(())
 }

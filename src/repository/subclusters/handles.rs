@@ -1,4 +1,4 @@
-//! A pool of repository handles. Opening one gets slower as the number of packs grows.
+//! A pool of repository handles. Opening a handle gets slower as the number of packs grows.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -79,7 +79,7 @@ impl Handles {
             }
         };
         let result = work(&repository);
-        // After such an error, the handle may refer to deleted files, so discard it.
+        // After a repository error, the handle may refer to deleted files, so discard it.
         if result.as_ref().err().is_none_or(|error| !error.is_broken()) {
             let mut idle = self.idle.lock();
             if idle.handles.len() < MAX_IDLE && lease.generation == idle.current.number {
@@ -94,7 +94,7 @@ impl Handles {
         self.idle.lock().current.lease()
     }
 
-    /// Closes all idle handles, and those in use as soon as they are returned.
+    /// Closes all idle handles. Handles that are in use are closed as soon as they are returned.
     pub(crate) fn renew(&self) -> OldReaders {
         let (old_handles, old) = {
             let mut idle = self.idle.lock();

@@ -12,7 +12,7 @@ use parking_lot::{Condvar, Mutex};
 use crate::objects::repack::{self, RepackOutcome};
 use crate::{Error, Store, Subcluster, SubclusterName};
 
-/// The delay after a change, which gives its push and the resulting fetches priority and batches nearby changes.
+/// The delay after a change. It lets the push and the resulting fetches go first, and batches changes that follow soon.
 const CHANGE_DELAY: Duration = Duration::from_millis(100);
 /// Skip the delay after this many new packs, because each one slows down every push.
 const MAX_NEW_PACKS: usize = 16;

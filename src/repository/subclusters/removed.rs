@@ -15,9 +15,9 @@ use crate::{Error, Store, Subcluster, SubclusterName};
 pub const RETENTION_DAYS: u64 = 30;
 
 /// The directory for deleted repositories ([`ecconfigd_base::layout::Layout::removed`]), a sibling of the repositories
-/// directory. Each deletion gets a subdirectory named after its time.
+/// directory. Each deletion gets a subdirectory named with its timestamp.
 const DIR: &str = "removed";
-/// Used instead, inside the repositories directory, if that is a separate file system.
+/// The fallback for [`DIR`], inside the repositories directory. Used if that directory is a separate file system.
 const SAME_DISK_DIR: &str = ".removed";
 
 impl Store {
@@ -28,7 +28,7 @@ impl Store {
     pub fn remove(&self, name: &str) -> Result<(), Error> {
         let Some(name) = SubclusterName::new(name) else { return Ok(()) };
         let _guard = self.lock_list();
-        // Any other file with this name is not ours to move.
+        // A file that has this name but is not a subcluster must not be moved.
         if !self.slots().contains_key(&name) {
             return Ok(());
         }
@@ -82,7 +82,7 @@ fn move_aside(store: &Store, name: &SubclusterName) -> io::Result<()> {
         Err(error) if error.kind() == ErrorKind::CrossesDevices => {
             move_into(&store.path(name), &same_disk)?;
         }
-        // Do not fail, or later changes would be blocked until it is unmounted.
+        // Do not fail, or later changes would be blocked until the repository is unmounted.
         Err(error) if error.kind() == ErrorKind::ResourceBusy => {
             tracing::error!(
                 subcluster = %name,

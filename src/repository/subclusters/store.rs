@@ -20,8 +20,8 @@ pub(crate) const TEMP_PREFIX: &str = ".new-";
 /// The repositories below one directory.
 pub struct Store {
     dir: PathBuf,
-    /// Held while repositories are created, listed or opened. Opening one removes crash leftovers, and must not remove
-    /// the files of a concurrent request that has just opened it.
+    /// Held while repositories are created, listed or opened. Opening a repository removes crash leftovers, and must
+    /// not remove the files of a concurrent request that has just opened the same repository.
     listing: Mutex<()>,
     subclusters: RwLock<BTreeMap<SubclusterName, Slot>>,
     list_changed: Arc<Notify>,
@@ -36,8 +36,8 @@ pub struct Store {
 pub(crate) enum Slot {
     /// The subcluster is served.
     Open(Arc<Subcluster>),
-    /// The repository is unreadable, which has been logged. Each request retries. If it was open before, the same
-    /// [`Subcluster`] is reused, because a push to it may be in progress.
+    /// The repository is unreadable, and the error has been logged. Each request tries to open it again. If it was open
+    /// before, the same [`Subcluster`] is reused, because a push to it may be in progress.
     Unreadable(Option<Arc<Subcluster>>),
     /// The repository is being repaired and stays offline until [`crate::repair::bring_online`].
     Repairing(Option<Arc<Subcluster>>),
@@ -71,7 +71,7 @@ impl Store {
     /// Like [`Store::open`], for a cluster member, which repairs corrupt repositories from other members.
     ///
     /// # Errors
-    /// Like [`Store::open`].
+    /// Same as [`Store::open`].
     pub fn open_for_member(dir: PathBuf) -> Result<Self, Error> {
         Self::open_as(dir, true)
     }
@@ -118,7 +118,7 @@ impl Store {
         }
     }
 
-    /// Looks up a subcluster. If its repository was unreadable, this blocks while it tries to open it again.
+    /// Looks up a subcluster. If its repository was unreadable, blocks while trying to reopen it.
     ///
     /// # Errors
     /// [`Error::NoSubcluster`] if it does not exist, [`Error::Unreadable`] if it cannot be read.
@@ -171,7 +171,7 @@ impl Store {
         self.slots().values().filter(|slot| slot.open().is_none()).count()
     }
 
-    /// Reopens a repository unchanged after a failed repair. Blocks.
+    /// Reopens a repository in its current state after a failed repair. Blocks.
     pub fn reopen(&self, name: &str) {
         let _guard = self.lock_list();
         if let Some(name) = SubclusterName::new(name) {
@@ -252,7 +252,7 @@ impl Store {
         self.dir.join(name.as_str())
     }
 
-    /// The directory of the repositories.
+    /// The directory that contains the repositories.
     pub fn dir(&self) -> &Path {
         &self.dir
     }

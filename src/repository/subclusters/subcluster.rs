@@ -45,7 +45,7 @@ pub struct Subcluster {
     pub(crate) unsynced_files: UnsyncedFiles,
     pub(crate) batched_packs: BatchedPacks,
     early_change: Mutex<Option<EarlyChange>>,
-    /// Refs that were reset at startup because their objects were missing. Other members may still have them.
+    /// Refs that were reset at startup because their objects were missing. Other members may still have the objects.
     restored_refs: Mutex<Vec<String>>,
 }
 
@@ -219,7 +219,7 @@ impl Subcluster {
         self.handles.with(work).map_err(|error| self.suspected_corruption.report(&self.name, error))
     }
 
-    /// Closes all handles. A handle keeps every pack that it has read open, even after the pack is deleted.
+    /// Closes all handles. A handle holds open every pack that it has read, even after the pack is deleted.
     pub(crate) fn renew_handles(&self) -> [OldReaders; 2] {
         [self.handles.renew(), self.ref_handles.renew()]
     }
