@@ -76,7 +76,7 @@ pub fn undeltified_entry(kind: ObjectType, content: &[u8]) -> io::Result<Vec<u8>
 /// A pack under construction. It must stay below 2 GiB, because the index has no table of 64-bit offsets.
 pub struct PackWriter {
     pack: Vec<u8>,
-    /// Id, checksum and offset of each entry.
+    /// The ID, checksum and offset of each entry.
     entries: Vec<(Oid, u32, u32)>,
 }
 
@@ -87,7 +87,7 @@ impl Default for PackWriter {
 }
 
 impl PackWriter {
-    /// Appends the entry of an object that the pack does not have yet.
+    /// Appends an object's entry. The object must not already be in the pack.
     pub fn append(&mut self, id: Oid, entry: &[u8]) {
         let mut checksum = Crc::new();
         checksum.update(entry);

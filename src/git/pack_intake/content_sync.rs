@@ -16,12 +16,12 @@ enum State {
     Pending(Arc<[File]>),
     InBackground(JoinHandle<io::Result<()>>),
     Done,
-    /// Permanent, because a retry can report success even though the data was lost (fsync(2)).
+    /// Failure is permanent, because a retry can report success even though the data was lost (fsync(2)).
     Failed(io::ErrorKind, String),
 }
 
 impl ContentSync {
-    /// Opens the files. They may be moved or removed afterwards: the open files are synced.
+    /// Opens the files. They may be moved or removed afterward, because the sync uses the open file descriptors.
     ///
     /// # Errors
     /// If a file cannot be opened.

@@ -51,8 +51,8 @@ pub struct Advertised<'a> {
     pub peeled: Option<Id>,
 }
 
-/// The body of `info/refs?service=…` in protocol v0 and v1. `head` is the branch that `HEAD` points to. As in git, it
-/// is advertised only for fetches.
+/// The body of `info/refs?service=…` in protocol v0 and v1. `head` is the branch that `HEAD` points to. As in git,
+/// `HEAD` is advertised only for fetches.
 pub fn advertise<'a>(
     service: Service,
     version: Version,
@@ -107,13 +107,13 @@ pub fn advertise_v2() -> Vec<u8> {
     out
 }
 
-/// The version that a client requests with the header `Git-Protocol` (`gitprotocol-http(5)`).
+/// The protocol version that a client requests in the `Git-Protocol` header (`gitprotocol-http(5)`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Version {
     /// The original protocol.
     #[default]
     V0,
-    /// The original protocol, with an additional line `version 1`.
+    /// The original protocol, with an additional `version 1` line.
     V1,
     /// The command-based protocol, which has no initial ref advertisement.
     V2,

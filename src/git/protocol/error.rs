@@ -39,7 +39,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// An [`Error::UnexpectedLine`] with the beginning of the line.
+    /// Creates an [`Error::UnexpectedLine`] that quotes the start of the line.
     pub(super) fn unexpected(line: &[u8]) -> Self {
         const MAX_SHOWN: usize = 80;
         Self::UnexpectedLine(line[..line.len().min(MAX_SHOWN)].escape_ascii().to_string())

@@ -35,7 +35,7 @@ pub struct FetchRequest {
 /// Where a shallow history ends.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Deepen {
-    /// After this number of commits, counted from the wants.
+    /// This many commits deep, counting from the wants.
     Depth(u32),
     /// This many commits beyond the client's current shallow boundary.
     Relative(u32),
@@ -64,9 +64,9 @@ pub enum MultiAck {
     /// Only the first common object is acknowledged.
     #[default]
     Single,
-    /// With `continue` after each common object.
+    /// Each common object is acknowledged with `continue`.
     Continue,
-    /// With `common` after each common object, and `ready` once the server can build a pack.
+    /// Each common object is acknowledged with `common`, and `ready` is sent once the server can build a pack.
     Detailed,
 }
 

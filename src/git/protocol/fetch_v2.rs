@@ -4,7 +4,7 @@ use std::io::Read;
 
 use super::{Error, FetchRequest, LsRefs, Pkt, PktReader, Sideband};
 
-/// A command of version 2.
+/// A protocol v2 command.
 #[derive(Debug, PartialEq, Eq)]
 pub enum V2Command {
     /// Lists refs.
@@ -13,7 +13,7 @@ pub enum V2Command {
     Fetch(FetchRequest),
 }
 
-/// Parses a request. Returns `None` if it is empty, as a connection probe is.
+/// Parses a request. Returns `None` for an empty request, such as a connection probe.
 ///
 /// # Errors
 /// If the request is invalid, incomplete or exceeds a limit.
@@ -80,7 +80,7 @@ fn fetch_argument(request: &mut FetchRequest, line: &[u8]) -> Result<(), Error> 
         b"include-tag" => request.include_tag = true,
         b"no-progress" => request.no_progress = true,
         b"wait-for-done" => request.wait_for_done = true,
-        // These permit formats that the server need not use.
+        // These only allow optional pack formats, so the server can ignore them.
         b"thin-pack" | b"ofs-delta" => {}
         _ => {
             if let Some(hex) = line.strip_prefix(b"want ") {

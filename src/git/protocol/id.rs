@@ -11,7 +11,7 @@ pub struct Id([u8; 20]);
 impl Id {
     /// The null ID: the old value of a created ref, and the new value of a deleted one.
     pub const ZERO: Self = Self([0; 20]);
-    /// The number of hexadecimal digits of an id.
+    /// The length of an ID in hexadecimal digits.
     pub const HEX_LEN: usize = 40;
 
     /// Creates an ID from its 20 raw bytes.
@@ -29,7 +29,7 @@ impl Id {
         Some(Self(bytes))
     }
 
-    /// The 20 bytes.
+    /// The raw bytes of the ID.
     pub const fn as_bytes(&self) -> &[u8; 20] {
         &self.0
     }
@@ -40,7 +40,7 @@ impl Id {
     }
 }
 
-/// A precision abbreviates the id, as with git2's `Oid`: `{id:.7}`.
+/// A precision, as in `{id:.7}`, abbreviates the ID, as it does for git2's `Oid`.
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(HEXLOWER.encode_mut_str(&self.0, &mut [0; Self::HEX_LEN]))
@@ -80,7 +80,7 @@ impl From<git2::Oid> for Id {
 #[cfg(feature = "libgit2")]
 impl From<Id> for git2::Oid {
     fn from(id: Id) -> Self {
-        Self::from_bytes(id.as_bytes()).expect("an id has the 20 bytes of an oid")
+        Self::from_bytes(id.as_bytes()).expect("an Id and an Oid are both 20 bytes long")
     }
 }
 

@@ -1,4 +1,4 @@
-//! The headers with which servers announce the cluster's members to nodes.
+//! The headers that servers use to announce the cluster's members to nodes.
 //!
 //! A client sends the tag of its cached list. If the server's list differs, the response includes it. The format is
 //! `KEY HOST:PORT, …`, with one entry per member. An address that is not yet known is omitted. A standalone server has
@@ -6,9 +6,9 @@
 
 use sha2::{Digest, Sha256};
 
-/// The request header with the [`member_list_tag`] of the list that the client knows, in decimal.
+/// The request header that carries the [`member_list_tag`] of the client's cached list, in decimal.
 pub const KNOWN_MEMBERS_HEADER: &str = "x-config-known-members";
-/// The response header with the list.
+/// The response header that carries the member list.
 pub const MEMBERS_HEADER: &str = "x-config-members";
 
 /// Formats a list from the key and the address of each member.

@@ -42,5 +42,5 @@ pub use report::{RefResult, report};
 pub use server_response::{PushReport, SidebandReader, read_refs};
 pub use sideband::{Band, Sideband};
 
-/// The name of this program in `agent=`.
+/// The name and version of this program, as sent in the `agent=` capability.
 pub const AGENT: &str = concat!("ecconfigd/", env!("CARGO_PKG_VERSION"));

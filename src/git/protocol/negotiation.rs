@@ -11,7 +11,7 @@ pub trait ObjectLookup {
     fn is_ready(&mut self, common: &[Id]) -> bool;
 }
 
-/// The result of one round.
+/// The result of one negotiation round.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Negotiated {
     /// The pkt-lines of the response.

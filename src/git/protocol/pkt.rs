@@ -45,10 +45,10 @@ impl<R: Read> PktReader<R> {
         }))
     }
 
-    /// Like [`PktReader::read`], but keeps a newline at the end, which may be part of the data.
+    /// Like [`PktReader::read`], but keeps a trailing newline, which may be part of the data.
     ///
     /// # Errors
-    /// Like [`PktReader::read`].
+    /// Same as [`PktReader::read`].
     pub fn read_raw(&mut self) -> Result<Option<Pkt<'_>>, Error> {
         let Some(length) = self.read_length()? else { return Ok(None) };
         match length {
