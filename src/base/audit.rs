@@ -103,7 +103,7 @@ impl AuditNotes {
         Self(layout.audit_notes())
     }
 
-    /// The notes of the server that owns this certificate directory, if it runs as the same user as this process.
+    /// Locates the notes of the server that owns `certificates`, if that server runs as the same user as this process.
     pub fn beside(certificates: &Path) -> Option<Self> {
         let state = certificates.parent()?;
         let is_own = fs::metadata(state).is_ok_and(|found| found.uid() == geteuid().as_raw());
@@ -151,7 +151,7 @@ impl AuditNotes {
         lines.iter().try_for_each(|line| writeln!(&file, "{line}"))
     }
 
-    /// Opens the file with an exclusive lock, which closing it releases.
+    /// Opens the file and takes an exclusive lock, which is released when the file is closed.
     fn open(&self) -> io::Result<File> {
         let file = OpenOptions::new().create(true).append(true).mode(0o600).open(&self.0)?;
         file.lock()?;

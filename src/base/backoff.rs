@@ -16,7 +16,7 @@ impl Backoff {
         Self { first, max, failures: 0 }
     }
 
-    /// The delay after a failure that follows `earlier_failures` others, for callers that keep their own count.
+    /// Returns the delay for a given number of earlier failures, for callers that keep their own count.
     pub fn delay(&self, earlier_failures: u32) -> Duration {
         self.first.saturating_mul(2_u32.saturating_pow(earlier_failures)).min(self.max)
     }

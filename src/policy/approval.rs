@@ -1,4 +1,4 @@
-//! Whether a change needs approval, and who may give it.
+//! Decides whether a change needs approval, and who may give it.
 
 use ecconfigd_base::glob;
 use ecconfigd_git::protocol::{Id, RefCommand};

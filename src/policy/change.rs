@@ -14,7 +14,8 @@ use crate::{PolicyRejection, signatures, writers};
 pub enum ChangeSource<'a> {
     /// Pushed by the account.
     Push,
-    /// Created by the server on the account's behalf. They need no signature unless they could change the rules.
+    /// Created by the server on the account's behalf. Such commits need no signature unless they could change the
+    /// rules.
     Server,
     /// Taken from an approved proposal.
     Approved(&'a ChangeProposal),
@@ -87,7 +88,8 @@ impl ConfigChange<'_> {
     }
 }
 
-/// Authorizes deleting a subcluster. This is restricted because its nodes would follow a new one of the same name.
+/// Authorizes deleting a subcluster. This is restricted because its nodes would follow any new subcluster with the same
+/// name.
 ///
 /// # Errors
 /// If any rule can protect a file of the subcluster from this account.
@@ -131,7 +133,7 @@ pub(crate) fn rule_matches(
     matches(&format!("{subcluster}/{path}")) || subcluster != GLOBAL && matches(path)
 }
 
-/// False only if the pattern matches no file of the subcluster.
+/// Whether the pattern might match a file in the subcluster. May return false positives.
 pub(crate) fn can_match(pattern: &str, subcluster: &str) -> bool {
     subcluster == GLOBAL || pattern.split('/').next() != Some(GLOBAL)
 }

@@ -1,4 +1,4 @@
-//! What accounts, nodes and anonymous clients may access.
+//! Access rights of accounts, nodes and anonymous clients.
 
 use std::net::IpAddr;
 
@@ -38,7 +38,7 @@ impl<'a> PushRights<'a> {
     /// Authorizes an update of the ref with this full name.
     ///
     /// # Errors
-    /// [`PolicyRejection::RunningOnly`].
+    /// [`PolicyRejection::RunningOnly`] if the caller may not update the ref.
     pub fn check_ref(self, name: &str) -> Result<(), PolicyRejection> {
         match self == Self::All || name == "refs/heads/running" {
             true => Ok(()),
@@ -77,7 +77,7 @@ impl<'a> PushRights<'a> {
 /// Authorizes a login with the password that all nodes share.
 ///
 /// # Errors
-/// If the settings disable it or are invalid.
+/// If the settings disable the shared password or are invalid.
 pub fn check_shared_password(active: &ActiveSettings) -> Result<(), PolicyRejection> {
     match active.settings.cluster.allows_shared_password {
         true => Ok(()),
@@ -89,7 +89,7 @@ pub fn check_shared_password(active: &ActiveSettings) -> Result<(), PolicyReject
 /// Authorizes a node that is registered with subcluster `own` to access subcluster `wanted` with its key.
 ///
 /// # Errors
-/// [`PolicyRejection::OtherSubcluster`].
+/// [`PolicyRejection::OtherSubcluster`] if the key is not valid for `wanted`.
 pub fn check_node_access(
     settings: &Settings,
     node: &str,

@@ -1,4 +1,4 @@
-//! Which commit signatures are trusted.
+//! Decides which commit signatures are trusted.
 
 use ecconfigd_git::commit_signature::{CommitSignature, fingerprint};
 use ecconfigd_git::protocol::Id;

@@ -1,4 +1,4 @@
-//! Who may change which files.
+//! Decides who may change which files.
 
 use ecconfigd_base::glob;
 use ecconfigd_settings::Settings;

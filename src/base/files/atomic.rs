@@ -138,8 +138,8 @@ fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     Ok(current.is_some_and(|current| (file.dev(), file.ino()) == (current.dev(), current.ino())))
 }
 
-/// The owner of the existing file, or else of its directory. A key that root writes manually must stay readable for
-/// the service user.
+/// The owner of the existing file, falling back to the owner of its directory. A key that root writes manually must
+/// stay readable by the service user.
 fn inherited(path: &Path) -> io::Result<Owner> {
     let metadata = fs::symlink_metadata(path).or_else(|_| fs::metadata(directory_of(path)))?;
     Ok(Owner::of(&metadata))

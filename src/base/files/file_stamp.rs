@@ -1,4 +1,4 @@
-//! Detecting that a file has changed since it was read.
+//! Detects whether a file has changed since it was read.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;

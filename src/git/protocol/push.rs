@@ -28,7 +28,7 @@ pub struct PushRequest {
     pub reporting: Reporting,
     /// The side-band format of the response.
     pub sideband: Sideband,
-    /// Either all commands are applied, or none.
+    /// Whether the commands must be applied all or nothing.
     pub atomic: bool,
     /// The values of `git push -o`.
     pub options: Vec<String>,
@@ -45,7 +45,7 @@ pub struct RefCommand {
     pub old: Id,
     /// The new value, or zero to delete the ref.
     pub new: Id,
-    /// The full name.
+    /// The full ref name.
     pub name: String,
 }
 
@@ -98,7 +98,7 @@ impl PushRequest {
     /// Rejects a request with too many commands.
     ///
     /// # Errors
-    /// [`Error::TooMany`].
+    /// [`Error::TooMany`] if the limit is exceeded.
     pub fn check_count(&self) -> Result<(), Error> {
         let (what, limit) = match self.atomic {
             true => ("refs with --atomic", MAX_ATOMIC_COMMANDS),
@@ -197,7 +197,7 @@ mod tests {
         assert!(request.atomic && request.has_pack());
     }
 
-    /// A push request with this capability and these options.
+    /// Builds a push request with the given capability and options.
     fn with_options(capability: &str, options: &[&str]) -> Vec<u8> {
         let mut body = Vec::new();
         let new = Id::from_bytes([1; 20]);

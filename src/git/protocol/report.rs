@@ -5,7 +5,7 @@ use super::{Band, PushRequest, Reporting, pkt};
 /// The result for one ref.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefResult {
-    /// The full name.
+    /// The full ref name.
     pub name: String,
     /// The reason, if the update was rejected. It must be a single line.
     pub rejection: Option<String>,

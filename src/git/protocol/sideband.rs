@@ -29,7 +29,7 @@ impl Sideband {
     /// Maximum length of the content of one packet, in bytes.
     pub const fn capacity(self) -> usize {
         match self {
-            // One byte of each packet is the number of the band.
+            // One byte of each packet holds the band number.
             Self::None | Self::Large => MAX_DATA - 1,
             Self::Small => 1000 - 5,
         }
