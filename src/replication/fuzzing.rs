@@ -1,4 +1,4 @@
-//! This crate's fuzz target.
+//! This crate's fuzz target: see [`crate::fuzzing`].
 
 use ecconfigd_api::OwnStatus;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
