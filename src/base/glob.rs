@@ -33,7 +33,7 @@ type Step = fn(&[u8], u8) -> Option<&[u8]>;
 
 fn scan(pattern: &str, text: &str, step: Step, may_end_at_slash: bool) -> bool {
     let (mut pattern, mut text) = (pattern.as_bytes(), text.as_bytes());
-    // Only the last star is ever retried: it can match whatever an earlier one would have to.
+    // Only the last star needs backtracking, because it can absorb anything that an earlier star could.
     let mut retry = None;
     loop {
         if let [b'*', rest @ ..] = pattern {
@@ -71,7 +71,7 @@ fn unescape(pattern: &[u8]) -> Option<(u8, &[u8])> {
     Some((first, rest))
 }
 
-/// Whether the set after a `[` contains the byte, and what follows its `]`. `None` if it is malformed.
+/// Returns whether the set after a `[` contains the byte, and the pattern after the `]`. `None` if it is malformed.
 fn set(mut pattern: &[u8], byte: u8) -> Option<(bool, &[u8])> {
     let mut has = false;
     loop {

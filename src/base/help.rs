@@ -22,7 +22,7 @@ pub fn exit_status(codes: &[(u8, &str)]) -> String {
     lines.fold(EXIT_STATUS.to_owned(), |text, line| text + &line)
 }
 
-/// Reads the lines under a heading back from the `after_help` of a command, without their indentation.
+/// Extracts the lines under a heading from a command's `after_help`, without their indentation.
 pub fn section(command: &Command, heading: &str) -> Vec<String> {
     let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let lines = text.lines().skip_while(|line| *line != heading).skip(1);

@@ -29,7 +29,7 @@ impl Layout {
         self.state().join("removed")
     }
 
-    /// Key and certificate, where the original's Apache kept them: `/var/ecconfigd/apache`.
+    /// The key and certificate, stored where the original's Apache kept them: `/var/ecconfigd/apache`.
     pub fn certificates(&self) -> PathBuf {
         self.state().join("apache")
     }
@@ -64,7 +64,7 @@ impl Layout {
         self.state().join("node-keys")
     }
 
-    /// When each account was last used: `/var/ecconfigd/logins`.
+    /// The time each account was last used: `/var/ecconfigd/logins`.
     pub fn logins(&self) -> PathBuf {
         self.state().join("logins")
     }
@@ -114,7 +114,7 @@ impl Layout {
         self.root.join("run/ecconfigd")
     }
 
-    /// Where the administrator may put the initial passwords, as `NAME-password`.
+    /// The directory where the administrator can supply initial passwords, in files named `NAME-password`.
     pub fn credential_store(&self) -> PathBuf {
         self.root.join("etc/credstore")
     }
@@ -149,7 +149,7 @@ impl Layout {
         self.root.join("opt/msys/ecelerity/bin")
     }
 
-    /// The root itself.
+    /// The root directory of the installation.
     pub fn root(&self) -> &Path {
         &self.root
     }

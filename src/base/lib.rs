@@ -1,7 +1,7 @@
 //! Host facilities shared by all crates: paths, atomic files, process setup, messages, metrics and message IDs.
 //!
-//! Invariant: it depends on no other crate of the workspace, and on neither an async runtime nor libgit2, so that
-//! the pure crates can use it.
+//! Invariant: this crate does not depend on any other workspace crate, an async runtime or libgit2, so that the pure
+//! crates can use it.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

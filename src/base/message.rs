@@ -59,7 +59,7 @@ impl Label {
 /// other control character.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
-    /// What happened, and to what.
+    /// The first line, which says what happened and names the affected object.
     pub summary: String,
     /// The cause, or the output of a command.
     pub details: Vec<String>,
@@ -124,13 +124,13 @@ impl Display for Message {
 }
 
 /// Turns the output of another program into detail lines, each preceded by a line break. They are indented, so none of
-/// them can pass for a note or a hint.
+/// them can be mistaken for a note or a hint.
 pub fn quote(output: &str) -> String {
     output.lines().flat_map(|line| ["\n  ", line]).collect()
 }
 
-/// Shortens a text to at most `max_chars` characters, including a final `...`. It cuts between words, unless the first
-/// word alone is too long.
+/// Shortens text to at most `max_chars` characters, including a trailing `...`. Cuts at a word boundary, unless the
+/// first word is itself too long.
 pub fn shorten(text: &str, max_chars: usize) -> String {
     if text.chars().count() <= max_chars {
         return text.to_owned();

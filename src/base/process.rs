@@ -12,7 +12,7 @@ pub fn harden() {
     disable_core_dumps();
 }
 
-/// The limit is inherited by children, but is only advisory if the system pipes dumps to a program. Clearing the
+/// Children inherit the core size limit, but it is only advisory if the system pipes dumps to a program. Clearing the
 /// dumpable flag always works, and also stops other processes of the same user from tracing this one. Neither call
 /// needs privileges, so neither can fail.
 fn disable_core_dumps() {

@@ -1,9 +1,9 @@
-//! Notices background tasks that panic or end. Without one of them the server would look healthy and, for example,
-//! never advance a rollout, so it waits for [`failure`] and exits, and its service manager restarts it.
+//! Detects background tasks that panic or exit. A server that has lost such a task would look healthy but might, for
+//! example, never advance a rollout. So the server waits for [`failure`] and exits, and the service manager restarts it.
 //!
-//! Wrap each future or closure that is spawned for the life of the process. Work for one request or connection is not
-//! wrapped: its panic ends only that request. Nothing here spawns or logs, so a program that does not wait for
-//! [`failure`], such as a server that is already stopping, is not affected.
+//! Wrap every future or closure that is spawned for the lifetime of the process. Work for a single request or
+//! connection is not wrapped, because a panic there ends only that request. This module never spawns or logs, so it has
+//! no effect on a program that is not waiting for [`failure`], such as a server that is already stopping.
 
 use std::any::Any;
 use std::future::poll_fn;
@@ -44,7 +44,7 @@ pub async fn failure() -> TaskFailure {
 pub struct TaskFailure {
     /// The name given to the wrapper.
     pub task: &'static str,
-    /// `ended unexpectedly`, or `panicked: ` and the message.
+    /// Either `ended unexpectedly`, or `panicked: ` followed by the panic message.
     pub cause: String,
 }
 

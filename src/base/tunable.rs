@@ -13,12 +13,12 @@ pub struct Tunable {
 }
 
 impl Tunable {
-    /// Use it in a `static`: a `const` would read the environment at every use.
+    /// Creates a tunable. Store it in a `static`, because a `const` would read the environment on every use.
     pub const fn new(name: &'static str, default: Duration) -> Self {
         Self { name, default, value: OnceLock::new() }
     }
 
-    /// The value for this process. The environment is read at the first call.
+    /// The value for this process. The environment is read on the first call.
     pub fn get(&self) -> Duration {
         *self.value.get_or_init(|| {
             let variable = std::env::var(format!("ECCONFIGD_TEST_{}_MS", self.name));

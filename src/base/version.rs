@@ -1,6 +1,6 @@
 //! The version of the running program.
 //!
-//! Only the programs in `src/bin` are compiled with the commit id. If a library crate contained it, every commit
+//! Only the programs in `src/bin` are compiled with the commit ID. If a library crate contained it, every commit
 //! would rebuild the whole workspace.
 
 use std::sync::OnceLock;
@@ -21,7 +21,7 @@ pub fn full() -> &'static str {
     FULL.get().copied().unwrap_or(NUMBER)
 }
 
-/// The first seven digits of the commit id. Empty if the sources were not a git checkout.
+/// The first seven digits of the commit ID. Empty if the program was not built from a git checkout.
 pub fn commit() -> &'static str {
     full().split_once('+').map_or("", |(_, commit)| commit)
 }

@@ -13,7 +13,7 @@ const HOMES: [&str; 3] = ["/home", "/root", "/run/user"];
 /// The kernel's limit for symbolic links in one path (path_resolution(7)).
 const MAX_LINKS: usize = 40;
 
-/// Why the files that the administrator put at a path are not reachable.
+/// Why a path that the administrator set up is not accessible.
 #[derive(Debug, thiserror::Error)]
 pub enum Unavailable {
     /// Anything created at the path now would be hidden by the mount later.
@@ -67,8 +67,8 @@ pub fn mount_points_below(directory: &Path) -> io::Result<Vec<PathBuf>> {
 /// Checks that the file system configured for an absolute path is mounted. The path need not exist.
 ///
 /// # Errors
-/// If `/etc/fstab` or a mount unit in `/etc/systemd/system` lists it or one of its parents and that is not
-/// mounted, or like [`check_visible`].
+/// If `/etc/fstab` or a mount unit in `/etc/systemd/system` lists the path or one of its parents as a mount point but
+/// nothing is mounted there, or if [`check_visible`] fails.
 pub fn check_available(path: &Path) -> Result<(), Unavailable> {
     const FSTAB: &str = "/etc/fstab";
     check_visible(path)?;

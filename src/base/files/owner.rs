@@ -49,7 +49,7 @@ pub fn become_user(user: &User) -> nix::Result<()> {
     setuid(user.uid)
 }
 
-/// Like [`become_user`], given a user name.
+/// Like [`become_user`], but takes a user name.
 ///
 /// # Errors
 /// If the user does not exist, or the switch fails.
@@ -66,7 +66,7 @@ impl Owner {
         Owner { uid: metadata.uid(), gid: metadata.gid() }
     }
 
-    /// This user with its primary group.
+    /// Creates an owner from a user and that user's primary group.
     pub fn of_account(user: &User) -> Owner {
         Owner { uid: user.uid.as_raw(), gid: user.gid.as_raw() }
     }
@@ -97,7 +97,7 @@ impl Owner {
     /// Changes the owner of an open file or directory.
     ///
     /// # Errors
-    /// If the change is not permitted, which is usual for anyone but root.
+    /// If the change is not permitted, which is usually the case for anyone but root.
     pub fn chown(self, file: &File) -> io::Result<()> {
         fchown(file, Some(self.uid), Some(self.gid))
     }
@@ -146,7 +146,7 @@ impl Drop for ActingAsOwner {
         let restored = seteuid(Uid::from_raw(0))
             .and_then(|()| setegid(self.gid))
             .and_then(|()| setgroups(&self.groups));
-        restored.expect("a process whose real user is root may become root again");
+        restored.expect("a process whose real user is root can regain root privileges");
     }
 }
 

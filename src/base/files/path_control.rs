@@ -12,8 +12,8 @@ use nix::libc::{S_ISVTX, S_IWGRP, S_IWOTH};
 const MAX_LINKS: u32 = 40;
 
 /// Whether only root can change what this absolute path refers to, considering every directory, every symbolic link
-/// and the final file, which need not exist. Otherwise root must not write to the path, because another user could
-/// redirect it at any moment.
+/// and the final file, which need not exist. If this is false, root must not write to the path, because another user
+/// could redirect it at any moment.
 ///
 /// # Errors
 /// If the metadata of a path component cannot be read.

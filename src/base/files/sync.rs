@@ -43,7 +43,7 @@ pub fn remove_durably(path: &Path) -> io::Result<()> {
 /// there was nothing to rename.
 ///
 /// # Errors
-/// If it cannot be renamed.
+/// If the path cannot be renamed.
 pub fn rename_aside(path: &Path, label: &str) -> io::Result<Option<PathBuf>> {
     let mut names = (1..).map(|n: u32| path.with_added_extension(format!("{label}-{n}")));
     let Some(aside) = names.find(|name| !name.exists()).filter(|_| path.exists()) else {
