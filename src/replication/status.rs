@@ -15,7 +15,7 @@ use super::transport::{LinkPurpose, STATUS};
 
 /// The position of this server's log.
 pub struct LogStatus {
-    /// Whether it knows a leader that has a quorum.
+    /// Whether this server knows of a leader that has a quorum.
     pub has_leader: bool,
     /// The index of the last entry known to be committed.
     pub committed: u64,
@@ -122,7 +122,7 @@ impl Member {
         }
     }
 
-    /// Whether this server knows no leader, has lost contact with it, or is the leader and has lost its quorum.
+    /// Whether this server knows of no leader, has lost contact with it, or is the leader and has lost its quorum.
     /// openraft keeps reporting a leader until it learns of another.
     pub(super) fn has_no_leader(&self) -> bool {
         let has_lost_quorum = || {

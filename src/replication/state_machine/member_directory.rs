@@ -11,8 +11,8 @@ use crate::raft::{LogId, MemberInfo, Membership};
 #[derive(Debug, Default)]
 pub(super) struct AnnouncedMembers {
     members: Vec<MemberInfo>,
-    /// On a member: when the list expires, and the local membership for which it is valid. A server that is not a
-    /// member yet trusts the latest list indefinitely.
+    /// When the list expires, and the local membership for which it is valid. `None` on a server that is not a member
+    /// yet, which trusts the latest list indefinitely.
     until: Option<(Instant, Option<LogId>)>,
 }
 
@@ -30,7 +30,7 @@ impl StateStore {
         known
     }
 
-    /// Stores a member list while this server is joining. Any of these members may be the leader and send it the log.
+    /// Stores a member list while this server is joining. Any of these members may be the leader that sends the log.
     pub(crate) fn learn_members(&self, members: Vec<MemberInfo>) {
         self.announced.store(Arc::new(AnnouncedMembers { members, until: None }));
     }
@@ -46,7 +46,7 @@ impl StateStore {
         self.announced.store(Arc::new(AnnouncedMembers { members, until }));
     }
 
-    /// Looks up a key in the received member list, if that is still valid for the local membership `newest`.
+    /// Looks up a key in the received member list, if the list is still valid for the local membership `newest`.
     pub(crate) fn learned_member(&self, key: &str, newest: &Membership) -> Option<MemberInfo> {
         let announced = self.announced.load();
         let is_valid = match announced.until {

@@ -65,7 +65,7 @@ impl StateMachine {
         if !subcluster.is_batched(pack)
             && let packs @ [_, _, ..] = &self.next_packs(name)[..]
         {
-            // An error here occurs again when each entry publishes its own pack.
+            // Errors can be ignored here, because they recur when each entry publishes its own pack.
             let _ = subcluster.publish_batch(packs);
         }
     }

@@ -48,7 +48,7 @@ impl From<State> for AppliedState {
 }
 
 impl AppliedState {
-    /// Blocks.
+    /// Loads the state from the database. Blocks.
     ///
     /// # Errors
     /// If this version cannot deserialize a row.

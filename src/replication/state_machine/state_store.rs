@@ -16,7 +16,7 @@ use super::state::AppliedState;
 use crate::log::{Database, Row, metadata_row};
 use crate::raft::{LogId, MemberInfo, Types};
 
-/// The metadata key for the names in the original's password file.
+/// The metadata key for the names in the original ecconfigd's password file.
 const HTDIGEST_NAMES: &str = "old-names";
 
 /// The replicated state, its watchers, and related state that is local to this member.
@@ -217,7 +217,7 @@ impl StateStore {
         self.members_changed.send_replace(());
     }
 
-    /// Notified when the membership or the admissions change.
+    /// Returns a receiver that is notified when the membership or the admissions change.
     pub(crate) fn members_changed(&self) -> watch::Receiver<()> {
         self.members_changed.subscribe()
     }
@@ -235,8 +235,8 @@ impl StateStore {
         (**self.htdigest_names.load()).clone()
     }
 
-    /// Records the names that were in the original's password file when this server became a member, minus any that
-    /// have been cluster accounts since. `in_file` is used only the first time. Blocks.
+    /// Records the names that were in the original ecconfigd's password file when this server became a member, minus
+    /// any that have since been used for cluster accounts. `in_file` is used only the first time. Blocks.
     ///
     /// # Errors
     /// If the stored names cannot be deserialized.

@@ -17,7 +17,7 @@ use crate::state_machine::AppliedState;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The cluster's accounts with the pending local changes applied; `None` until they have been received. Blocks.
+/// The cluster's accounts with the pending local changes applied; `None` until the accounts are received. Blocks.
 pub(crate) fn cluster_accounts(local: &Member) -> Option<ClusterAccounts> {
     let state = local.machine.state.current();
     let pending = local.machine.accounts.pending_changes().unwrap_or_default();
@@ -99,7 +99,7 @@ async fn sync_once(local: &Member, copied: &mut Option<StoredAccounts>) -> Resul
     }
 }
 
-/// A conflict with a change on another member is not an error: the earlier change wins.
+/// Submits an account change. A conflict with a change on another member is not an error: the earlier change wins.
 pub(super) async fn submit_change(local: &Member, change: AccountChange) -> Result<(), Error> {
     match submit(local, Command::ChangeAccount(change)).await {
         Err(Error::RejectedCommand(Rejection::StaleAccount(_))) => Ok(()),
@@ -131,7 +131,7 @@ fn write_copy(
     let merged = with_local_changes(state, &pending);
     let on_disk = file.read();
     if on_disk.as_ref().ok() != Some(&merged) {
-        // Expected: the file is unchanged, or was changed only by `passwd`, while the log advanced.
+        // The difference is expected if the log advanced while the file was unchanged or changed only by `passwd`.
         let is_expected = |on_disk: &StoredAccounts| {
             let Some(mut expected) = before else { return false };
             let is_unchanged = *on_disk == expected;

@@ -1,4 +1,4 @@
-//! Keeps a copy of the node keys in a file. A new log, such as after a restore, is seeded from it.
+//! Keeps a copy of the node keys in a file, which seeds any new log, for example after a restore.
 
 use std::io;
 use std::path::Path;
@@ -39,13 +39,13 @@ pub(crate) async fn copy_loop(local: Arc<Member>) {
     }
 }
 
-/// Blocks.
+/// Replaces the copy with these keys. Blocks.
 pub(crate) fn write_copy(path: &Path, keys: &NodeKeys) -> io::Result<()> {
     files::replace_private(path, &serde_json::to_vec(keys)?)
 }
 
 /// The keys in the copy. The result is empty if the copy is missing or damaged, and nodes must then register again.
-/// Tokens are omitted, because they may have been used since. Blocks.
+/// Tokens are omitted, because they may have been used since the copy was written. Blocks.
 pub(crate) fn read_copy(path: &Path) -> NodeKeys {
     let read = std::fs::read(path).and_then(|text| Ok(serde_json::from_slice(&text)?));
     read.map(NodeKeys::without_tokens).unwrap_or_else(|error: io::Error| {

@@ -39,8 +39,8 @@ pub(crate) async fn start(local: &Member) -> io::Result<()> {
     Ok(())
 }
 
-/// Checks before a change whether its references were moved manually, or the repository was repaired. The log adopts
-/// that first, so that a change based on an older revision is rejected as stale. Blocks.
+/// Checks before a change whether its references were moved manually, or the repository was repaired. If so, the log
+/// adopts the state on disk first, so that a change based on an older revision is rejected as stale. Blocks.
 pub(crate) fn check_for_manual_changes(
     local: &Member,
     change: &SubclusterChange,

@@ -31,7 +31,7 @@ async fn snapshot_removes_subclusters_that_it_does_not_contain() {
     assert!(machine.store.open_removed(&SubclusterName::new("west").unwrap()).is_ok());
 }
 
-/// The server was killed before the creation was checkpointed.
+/// Simulates a server that was killed before the creation was checkpointed.
 #[tokio::test]
 async fn subcluster_damaged_right_after_its_creation_is_recreated() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();

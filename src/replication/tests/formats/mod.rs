@@ -1,7 +1,7 @@
 //! The formats of entries, rows, snapshots and member messages, as released versions write them.
 //!
 //! Never change a line of these files to make a test pass: servers have such data on disk, and the next version must
-//! read it. Add lines for what is new, and a file with a higher number for a new format.
+//! read it. Add lines for new cases, and a file with a higher number for a new format.
 
 use std::collections::{BTreeSet, HashSet};
 use std::mem::discriminant;
@@ -25,7 +25,7 @@ const ENTRIES_V2: &str = include_str!("entries-v2.jsonl");
 const SNAPSHOT_V3: &str = include_str!("snapshot-v3.json");
 /// The same state, as `TABLE KEY VALUE` lines.
 const ROWS_V2: &str = include_str!("rows-v2.txt");
-/// `PATH request|response BODY`.
+/// Member messages, as `PATH request|response BODY` lines.
 const MESSAGES_V2: &str = include_str!("messages-v2.txt");
 
 /// Audit text that has been reworded since the fixtures were written. It is free text, not part of the format.
