@@ -14,7 +14,7 @@ pub struct Admissions(pub(crate) StateTable<Admission>);
 pub struct Admission {
     /// The key that identifies the server to the members. Empty if the admission has been revoked.
     pub key: String,
-    /// Its log ID, once it has announced itself.
+    /// The server's log ID, once it has announced itself.
     pub id: Option<u64>,
 }
 
@@ -23,7 +23,7 @@ impl Admissions {
     /// this key.
     ///
     /// A short and a fully qualified host name may refer to the same machine. The newest admission replaces the
-    /// others; otherwise a machine that rejoins with a longer name and a new key would be a member twice.
+    /// others; otherwise a machine that rejoins with a longer name and a new key would count as two members.
     pub fn admit(&mut self, name: String, key: String) {
         if self.0.get(&name).is_some_and(|admission| admission.key == key) {
             return;

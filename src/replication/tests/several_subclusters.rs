@@ -1,4 +1,4 @@
-//! One command that moves references in two repositories, through the logs of running servers.
+//! Tests a single command that moves references in two repositories, using the logs of running servers.
 
 use std::fs;
 use std::net::TcpListener;
@@ -67,7 +67,7 @@ impl Server {
         Self { log: Arc::new(Log::start(config, name.into()).unwrap()), store, runtime }
     }
 
-    /// A standalone server with both subclusters, which are empty.
+    /// Starts a standalone server with both subclusters, which are empty.
     fn first(root: &Path) -> Self {
         let server = Self::start(root, "m0");
         let [global, west] =
@@ -216,7 +216,7 @@ fn other_member_receives_both_packs() {
         servers[1].log.member.machine.state.current().membership.voter_ids().count() == 2
     });
 
-    // Through the leader, and through the follower.
+    // Propose once through the leader and once through the follower.
     for (server, revision) in servers.iter().zip(1..) {
         let contents = [format!("{list}# {revision}\n").into_bytes(), too_large_for_an_entry()];
         let commits = [server.commit("global", &contents[0]), server.commit("west", &contents[1])];

@@ -15,7 +15,7 @@ use super::wire::{
 };
 use crate::membership::{KeyRight, KeyRights};
 
-/// Requests addressed to a specific log, whose ID follows the path.
+/// Requests addressed to a specific log, whose ID is appended to the path.
 const LOG_PATHS: [&str; 3] = [APPEND, VOTE, SNAPSHOT];
 /// Requests that local subcommands may make.
 const LOCAL_PATHS: [&str; 7] = [AUDIT, IMPORT, MEMBERS, ADMITTED, REVOKE, TRY_ADDRESS, NODE_KEY];
@@ -30,7 +30,7 @@ pub struct AuthorizedRequest<'a> {
 }
 
 impl<'a> AuthorizedRequest<'a> {
-    /// `log` is this member's log ID.
+    /// Authorizes a request. `log` is this member's log ID.
     ///
     /// # Errors
     /// If the key lacks the right, or the request is addressed to another log.
@@ -87,7 +87,7 @@ impl<'a> AuthorizedRequest<'a> {
 }
 
 fn reject_outdated(key: KeyId) -> ErrorResponse {
-    // Such a server retries every second.
+    // An outdated server retries every second, so warn only once.
     static WARNING: Once = Once::new();
     let text = format!(
         "rejecting the server with key {key}: it runs ecconfigd 4.2 or older; upgrade it before it joins \

@@ -27,8 +27,8 @@ use crate::membership::Addresses;
 use crate::raft::MemberInfo;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// A timeout replaces the connection only if nothing was received for this long. Otherwise the member's disk may be
-/// slow, and a new connection would not help.
+/// After a request times out, the connection is replaced only if nothing was received for this long. Otherwise the
+/// member's disk may just be slow, and a new connection would not help.
 pub const SUSPECT_AFTER: Duration = Duration::from_secs(1);
 /// The interval and the timeout of HTTP/2 pings.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -260,7 +260,7 @@ fn is_rejected_by_tls(error: &io::Error) -> bool {
 async fn dial(address: &str, tls: Arc<ClientConfig>) -> io::Result<TlsStream<TcpStream>> {
     let address: Address = address.parse().map_err(io::Error::other)?;
     let Address { host, port } = address.with_default_port();
-    let port = port.expect("with_default_port sets one");
+    let port = port.expect("with_default_port always sets a port");
     let stream = TcpStream::connect((host.as_str(), port)).await?;
     stream.set_nodelay(true)?;
     // The server is verified by its key, not by a name.

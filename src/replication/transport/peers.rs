@@ -28,7 +28,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Timeout for checking whether a member is up.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What a link is used for: heartbeats must not wait behind packs.
+/// The purpose of a link. Separate links keep heartbeats from waiting behind packs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum LinkPurpose {
     /// Short requests.
@@ -76,8 +76,8 @@ impl Peers {
         links.retain(|(_, key, _), _| members.iter().any(|member| member.key == *key));
     }
 
-    /// Whether the member responds at exactly this address. It uses a new connection, because an old one may lead to
-    /// a server whose key has changed since.
+    /// Whether the member responds at exactly this address. Uses a new connection, because an existing one may lead to
+    /// a server whose key has since changed.
     pub async fn responds(&self, member: &MemberInfo) -> bool {
         let link = PeerLink::new(member.clone(), Arc::default(), self.tls.clone());
         match link.call(STATUS, Vec::new(), PROBE_TIMEOUT).await {

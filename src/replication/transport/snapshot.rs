@@ -45,7 +45,7 @@ pub(super) async fn receive_snapshot(
     }
     let snapshot = Snapshot { meta, snapshot: Box::new(manifest) };
     let installed = local.raft.install_full_snapshot(vote, snapshot).await;
-    // The repositories may have been damaged before.
+    // The repositories may have been damaged before the snapshot arrived.
     local.repairer.request_check();
     installed.map(|response| response.vote).map_err(|error| error.to_string())
 }

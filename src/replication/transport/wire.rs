@@ -16,7 +16,7 @@ use crate::proposal::entry::{CommandResult, Proposal};
 use crate::raft::{LogId, MemberInfo};
 use crate::state_machine::state::SnapshotManifest;
 
-/// Log entries and heartbeats. The target's log ID follows this path and the next two.
+/// Log entries and heartbeats. The target's log ID is appended to this path and the next two.
 pub const APPEND: &str = "/v2/append";
 /// A request for a vote in an election.
 pub const VOTE: &str = "/v2/vote";
@@ -71,7 +71,7 @@ pub const PORT: &str = "ecconfigd-port";
 
 /// Maximum size of a JSON response, in bytes.
 pub const MAX_RESPONSE_BYTES: usize = 16 << 20;
-/// Maximum size of a JSON request, in bytes. It must fit entries, and snapshots with all references.
+/// Maximum size of a JSON request, in bytes. It must accommodate entries, and snapshots with all their references.
 pub const MAX_REQUEST_BYTES: usize = 64 << 20;
 
 pub type MemberBody = UnsyncBoxBody<Bytes, io::Error>;
@@ -98,7 +98,7 @@ pub enum Proposed {
 #[derive(Serialize, Deserialize)]
 pub struct LogPosition {
     pub last: Option<LogId>,
-    /// For the leader that it follows, or for a candidate.
+    /// The member's vote, either for the leader that it follows or for a candidate.
     pub vote: Vote<u64>,
 }
 

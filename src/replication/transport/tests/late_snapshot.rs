@@ -69,7 +69,7 @@ fn snapshot_from_a_deposed_leader_is_rejected_before_fetching() {
         bootstrap::initialize(&member).await.unwrap();
         let mut builder = member.machine.clone().get_snapshot_builder().await;
         let Snapshot { meta, snapshot } = builder.build_snapshot().await.unwrap();
-        // The log has advanced since, and the repository has been damaged.
+        // Since the snapshot was built, the log has advanced and the repository has been damaged.
         set_boot(&store, second);
         repair::take_offline(&store, "default").unwrap();
         let vote = Vote::new_committed(0, member.id);
