@@ -1,4 +1,4 @@
-//! What each command does to the state.
+//! Applies commands to the state.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +34,7 @@ pub fn apply(state: &State, index: u64, command: &Command) -> (State, Outcome, V
     }
 }
 
-/// May leave the state half changed if it fails.
+/// Applies a command in place. A failure may leave the state partially modified.
 fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect>, Rejection> {
     match command {
         Command::ChangeSubclusters { changes, member } => {
@@ -48,7 +48,7 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
             return Ok(changes.iter().cloned().map(Effect::ChangeRepository).collect());
         }
         Command::DeleteSubcluster { subcluster } => {
-            // The pushers of its revisions are retained, because it may be undeleted.
+            // The pushers of the subcluster's revisions are retained, because it may be undeleted.
             state.set_subcluster(subcluster, &Refs::new(), Overrides::default());
             state.subclusters.remove(subcluster);
             return Ok(vec![Effect::RemoveRepository(subcluster.clone())]);
@@ -240,7 +240,7 @@ mod tests {
         let (none, pin) = (Operation::EndConflict, Operation::Pin { node: "m1".into() });
         for (before, second, rejection) in [
             (none.clone(), ("west", moves(9, 3)), stale.clone()),
-            // Only half of it has been applied, so it is not a retry.
+            // Only half of the command has been applied, so it is not a retry.
             (moves(1, 3), ("west", moves(1, 3)), stale),
             (Operation::BeginConflict, ("west", moves(1, 3)), Rejection::InConflict("west".into())),
             (pin, ("west", moves(1, 3)), pinned),

@@ -1,7 +1,7 @@
 //! The audit log.
 //!
-//! Each member words the record of a subcluster change itself, so different versions may store different text. That
-//! is safe only as long as nothing parses the text, and members never compare their states.
+//! Each member generates its own text for the record of a subcluster change, so different versions may store different
+//! text. That is safe only as long as nothing parses the text, and members never compare their states.
 
 use std::collections::BTreeMap;
 

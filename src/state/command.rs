@@ -12,23 +12,23 @@ use crate::{NodeKeyChange, NodeKeyRejection, OutboxChange, Overrides, Refs, Subc
 pub enum Command {
     /// Changes one or more subclusters atomically.
     ChangeSubclusters {
-        /// At most one for each subcluster.
+        /// The changes, at most one per subcluster.
         changes: Vec<SubclusterChange>,
         /// The host name of the submitting member. A pinned subcluster accepts commits from only one member.
         member: String,
     },
     /// Deletes a subcluster. Members retain its repository temporarily.
     DeleteSubcluster {
-        /// Its name.
+        /// The name of the subcluster.
         subcluster: String,
     },
     /// Adopts a repository that an administrator has changed or added manually on a standalone server.
     AdoptRepository {
-        /// The name of its subcluster.
+        /// The name of the repository's subcluster.
         subcluster: String,
-        /// All of its references.
+        /// All of the repository's references.
         refs: Refs,
-        /// Its overrides.
+        /// The subcluster's overrides.
         overrides: Overrides,
     },
     /// Creates, changes or removes an account if it still has its old value, so that a retry cannot undo a later change.
@@ -46,21 +46,21 @@ pub enum Command {
     ChangeNotifications(OutboxChange),
     /// Allows a server to become a member.
     AdmitMember {
-        /// Its host name, in lower case.
+        /// The server's host name, in lowercase.
         name: String,
-        /// Its key ID.
+        /// The server's key ID.
         key: String,
     },
     /// Revokes the admission of a server.
     RemoveMember {
-        /// The host name under which it was admitted.
+        /// The host name under which the server was admitted.
         name: String,
     },
     /// Records that an admitted server has started, for the first time or with an empty disk.
     AnnounceMember {
-        /// Its key ID.
+        /// The server's key ID.
         key: String,
-        /// The ID of its new log.
+        /// The ID of the server's new log.
         id: u64,
     },
 }
@@ -82,7 +82,7 @@ pub enum Outcome {
     Applied,
     /// This precondition failed only because the state already reflects the command, usually after a retry.
     AlreadyApplied(Rejection),
-    /// Nothing has changed.
+    /// The command was rejected and changed nothing.
     Rejected(Rejection),
 }
 
@@ -103,10 +103,10 @@ pub enum Rejection {
     StaleRef {
         /// The subcluster of the reference.
         subcluster: String,
-        /// Its full name.
+        /// The full name of the reference.
         reference: String,
     },
-    /// The new state of the rollouts was computed from an outdated one.
+    /// The new rollout state was computed from an outdated one.
     #[error("the rollout state of subcluster {0} was changed concurrently")]
     StaleRollouts(String),
     /// The account does not have the expected old value.

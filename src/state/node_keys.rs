@@ -7,7 +7,7 @@ use crate::StateTable;
 
 /// How long a revoked key is retained to block its registration, in seconds.
 const REVOKED_KEY_RETENTION: i64 = 90 * 24 * 60 * 60;
-/// How long an expired token is retained, in seconds: a node that missed the response retries.
+/// How long an expired token is retained, in seconds, so that a node that missed the response can retry.
 const TOKEN_RETENTION: i64 = 24 * 60 * 60;
 /// Matches a node's current key, whatever it is, when replacing it.
 pub const ANY_KEY: &str = "any";
@@ -21,7 +21,7 @@ pub struct NodeKey {
     /// The node's subcluster at registration, if it reported one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subcluster: Option<String>,
-    /// The account that registered it.
+    /// The account that registered the key.
     pub by: String,
     /// The time of registration, in Unix time.
     pub when: i64,
@@ -41,11 +41,11 @@ impl NodeKey {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JoinToken {
     node: String,
-    /// The account that created it.
+    /// The account that created the token.
     by: String,
-    /// Its expiry, in Unix time.
+    /// The token's expiry, in Unix time.
     until: i64,
-    /// The key that was registered with it.
+    /// The key that was registered with the token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     used_by: Option<String>,
 }
@@ -57,10 +57,10 @@ pub enum NodeKeyChange {
     Register {
         /// The key ID.
         key: String,
-        /// Who registers which node, and when.
+        /// The node, the registering account and the time.
         #[serde(rename = "of")]
         registration: NodeKey,
-        /// The ID of the key that it replaces, or [`ANY_KEY`]. The node may have had another name.
+        /// The ID of the key being replaced, or [`ANY_KEY`]. That key may be registered under another node name.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         replaces: Option<String>,
         /// The hex SHA-256 of the join token; `None` if an administrator registers the node.
@@ -165,7 +165,7 @@ impl NodeKeys {
         })
     }
 
-    /// Idempotent.
+    /// Applies a change. Idempotent.
     pub(crate) fn apply(&mut self, change: &NodeKeyChange) -> Result<(), NodeKeyRejection> {
         match change {
             NodeKeyChange::Register { key, registration, replaces, token } => {

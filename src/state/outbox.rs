@@ -14,7 +14,7 @@ pub struct Outbox {
     /// The last observed value for each key. A new leader resumes from these.
     #[serde(rename = "noticed")]
     pub(crate) observed: StateTable<String>,
-    /// In order of creation.
+    /// The notifications, in order of creation.
     pub(crate) notifications: StateTable<Notification>,
 }
 
@@ -27,7 +27,7 @@ pub struct Notification {
     pub event: Event,
     /// The error of the last attempt, if it failed.
     pub failure: Option<String>,
-    /// Whether it was delivered or abandoned.
+    /// Whether the notification was delivered or abandoned.
     #[serde(rename = "is_over")]
     pub is_finished: bool,
 }

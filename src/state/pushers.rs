@@ -7,12 +7,12 @@ use crate::{Author, Origin, StateTable};
 
 /// Maximum number of revisions whose pusher is recorded. The oldest are evicted first.
 pub const MAX_PUSHERS: usize = 5_000;
-/// Memory per record, in bytes: two short strings and the tree nodes.
+/// Memory used per record, in bytes: two short strings and the tree nodes.
 pub const PUSHER_BYTES: usize = 400;
 /// Eviction scans the whole table, so it is done in batches.
 const EVICTION_BATCH: usize = MAX_PUSHERS / 10;
 
-/// The accounts, by `SUBCLUSTER/COMMIT`.
+/// The accounts that pushed revisions, keyed by `SUBCLUSTER/COMMIT`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pushers(pub(crate) StateTable<Pushed>);
 

@@ -13,13 +13,13 @@ use crate::{Admissions, AuditLog, NodeKeys, Outbox, Overrides, Pushers, StateRow
 /// The references of one subcluster, by their full names.
 pub type Refs = BTreeMap<String, Id>;
 
-/// The state after some command. Cloning takes constant time. Its serialized form is a snapshot.
+/// The state after a command has been applied. Cloning takes constant time. Its serialized form is a snapshot.
 ///
 /// A new table needs a field here and a line in `tables`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     pub(crate) subclusters: StateTable<()>,
-    /// By `SUBCLUSTER/REFERENCE`.
+    /// Keyed by `SUBCLUSTER/REFERENCE`.
     pub(crate) refs: StateTable<Id>,
     /// Only subclusters with overrides have a row.
     overrides: StateTable<Overrides>,
@@ -42,9 +42,9 @@ pub struct State {
 pub struct SubclusterState {
     /// The name of the subcluster.
     pub name: String,
-    /// Full names and values, sorted by name.
+    /// The full names and values of the references, sorted by name.
     pub refs: Vec<(String, Id)>,
-    /// Its CONFLICT flag, pinned leader and rollouts.
+    /// The subcluster's CONFLICT flag, pinned leader and rollouts.
     pub overrides: Overrides,
 }
 

@@ -66,7 +66,7 @@ pub struct RefTransaction {
 /// Who pushed revisions authored by someone else.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Origin {
-    /// The account that requests the change pushed these commits.
+    /// These commits were pushed by the account that requested the change.
     Pushed(Vec<Id>),
     /// The revisions were copied from this subcluster and keep their pushers.
     CopiedFrom(String),
@@ -94,7 +94,7 @@ pub struct Author {
     pub when: i64,
 }
 
-/// The state of a subcluster other than its content. Its repository has a copy in a file.
+/// The state of a subcluster other than its content. A copy is stored in a file in its repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Overrides {
@@ -116,7 +116,7 @@ impl SubclusterChange {
         }
     }
 
-    /// The name of the pack with its new objects, if it has any.
+    /// The name of the pack with the change's new objects, if there are any.
     pub fn pack(&self) -> Option<&str> {
         self.transaction()?.pack.as_deref()
     }

@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 /// A row as it is written to disk.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StateRow {
-    /// The name of its table.
+    /// The name of the table.
     pub table: String,
-    /// Unique in the table.
+    /// The key, which is unique within the table.
     pub key: String,
-    /// JSON; `None` removes the row.
+    /// The value as JSON; `None` removes the row.
     pub value: Option<Vec<u8>>,
 }
 
@@ -97,7 +97,7 @@ impl<V: PartialEq> StateTable<V> {
 }
 
 impl<V: Clone + PartialEq> StateTable<V> {
-    /// For a table whose keys begin with a log index: the rows in the same order, all at index 0.
+    /// Copies the rows, preserving their order but moving them all to log index 0. The keys must begin with an index.
     pub(crate) fn renumbered(&self) -> Self {
         let rows = self.iter().enumerate();
         rows.map(|(number, (_, value))| (format!("{:020}/{number:05}", 0), value.clone())).collect()

@@ -123,7 +123,7 @@ fn command() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// Commands at odd indexes, which leaves an index for a retry after each.
+/// Generates commands at odd indexes, leaving a free index after each for a retry.
 fn log() -> impl Strategy<Value = Vec<(u64, Command)>> {
     vec(command(), 1..40).prop_map(|commands| (1..).step_by(2).zip(commands).collect())
 }
