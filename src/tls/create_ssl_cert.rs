@@ -86,7 +86,7 @@ pub fn main() -> ExitCode {
     ExitCode::from(code)
 }
 
-/// Where an option solves the problem, suggests it rather than a complete command with other arguments.
+/// Formats an error with a hint. If an option solves the problem, the hint names that option instead of a full command.
 fn with_hint(error: &Error) -> String {
     match error {
         Error::NoKey(_) | Error::Issue(..) => {

@@ -65,8 +65,8 @@ impl PairFiles {
         }
     }
 
-    /// An operator may symlink the key from elsewhere. But when root writes on behalf of another user, that user could
-    /// use a link to trick root into reading someone else's key.
+    /// Reads the key file, which an operator may have symlinked from elsewhere. Links are not followed when writing on
+    /// behalf of another user, who could use one to trick root into reading someone else's key.
     fn key_text(&self) -> io::Result<Vec<u8>> {
         let flags = self.owner.map_or(0, |_| O_NOFOLLOW);
         let mut file = OpenOptions::new().read(true).custom_flags(flags).open(&self.key)?;
@@ -123,8 +123,8 @@ impl PairFiles {
     }
 }
 
-/// Sets the mode after creation so that the umask does not apply, and through a descriptor in case the directory has
-/// been replaced with a link.
+/// Creates a directory. The mode is set afterwards so that the umask does not apply, and through a file descriptor in
+/// case the directory has been replaced with a link.
 fn create_directory(path: &Path, owner: Option<Owner>) -> io::Result<()> {
     fs::create_dir(path)?;
     let directory =

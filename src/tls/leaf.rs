@@ -87,7 +87,7 @@ pub(super) struct LeafCertificate {
 }
 
 impl LeafCertificate {
-    /// The error describes what is wrong with the certificate.
+    /// Parses a certificate. The error describes what is wrong with it.
     pub(super) fn parse(certificate: &CertificateDer<'_>) -> Result<LeafCertificate, String> {
         let (_, x509) = X509Certificate::from_der(certificate).map_err(|e| e.to_string())?;
         Ok(LeafCertificate {
@@ -119,7 +119,7 @@ impl LeafCertificate {
         self.not_after.to_datetime().date().to_string()
     }
 
-    /// Whether this is the certificate's key.
+    /// Whether `key` is the certificate's private key.
     pub(super) fn belongs_to(&self, key: &PrivateKey) -> bool {
         key.signer()
             .and_then(|signer| signer.public_key().map(|spki| *spki == *self.public_key))

@@ -64,7 +64,7 @@ impl Names {
     }
 
     /// Adds this machine's current names, since the certificate may have been created on a VM template. Never removes
-    /// any, because a service name or address may be on another machine temporarily.
+    /// any, because a service name or address may have moved to another machine temporarily.
     ///
     /// # Errors
     /// [`Error::HostName`].

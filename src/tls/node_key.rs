@@ -24,10 +24,10 @@ use super::trust::KeyId;
 /// The ALPN name (RFC 7301) for nodes with a key: HTTP/1.1, with the same routes as for other clients.
 pub const NODE_PROTOCOL: &[u8] = b"ecconfigd-node/1";
 
-/// The same for every node, so that the certificate reveals nothing about it.
+/// All nodes use the same common name, so that a certificate reveals nothing about its node.
 const COMMON_NAME: &str = "eccfg";
 
-/// Maximum size of a node's certificate chain. Ours are about 400 bytes.
+/// Maximum size of a node's certificate chain. The certificates that we issue are about 400 bytes.
 const MAX_CERTIFICATE: usize = 4 << 10;
 
 /// The private key of a node.
@@ -90,7 +90,7 @@ fn no_certificate(error: rcgen::Error) -> Error {
     Error::Issue("this node's key".into(), error)
 }
 
-/// The handshake only proves possession of the key. The node is looked up for each request.
+/// Accepts any key. The handshake only proves possession of the key, and the node is looked up for each request.
 #[derive(Debug)]
 struct AnyKey;
 

@@ -75,7 +75,7 @@ impl Pair {
         self.leaf.ours
     }
 
-    /// A host name of this machine that our own certificate lacks. Clients that connect by that name reject it.
+    /// A host name of this machine that our own certificate lacks. Clients that use that name reject the certificate.
     pub fn missing_name(&self) -> Option<String> {
         let names = Names::for_this_machine().ok().filter(|_| self.is_ours())?;
         names.missing_in(&self.leaf.names).map(str::to_owned)

@@ -29,7 +29,7 @@ pub enum Maintenance {
         /// Days until the certificate expires.
         days_left: i64,
     },
-    /// The certificate is due or not yet valid, but only the operator may replace it.
+    /// The certificate is due for renewal or not yet valid, but only the operator may replace it.
     OperatorMustRenew {
         /// Days until the certificate expires.
         days_left: i64,
