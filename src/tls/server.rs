@@ -51,7 +51,7 @@ impl ServerTls {
             .with_no_client_auth()
             .with_cert_resolver(presented.clone());
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        // With session tickets, thousands of nodes cost the server no memory.
+        // With session tickets, the server stores no session state, even for thousands of nodes.
         config.ticketer = Ticketer::new().map_err(Error::Tls)?;
         config.session_storage = Arc::new(NoServerSessionStorage {});
         let config_for_nodes = Arc::new(node_key::server_config(presented.clone())?);

@@ -32,7 +32,7 @@ pub fn fingerprint(prefix: &Path) -> Result<Fingerprint, Error> {
 /// The key ID of the certificate in `prefix`.
 ///
 /// # Errors
-/// As [`fingerprint`].
+/// See [`fingerprint`].
 pub fn key_of(prefix: &Path) -> Result<KeyId, Error> {
     KeyId::of(&PairFiles::new(prefix, None).chain()?[0])
 }
@@ -45,7 +45,7 @@ pub fn trust_only(certificate: Fingerprint) -> Result<ClientConfig, Error> {
     pinned(Accepted::Certificate(certificate))
 }
 
-/// Accepts certificates with one of these keys, regardless of their names and dates. Any other fails the handshake
+/// Accepts certificates with one of these keys, regardless of their names and dates. Any other key fails the handshake
 /// with [`UnknownKey`].
 ///
 /// # Errors
