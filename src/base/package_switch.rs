@@ -54,7 +54,7 @@ impl SwitchStep {
     /// If the script fails, in which case it has printed the reason.
     pub fn run(self) -> io::Result<()> {
         let Some(mut child) = self.0 else { return Ok(()) };
-        child.stdin.take().expect("the input is a pipe").write_all(b"\n")?;
+        child.stdin.take().expect("stdin is piped").write_all(b"\n")?;
         match child.wait()?.success() {
             true => Ok(()),
             false => Err(io::Error::other(format!("{SCRIPT} failed (see its output above)"))),

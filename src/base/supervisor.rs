@@ -1,5 +1,5 @@
 //! Detects background tasks that panic or exit. A server that has lost such a task would look healthy but might, for
-//! example, never advance a rollout. So the server waits for [`failure`] and exits, and its service manager restarts it.
+//! example, never advance a rollout. So the server exits on [`failure`], and its service manager restarts it.
 //!
 //! Wrap every future or closure that is spawned for the lifetime of the process. Work for a single request or
 //! connection is not wrapped, because a panic there ends only that request. This module never spawns or logs, so it has
