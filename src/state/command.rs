@@ -31,7 +31,7 @@ pub enum Command {
         /// The subcluster's overrides.
         overrides: Overrides,
     },
-    /// Creates, changes or removes an account if it still has its old value, so that a retry cannot undo a later change.
+    /// Creates, changes or removes an account if it still has its old value, so a retry cannot undo a later change.
     ChangeAccount(AccountChange),
     /// Registers or revokes a node's key, or creates a join token.
     ChangeNodeKeys(NodeKeyChange),
