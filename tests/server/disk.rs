@@ -222,8 +222,10 @@ fn read_only_disk_is_reported_and_reads_still_work() {
 #[test]
 fn failed_backup_preserves_the_previous_one_and_a_full_disk_can_be_backed_up() {
     const EX_CANTCREAT: i32 = 73;
-    with_small_disk(|server| {
+    with_small_disk(|mut server| {
         server.git().clone_of("default").push_file("noise", noise(400_000));
+        // Otherwise a checkpoint of the log could free enough space at any moment.
+        server.stop();
         let file = server.root.join("backup.tar");
         let backup = |file: &Path| server.ecconfigd(&["backup", path(file)], "");
         succeeds(backup(&file));
