@@ -159,7 +159,7 @@ fn listing_only_an_unreachable_member_demotes_no_voter() {
     machines.kill(stopped);
     let good = machines.addresses(&[0, 1, 2]);
     succeeds(machines.try_list(leader, &machines.addresses(&[stopped])));
-    machines.all[leader].running().wait_for_log("only 0 of the 1 voters");
+    machines.all[leader].running().wait_for_log("only 0 of the 1 voting members");
     assert_accepts_commits(&machines, leader);
     succeeds(machines.try_list(leader, &good));
     machines.start(stopped);

@@ -144,15 +144,15 @@ fn withdrawn_revision_can_be_rolled_back_from_the_node_that_committed_it() {
 #[test]
 fn undoing_a_revision_reports_waves_and_freezes() {
     for (command, rollout, expected) in [
-        ("rollback", "waves = ( \"50%\" )", "in waves. To follow it, run `eccfg rollout`."),
-        ("revert-revision", "freeze = yes", "Rollouts of default are frozen."),
+        ("rollback --yes 1", "waves = ( \"50%\" )", "in waves. To follow it, run `eccfg rollout`."),
+        ("revert-revision --yes 2", "freeze = yes", "Rollouts of default are frozen."),
     ] {
         let server = Server::start();
         let node = Machine::of(&server);
         node.commit_file("a.txt", "new\n");
         let settings = format!("rollout {{ {rollout} }}\n");
         server.git().clone_of("global").push_file("ecconfigd.conf", settings);
-        let printed = node.ok(&format!("{command} --yes 2"));
+        let printed = node.ok(command);
         assert!(printed.contains(expected), "{printed}");
     }
 }

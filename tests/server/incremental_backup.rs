@@ -28,7 +28,7 @@ fn incremental_chain_restores_everything_and_requires_every_base() {
     assert!(fails(run("new", "restore --base full third")).contains("--base FILE"));
     assert!(
         succeeds(run("new", "restore --base second --base full third"))
-            .contains(&clone.rev("boot"))
+            .contains(&clone.rev("boot")[..7])
     );
     succeeds(run("new", "verify"));
     assert!(fails(run(".", "backup --since full full")).contains("choose a different file name"));

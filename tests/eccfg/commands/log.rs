@@ -86,7 +86,7 @@ fn log_accepts_git_and_svn_ranges_and_filters() {
         "log --until 2.years",
     ] {
         let printed = machine.fails(1, line);
-        let expected = if line.contains("-r ") { " not found" } else { "no revision" };
+        let expected = if line.contains("-r ") { " not found" } else { "no matching revisions" };
         assert!(printed.contains(expected), "{line}: {printed}");
     }
     let lines = machine.ok("log --oneline -2");

@@ -83,7 +83,7 @@ fn details_show_the_failed_command_and_its_output() {
 Node:         mta2
 State:        failed
 Subcluster:   default
-Revision:     13 by postmaster, installed 10 min ago (newest is 14)
+Revision:     13 by postmaster, installed 10 min ago (latest is 14)
 Global:       3 by postmaster, installed 10 min ago
 Last seen:    3 s ago from 10.0.4.17
 Version:      5.1.0
