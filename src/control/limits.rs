@@ -145,7 +145,7 @@ mod tests {
     const DELTA_BYTES: usize = 2 * PackLimits::NODE.object as usize;
     const PROPOSED_BYTES: usize = (PackLimits::IN_MEMORY.packed
         + PackLimits::IN_MEMORY.unpacked
-        + PackLimits::IN_MEMORY.held) as usize;
+        + PackLimits::IN_MEMORY.base_memory) as usize;
     const UNIT: &str = include_str!("../../systemd/ecconfigd.service");
 
     /// The worst-case memory use that the limits allow.

@@ -106,7 +106,7 @@ pub fn may_report(
 /// # Errors
 /// [`Error::Forbidden`] if a node with a key saves another node's file, or if the shared node password is used to save
 /// a file of a node that has a key.
-pub fn saver(app: &App, caller: &Caller, node: &str) -> Result<Caller, Error> {
+pub fn commit_identity(app: &App, caller: &Caller, node: &str) -> Result<Caller, Error> {
     match &caller.node {
         None if !caller.is_administrator()
             && app.log.state().node_keys.is_registered(&node.to_ascii_lowercase()) =>

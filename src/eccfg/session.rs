@@ -84,7 +84,7 @@ impl Session {
     /// The paths of the working copy, which may not exist yet.
     pub fn paths(&self) -> Result<WorkingCopyPaths, Error> {
         Ok(match &self.options.working_copy {
-            Some(directory) => WorkingCopyPaths::around(directory)?,
+            Some(directory) => WorkingCopyPaths::discover(directory)?,
             None => WorkingCopyPaths::of(&self.layout.working_copy())?,
         })
     }

@@ -63,7 +63,7 @@ pub enum OutboxChange {
 impl Outbox {
     /// The last observed values whose keys have this prefix, with the prefix removed.
     pub fn observed<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a String)> {
-        self.observed.below(prefix)
+        self.observed.with_prefix(prefix)
     }
 
     /// All notifications with their keys, oldest first.

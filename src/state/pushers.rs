@@ -50,7 +50,7 @@ impl Pushers {
 
     fn of(&self, subcluster: &str) -> Vec<(String, Pushed)> {
         let prefix = format!("{subcluster}/");
-        let rows = self.0.below(&prefix);
+        let rows = self.0.with_prefix(&prefix);
         rows.map(|(commit, pushed)| (commit.to_owned(), pushed.clone())).collect()
     }
 

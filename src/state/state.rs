@@ -136,7 +136,7 @@ impl State {
     /// The references of a subcluster; `None` if it does not exist.
     pub fn refs_of(&self, subcluster: &str) -> Option<Refs> {
         let prefix = format!("{subcluster}/");
-        let refs = self.refs.below(&prefix).map(|(name, id)| (name.to_owned(), *id));
+        let refs = self.refs.with_prefix(&prefix).map(|(name, id)| (name.to_owned(), *id));
         self.has_subcluster(subcluster).then(|| refs.collect())
     }
 

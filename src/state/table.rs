@@ -69,7 +69,10 @@ impl<V> StateTable<V> {
     }
 
     /// The rows whose keys have this prefix, with the prefix removed.
-    pub(crate) fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a V)> {
+    pub(crate) fn with_prefix<'a>(
+        &'a self,
+        prefix: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a V)> {
         let rows = self.rows.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
         rows.map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
     }

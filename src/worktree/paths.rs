@@ -62,7 +62,7 @@ impl WorkingCopyPaths {
     ///
     /// # Errors
     /// The same as for [`WorkingCopyPaths::of`].
-    pub fn around(directory: &Path) -> Result<Self, Error> {
+    pub fn discover(directory: &Path) -> Result<Self, Error> {
         let canonical = directory.canonicalize().unwrap_or_default();
         for tree in canonical.ancestors().skip(1).filter(|tree| tree.parent().is_some()) {
             let paths = Self::of(tree)?;

@@ -20,7 +20,8 @@ pub struct RevisionDelivery {
     /// The revision's commit.
     pub commit: Id,
     /// When the server published the revision.
-    pub known: Timestamp,
+    #[serde(rename = "known")]
+    pub published_at: Timestamp,
     /// When each node started running the revision. A node that reverted and then updated again appears twice.
     arrivals: Vec<(Sender, Timestamp)>,
 }
@@ -43,7 +44,7 @@ impl Deliveries {
         if self.0.len() >= MAX_DELIVERIES {
             self.0.pop_front();
         }
-        let (subcluster, known) = (subcluster.to_owned(), clock::now());
+        let (subcluster, published_at) = (subcluster.to_owned(), clock::now());
         let early = reports.filter(|received| runs(&received.report, &subcluster, commit));
         let early = early.filter_map(|received| {
             let since = received.report.has_since(&subcluster, Some(commit))?;
@@ -51,7 +52,7 @@ impl Deliveries {
             (since > received.since).then(|| (received.sender(), since))
         });
         let arrivals = early.collect();
-        self.0.push_back(RevisionDelivery { subcluster, commit, known, arrivals });
+        self.0.push_back(RevisionDelivery { subcluster, commit, published_at, arrivals });
     }
 
     /// Records the revisions that a node has started running. A node that has not polled this server recently is
@@ -65,7 +66,7 @@ impl Deliveries {
                 runs(&received.report, &delivery.subcluster, delivery.commit)
             };
             if runs(now) && !runs(before) && delivery.arrivals.len() < MAX_NODES {
-                METRICS.propagation.observe(now.seen.after(delivery.known).as_secs_f64());
+                METRICS.propagation.observe(now.seen.after(delivery.published_at).as_secs_f64());
                 delivery.arrivals.push((now.sender(), now.seen));
             }
         }
@@ -86,7 +87,7 @@ impl RevisionDelivery {
     /// Adds `milliseconds` to all times.
     pub(super) fn shifted(mut self, milliseconds: i64) -> Self {
         let arrivals = self.arrivals.iter_mut().map(|(_, time)| time);
-        for time in arrivals.chain([&mut self.known]) {
+        for time in arrivals.chain([&mut self.published_at]) {
             *time = time.shifted(milliseconds);
         }
         self
@@ -99,7 +100,7 @@ impl RevisionDelivery {
             let earliest = first.entry(sender).or_insert(*time);
             *earliest = time.min(earliest).to_owned();
         }
-        let delay = |time: Timestamp| time.after(self.known).as_millis() as u64;
+        let delay = |time: Timestamp| time.after(self.published_at).as_millis() as u64;
         let mut delays: Vec<_> =
             first.into_iter().map(|(sender, time)| (delay(time), &*sender.node)).collect();
         delays.sort_unstable();
@@ -113,10 +114,10 @@ pub(super) fn merge(
 ) -> Vec<RevisionDelivery> {
     let mut merged: Vec<RevisionDelivery> = Vec::new();
     for delivery in deliveries {
-        match merged.iter_mut().find(|known| known.commit == delivery.commit) {
-            Some(known) => {
-                known.known = known.known.min(delivery.known);
-                known.arrivals.extend(delivery.arrivals);
+        match merged.iter_mut().find(|existing| existing.commit == delivery.commit) {
+            Some(existing) => {
+                existing.published_at = existing.published_at.min(delivery.published_at);
+                existing.arrivals.extend(delivery.arrivals);
             }
             None => merged.push(delivery),
         }

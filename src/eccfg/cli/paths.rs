@@ -30,7 +30,7 @@ pub fn resolve(working_copy: &WorkingCopy, argument: &Path) -> Result<Vec<u8>, E
         vec![argument.to_owned()]
     } else {
         let scope = tree.join(OsStr::from_bytes(&paths.scope));
-        let from_root = (paths.is_named || !is_dot).then(|| scope.join(argument));
+        let from_root = (paths.is_explicit || !is_dot).then(|| scope.join(argument));
         let from_here = here.or_else(|| env::current_dir().ok()).map(|here| here.join(argument));
         [from_root, from_here].into_iter().flatten().collect()
     };
@@ -53,7 +53,7 @@ pub fn resolve_unambiguous(working_copy: &WorkingCopy, argument: &Path) -> Resul
     let path = resolve(working_copy, argument)?;
     let paths = &working_copy.paths;
     let is_ambiguous = argument.is_relative()
-        && !paths.is_named
+        && !paths.is_explicit
         && in_working_copy(paths).is_none()
         && argument.symlink_metadata().is_ok();
     let target = paths.tree.join(OsStr::from_bytes(&path));
@@ -139,7 +139,7 @@ pub fn in_working_copy(paths: &WorkingCopyPaths) -> Option<PathBuf> {
 /// The working copy that contains the current directory, if it differs from this one.
 pub fn other_working_copy(paths: &WorkingCopyPaths) -> Option<PathBuf> {
     let here = env::current_dir().ok()?;
-    let around = WorkingCopyPaths::around(&here).ok()?;
+    let around = WorkingCopyPaths::discover(&here).ok()?;
     let is_other = around.tree != paths.tree && WorkingCopy::exists_at(&around).unwrap_or(false);
     (is_other && here.starts_with(&around.tree)).then_some(around.tree)
 }

@@ -83,7 +83,7 @@ impl Addresses {
     }
 
     /// Records that a server responded at this address.
-    pub fn worked(&self, key: &str, address: &str) {
+    pub fn record_success(&self, key: &str, address: &str) {
         let mut all = self.known.lock();
         let worked = &mut all.entry(key.to_owned()).or_default().worked;
         if worked[0].as_deref() != Some(address) {
@@ -105,9 +105,9 @@ mod tests {
     fn addresses_from_all_sources_are_tried() {
         let addresses = Addresses::default();
         assert_eq!(addresses.of(&member("log")), ["log"]);
-        addresses.worked("key", "first");
-        addresses.worked("key", "log");
-        addresses.worked("key", "log");
+        addresses.record_success("key", "first");
+        addresses.record_success("key", "log");
+        addresses.record_success("key", "log");
         addresses.set_listed([("key".into(), "listed".into())].into());
         addresses.set_by_administrator("key", "manual".into());
         addresses.announced("key", "2001:db8::1".parse().unwrap(), 2027);

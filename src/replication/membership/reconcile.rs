@@ -58,7 +58,7 @@ fn update_addresses(local: &Member, peers: Option<&[Peer]>) {
     let mut members = state.members();
     members.extend(local.members().into_values().map(|(member, _)| member));
     for member in &members {
-        addresses.worked(&member.key, &member.address);
+        addresses.record_success(&member.key, &member.address);
     }
     local.machine.peers.retain_links(&members);
 }

@@ -201,7 +201,7 @@ impl SharedLink {
         while let Some(dialed) = dialing.join_next().await {
             match dialed {
                 Ok((Ok(stream), address)) => {
-                    self.addresses.worked(&self.member.key, &address);
+                    self.addresses.record_success(&self.member.key, &address);
                     return Ok(stream);
                 }
                 Ok((Err(error), _)) => failed = error,

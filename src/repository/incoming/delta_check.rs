@@ -170,10 +170,10 @@ impl<'a> Deltas<'a> {
                 continue;
             }
             let resolved = Rc::new(HeldContent::new(content, &self.held));
-            if self.held.get() > self.options.limits.held {
+            if self.held.get() > self.options.limits.base_memory {
                 return Err(Error::BadPack(format!(
                     "pack needs too much memory to unpack (limit {} bytes)",
-                    self.options.limits.held
+                    self.options.limits.base_memory
                 )));
             }
             left.extend(dependents.into_iter().map(|number| (resolved.clone(), number)));

@@ -77,7 +77,7 @@ impl Unpacked {
         if self.find(id).is_none() {
             let (length, kind) = odb.read_header(id).ok()?;
             let held: usize = self.bases.iter().map(|base| base.content.len()).sum();
-            if (held + length) as u64 > PackLimits::IN_MEMORY.held {
+            if (held + length) as u64 > PackLimits::IN_MEMORY.base_memory {
                 return None;
             }
             self.bases.push(UnpackedObject { id, kind, content: odb.read(id).ok()?.data().into() });

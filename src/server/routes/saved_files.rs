@@ -46,7 +46,7 @@ pub(crate) async fn put(
             ));
         }
     };
-    let saver = &node_identity::saver(app, caller, &node)?;
+    let saver = &node_identity::commit_identity(app, caller, &node)?;
     let (head, body) = request.into_parts();
     let upload = Upload::receive(&head.headers, body, MAX_SAVED_FILE, app, saver).await?;
     auth::confirm(app, &head.headers, caller).await?;

@@ -22,14 +22,14 @@ impl<'a> ListedNode<'a> {
                 && next.subcluster == GLOBAL
                 && (&own.node, own.from, own.seen) == (&next.node, next.from, next.seen)
         };
-        let mut namesakes: HashMap<&str, usize> = HashMap::new();
+        let mut name_counts: HashMap<&str, usize> = HashMap::new();
         for machine in rows.chunk_by(is_same_machine) {
-            *namesakes.entry(&machine[0].node).or_default() += 1;
+            *name_counts.entry(&machine[0].node).or_default() += 1;
         }
         let nodes = rows.chunk_by(is_same_machine).map(|machine| Self {
             own: &machine[0],
             global: machine.get(1),
-            namesakes: namesakes[&*machine[0].node],
+            namesakes: name_counts[&*machine[0].node],
         });
         nodes.collect()
     }

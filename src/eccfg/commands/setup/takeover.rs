@@ -124,7 +124,7 @@ fn convert(
     enrollment.store_password()?;
     enrollment.register();
     session.learn_members(&mut enrollment.remote);
-    if !paths.is_named {
+    if !paths.is_explicit {
         update_cluster_boot(session, options, server)?;
     }
     let modes = take_over(&mut working_copy, &lock, &bases)?;

@@ -21,7 +21,7 @@ fn times_of(subcluster: &Subcluster, delivery: &RevisionDelivery) -> DeliveryTim
     DeliveryTimes {
         revision: subcluster.revision_of(delivery.commit),
         commit: delivery.commit,
-        known: delivery.known.seconds(),
+        known: delivery.published_at.seconds(),
         nodes: delays.len(),
         p50: percentile(50),
         p95: percentile(95),
