@@ -26,7 +26,7 @@ pub fn differences(layout: &Layout, accounts: &Accounts) -> Vec<String> {
     let text = fs::read(&path).unwrap_or_default();
     let access = SvnAccess::parse(&String::from_utf8_lossy(&text), &[]);
     let demoted =
-        known.keys().filter(|name| known[*name] == Role::Reader && access.lets_write(name));
+        known.keys().filter(|name| known[*name] == Role::Reader && access.can_write(name));
     let demoted = demoted.map(|name| {
         format!(
             "account {name} is read-only, although {} grants it write access, because this server ignores \

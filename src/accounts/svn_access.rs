@@ -7,7 +7,7 @@ use std::path::Path;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SvnRight {
     /// No access.
-    Nothing,
+    NoAccess,
     /// Read only.
     Read,
     /// Read and commit.
@@ -64,7 +64,7 @@ impl SvnAccess {
         let right = match value {
             _ if value.contains('w') => SvnRight::Write,
             _ if value.contains('r') => SvnRight::Read,
-            _ => SvnRight::Nothing,
+            _ => SvnRight::NoAccess,
         };
         self.rules.push(Rule { repository, path: path.to_owned(), who: name.to_owned(), right });
         let is_related = |live: &&Path| live.starts_with(path) || Path::new(path).starts_with(live);
@@ -80,7 +80,7 @@ impl SvnAccess {
         let ranked = rules.map(|rule| {
             (Path::new(&rule.path).components().count(), rule.repository.is_some(), rule.right)
         });
-        ranked.max().map_or(SvnRight::Nothing, |(.., right)| right)
+        ranked.max().map_or(SvnRight::NoAccess, |(.., right)| right)
     }
 
     /// The live directory and the paths below it at which access may change, parents first.
@@ -91,7 +91,7 @@ impl SvnAccess {
     }
 
     /// Whether any rule lets this user commit.
-    pub fn lets_write(&self, user: &str) -> bool {
+    pub fn can_write(&self, user: &str) -> bool {
         self.rules.iter().any(|rule| rule.right == SvnRight::Write && self.names(&rule.who, user))
     }
 
@@ -136,7 +136,7 @@ fn joined_lines(text: &str) -> Vec<(usize, String)> {
 
 #[cfg(test)]
 mod tests {
-    use super::SvnRight::{Nothing, Read, Write};
+    use super::SvnRight::{NoAccess, Read, Write};
     use super::*;
 
     #[test]
@@ -150,8 +150,8 @@ mod tests {
             ["one", "two", "three"].map(|user| access.right(user, repository, path))
         };
         assert_eq!(rights("west", "/boot/ab"), [Write, Write, Read]);
-        assert_eq!(rights("east", "/boot/a"), [Write, Write, Nothing]);
-        assert_eq!(rights("west", "/boot/a/b"), [Write, Read, Nothing]);
+        assert_eq!(rights("east", "/boot/a"), [Write, Write, NoAccess]);
+        assert_eq!(rights("west", "/boot/a/b"), [Write, Read, NoAccess]);
         assert_eq!(access.other_lines, [(16, "[:glob:/**/x] one =".to_owned())]);
     }
 }

@@ -21,8 +21,8 @@ mod tests;
 pub use event::Event;
 pub use failure::{FailureStage, NodeFailure, SubclusterRevision};
 pub use members::{
-    AdmitRequest, Admitted, Impairment, MemberList, MemberRole, MemberStatus, OwnStatus,
-    PasswordRequest,
+    AdmitRequest, Admitted, Impairment, MemberList, MemberRole, MemberStatus, PasswordRequest,
+    SelfReportedStatus,
 };
 pub use nodes::{DeliveryTimes, NodeRemoval, NodeState, NodeStatus, RegisteredKey};
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};

@@ -37,7 +37,7 @@ pub struct MemberStatus {
     pub listed: Option<String>,
     /// The member's self-reported status; `None` if it is unreachable.
     #[serde(rename = "standing")]
-    pub own: Option<OwnStatus>,
+    pub own: Option<SelfReportedStatus>,
     /// The member's lag in log entries; `None` if it is unreachable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behind: Option<u64>,
@@ -61,7 +61,7 @@ pub enum MemberRole {
 
 /// A member's self-reported status.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct OwnStatus {
+pub struct SelfReportedStatus {
     /// The ecconfigd version, such as `4.1.0+7db2718`.
     pub version: String,
     /// The index of the last log entry.
@@ -285,7 +285,7 @@ mod tests {
     use super::*;
 
     fn member(name: &str, role: MemberRole, version: Option<&str>) -> MemberStatus {
-        let own = version.map(|version| OwnStatus {
+        let own = version.map(|version| SelfReportedStatus {
             version: version.into(),
             log: 41,
             applied: 41,

@@ -199,7 +199,7 @@ impl NodeReport {
     }
 
     /// When the node first reported this commit, if it is still checked out.
-    pub fn has_since(&self, subcluster: &str, commit: Option<Id>) -> Option<Timestamp> {
+    pub fn checked_out_since(&self, subcluster: &str, commit: Option<Id>) -> Option<Timestamp> {
         self.part(subcluster).filter(|part| part.commit == commit).map(|part| part.since)
     }
 }

@@ -10,11 +10,11 @@ pub fn matches(pattern: &str, text: &str) -> bool {
 
 /// Whether the pattern matches a relative path, or a directory that contains it.
 pub fn covers(pattern: &str, path: &str) -> bool {
-    covers_stars(pattern, path) || scan(normalize(pattern), path, element, true)
+    covers_star_only(pattern, path) || scan(normalize(pattern), path, element, true)
 }
 
 /// Like [`covers`], but only `*` is special.
-pub fn covers_stars(pattern: &str, path: &str) -> bool {
+pub fn covers_star_only(pattern: &str, path: &str) -> bool {
     scan(normalize(pattern), path, literal, true)
 }
 

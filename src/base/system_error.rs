@@ -19,7 +19,7 @@ const HINTS: [(&str, &str); 7] = [
 
 /// Returns a message from the system or libgit2, followed by a `hint:` line if the error is a common one. The result
 /// must come last in any message that includes it.
-pub fn with_advice(message: &str) -> String {
+pub fn with_hint(message: &str) -> String {
     // Compares text: libgit2 keeps errno only as its strerror(3) text.
     match HINTS.iter().find(|(part, _)| message.contains(part)) {
         // The rest of libgit2's message names its own temporary files.
@@ -61,10 +61,10 @@ mod tests {
             (Errno::EIO, "dmesg"),
             (Errno::EMFILE, "ulimit -n"),
         ] {
-            let text = with_advice(&io::Error::from(errno).to_string());
+            let text = with_hint(&io::Error::from(errno).to_string());
             assert!(text.contains(words) && !text.contains("os error"), "{text}");
         }
-        assert_eq!(with_advice(&io::Error::from(Errno::ENOTDIR).to_string()), "Not a directory");
+        assert_eq!(with_hint(&io::Error::from(Errno::ENOTDIR).to_string()), "Not a directory");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ecconfigd_base::message::{Message, quote};
-use ecconfigd_base::system_error::with_advice;
+use ecconfigd_base::system_error::with_hint;
 use ecconfigd_momentum::Address;
 
 use crate::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, RESOLVE_TIMEOUT};
@@ -123,13 +123,13 @@ pub enum ConnectionError {
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
 pub enum LocalError {
-    #[error("cannot {action}: {}", with_advice(&.source.to_string()))]
+    #[error("cannot {action}: {}", with_hint(&.source.to_string()))]
     Io { action: &'static str, source: io::Error },
-    #[error("cannot {action}: {}", with_advice(.source.message()))]
+    #[error("cannot {action}: {}", with_hint(.source.message()))]
     Git { action: &'static str, source: git2::Error },
-    #[error("cannot read {path}: {}", with_advice(&.source.to_string()))]
+    #[error("cannot read {path}: {}", with_hint(&.source.to_string()))]
     Unreadable { path: PathBuf, source: io::Error },
-    #[error("cannot write {path}: {}", with_advice(&.source.to_string()))]
+    #[error("cannot write {path}: {}", with_hint(&.source.to_string()))]
     Unwritable { path: PathBuf, source: io::Error },
     #[error("{path}:{line}: invalid trusted key entry (expected KEY HOST:PORT)")]
     InvalidPin { path: PathBuf, line: usize },

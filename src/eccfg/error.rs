@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::print::{printable, printable_truncated_list};
-use ecconfigd_base::system_error::with_advice;
+use ecconfigd_base::system_error::with_hint;
 use ecconfigd_client as client;
 use ecconfigd_momentum::{Address, AddressError};
 use ecconfigd_settings::SETTINGS_FILE;
@@ -62,7 +62,7 @@ pub enum Error {
     Remote(#[from] client::Error),
     #[error(transparent)]
     Worktree(#[from] worktree::Error),
-    #[error("{path}: {}", with_advice(&.source.to_string()))]
+    #[error("{path}: {}", with_hint(&.source.to_string()))]
     File { path: PathBuf, source: io::Error },
     #[error(transparent)]
     Reload(#[from] ReloadError),

@@ -186,7 +186,7 @@ impl Session {
         let recovered = working_copy.updater(lock).recover()?;
         changes::print_set_aside(self.output, &recovered.set_aside);
         match recovered.has_reverted {
-            true => reload::after_interrupted_trial(self, &working_copy.paths),
+            true => reload::recover_from_interrupted_trial(self, &working_copy.paths),
             false => Ok(()),
         }
     }

@@ -17,7 +17,7 @@ pub fn check(
     paths: &[String],
 ) -> Result<(), PolicyRejection> {
     // `?` and `[` may be literal, as in stanzas written by a takeover, so they can deny access but never grant it.
-    let matchers: [fn(&str, &str) -> bool; 2] = [glob::covers, glob::covers_stars];
+    let matchers: [fn(&str, &str) -> bool; 2] = [glob::covers, glob::covers_star_only];
     for (path, covers) in paths.iter().flat_map(|path| matchers.map(|covers| (path, covers))) {
         let last = settings
             .writers

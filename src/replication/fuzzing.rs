@@ -1,6 +1,6 @@
 //! This crate's fuzz target: see [`crate::fuzzing`].
 
-use ecconfigd_api::OwnStatus;
+use ecconfigd_api::SelfReportedStatus;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -32,7 +32,7 @@ pub fn member_message(data: &[u8]) {
         FORWARD => read::<Propose>(json),
         OBJECTS => read::<MissingObjects>(json),
         LOG_POSITION => read::<LogPosition>(json),
-        STATUS => read::<OwnStatus>(json),
+        STATUS => read::<SelfReportedStatus>(json),
         READ => read::<ReadIndex>(json),
         TRY_ADDRESS => read::<(String, String)>(json),
         ANNOUNCE => {

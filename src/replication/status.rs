@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_api::{Impairment, MemberRole, MemberStatus, OwnStatus};
+use ecconfigd_api::{Impairment, MemberRole, MemberStatus, SelfReportedStatus};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_repository::Error;
 use openraft::RaftMetrics;
@@ -72,9 +72,9 @@ impl Member {
     }
 
     /// The status that this member reports to the others.
-    pub(super) fn own_status(&self) -> OwnStatus {
+    pub(super) fn own_status(&self) -> SelfReportedStatus {
         let metrics = self.raft.metrics().borrow().clone();
-        OwnStatus {
+        SelfReportedStatus {
             version: ecconfigd_base::version::full().into(),
             log: metrics.last_log_index.unwrap_or_default(),
             applied: metrics.last_applied.map_or(0, |id| id.index),

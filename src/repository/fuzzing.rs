@@ -19,7 +19,7 @@ const OPTIONS: ReceiveOptions<'static> = ReceiveOptions {
         object: 64 << 10,
         unpacked: 1 << 20,
         work: 16 << 20,
-        held: 1 << 20,
+        base_memory: 1 << 20,
         ref_deltas: 100,
     },
     should_continue: &|| true,

@@ -33,14 +33,14 @@ pub(crate) fn is_proposal_name(name: &str) -> bool {
 impl Snapshot {
     /// All proposals, sorted by name.
     pub fn proposals(&self) -> impl Iterator<Item = ChangeProposal> {
-        self.below(PROPOSALS.to_owned()).filter_map(|(name, _)| self.proposal(name))
+        self.refs_with_prefix(PROPOSALS.to_owned()).filter_map(|(name, _)| self.proposal(name))
     }
 
     /// The proposal with this name.
     pub fn proposal(&self, name: &str) -> Option<ChangeProposal> {
         let commit =
             self.get(&format!("{PROPOSALS}{name}")).filter(|_| is_proposal_name(name))?.target;
-        let records = |kind: &str| self.below(format!("{APPROVALS}{name}/{kind}"));
+        let records = |kind: &str| self.refs_with_prefix(format!("{APPROVALS}{name}/{kind}"));
         let is_newest = |(_, record): &(&str, &RefValue)| record.target == commit;
         let account =
             |(name, _): (&str, _)| percent_decode_str(name).decode_utf8_lossy().into_owned();
@@ -59,7 +59,7 @@ impl Snapshot {
         if !command.new.is_zero() {
             return vec![self.record(name, PROPOSED_BY, account, command.new)];
         }
-        let records = self.below(format!("{APPROVALS}{name}/"));
+        let records = self.refs_with_prefix(format!("{APPROVALS}{name}/"));
         records
             .map(|(_, record)| RefCommand {
                 name: record.name.clone(),
@@ -80,7 +80,7 @@ impl Snapshot {
     }
 
     /// The refs whose names start with `prefix`, each with the rest of its name.
-    fn below(&self, prefix: String) -> impl Iterator<Item = (&str, &RefValue)> {
+    fn refs_with_prefix(&self, prefix: String) -> impl Iterator<Item = (&str, &RefValue)> {
         let rest = &self.refs()[self.refs().partition_point(|reference| reference.name < prefix)..];
         rest.iter()
             .map_while(move |reference| Some((reference.name.strip_prefix(&prefix)?, reference)))

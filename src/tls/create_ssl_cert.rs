@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use clap::{Parser, ValueEnum};
 use ecconfigd_base::audit::{self, AuditNotes};
-use ecconfigd_base::files::{Owner, OwnerError, become_account, is_controlled_by_root};
+use ecconfigd_base::files::{Owner, OwnerError, become_user_by_name, is_controlled_by_root};
 use ecconfigd_base::help::{examples, exit_status};
 use ecconfigd_base::{print, process};
 use nix::unistd::geteuid;
@@ -144,7 +144,7 @@ impl Arguments {
             false if files.owner.is_some_and(Owner::is_root) => {
                 Err(Error::Shared(prefix.to_owned()))
             }
-            false => Ok(become_account(&self.user)?),
+            false => Ok(become_user_by_name(&self.user)?),
         }
     }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::print::{printable, printable_truncated_list};
-use ecconfigd_base::system_error::with_advice;
+use ecconfigd_base::system_error::with_hint;
 use git2::{ErrorClass, ErrorCode};
 use nix::errno::Errno;
 
@@ -14,9 +14,9 @@ use crate::{TakeoverError, TreeRejection, disk};
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
 pub enum Error {
-    #[error("{path}: {}", with_advice(&.source.to_string()))]
+    #[error("{path}: {}", with_hint(&.source.to_string()))]
     File { path: PathBuf, source: io::Error },
-    #[error("{}: {}", if lacks_object(.0) { "the working copy's repository is damaged" } else { "cannot access the working copy's repository" }, with_advice(.0.message()))]
+    #[error("{}: {}", if lacks_object(.0) { "the working copy's repository is damaged" } else { "cannot access the working copy's repository" }, with_hint(.0.message()))]
     Git(#[from] git2::Error),
     #[error(transparent)]
     Rejected(#[from] TreeRejection),

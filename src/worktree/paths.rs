@@ -21,7 +21,7 @@ pub struct WorkingCopyPaths {
     /// The directory in the tree that the command is limited to, or empty for the entire tree.
     pub scope: Vec<u8>,
     /// Whether the working copy was given on the command line.
-    pub is_named: bool,
+    pub is_explicit: bool,
     /// The tree being built or, after the swap, the replaced tree: `etc/.conf.new`.
     pub other_tree: PathBuf,
     /// A file that is about to be moved into the tree: `etc/.conf.file`.
@@ -54,7 +54,7 @@ impl WorkingCopyPaths {
         };
         let (other_tree, staged_file) = (hidden_sibling(".new"), hidden_sibling(".file"));
         let state = parent.join(".eccfg").join(name);
-        Ok(Self { scope: Vec::new(), is_named: false, other_tree, staged_file, state, tree })
+        Ok(Self { scope: Vec::new(), is_explicit: false, other_tree, staged_file, state, tree })
     }
 
     /// The paths of the working copy that contains `directory`. If there is none, `directory` is the root of an
@@ -69,10 +69,10 @@ impl WorkingCopyPaths {
             if paths.is_eccfg_checkout() {
                 let below = canonical.strip_prefix(tree).expect("an ancestor is a prefix");
                 let scope = below.as_os_str().as_bytes().to_vec();
-                return Ok(Self { scope, is_named: true, ..paths });
+                return Ok(Self { scope, is_explicit: true, ..paths });
             }
         }
-        Ok(Self { is_named: true, ..Self::of(directory)? })
+        Ok(Self { is_explicit: true, ..Self::of(directory)? })
     }
 
     /// Whether the tree is an eccfg working copy rather than a plain git clone.

@@ -20,7 +20,7 @@ impl Checkout {
     /// # Errors
     /// [`Error::Git`] if the repository cannot be read or written.
     pub fn files_without(&self, commit: Oid, newest: Oid) -> Result<ReversedFiles, Error> {
-        let [after, before] = self.trees_around(commit)?;
+        let [after, before] = self.commit_and_parent_trees(commit)?;
         // Merge the diff from `commit` to its parent into the newest files.
         let trees = [after, self.tree(newest)?, before];
         let merged = merge(&self.repository, trees, MergeStrategy::Abort)?;
@@ -30,7 +30,7 @@ impl Checkout {
     }
 
     /// The trees of a commit and its parent.
-    fn trees_around(&self, commit: Oid) -> Result<[Oid; 2], Error> {
+    fn commit_and_parent_trees(&self, commit: Oid) -> Result<[Oid; 2], Error> {
         let before = match self.repository.find_commit(commit)?.parent_id(0) {
             Ok(parent) => self.tree(parent)?,
             Err(_) => write_tree(&self.repository, &TreeFiles::new())?,
@@ -50,7 +50,7 @@ impl Updater<'_> {
         let heads: Vec<Oid> = self.working_copy.heads()?.into_iter().flatten().collect();
         let mut plan = self.working_copy.plan(&heads, MergeStrategy::Manual)?;
         let (checkout, part) = (&self.working_copy.checkouts[number], &mut plan.checkouts[number]);
-        let [after, before] = checkout.trees_around(commit)?;
+        let [after, before] = checkout.commit_and_parent_trees(commit)?;
         let trees = [after, part.local_tree, before];
         part.merged = merge(&checkout.repository, trees, MergeStrategy::Manual)?;
         let mut unknown = part.scanned.untracked.keys();

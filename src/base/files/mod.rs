@@ -12,7 +12,8 @@ pub use atomic::{AtomicFile, replace, replace_private};
 pub use file_stamp::FileStamp;
 pub use mounts::{Unavailable, check_available, check_visible, mount_id, mount_points_below};
 pub use owner::{
-    ActingAsOwner, Owner, OwnerError, act_as_owner, act_as_owner_of, become_account, become_user,
+    ActingAsOwner, Owner, OwnerError, act_as_owner, act_as_owner_of, become_user,
+    become_user_by_name,
 };
 pub use path_control::{first_non_root_ancestor, is_controlled_by_root};
 pub use replacement::on_replacement;

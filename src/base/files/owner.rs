@@ -53,7 +53,7 @@ pub fn become_user(user: &User) -> nix::Result<()> {
 ///
 /// # Errors
 /// If the user does not exist, or the switch fails.
-pub fn become_account(name: &str) -> Result<(), OwnerError> {
+pub fn become_user_by_name(name: &str) -> Result<(), OwnerError> {
     let user = User::from_name(name)
         .map_err(|errno| OwnerError::Lookup(name.to_owned(), errno.into()))?
         .ok_or_else(|| OwnerError::NoSuchUser(name.to_owned()))?;

@@ -25,7 +25,7 @@ use crate::{ConnectionError, Error, Remote, ServerRejectionKind, TransferProgres
 
 const RECEIVE_PACK_RESULT: &str = "application/x-git-receive-pack-result";
 const HEADERS: StaticHeaders = &[("content-type", "application/x-git-receive-pack-request")];
-const HEADERS_TO_REBASE: StaticHeaders = &[HEADERS[0], (REBASE_HEADER, "yes")];
+const HEADERS_WITH_REBASE: StaticHeaders = &[HEADERS[0], (REBASE_HEADER, "yes")];
 
 impl Remote {
     /// Atomically moves `branch` from `old` to `new` in one request. If `old` is `None`, the branch must not exist yet.
@@ -114,7 +114,7 @@ impl Remote {
     ) -> Result<PushResult, RequestError> {
         let total = update.content.len();
         let mut on_sent = |bytes| progress(TransferProgress::Sending { bytes, total });
-        let headers = if self.may_rebase { HEADERS_TO_REBASE } else { HEADERS };
+        let headers = if self.may_rebase { HEADERS_WITH_REBASE } else { HEADERS };
         let request = HttpRequest {
             headers,
             ..receive_pack_request(update.subcluster, update.content.clone())

@@ -144,8 +144,8 @@ pub async fn log_in(
         let tag = app.accounts.load().tag(name, password);
         return Err(password::reject_login(app, "?", client, tag).into());
     }
-    let recalled = app.accounts.load().recall(name, password);
-    if let Some(account) = recalled
+    let cached = app.accounts.load().recall(name, password);
+    if let Some(account) = cached
         && app.logins.throttle.is_exempt(client, &account.name)
     {
         return admit(app, account, client);
@@ -203,8 +203,8 @@ pub async fn confirm(
     (name, password): (&str, &str),
     caller: &Caller,
 ) -> Result<(), Error> {
-    let recalled = app.accounts.load().recall(name, password);
-    let account = match recalled {
+    let cached = app.accounts.load().recall(name, password);
+    let account = match cached {
         Some(account) => account,
         None => Box::pin(check(app, (name, password), caller.client)).await?,
     };

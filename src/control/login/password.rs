@@ -30,8 +30,8 @@ impl OfferedCredentials {
         let Self { name, client, .. } = self;
         let mut permit = app.logins.throttle.acquire(*client).await?;
         // The password may have been verified while this request waited for the lock.
-        let recalled = app.accounts.load().recall(name, &self.password);
-        match app.logins.throttle.decide(*client, name, recalled.is_some()) {
+        let cached = app.accounts.load().recall(name, &self.password);
+        match app.logins.throttle.decide(*client, name, cached.is_some()) {
             Decision::Check => {}
             Decision::Reject => return Err(LoginError::TooMany),
             Decision::Delay(delay) => {
@@ -41,7 +41,7 @@ impl OfferedCredentials {
                 permit = app.logins.throttle.acquire(*client).await?;
             }
         }
-        let account = match recalled {
+        let account = match cached {
             Some(account) => account,
             None => self.verify(app).await?,
         };

@@ -92,13 +92,13 @@ impl LoginThrottle {
         exempt
     }
 
-    /// Decides how to handle a login. A cached password (`is_recalled`) is never delayed if `account` has logged in
+    /// Decides how to handle a login. A cached password (`is_cached`) is never delayed if `account` has logged in
     /// from this address before.
-    pub(crate) fn decide(&self, client: IpAddr, account: &str, is_recalled: bool) -> Decision {
+    pub(crate) fn decide(&self, client: IpAddr, account: &str, is_cached: bool) -> Decision {
         let mut addresses = self.addresses.lock();
         let Some(record) = addresses.get_mut(&network(client)) else { return Decision::Check };
         let counted = record.counted();
-        if counted == 0 || is_recalled && record.is_exempt(account) {
+        if counted == 0 || is_cached && record.is_exempt(account) {
             return Decision::Check;
         }
         if record.delayed == MAX_DELAYED {

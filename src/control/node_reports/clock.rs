@@ -37,7 +37,7 @@ impl Clock {
 
     /// A clock that has just been stepped by `milliseconds`.
     #[cfg(test)]
-    pub(super) fn set_by(milliseconds: i64) -> Self {
+    pub(super) fn stepped_by(milliseconds: i64) -> Self {
         Self { read: Instant::now(), time: now().shifted(-milliseconds) }
     }
 }

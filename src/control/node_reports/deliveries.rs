@@ -47,7 +47,7 @@ impl Deliveries {
         let (subcluster, published_at) = (subcluster.to_owned(), clock::now());
         let early = reports.filter(|received| runs(&received.report, &subcluster, commit));
         let early = early.filter_map(|received| {
-            let since = received.report.has_since(&subcluster, Some(commit))?;
+            let since = received.report.checked_out_since(&subcluster, Some(commit))?;
             // If the node's first report already had this revision, its arrival time is unknown.
             (since > received.since).then(|| (received.sender(), since))
         });

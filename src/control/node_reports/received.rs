@@ -54,7 +54,7 @@ impl ReceivedReport {
     pub(super) fn follow(&mut self, before: &Self) {
         self.since = before.since;
         for part in &mut self.report.parts {
-            if let Some(since) = before.report.has_since(&part.subcluster, part.commit) {
+            if let Some(since) = before.report.checked_out_since(&part.subcluster, part.commit) {
                 part.since = since;
             }
         }
@@ -64,7 +64,7 @@ impl ReceivedReport {
     pub(super) fn add_earlier(&mut self, elsewhere: &Self) {
         self.since = self.since.min(elsewhere.since);
         for part in &mut self.report.parts {
-            let earlier = elsewhere.report.has_since(&part.subcluster, part.commit);
+            let earlier = elsewhere.report.checked_out_since(&part.subcluster, part.commit);
             part.since = earlier.map_or(part.since, |earlier| part.since.min(earlier));
         }
     }

@@ -360,7 +360,7 @@ mod tests {
         const YEAR: u64 = 365 * 24 * 60 * 60;
         let nodes = registry();
         insert(&nodes, received("mta1", ago(YEAR), 1));
-        nodes.reports.lock().clock = Clock::set_by(1000 * YEAR as i64);
+        nodes.reports.lock().clock = Clock::stepped_by(1000 * YEAR as i64);
         assert!(nodes.all()[0].seen > ago(60));
     }
 

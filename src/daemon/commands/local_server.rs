@@ -18,8 +18,8 @@ pub(crate) fn address(args: &Args) -> SocketAddr {
 /// Whether the server is running, after triggering socket activation if possible.
 pub(crate) fn is_running_or_activated(args: &Args) -> bool {
     const START_TIME: Duration = Duration::from_secs(60);
-    let runs = || lock::server_address(&args.layout()).is_some();
-    if !runs() && args.root.is_none() {
+    let is_running = || lock::server_address(&args.layout()).is_some();
+    if !is_running() && args.root.is_none() {
         // The server closes this non-TLS connection once it is up. If nothing is listening, the connect call fails.
         let _ = TcpStream::connect_timeout(&address(args), START_TIME).and_then(|mut stream| {
             stream.set_read_timeout(Some(START_TIME))?;
@@ -27,7 +27,7 @@ pub(crate) fn is_running_or_activated(args: &Args) -> bool {
             stream.read(&mut [0])
         });
     }
-    runs()
+    is_running()
 }
 
 /// Replaces a wildcard address with a loopback address.

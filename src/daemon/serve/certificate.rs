@@ -26,12 +26,12 @@ const REPLACEMENT_TIME: Duration = Duration::from_secs(1);
 pub(crate) struct Certificate {
     dir: PathBuf,
     tls: Arc<ServerTls>,
-    seen: Mutex<Seen>,
+    last_poll: Mutex<PollState>,
 }
 
 /// The state seen at the last poll, so that each change is handled only once.
 #[derive(Default)]
-struct Seen {
+struct PollState {
     files: Option<[FileStamp; 2]>,
     /// The days remaining when the certificate was last found due for renewal.
     due: Option<i64>,
@@ -46,8 +46,9 @@ impl Certificate {
     pub(crate) fn start(layout: &Layout, now: SystemTime) -> Result<Self, Failure> {
         let dir = layout.certificates();
         let (pair, _) = tls::ensure(&dir, &Names::for_this_machine()?, now)?;
-        let certificate = Self { dir, tls: ServerTls::new(pair)?.into(), seen: Mutex::default() };
-        certificate.seen.lock().files = Some(certificate.stamps());
+        let certificate =
+            Self { dir, tls: ServerTls::new(pair)?.into(), last_poll: Mutex::default() };
+        certificate.last_poll.lock().files = Some(certificate.stamps());
         certificate.renew_if_due(now);
         certificate.report_host_name_change();
         Ok(certificate)
@@ -66,14 +67,14 @@ impl Certificate {
         self.read_files();
         // The expiry of an operator's certificate is logged only once a day.
         if self.tls.pair().is_ours() {
-            self.seen.lock().due = None;
+            self.last_poll.lock().due = None;
         }
         self.renew_if_due(SystemTime::now());
     }
 
     /// Handles changes to the files, the clock and the host name since the last poll. Blocks.
     fn poll(&self, now: SystemTime) {
-        if self.seen.lock().files != Some(self.stamps()) {
+        if self.last_poll.lock().files != Some(self.stamps()) {
             self.read_files();
         }
         self.renew_if_due(now);
@@ -82,7 +83,7 @@ impl Certificate {
 
     /// Reloads the key and certificate. If they are unusable, keeps serving the current ones.
     fn read_files(&self) {
-        self.seen.lock().files = Some(self.stamps());
+        self.last_poll.lock().files = Some(self.stamps());
         match self.load() {
             Ok(pair) if pair.fingerprint() == self.tls.fingerprint() => {}
             Ok(pair) => {
@@ -94,7 +95,7 @@ impl Certificate {
                 );
                 let key = self.tls.key().ok();
                 self.tls.swap(pair);
-                self.seen.lock().due = None;
+                self.last_poll.lock().due = None;
                 if self.tls.key().ok() != key {
                     tracing::warn!(
                         "this server has a new key; run `eccfg trust HOST` on each node and, in a cluster, \
@@ -126,7 +127,7 @@ impl Certificate {
     fn renew_if_due(&self, now: SystemTime) {
         let served = self.tls.pair();
         let due = tls::is_due(&served, now).then(|| served.days_left(now));
-        if std::mem::replace(&mut self.seen.lock().due, due) == due {
+        if std::mem::replace(&mut self.last_poll.lock().due, due) == due {
             return;
         }
         match tls::renew_if_due(&self.dir, now) {
@@ -160,7 +161,7 @@ impl Certificate {
     /// not replaced right away, because that would break clients that trust a copy of it.
     fn report_host_name_change(&self) {
         let host = gethostname().unwrap_or_default();
-        if std::mem::replace(&mut self.seen.lock().host, host.clone()) == host {
+        if std::mem::replace(&mut self.last_poll.lock().host, host.clone()) == host {
             return;
         }
         if let Some(name) = self.tls.pair().missing_name() {

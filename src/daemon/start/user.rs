@@ -37,7 +37,7 @@ pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
         return Ok(());
     };
     if is_server {
-        own_state(&layout, &user)?;
+        create_state_owned_by(&layout, &user)?;
     }
     files::become_user(&user).map_err(failed)
 }
@@ -56,13 +56,13 @@ pub(crate) fn create_state(layout: &Layout) -> Result<(), Failure> {
         .map_err(failed)?
         .filter(|_| is_root_on_system_installation(layout))
     {
-        Some(user) => own_state(layout, &user),
+        Some(user) => create_state_owned_by(layout, &user),
         None => first_start::create_state(layout),
     }
 }
 
 /// Creates the directory as root, and makes `user` its owner.
-fn own_state(layout: &Layout, user: &User) -> Result<(), Failure> {
+fn create_state_owned_by(layout: &Layout, user: &User) -> Result<(), Failure> {
     first_start::create_state(layout)?;
     let state = layout.state();
     let failed = |e| Failure::cannot_create(format!("cannot use {}: {e}", state.display()));

@@ -112,16 +112,16 @@ impl<'a> Acceptance<'a> {
     /// Runs an update with these tests.
     pub fn with_validators<T>(&self, update: impl FnOnce(Validators<'_>) -> T) -> T {
         let mut live: Vec<&dyn TreeValidator> = Vec::new();
-        let mut hidden: Option<&dyn TreeValidator> = None;
+        let mut staged: Option<&dyn TreeValidator> = None;
         match &self.check {
             Some(check) if check.is_live => live.push(check),
-            Some(check) => hidden = Some(check),
+            Some(check) => staged = Some(check),
             None => {}
         }
         if let Some(confirmation) = &self.confirmation {
             live.push(confirmation);
         }
-        update(Validators { hidden, live: &live })
+        update(Validators { staged, live: &live })
     }
 
     /// Whether the mail server has to confirm the new files.

@@ -28,7 +28,7 @@ pub fn poll_heads(
 ) -> Result<HeadsResponse, Error> {
     let names = working_copy.subclusters();
     let mut node_status = status_parameters(session, working_copy)?;
-    if let Some(node) = name_in_waves(session, working_copy)? {
+    if let Some(node) = rollout_node_name(session, working_copy)? {
         let separator = if node_status.is_empty() { "" } else { "&" };
         node_status.push_str(&format!("{separator}rollouts={node}"));
     }
@@ -37,7 +37,7 @@ pub fn poll_heads(
 }
 
 /// The node name that determines this working copy's wave. `None` if it always gets the newest revision.
-pub fn name_in_waves(
+pub fn rollout_node_name(
     session: &Session,
     working_copy: &WorkingCopy,
 ) -> Result<Option<String>, Error> {

@@ -3,7 +3,7 @@
 use ecconfigd_client::Remote;
 use ecconfigd_worktree::WorkingCopy;
 
-use super::heads::{name_in_waves, newest_heads};
+use super::heads::{newest_heads, rollout_node_name};
 use super::state::AgentState;
 use super::update::{Update, UpdateMode, UpdateResult, working_copy_to_update};
 use crate::Error;
@@ -64,7 +64,7 @@ fn pull_from(
 ) -> Result<(), Error> {
     let heads = match older {
         OlderRevision::AcceptedIfConfirmed => {
-            let node = name_in_waves(update.session, working_copy)?;
+            let node = rollout_node_name(update.session, working_copy)?;
             remote.confirmed_subclusters(&working_copy.subclusters(), node.as_deref())?
         }
         _ => newest_heads(update.session, remote, working_copy)?,

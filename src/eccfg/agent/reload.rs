@@ -96,7 +96,10 @@ pub fn reload(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> 
 ///
 /// # Errors
 /// If the node's settings cannot be read.
-pub fn after_interrupted_trial(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
+pub fn recover_from_interrupted_trial(
+    session: &Session,
+    paths: &WorkingCopyPaths,
+) -> Result<(), Error> {
     let message = "reverted an update that was interrupted before it passed its checks";
     session.output.warn(message);
     log_to_journal(message);

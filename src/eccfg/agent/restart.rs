@@ -60,7 +60,7 @@ pub fn warn_after_update(session: &Session, working_copy: &WorkingCopy, change: 
     let pending = match pending {
         Ok(Some(pending)) => pending,
         Ok(None) => return,
-        Err(error) => return warn_of_failure(session, &error),
+        Err(error) => return warn_check_failed(session, &error),
     };
     for reason in pending.reasons() {
         let message = format!("restart the mail server to apply {reason}");
@@ -84,11 +84,11 @@ pub fn preview(session: &Session, working_copy: &WorkingCopy, change: &Change<'_
                 .output
                 .info(format_args!("The mail server would need a restart to apply {reason}."));
         }),
-        Err(error) => warn_of_failure(session, &error),
+        Err(error) => warn_check_failed(session, &error),
     }
 }
 
-fn warn_of_failure(session: &Session, error: &Error) {
+fn warn_check_failed(session: &Session, error: &Error) {
     session.output.warn(format_args!(
         "cannot determine whether this change needs a restart of the mail server: {error}"
     ));

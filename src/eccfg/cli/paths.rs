@@ -139,9 +139,10 @@ pub fn in_working_copy(paths: &WorkingCopyPaths) -> Option<PathBuf> {
 /// The working copy that contains the current directory, if it differs from this one.
 pub fn other_working_copy(paths: &WorkingCopyPaths) -> Option<PathBuf> {
     let here = env::current_dir().ok()?;
-    let around = WorkingCopyPaths::discover(&here).ok()?;
-    let is_other = around.tree != paths.tree && WorkingCopy::exists_at(&around).unwrap_or(false);
-    (is_other && here.starts_with(&around.tree)).then_some(around.tree)
+    let enclosing = WorkingCopyPaths::discover(&here).ok()?;
+    let is_other =
+        enclosing.tree != paths.tree && WorkingCopy::exists_at(&enclosing).unwrap_or(false);
+    (is_other && here.starts_with(&enclosing.tree)).then_some(enclosing.tree)
 }
 
 /// Warns if the user's shell shows different files than the command acts on, because it is in a replaced directory or

@@ -62,7 +62,7 @@ fn become_service_user(
     reject_foreign_link(&layout.working_copy())?;
     let Some(user) = User::from_name(SERVICE).map_err(user_error)? else { return Ok(()) };
     let (etc, paths) = (layout.etc(), paths()?);
-    allow_exchange(&etc, &user).map_err(Error::file(&etc))?;
+    grant_directory_access(&etc, &user).map_err(Error::file(&etc))?;
     // `eccfg bootstrap` replaces this file, and every pull reads it.
     let boot = layout.cluster_boot();
     for tree in [&layout.eccfg(), &boot, &paths.parent().join(".eccfg"), &paths.tree] {
@@ -86,7 +86,7 @@ fn reject_foreign_link(tree: &Path) -> Result<(), Error> {
 
 /// Lets the user create files in this directory, but rename only their own. The restriction is needed because root's
 /// scripts read files next to the working copy.
-fn allow_exchange(directory: &Path, user: &User) -> io::Result<()> {
+fn grant_directory_access(directory: &Path, user: &User) -> io::Result<()> {
     const STICKY_AND_WRITABLE: u32 = 0o1070;
     fs::create_dir_all(directory)?;
     let metadata = fs::metadata(directory)?;

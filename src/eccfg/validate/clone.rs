@@ -20,7 +20,7 @@ pub struct GitClone {
 
 impl GitClone {
     /// The clone that contains this directory, if any.
-    pub fn around(directory: &Path) -> Option<Self> {
+    pub fn discover(directory: &Path) -> Option<Self> {
         let mut clone = Self::of(Repository::discover(directory).ok()?)?;
         let global = Repository::open(clone.root.join(GLOBAL)).ok();
         clone.global = global.and_then(Self::of).map(Box::new);

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use ecconfigd_api::{Impairment, OwnStatus};
+use ecconfigd_api::{Impairment, SelfReportedStatus};
 use ecconfigd_base::time;
 use tokio::task::JoinSet;
 
@@ -52,7 +52,8 @@ impl ReadReplicaTracker {
         }
         self.silent.clear();
         for (id, response) in requests.join_all().await {
-            match response.and_then(|response| serde_json::from_slice::<OwnStatus>(&response).ok())
+            match response
+                .and_then(|response| serde_json::from_slice::<SelfReportedStatus>(&response).ok())
             {
                 Some(status) => _ = self.is_read_replica.insert(id, status.read_replica),
                 None => _ = self.silent.insert(id),

@@ -71,7 +71,7 @@ struct Deltas<'a> {
     offset_deltas: HashMap<usize, Vec<usize>>,
     ref_deltas: HashMap<Oid, Vec<usize>>,
     ids: HashSet<Oid>,
-    held: Rc<Cell<u64>>,
+    base_memory: Rc<Cell<u64>>,
 }
 
 impl<'a> Deltas<'a> {
@@ -92,7 +92,7 @@ impl<'a> Deltas<'a> {
             offset_deltas,
             ref_deltas,
             ids: HashSet::new(),
-            held: Rc::default(),
+            base_memory: Rc::default(),
         }
     }
 
@@ -152,8 +152,8 @@ impl<'a> Deltas<'a> {
         base: Vec<u8>,
         dependents: Vec<usize>,
     ) -> Result<(), Error> {
-        let base = Rc::new(HeldContent::new(base, &self.held));
-        let mut left: Vec<(Rc<HeldContent>, usize)> =
+        let base = Rc::new(TrackedBase::new(base, &self.base_memory));
+        let mut left: Vec<(Rc<TrackedBase>, usize)> =
             dependents.into_iter().map(|number| (base.clone(), number)).collect();
         drop(base);
         while let Some((base, number)) = left.pop() {
@@ -169,8 +169,8 @@ impl<'a> Deltas<'a> {
             if dependents.is_empty() {
                 continue;
             }
-            let resolved = Rc::new(HeldContent::new(content, &self.held));
-            if self.held.get() > self.options.limits.base_memory {
+            let resolved = Rc::new(TrackedBase::new(content, &self.base_memory));
+            if self.base_memory.get() > self.options.limits.base_memory {
                 return Err(Error::BadPack(format!(
                     "pack needs too much memory to unpack (limit {} bytes)",
                     self.options.limits.base_memory
@@ -207,19 +207,19 @@ impl<'a> Deltas<'a> {
 }
 
 /// A delta base held in memory. `total` is the combined size of all such bases.
-struct HeldContent {
+struct TrackedBase {
     content: Vec<u8>,
     total: Rc<Cell<u64>>,
 }
 
-impl HeldContent {
+impl TrackedBase {
     fn new(content: Vec<u8>, total: &Rc<Cell<u64>>) -> Self {
         total.set(total.get() + content.len() as u64);
         Self { content, total: total.clone() }
     }
 }
 
-impl Drop for HeldContent {
+impl Drop for TrackedBase {
     fn drop(&mut self) {
         self.total.set(self.total.get() - self.content.len() as u64);
     }

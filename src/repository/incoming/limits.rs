@@ -16,7 +16,7 @@ pub struct PackLimits {
     /// Maximum number of bytes produced while resolving deltas, assuming that no intermediate result is cached.
     pub work: u64,
     /// Maximum total size of the delta bases held in memory, in bytes.
-    pub held: u64,
+    pub base_memory: u64,
     /// Maximum number of REF_DELTA entries. libgit2 can take quadratic time to resolve them.
     pub ref_deltas: usize,
 }
@@ -29,7 +29,7 @@ impl PackLimits {
         object: MAX_OBJECT as u64,
         unpacked: 8 << 30,
         work: 1 << 40,
-        held: 512 << 20,
+        base_memory: 512 << 20,
         ref_deltas: MAX_OBJECTS,
     };
     /// The limits for node accounts, which push only their running configuration.
@@ -39,7 +39,7 @@ impl PackLimits {
         object: 8 << 20,
         unpacked: 256 << 20,
         work: 1 << 30,
-        held: 16 << 20,
+        base_memory: 16 << 20,
         ref_deltas: 4_096,
     };
     /// The limits for a pack that is indexed in memory. They are lower than the limits of any account.
@@ -49,7 +49,7 @@ impl PackLimits {
         object: 128 << 10,
         unpacked: 128 << 10,
         work: 1 << 20,
-        held: 96 << 10,
+        base_memory: 96 << 10,
         ref_deltas: 256,
     };
 }

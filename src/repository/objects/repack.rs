@@ -65,7 +65,7 @@ fn replace_packs(
     old: &[PackFile],
     new: &PackFile,
 ) -> Result<RepackOutcome, Error> {
-    if !subcluster.renew_handles().iter().all(|old| old.finish_within(READER_TIMEOUT))
+    if !subcluster.invalidate_handles().iter().all(|old| old.finish_within(READER_TIMEOUT))
         || !new.exists()
     {
         return Ok(RepackOutcome::Later);

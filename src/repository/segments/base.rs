@@ -43,13 +43,13 @@ impl Segments {
         Ok(self.store.add(Segment::write(&self.store.dir, pack.reader(), &table)?))
     }
 
-    /// Whether [`Segments::renew_base`] has a base to build.
+    /// Whether [`Segments::rebuild_base`] has a base to build.
     pub(crate) fn is_new_base_requested(&self) -> bool {
         self.store.state().requested_base.is_some()
     }
 
     /// Builds a new base if one was requested. Returns `false` if this must be retried when the repository is quiet.
-    pub(crate) fn renew_base(
+    pub(crate) fn rebuild_base(
         &self,
         repository: &Repository,
         number: impl Fn(Oid) -> Option<u64>,

@@ -95,7 +95,7 @@ impl Handles {
     }
 
     /// Closes all idle handles. Handles that are in use are closed as soon as they are returned.
-    pub(crate) fn renew(&self) -> OldReaders {
+    pub(crate) fn invalidate(&self) -> OldReaders {
         let (old_handles, old) = {
             let mut idle = self.idle.lock();
             let next = Generation::new(idle.current.number + 1);

@@ -131,7 +131,7 @@ fn build_and_repack(
         }
         subcluster.segments.build_pending(repository, spool_dir);
         let number = |commit| subcluster.revision_number(commit);
-        subcluster.segments.renew_base(repository, number, is_quiet, spool_dir)
+        subcluster.segments.rebuild_base(repository, number, is_quiet, spool_dir)
     })?;
     Ok(match repack::repack(subcluster, is_quiet)? {
         RepackOutcome::Done if bases => RepackOutcome::Done,

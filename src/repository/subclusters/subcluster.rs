@@ -111,7 +111,7 @@ impl Subcluster {
 
     fn read_all(&self) -> Result<(), Error> {
         let writer = self.writer();
-        self.renew_handles();
+        self.invalidate_handles();
         self.segments.reread();
         self.batched_packs.clear();
         self.read(|repository| writer.publish_refs_on_disk(repository))
@@ -220,8 +220,8 @@ impl Subcluster {
     }
 
     /// Closes all handles. A handle holds open every pack that it has read, even after the pack is deleted.
-    pub(crate) fn renew_handles(&self) -> [OldReaders; 2] {
-        [self.handles.renew(), self.ref_handles.renew()]
+    pub(crate) fn invalidate_handles(&self) -> [OldReaders; 2] {
+        [self.handles.invalidate(), self.ref_handles.invalidate()]
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -46,14 +46,14 @@ pub(crate) async fn put(
             ));
         }
     };
-    let saver = &node_identity::commit_identity(app, caller, &node)?;
+    let committer = &node_identity::commit_identity(app, caller, &node)?;
     let (head, body) = request.into_parts();
-    let upload = Upload::receive(&head.headers, body, MAX_SAVED_FILE, app, saver).await?;
+    let upload = Upload::receive(&head.headers, body, MAX_SAVED_FILE, app, committer).await?;
     auth::confirm(app, &head.headers, caller).await?;
     let content = app.pools.writes.run(caller.client, move || read(&upload)).await??;
-    let share = app.quotas.bodies.take_for(saver, content.len())?;
+    let share = app.quotas.bodies.take_for(committer, content.len())?;
     let file = SavedFile { node, path, content };
-    let commit = app.saves.save(app, subcluster, saver, (file, share)).await?;
+    let commit = app.saves.save(app, subcluster, committer, (file, share)).await?;
     Ok(json::respond(StatusCode::OK, &SavedCommit { commit }))
 }
 

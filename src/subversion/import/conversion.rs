@@ -46,7 +46,7 @@ pub struct Conversion {
     /// The reference updates. Empty if there are no new revisions.
     pub updates: Vec<RefUpdate>,
     /// The newest previously imported revision, or 0.
-    pub known: u64,
+    pub last_imported: u64,
     /// The newest revision of the dump.
     pub newest: u64,
     /// The lines of the import report.
@@ -65,14 +65,14 @@ impl Conversion {
         progress: &dyn Fn(u64),
     ) -> Result<Self, Error> {
         let destination = Destination::read(settings)?;
-        let known = destination.known();
+        let last_imported = destination.last_imported();
         let (mut dump, mut files) = (DumpReader::new(dump)?, FileSystem::new(settings.temporary)?);
         let mut trees = Trees::new(DeltaPackWriter::new(settings.temporary)?, settings.subcluster);
         let (mut branches, mut last) = (SvnBranches::new(settings.live.clone()), None);
         while let Some(revision) =
             files.read_revision(&mut dump).map_err(|error| dump.locate(error))?
         {
-            trees.pack.is_skipping = revision.number <= known;
+            trees.pack.is_skipping = revision.number <= last_imported;
             branches.commit(&files, &revision, &mut trees, settings)?;
             progress(revision.number);
             last = Some(revision);
@@ -103,6 +103,6 @@ impl Conversion {
             let count = verification.run(&branches, pack.path(), settings)?;
             report.push(format!("Verified: {count} file versions in {newest} revisions match Subversion's checksums."));
         }
-        Ok(Self { pack, updates, known, newest, report })
+        Ok(Self { pack, updates, last_imported, newest, report })
     }
 }

@@ -43,7 +43,7 @@ impl Destination {
     }
 
     /// The newest previously imported revision, or 0.
-    pub fn known(&self) -> u64 {
+    pub fn last_imported(&self) -> u64 {
         self.earlier.as_ref().map_or(0, |tag| tag.revision)
     }
 
@@ -55,17 +55,17 @@ impl Destination {
         tag: Oid,
         report: &mut Vec<String>,
     ) -> Result<Vec<RefUpdate>, Error> {
-        let known = self.known();
-        if branches.boot_at(known) != self.earlier.as_ref().map(|tag| tag.commit) {
+        let last_imported = self.last_imported();
+        if branches.boot_at(last_imported) != self.earlier.as_ref().map(|tag| tag.commit) {
             return Err(history_conflict(&format!(
-                "the {known} previously imported revisions do not match this source\n\
+                "the {last_imported} previously imported revisions do not match this source\n\
                  the source is older or a different repository, or its authors or messages differ"
             )));
         }
         let mut values = BTreeMap::from([(IMPORT_TAG.to_owned(), Id::from(tag))]);
         for branch in branches.by_path.values() {
-            let [before, after] =
-                [known, newest].map(|revision| branch.at(revision).map_or(Id::ZERO, Id::from));
+            let [before, after] = [last_imported, newest]
+                .map(|revision| branch.at(revision).map_or(Id::ZERO, Id::from));
             let (name, here) = (&branch.reference, self.value(&branch.reference));
             if before == after || here == after {
                 continue;
@@ -73,7 +73,7 @@ impl Destination {
             if here != before && !(name == BOOT && self.is_unused) {
                 if self.earlier.is_some() {
                     return Err(history_conflict(&format!(
-                        "{name} has changed both here and in Subversion since revision {known}"
+                        "{name} has changed both here and in Subversion since revision {last_imported}"
                     )));
                 }
                 let kept = format!("before-import/{here}");

@@ -74,7 +74,7 @@ impl TakeoverRecord {
     ///
     /// # Errors
     /// If a directory cannot be renamed. [`TakeoverRecord::restore_original`] reverts any partial changes.
-    pub fn put_in_place(layout: &Layout, staging: &Staging) -> Result<(), Error> {
+    pub fn install(layout: &Layout, staging: &Staging) -> Result<(), Error> {
         let state = layout.state();
         let heads = staging.act_as_owner().and_then(|_owner| heads(&staging.layout))?;
         Self { is_complete: false, names: Some(names(&state)?), heads }.write(layout)?;

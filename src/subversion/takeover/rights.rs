@@ -195,16 +195,17 @@ fn role(
     let rights: Vec<SvnRight> =
         access_paths.iter().map(|access_path| access_path.right(user, access)).collect();
     let role = match rights.iter().max()? {
-        SvnRight::Nothing if !named.iter().any(|name| name == user) => {
+        SvnRight::NoAccess if !named.iter().any(|name| name == user) => {
             not_migrated.push(format!("account {user}, which has no access in svn-access"));
             return None;
         }
         _ if user == SERVICE => Role::Service,
-        SvnRight::Nothing | SvnRight::Read => Role::Reader,
+        SvnRight::NoAccess | SvnRight::Read => Role::Reader,
         SvnRight::Write => Role::Administrator,
     };
     let role = chosen_role(user, role, named);
-    let hidden = access_paths.iter().zip(&rights).filter(|(_, right)| **right == SvnRight::Nothing);
+    let hidden =
+        access_paths.iter().zip(&rights).filter(|(_, right)| **right == SvnRight::NoAccess);
     not_migrated.extend(hidden.map(|(access_path, _)| {
         format!(
             "the rule that {user} may not read {access_path} (every account can read everything)"

@@ -35,7 +35,7 @@ const MAX_COMPARED_NAMES: usize = 300;
 pub(super) fn outline<'t>(text: &'t str, scope: &'t config::Scope<'t>) -> Outline {
     let mut reader = Reader {
         text,
-        counted: (0, 1),
+        last_position: (0, 1),
         unknown_names: 0,
         outline: Outline::default(),
         settings: SeenOptions::default(),
@@ -48,7 +48,7 @@ pub(super) fn outline<'t>(text: &'t str, scope: &'t config::Scope<'t>) -> Outlin
 struct Reader<'t> {
     text: &'t str,
     /// The most recent byte offset passed to `line`, and its line number.
-    counted: (usize, u32),
+    last_position: (usize, u32),
     unknown_names: usize,
     outline: Outline,
     settings: SeenOptions<'t>,
@@ -162,11 +162,12 @@ impl<'t> Reader<'t> {
 
     /// The line number of a byte offset. Offsets must be passed in ascending order.
     fn line(&mut self, offset: usize) -> u32 {
-        let (from, line) = self.counted;
+        let (from, line) = self.last_position;
         let between = self.text.as_bytes().get(from..offset).unwrap_or_default();
         let breaks = between.iter().filter(|&&byte| byte == b'\n').count();
-        self.counted = (offset, line.saturating_add(u32::try_from(breaks).unwrap_or(u32::MAX)));
-        self.counted.1
+        self.last_position =
+            (offset, line.saturating_add(u32::try_from(breaks).unwrap_or(u32::MAX)));
+        self.last_position.1
     }
 }
 

@@ -17,8 +17,8 @@ pub fn similar<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Opti
             return None;
         }
         let letters = letters(known);
-        let is_other = is_numbered(&written, &letters);
-        (!is_other).then(|| (osa_distance(&written, &letters), known))
+        let is_numbered_variant = is_numbered(&written, &letters);
+        (!is_numbered_variant).then(|| (osa_distance(&written, &letters), known))
     };
     let closest = known.into_iter().filter_map(distance).min()?;
     (closest.0 <= max_distance).then_some(closest.1)

@@ -21,23 +21,23 @@ pub enum UpdateIntent {
         /// The new tree's generation.
         generation: Generation,
         /// The old tree's files at scan time, per checkout.
-        seen: Vec<SeenFiles>,
+        seen: Vec<ScannedFiles>,
     },
     /// Swaps the entire tree for live validation. The old tree is restored unless the new one is accepted.
     Trial {
         /// The new tree's generation.
         generation: Generation,
         /// The old tree's files at scan time, per checkout.
-        seen: Vec<SeenFiles>,
+        seen: Vec<ScannedFiles>,
         /// The new tree's files, per checkout.
-        new: Vec<SeenFiles>,
+        new: Vec<ScannedFiles>,
     },
     /// Restores the old tree, because the new one was not accepted.
     Restore {
         /// The old tree's generation.
         generation: Generation,
         /// The new tree's files, per checkout.
-        seen: Vec<SeenFiles>,
+        seen: Vec<ScannedFiles>,
     },
     /// Swaps one file in the tree of this generation.
     SingleFile(Generation, SingleFileChange),
@@ -55,7 +55,7 @@ pub enum UpdateIntent {
 
 /// One checkout's files at scan time.
 #[derive(Clone, Debug)]
-pub struct SeenFiles {
+pub struct ScannedFiles {
     /// The tracked files, as a tree in the repository.
     pub tracked: Oid,
     /// The untracked files, with the metadata used to detect changes.
@@ -89,13 +89,13 @@ impl SingleFileChange {
 #[derive(Serialize, Deserialize)]
 struct IntentRecord {
     generation: char,
-    seen: Vec<SeenRecord>,
+    seen: Vec<ScanRecord>,
     file: Option<SingleFileRecord>,
     /// See [`SingleFileChange::is_directory`].
     #[serde(skip_serializing)]
     directory: Option<SingleFileRecord>,
     /// The new tree's files during live validation.
-    trial: Option<Vec<SeenRecord>>,
+    trial: Option<Vec<ScanRecord>>,
     /// Whether the old tree or file is being restored.
     #[serde(rename = "is_return")]
     is_restore: bool,
@@ -105,7 +105,7 @@ struct IntentRecord {
 }
 
 #[derive(Serialize, Deserialize)]
-struct SeenRecord {
+struct ScanRecord {
     local: String,
     untracked: Vec<(Vec<u8>, FileStat)>,
 }
@@ -151,8 +151,8 @@ impl UpdateIntent {
 
 impl IntentRecord {
     fn of(intent: &UpdateIntent) -> Self {
-        let records = |seen: &[SeenFiles]| seen.iter().map(SeenRecord::of).collect();
-        let record = |generation: &Generation, seen: &[SeenFiles]| Self {
+        let records = |seen: &[ScannedFiles]| seen.iter().map(ScanRecord::of).collect();
+        let record = |generation: &Generation, seen: &[ScannedFiles]| Self {
             generation: if *generation == Generation::A { 'a' } else { 'b' },
             seen: records(seen),
             file: None,
@@ -193,8 +193,8 @@ impl IntentRecord {
                 None => UpdateIntent::SingleFile(generation, change),
             });
         }
-        let files = |records: Vec<SeenRecord>| {
-            records.into_iter().map(SeenRecord::into_seen).collect::<Result<Vec<_>, _>>()
+        let files = |records: Vec<ScanRecord>| {
+            records.into_iter().map(ScanRecord::into_files).collect::<Result<Vec<_>, _>>()
         };
         let seen = files(self.seen)?;
         Ok(match self.trial {
@@ -205,15 +205,15 @@ impl IntentRecord {
     }
 }
 
-impl SeenRecord {
-    fn of(seen: &SeenFiles) -> Self {
+impl ScanRecord {
+    fn of(seen: &ScannedFiles) -> Self {
         let untracked = seen.untracked.clone().into_iter().collect();
         Self { local: seen.tracked.to_string(), untracked }
     }
 
-    fn into_seen(self) -> Result<SeenFiles, git2::Error> {
+    fn into_files(self) -> Result<ScannedFiles, git2::Error> {
         let untracked = self.untracked.into_iter().collect();
-        Ok(SeenFiles { tracked: Oid::from_str(&self.local)?, untracked })
+        Ok(ScannedFiles { tracked: Oid::from_str(&self.local)?, untracked })
     }
 }
 

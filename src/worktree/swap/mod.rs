@@ -135,7 +135,7 @@ pub enum RejectedBy {
 #[derive(Clone, Copy, Default)]
 pub struct Validators<'a> {
     /// The validator that runs before the tree goes live.
-    pub hidden: Option<&'a dyn TreeValidator>,
+    pub staged: Option<&'a dyn TreeValidator>,
     /// The validators that run, in order, once the tree is live. If any of them rejects it, the old tree is restored.
     pub live: &'a [&'a dyn TreeValidator],
 }

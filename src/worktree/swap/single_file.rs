@@ -61,7 +61,7 @@ impl<'a> FileSwap<'a> {
     }
 
     fn apply(&self, validators: Validators<'_>) -> Result<Option<UpdatedFiles>, Error> {
-        if let Some(validator) = validators.hidden
+        if let Some(validator) = validators.staged
             && !self.validate_copy(validator)?
         {
             return Ok(None);
@@ -103,7 +103,7 @@ impl<'a> FileSwap<'a> {
         let new = self.write_new_file(metadata)?;
         let (generation, repository) = self.git_state();
         // Omit the file's timestamps from the index: they are too recent for git to detect another change.
-        generation.prepare_entries(repository, &self.difference_of()?)?;
+        generation.prepare_entries(repository, &self.affected_files()?)?;
         generation.prepare_head(repository, self.change.target)?;
         match is_trial {
             true => self.write_trial(false)?,
@@ -203,7 +203,7 @@ impl<'a> FileSwap<'a> {
     }
 
     /// The files that this change affects, by checkout path.
-    fn difference_of(&self) -> Result<Difference, Error> {
+    fn affected_files(&self) -> Result<Difference, Error> {
         let SingleFileChange { path, before, after, .. } = &self.change;
         if !self.change.is_directory() {
             return Ok(Difference::from([(path.clone(), [Some(*before), Some(*after)])]));
@@ -228,7 +228,7 @@ impl<'a> FileSwap<'a> {
             return Ok(Vec::new());
         }
         let (generation, repository) = self.git_state();
-        generation.prepare_entries(repository, &self.difference_of()?)?;
+        generation.prepare_entries(repository, &self.affected_files()?)?;
         generation.install_index(repository)?;
         generation.set_head(repository, self.change.target)?;
         self.carry_over_edit()

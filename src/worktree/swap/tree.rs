@@ -11,7 +11,7 @@ use super::exchange::{ensure_no_mount_points, exchange_trees, sync_exchange};
 use super::plan::{CheckoutPlan, UpdatePlan};
 use crate::generation::Generation;
 use crate::recover::concurrent_edits;
-use crate::recover::intent::{SeenFiles, UpdateIntent};
+use crate::recover::intent::{ScannedFiles, UpdateIntent};
 use crate::recover::remove_tree::discard_other_tree;
 use crate::scan::{RELIABLE_AFTER, ScannedFile, now};
 use crate::tree_files::{FileVersion, index_entry, read_tree};
@@ -49,18 +49,18 @@ impl Updater<'_> {
     ) -> Result<Vec<Vec<u8>>, Error> {
         ensure_no_mount_points(&self.working_copy.paths.tree)?;
         let generation = self.working_copy.generation.map_or(Generation::A, Generation::other);
-        let seen_in = |plan: &CheckoutPlan| SeenFiles {
+        let seen_in = |plan: &CheckoutPlan| ScannedFiles {
             tracked: plan.local_tree,
             untracked: plan.scanned.untracked.clone(),
         };
-        let seen: Vec<SeenFiles> = plans.iter().map(seen_in).collect();
+        let seen: Vec<ScannedFiles> = plans.iter().map(seen_in).collect();
         let intent = UpdateIntent::Trees { generation, seen: seen.clone() };
         if validators.live.is_empty() {
-            self.build_and_exchange(plans, generation, validators.hidden, &intent)?;
+            self.build_and_exchange(plans, generation, validators.staged, &intent)?;
         } else {
             let (seen, new) = (seen.clone(), self.new_files(plans)?);
             let trial = UpdateIntent::Trial { generation, seen, new };
-            self.build_and_exchange(plans, generation, validators.hidden, &trial)?;
+            self.build_and_exchange(plans, generation, validators.staged, &trial)?;
             validators.validate_live(&self.working_copy.paths.tree)?;
             intent.write(&self.working_copy.paths)?;
         }
@@ -176,7 +176,7 @@ impl Updater<'_> {
     }
 
     /// Carries over edits made in the replaced tree since its scan. Returns the backup files for those that conflict.
-    pub(crate) fn carry_over_edits(&self, seen: &[SeenFiles]) -> Result<Vec<Vec<u8>>, Error> {
+    pub(crate) fn carry_over_edits(&self, seen: &[ScannedFiles]) -> Result<Vec<Vec<u8>>, Error> {
         let mut set_aside = Vec::new();
         for (checkout, seen) in self.working_copy.checkouts.iter().zip(seen) {
             let tracked = read_tree(&checkout.repository, Some(seen.tracked))?;
@@ -192,7 +192,7 @@ impl Updater<'_> {
     }
 
     /// The new tree's files at the time of the swap, used to detect edits if the old tree is restored.
-    fn new_files(&self, plans: &[CheckoutPlan]) -> Result<Vec<SeenFiles>, Error> {
+    fn new_files(&self, plans: &[CheckoutPlan]) -> Result<Vec<ScannedFiles>, Error> {
         let new_files = |(checkout, plan): (&Checkout, &CheckoutPlan)| {
             let files = &plan.merged.files;
             let tracked = match *files == plan.upstream {
@@ -201,7 +201,7 @@ impl Updater<'_> {
             };
             let mut untracked = plan.scanned.untracked.clone();
             untracked.retain(|path, _| !files.contains_key(path));
-            Ok(SeenFiles { tracked, untracked })
+            Ok(ScannedFiles { tracked, untracked })
         };
         self.working_copy.checkouts.iter().zip(plans).map(new_files).collect()
     }

@@ -18,7 +18,7 @@ impl FileProperties {
     pub(crate) fn from_hash_file(mut content: &[u8]) -> Self {
         Self::from_names_and_values(std::iter::from_fn(|| {
             content.split_off(.."K ".len())?;
-            let field = counted(&mut content)?;
+            let field = read_length_prefixed(&mut content)?;
             content.split_off_first().map(|_| field)
         }))
     }
@@ -29,7 +29,7 @@ impl FileProperties {
         Self::from_names_and_values(std::iter::from_fn(|| {
             content = content.trim_ascii_start();
             if !content.first()?.is_ascii_alphabetic() {
-                return counted(&mut content);
+                return read_length_prefixed(&mut content);
             }
             let end =
                 content.iter().position(|byte| byte.is_ascii_whitespace() || *byte == b')')?;
@@ -64,7 +64,7 @@ impl FileProperties {
 }
 
 /// Consumes a decimal length, a separator and that many bytes, and returns the bytes.
-fn counted<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
+fn read_length_prefixed<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
     let digits = input.iter().position(|byte| !byte.is_ascii_digit())?;
     let length: usize = str::from_utf8(input.split_off(..digits)?).ok()?.parse().ok()?;
     input.split_off_first()?;

@@ -146,7 +146,7 @@ fn switch_over(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Resul
     }
     let staging = prepared.map(Prepared::complete).transpose()?;
     print::line("5. Switching the data");
-    staging.map_or(Ok(()), |staging| TakeoverRecord::put_in_place(plan.layout, &staging))?;
+    staging.map_or(Ok(()), |staging| TakeoverRecord::install(plan.layout, &staging))?;
     print::line("6. Switching the programs and starting the server");
     switch(plan.layout, "in")?;
     Ok(TakeoverRecord::complete(plan.layout)?)

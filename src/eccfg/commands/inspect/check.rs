@@ -21,7 +21,7 @@ use crate::validate::{Comparison, GitClone, validate_file};
 pub fn clone_of_caller(session: &Session) -> Option<GitClone> {
     let named = session.options.working_copy.clone();
     let is_named = named.is_some();
-    let clone = GitClone::around(&named.or_else(|| env::current_dir().ok())?)?;
+    let clone = GitClone::discover(&named.or_else(|| env::current_dir().ok())?)?;
     let is_node_working_copy = |paths: WorkingCopyPaths| paths.is_eccfg_checkout();
     let is_selected = is_named
         || clone.subcluster().is_some()

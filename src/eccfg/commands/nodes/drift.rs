@@ -11,7 +11,7 @@ use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
 use super::listed_node::ListedNode;
 use super::table::WIDTH;
-use super::{retain_named, warn_of_silent_members};
+use super::{retain_named, warn_unresponsive_members};
 use crate::Error;
 use crate::login::LoginAs;
 use crate::output::patch::remote_patch;
@@ -48,7 +48,7 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
         }
         session.output.print_bytes(&remote_patch(&text, session.output.colors))?;
     }
-    warn_of_silent_members(session, &list.silent);
+    warn_unresponsive_members(session, &list.silent);
     if !rows.is_empty() {
         return Err(Error::refused(format!("found drift on {} of {total} nodes", rows.len()), []));
     }

@@ -11,7 +11,7 @@ pub struct ListedNode<'a> {
     pub own: &'a NodeStatus,
     pub global: Option<&'a NodeStatus>,
     /// The number of machines with this name. A cloned machine may still have the original's name.
-    namesakes: usize,
+    same_name_count: usize,
 }
 
 impl<'a> ListedNode<'a> {
@@ -29,7 +29,7 @@ impl<'a> ListedNode<'a> {
         let nodes = rows.chunk_by(is_same_machine).map(|machine| Self {
             own: &machine[0],
             global: machine.get(1),
-            namesakes: name_counts[&*machine[0].node],
+            same_name_count: name_counts[&*machine[0].node],
         });
         nodes.collect()
     }
@@ -57,8 +57,8 @@ impl<'a> ListedNode<'a> {
 
     pub fn name_clash(&self) -> Option<String> {
         let address = self.own.from.map(|address| format!(", at {address}")).unwrap_or_default();
-        (self.namesakes > 1)
-            .then(|| format!("one of {} nodes with this name{address}", self.namesakes))
+        (self.same_name_count > 1)
+            .then(|| format!("one of {} nodes with this name{address}", self.same_name_count))
     }
 }
 

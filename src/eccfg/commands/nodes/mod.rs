@@ -60,7 +60,7 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
         }
         OutputFormat::Text => session.output.print(node_table(&selected, &all).join("\n")),
     }
-    warn_of_silent_members(session, &list.silent);
+    warn_unresponsive_members(session, &list.silent);
     if !is_filtered {
         selected.retain(|node| node.rows().any(|row| lacks_newest(row) || !row.running));
     }
@@ -109,7 +109,7 @@ fn retain_named(
     }
 }
 
-fn warn_of_silent_members(session: &Session, silent: &[String]) {
+fn warn_unresponsive_members(session: &Session, silent: &[String]) {
     if !silent.is_empty() {
         session.output.warn(format_args!(
             "no response from {}\nnote: nodes that report only there may be missing or out of date",

@@ -9,7 +9,7 @@ use ecconfigd_fleet::WaitState;
 
 use super::listed_node::ListedNode;
 use super::table::node_table;
-use super::{details_hint, warn_of_silent_members};
+use super::{details_hint, warn_unresponsive_members};
 use crate::Error;
 use crate::cli::args::WaitOptions;
 use crate::login::LoginAs;
@@ -100,7 +100,7 @@ impl Target {
         let total = nodes.len();
         let message = match (total, rejections) {
             (1.., _) if late.is_empty() => {
-                warn_of_silent_members(session, &list.silent);
+                warn_unresponsive_members(session, &list.silent);
                 session.output.info(match total {
                     1 => format!("The only node of {subcluster} is running revision {revision}."),
                     _ => format!(
@@ -125,7 +125,7 @@ impl Target {
         if !late.is_empty() {
             session.output.print(node_table(&late, &all).join("\n"));
         }
-        warn_of_silent_members(session, &list.silent);
+        warn_unresponsive_members(session, &list.silent);
         Some(Err(match late.iter().min_by_key(|node| node.state()) {
             Some(worst) => Error::refused(message, [&details_hint(worst)]),
             None => Error::refused(message, []),

@@ -80,7 +80,7 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     }
     let newest = newest.filter(|_| options.revision.is_none());
     session.start_paging()?;
-    let newer = newest.and_then(|newest| newer_at_server(newest, checkout, &history));
+    let newer = newest.and_then(|newest| unpulled_revisions_note(newest, checkout, &history));
     newer.into_iter().for_each(|note| session.output.note(note));
     print(&text, &history, &selected)
 }
@@ -110,7 +110,7 @@ fn print(
 }
 
 /// A note about unpulled revisions, if the server is ahead of this node.
-fn newer_at_server(
+fn unpulled_revisions_note(
     server_latest: u64,
     checkout: &Checkout,
     history: &History<'_>,
