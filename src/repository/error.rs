@@ -107,6 +107,8 @@ impl From<Rejection> for Error {
             Rejection::InConflict(name) => named(name, Self::InConflict),
             Rejection::StaleRef { reference, .. } => Self::Stale { name: reference },
             Rejection::StaleRollouts(_) => Self::Stale { name: "the rollouts".into() },
+            // This concerns one reference, so a push can retry the others without it.
+            conflict @ Rejection::RefNameConflict { .. } => Self::BadRef(conflict.to_string()),
             other => Self::RejectedCommand(other),
         }
     }

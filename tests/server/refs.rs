@@ -9,6 +9,17 @@ use std::time::Duration;
 use crate::fixture::{Clone, Server, fails, succeeds};
 
 #[test]
+fn name_conflict_rejects_only_that_reference() {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    succeeds(clone.git(&["push", "--quiet", "origin", "HEAD:refs/tags/taken/one"]));
+    let message =
+        fails(clone.git(&["push", "origin", "HEAD:refs/tags/free", "HEAD:refs/tags/taken"]));
+    assert_eq!(message.matches("[remote rejected]").count(), 1, "{message}");
+    assert!(server.bare("default", &["tag"]).contains("free"), "{message}");
+}
+
+#[test]
 #[ignore = "long: run by .ci/extended"]
 fn one_rejected_tag_does_not_block_two_thousand_others() {
     let server = Server::start();
