@@ -77,7 +77,14 @@ fn problems(node: &ListedNode<'_>) -> Vec<String> {
             lines.push(named(&failure.summary()));
             lines.extend(failure.details().first().map(|detail| line(" ", detail)));
         }
-        None => lines.extend(node.error().map(named)),
+        None => {
+            // Older nodes report a single sentence, with the cause after a colon.
+            let too_long = node.error().filter(|error| name.len() + 2 + error.len() > WIDTH);
+            match too_long.and_then(|error| error.split_once(": ")) {
+                Some((summary, cause)) => lines.extend([named(summary), line(" ", cause)]),
+                None => lines.extend(node.error().map(named)),
+            }
+        }
     }
     let is_hold_hidden = node.rows().any(|row| row.held) && node.state() != NodeState::Held;
     let others = [

@@ -100,7 +100,8 @@ Output:
 fn report_without_failure_fields_shows_its_error_text() {
     let rows = failed_node("mta2").map(|row| NodeStatus { failure: None, ..row });
     let error = "health check failed: cannot bind 10.0.4.17:587: Address already in use";
-    assert!(table(&rows).contains(&format!("mta2: {error};...")), "{:?}", table(&rows));
+    let expected = "mta2: health check failed\n  cannot bind 10.0.4.17:587: Address already in use";
+    assert!(table(&rows).join("\n").contains(expected), "{:?}", table(&rows));
     assert!(details(&ListedNode::all(&rows)[0]).last().unwrap().contains(error));
 }
 
