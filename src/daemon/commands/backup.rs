@@ -91,7 +91,7 @@ pub(crate) fn restore(
     let _lock = lock::acquire(layout)?;
     let host = cluster_name(layout);
     let summaries = backup::restore(layout, archive, bases, mode, &host)?;
-    audit::note(layout, format!("restored this server from {}", file.display()));
+    audit::note(layout, format!("restored the backup {}", file.display()));
     if mode == RestoreMode::Member {
         print::line(
             "Restored the key, certificate and accounts.\n\
