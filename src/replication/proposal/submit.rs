@@ -22,7 +22,7 @@ use crate::raft::MemberInfo;
 use crate::sync::standalone::check_for_manual_changes;
 use crate::transport::{FORWARD, LinkPurpose, PROPOSE, PeerError, Propose, Proposed};
 
-/// After this timeout, the client is told that the outcome is unknown.
+/// After this timeout, the request fails with an unknown outcome.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for a leader to be elected.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
