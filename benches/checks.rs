@@ -73,6 +73,7 @@ fn checks(c: &mut Criterion) {
             let old = if name == BOOT { old.into() } else { Id::ZERO };
             let command = RefCommand { old, new: new.into(), name: name.to_owned() };
             let pusher = Pusher {
+                token: None,
                 cluster: None,
                 account: "bench",
                 rights: PushRights::All,

@@ -97,6 +97,37 @@ fn manual_pages_list_exactly_the_options_in_help() {
     assert_eq!(page_options("create_ssl_cert"), listed);
 }
 
+/// `--format` is added to every command. A new one is not done until its document is described.
+#[test]
+fn every_command_has_documented_json_output() {
+    fn visit(
+        command: &clap::Command,
+        path: &str,
+        without: &mut Vec<String>,
+        new: &mut Vec<String>,
+    ) {
+        let page = include_str!("../docs/json.md");
+        for command in command.get_subcommands().filter(|command| !command.is_hide_set()) {
+            let path = format!("{path} {}", command.get_name());
+            visit(command, &path, without, new);
+            if !command.get_arguments().any(|option| option.get_long() == Some("format")) {
+                without.extend((!command.is_subcommand_required_set()).then_some(path));
+            } else if !page.contains(&format!("`{path}`")) && !page.contains(&format!("`{path} --"))
+            {
+                new.push(path);
+            }
+        }
+    }
+    let (mut without, mut undocumented) = (Vec::new(), Vec::new());
+    visit(&ecconfigd_eccfg::command(), "eccfg", &mut without, &mut undocumented);
+    visit(&ecconfigd::daemon::command(), "ecconfigd", &mut without, &mut undocumented);
+    without.sort();
+    let exceptions =
+        ["eccfg cat", "eccfg helper", "eccfg secret show", "eccfg watch", "ecconfigd export-svn"];
+    assert_eq!(without, exceptions);
+    assert!(undocumented.is_empty(), "missing from docs/json.md: {undocumented:?}");
+}
+
 #[test]
 fn manual_pages_list_exactly_the_exit_codes_in_use() {
     let failures = include_str!("../src/daemon/failure.rs").lines();

@@ -48,6 +48,9 @@ pub enum Error {
          hint: to add another administrator first, run `ecconfigd users add --role administrator NAME`"
     )]
     LastAdministrator(String),
+    /// The account no longer has the value that a change was based on.
+    #[error("account \"{0}\" was changed concurrently\nnote: nothing was changed; try again")]
+    Stale(String),
     /// The account is also in the original's password file, which this server never writes.
     #[error("account \"{name}\" is also listed in {}\n\
          note: nothing was changed, because its old password would become valid again\n\

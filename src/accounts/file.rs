@@ -14,6 +14,7 @@ use nix::unistd::geteuid;
 use serde::{Deserialize, Serialize};
 
 use super::changes::{self, AccountChange};
+use super::edit::{AccountEdit, EditKind};
 use super::{Error, REALM, Role, htdigest, password};
 
 const HEADER: &str =
@@ -109,14 +110,11 @@ impl AccountsFile {
         password: &str,
     ) -> Result<Role, Error> {
         check_name(name)?;
-        let hash = password::hash(password)?;
+        let edit = AccountEdit::password(password, role)?;
         self.change(name, |accounts| {
-            let previous = accounts.get(name).map(|account| account.role);
-            let role = role.or(previous).unwrap_or_else(|| Role::default_for(name));
-            accounts.insert(name.to_owned(), StoredAccount { role, hash });
-            if previous == Some(Role::Administrator) {
-                require_administrator(accounts, name)?;
-            }
+            let account = edit.applied_to(name, accounts.get(name))?;
+            let role = account.as_ref().map_or(Role::Reader, |account| account.role);
+            accounts.extend(account.map(|account| (name.to_owned(), account)));
             Ok(role)
         })
     }
@@ -130,21 +128,59 @@ impl AccountsFile {
     /// If the account does not exist, the only administrator would be demoted, or the file cannot be changed.
     pub fn set_role(&self, name: &str, role: Role, htdigest: &Path) -> Result<Role, Error> {
         check_name(name)?;
+        let AccountChange { from, .. } = self.edit(name, &AccountEdit::role(role), htdigest)?;
+        Ok(from.map_or_else(|| Role::default_for(name), |account| account.role))
+    }
+
+    /// The change that an edit would make to `accounts`, which are those of this file or of the cluster's log.
+    ///
+    /// # Errors
+    /// Those of [`Self::set_role`] and [`Self::delete`].
+    pub fn plan(
+        &self,
+        name: &str,
+        edit: &AccountEdit,
+        accounts: &StoredAccounts,
+        htdigest: &Path,
+    ) -> Result<AccountChange, Error> {
+        check_name(name)?;
+        let from = accounts.get(name);
+        let imported = match edit.0 {
+            EditKind::Role(_) if from.is_none() => Some(self.import_from_htdigest(name, htdigest)?),
+            EditKind::Delete if htdigest::read(htdigest)?.iter().any(|(it, _)| it == name) => {
+                return Err(Error::InHtDigest { name: name.to_owned(), path: htdigest.to_owned() });
+            }
+            _ => None,
+        };
+        let account = edit.applied_to(name, from.or(imported.as_ref()))?;
+        let change = AccountChange { name: name.to_owned(), from: from.cloned(), account };
+        require_administrator(&change, accounts).map(|()| change)
+    }
+
+    /// Makes a change that [`Self::plan`] has returned.
+    ///
+    /// # Errors
+    /// If the account has changed since, it has become the only administrator, or the file cannot be changed.
+    pub fn commit(&self, change: &AccountChange) -> Result<(), Error> {
+        self.change(&change.name, |accounts| match change.applies_to(accounts) {
+            true => {
+                change.apply(accounts);
+                Ok(())
+            }
+            false => Err(Error::Stale(change.name.clone())),
+        })
+    }
+
+    fn edit(
+        &self,
+        name: &str,
+        edit: &AccountEdit,
+        htdigest: &Path,
+    ) -> Result<AccountChange, Error> {
         self.change(name, |accounts| {
-            let mut account = match accounts.remove(name) {
-                Some(account) => account,
-                None => self.import_from_htdigest(name, htdigest)?,
-            };
-            let previous = std::mem::replace(&mut account.role, role);
-            // Approvals are bound to the hash, and must not count again after a later promotion.
-            if previous == Role::Administrator && role != previous {
-                account.hash = password::restamp(&account.hash)?;
-            }
-            accounts.insert(name.to_owned(), account);
-            if previous == Role::Administrator {
-                require_administrator(accounts, name)?;
-            }
-            Ok(previous)
+            let change = self.plan(name, edit, accounts, htdigest)?;
+            change.apply(accounts);
+            Ok(change)
         })
     }
 
@@ -184,15 +220,7 @@ impl AccountsFile {
     /// and the old password would become valid again.
     pub fn delete(&self, name: &str, htdigest: &Path) -> Result<(), Error> {
         check_name(name)?;
-        if htdigest::read(htdigest)?.iter().any(|(other, _)| other == name) {
-            return Err(Error::InHtDigest { name: name.to_owned(), path: htdigest.to_owned() });
-        }
-        self.change(name, |accounts| {
-            if accounts.remove(name).is_none() {
-                return Err(Error::NoAccount(name.to_owned()));
-            }
-            require_administrator(accounts, name)
-        })
+        self.edit(name, &AccountEdit::delete(), htdigest).map(drop)
     }
 
     /// Adds an account unless it already exists.
@@ -243,11 +271,11 @@ impl AccountsFile {
         }
         let mut after = before.clone();
         let result = work(&mut after)?;
-        if is_member {
-            let [from, account] = [&before, &after].map(|accounts| accounts.get(name).cloned());
-            if from != account {
-                locked.add_change(AccountChange { name: name.to_owned(), from, account })?;
-            }
+        let [from, account] = [&before, &after].map(|accounts| accounts.get(name).cloned());
+        let change = AccountChange { name: name.to_owned(), from, account };
+        require_administrator(&change, &before)?;
+        if is_member && !change.is_empty() {
+            locked.add_change(change)?;
         }
         locked.write(&after).map(|()| result)
     }
@@ -280,11 +308,10 @@ impl AccountsFile {
     }
 }
 
-/// Fails if the change to the account `changed` has left no administrator.
-fn require_administrator(accounts: &StoredAccounts, changed: &str) -> Result<(), Error> {
-    match accounts.values().any(|account| account.role == Role::Administrator) {
-        true => Ok(()),
-        false => Err(Error::LastAdministrator(changed.to_owned())),
+fn require_administrator(change: &AccountChange, accounts: &StoredAccounts) -> Result<(), Error> {
+    match change.removes_last_administrator(accounts) {
+        true => Err(Error::LastAdministrator(change.name.clone())),
+        false => Ok(()),
     }
 }
 

@@ -10,6 +10,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod changes;
+mod edit;
 mod error;
 mod file;
 mod htdigest;
@@ -21,13 +22,14 @@ mod role;
 mod svn_access;
 
 pub use changes::AccountChange;
+pub use edit::AccountEdit;
 pub use error::Error;
 pub use file::{AccountsFile, LockedAccounts, StoredAccount, StoredAccounts, check_name};
 pub use htdigest::{HtDigestLine, htdigest_lines, htdigest_names};
 pub use in_memory::{Account, Accounts, ClusterAccounts, CurrentAccounts};
 pub use last_logins::{LastLogin, LastLogins, read as read_last_logins};
 pub use original::differences;
-pub use password::{check_password, check_strength, generate, read_new_password};
+pub use password::{check_password, check_strength, generate, read_new_password, salt_of};
 pub use role::Role;
 pub use svn_access::{SvnAccess, SvnRight};
 

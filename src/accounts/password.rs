@@ -67,6 +67,11 @@ pub(super) fn restamp(hash: &str) -> Result<String, Error> {
     Ok(format!("{head},keyid={}${salt}${output}", BASE64_STANDARD.encode(random)))
 }
 
+/// The salt of a hash. It is new whenever a password is set, and unlike the whole hash it survives a demotion.
+pub fn salt_of(hash: &str) -> Option<&str> {
+    hash.rsplit('$').nth(1).filter(|salt| !salt.is_empty())
+}
+
 /// Verifies a password against a hash. As expensive as [`hash`].
 pub(super) fn matches(password: &str, hash: &str) -> bool {
     if let Some((owner, hash)) = split_digest(hash) {
@@ -101,6 +106,9 @@ const LOCAL_WORDS: [&str; 5] = ["ecconfigd", "ecelerity", "ecuser", "momentum", 
 /// # Errors
 /// [`Error::WeakPassword`] with the reason.
 pub fn check_strength(name: &str, password: &str) -> Result<(), Error> {
+    if password.starts_with("ecct_") {
+        return Err(Error::WeakPassword("it begins like an API token".into()));
+    }
     let words: Vec<&str> = LOCAL_WORDS.into_iter().chain([name]).collect();
     let estimate = zxcvbn(password, &words);
     if estimate.score() >= Score::Two {

@@ -12,6 +12,7 @@ use crate::{ProbeRules, is_default};
 ///
 /// Displays as `revision 14 with global revision 3`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Release {
     /// The revision of the node's own subcluster.
     pub own: NumberedCommit,
@@ -21,8 +22,10 @@ pub struct Release {
 
 /// A commit on `boot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NumberedCommit {
     /// The commit ID.
+    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
     pub commit: Id,
     /// The revision number.
     pub revision: u64,
@@ -30,10 +33,13 @@ pub struct NumberedCommit {
 
 /// The commits of a [`Release`], which identify it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ReleaseId {
     /// The commit of the node's own subcluster.
+    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
     pub own: Id,
     /// The commit of `global`.
+    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
     pub global: Id,
 }
 
@@ -55,6 +61,7 @@ impl fmt::Display for Release {
 
 /// The release that the servers want one node to run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Assignment {
     /// Identifies the replicated log. It changes when the servers are restored from a backup.
     pub epoch: u64,
@@ -86,6 +93,7 @@ pub struct Assignment {
 
 /// Why a node is assigned a release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum AssignmentKind {
     /// There are no rollouts, so every node runs the newest release.
@@ -103,6 +111,7 @@ pub enum AssignmentKind {
 
 /// The heads of a subcluster and of `global`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NewestRelease {
     /// The newest revisions.
     pub release: Release,
@@ -112,6 +121,7 @@ pub struct NewestRelease {
 
 /// The settings that a node receives with its assignment. Times are in seconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AssignedSettings {
     /// How long the mail server has to become healthy.
     pub confirm: u32,

@@ -19,6 +19,7 @@ const ELLIPSIS: &str = "...";
 
 /// The step of an update that failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum FailureStage {
     /// `ECCFG_CHECK`, which runs before the mail server reads the files.
@@ -39,6 +40,7 @@ pub enum FailureStage {
 
 /// One revision of a release. Displays as `revision 14` or `global revision 3`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SubclusterRevision {
     /// The node's subcluster, or `global`.
     pub subcluster: String,
@@ -63,6 +65,7 @@ impl fmt::Display for SubclusterRevision {
 
 /// A command that failed during a node's last update.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct NodeFailure {
     /// The step that ran the command.

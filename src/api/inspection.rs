@@ -6,6 +6,7 @@ use crate::Evaluation;
 
 /// The result of a query, with the revisions that it applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Inspection {
     /// The subcluster's revision, if known.
     pub revision: Option<u64>,
@@ -22,6 +23,7 @@ pub struct Inspection {
 
 /// The result of each kind of query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum InspectionResult {
     /// The effective values in a scope.
@@ -37,6 +39,7 @@ pub enum InspectionResult {
 
 /// The configuration files that one node's mail server reads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FileList {
     /// The node's name. Empty for any node without a directory.
     pub node: String,
@@ -50,6 +53,7 @@ pub struct FileList {
 
 /// One reading of a file, or an attempt at it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedFile {
     /// The path in the working copy or, if the file is not there, the path as written.
     pub path: String,
@@ -63,6 +67,7 @@ pub struct ListedFile {
 
 /// A file that no node reads or refers to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UnusedPath {
     /// The path in the working copy.
     pub path: String,

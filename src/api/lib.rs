@@ -6,7 +6,7 @@
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-mod access;
+mod accounts;
 mod assignment;
 mod effective_diff;
 mod evaluation;
@@ -16,6 +16,8 @@ mod gate_text;
 mod inspection;
 mod members;
 mod nodes;
+#[cfg(test)]
+mod openapi;
 mod probe;
 mod problem;
 mod push;
@@ -27,9 +29,14 @@ mod subclusters;
 #[cfg(test)]
 mod tests;
 mod traffic;
-mod traffic_report;
 
-pub use access::{AccessExplanation, AccessVerdict, DecidingRule};
+pub use accounts::{AccessExplanation, AccessVerdict, DecidingRule};
+pub use accounts::{AccountRoleRequest, AccountStatus, AccountUpdate, NewAccountRequest};
+pub use accounts::{
+    CreatedJoinToken, CreatedToken, JoinTokenRequest, JoinTokenStatus, MAX_JOIN_TOKEN_DAYS,
+    MAX_TOKEN_DAYS, MAX_TOKEN_NAME, OWN_TOKEN, TokenRequest, TokenRevocation, TokenStatus,
+    is_api_token,
+};
 pub use assignment::{
     AgentReport, AssignedSettings, Assignment, AssignmentKind, FailedRelease, HandledAssignment,
     NewestRelease, NodeHealth, NumberedCommit, Obstacle, Release, ReleaseId, UpdateMethod,
@@ -50,17 +57,24 @@ pub use members::{
 pub use nodes::{DeliveryTimes, NodeRemoval, NodeRevocation, NodeState, NodeStatus, RegisteredKey};
 pub use probe::ProbeRules;
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};
-pub use push::{PushNotice, ROLLOUT_NOTICE};
+pub use push::{
+    CommitDiagnostic, CommitOutcome, CommitPreview, CommitRequest, CommitResponse, ContentEncoding,
+    FileOperation, PreviewedSubcluster, PushNotice, ROLLOUT_NOTICE,
+};
 pub use report::{NodeReport, ReloadResult, ReportedSubcluster, Timestamp};
 pub use rollout::{
     FailedNode, IncludedRevision, NodeSample, RolloutAction, RolloutOutcome, RolloutPhase,
     RolloutRecord, RolloutRequest, RolloutStatus, RolloutStop, RolloutWait, WaitReason, WaveState,
-    WaveStatus, WaveVerdict,
+    WaveStatus, WaveVerdict, WindowStatus,
 };
-pub use secrets::{SecretKeyRequest, SecretKeyStatus, SecretsRequest, SecretsResponse};
+pub use secrets::{
+    SecretComparison, SecretComparisonRequest, SecretKeyRequest, SecretKeyStatus, SecretsRequest,
+    SecretsResponse,
+};
 pub use subclusters::{
     ApprovalRequest, CopyRequest, Followers, IndexEntry, IndexKind, LapsedApproval, Leader,
-    OverrideRequest, PatchWarning, ProposalStatus, SavedCommit, SubclusterDeletion, SubclusterHead,
+    OverrideRequest, PatchWarning, ProposalStatus, SCHEDULED_NOTICE, SavedCommit,
+    ScheduleCancellation, ScheduleStatus, SubclusterDeletion, SubclusterHead,
 };
 pub use traffic::{
     GateFigures, GateMetric, GateResult, GateVerdict, TrafficCounts, TrafficInterval, TrafficPoint,
@@ -69,6 +83,7 @@ pub use traffic::{
 
 /// The empty `{}` body of a successful response.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Done {}
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

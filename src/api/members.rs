@@ -14,6 +14,7 @@ type TableRow = [String; COLUMNS.len()];
 /// The response to `GET /members`. `Display` formats it as the table for `ecconfigd members`. Both lists are empty on
 /// a standalone server.
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MemberList {
     /// The current members, sorted by name.
     pub members: Vec<MemberStatus>,
@@ -23,6 +24,7 @@ pub struct MemberList {
 
 /// The status of one member, as seen from another.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MemberStatus {
     /// The member's host name.
     pub name: String,
@@ -45,6 +47,7 @@ pub struct MemberStatus {
 
 /// A member's raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum MemberRole {
@@ -61,6 +64,7 @@ pub enum MemberRole {
 
 /// A member's self-reported status.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SelfReportedStatus {
     /// The ecconfigd version, such as `4.1.0+7db2718`.
     pub version: String,
@@ -183,6 +187,7 @@ fn column_widths(rows: &[TableRow]) -> [usize; COLUMNS.len()] {
 
 /// A server that has been admitted but is not a member yet.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Admitted {
     /// The server's host name.
     pub name: String,
@@ -218,6 +223,7 @@ impl Admitted {
 
 /// Why a server is unhealthy. Displays as `word: description`. The word is stable, because monitoring matches on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Impairment {
     /// The server has been admitted but has no repositories yet.
@@ -277,6 +283,7 @@ impl fmt::Display for Impairment {
 
 /// The body of `POST /members`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, expecting = "an object with \"name\" and \"key\"")]
 pub struct AdmitRequest {
     /// The host name under which `msgc_server.conf` lists the server.
@@ -287,6 +294,7 @@ pub struct AdmitRequest {
 
 /// The body of `PUT /password`. It is not `Debug`, so that it cannot be logged.
 #[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PasswordRequest {
     /// The new password, in plain text.

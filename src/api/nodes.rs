@@ -22,6 +22,7 @@ use crate::{NodeFailure, ReloadResult, TrafficReport};
     Deserialize,
     IntoStaticStr,
 )]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum NodeState {
@@ -64,6 +65,7 @@ impl NodeState {
 
 /// A node's status in one subcluster: an element of `GET /nodes`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeStatus {
     /// The node's name, in lower case.
     pub node: String,
@@ -76,6 +78,7 @@ pub struct NodeStatus {
     /// Whether the mail server is running `commit`. On a node without a mail server, having the files is enough.
     pub running: bool,
     /// The checked-out commit.
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
     pub commit: Option<Id>,
     /// The revision number of `commit`; `None` if it is not a revision on this server.
     pub revision: Option<u64>,
@@ -140,6 +143,7 @@ pub struct NodeStatus {
 
 /// The response to `DELETE /nodes/NAME`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeRemoval {
     /// Whether this server had a report from the node.
     pub known: bool,
@@ -149,6 +153,7 @@ pub struct NodeRemoval {
 
 /// The response to `DELETE /nodes/NAME/key`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeRevocation {
     /// Whether the node had join tokens but no key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -157,6 +162,7 @@ pub struct NodeRevocation {
 
 /// An element of `GET /node-keys`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RegisteredKey {
     /// The node's name, in lower case.
     pub node: String,
@@ -171,10 +177,12 @@ pub struct RegisteredKey {
 
 /// How long a revision took to reach the nodes. Delays are in milliseconds, and `None` until a node is running it.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DeliveryTimes {
     /// The revision number; `None` if `commit` is no longer a revision.
     pub revision: Option<u64>,
     /// The commit of the revision.
+    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
     pub commit: Id,
     /// When the first server published the revision. Delays are measured from this time.
     pub known: u64,

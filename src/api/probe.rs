@@ -8,6 +8,7 @@ use crate::is_default;
 
 /// The `probe` stanza that is in effect. The default checks only the greeting of the node's listeners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct ProbeRules {
     /// Where to connect. If empty, the node uses its ESMTP listeners.

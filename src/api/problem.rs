@@ -18,6 +18,7 @@ macro_rules! error_codes {
         /// The kind of error. The kebab-case names are stable, and docs/http.md lists them all.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[derive(EnumString, IntoStaticStr, VariantArray)]
+        #[cfg_attr(test, derive(schemars::JsonSchema))]
         #[serde(rename_all = "kebab-case")]
         #[strum(serialize_all = "kebab-case")]
         pub enum ErrorCode {
@@ -52,13 +53,14 @@ error_codes! {
     Unauthenticated 401 "A valid account name and password are required",
     UnknownKey 401 "No node is registered with this key",
     Forbidden 403 "The account or node may not do this",
+    PasswordRequired 403 "The request requires a password instead of an API token",
     WrongSubcluster 403 "The node's key is for another subcluster",
     NoSuchRoute 404 "The server has no such URL",
     NoSuchSubcluster 404 "The subcluster does not exist",
-    NotFound 404 "The file, revision, proposal or node does not exist",
+    NotFound 404 "The file, revision, proposal, node or account does not exist",
     MethodNotAllowed 405 "The URL does not support this method",
     RequestTimeout 408 "The request arrived too slowly",
-    AlreadyExists 409 "The subcluster already exists",
+    AlreadyExists 409 "The subcluster, account or token already exists",
     ApprovalRequired 409 "The change must be proposed and approved",
     InvalidConfiguration 409 "The configuration failed validation",
     InvalidSecret 409 "A secret cannot be decrypted or has an invalid name",
@@ -97,6 +99,7 @@ impl fmt::Display for ErrorCode {
 
 /// Why a request or a push failed. It displays as a [`Message`]: the detail, then one line per hint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Problem {
     /// The stable identifier that programs match on.

@@ -1,10 +1,12 @@
-//! Extensions to git's protocol, which only carries text. git prints the text and eccfg parses it.
+//! The two ways to send a change: the commit request, and extensions to git's protocol. That protocol only carries
+//! text, which git prints and eccfg parses.
 
 use std::fmt;
 
 use ecconfigd_git::protocol::Id;
+use serde::{Deserialize, Serialize};
 
-use crate::{ErrorCode, Problem};
+use crate::{EffectiveDiff, ErrorCode, PatchWarning, Problem};
 
 /// git's own reasons, which are sent without a code. git matches the first two exactly and turns them into advice
 /// (`push_update_ref_status` in transport-helper.c).
@@ -79,4 +81,178 @@ impl fmt::Display for PushNotice {
             Self::Rebased(commit) => write!(f, "Rebased as {commit}"),
         }
     }
+}
+
+/// The body of `POST /subclusters/NAME/commits`.
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct CommitRequest {
+    /// The revision that the changes are based on; 0 if the subcluster has none. It must still be the newest.
+    pub expected_revision: u64,
+    /// The commit message.
+    pub message: String,
+    /// The changes, which are applied in order.
+    pub changes: Vec<FileOperation>,
+    /// Push options, as for `git push -o`, such as `now`, `at=2027-01-31T02:00:00Z` or `force-invalid=REASON`.
+    #[serde(default)]
+    pub options: Vec<String>,
+    /// Whether to create a proposal even if the change needs no approval.
+    #[serde(default)]
+    pub propose: bool,
+    /// Whether to only report what would happen.
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
+/// A change to one file. Paths are relative to the subcluster's repository.
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "action", rename_all = "lowercase", deny_unknown_fields)]
+pub enum FileOperation {
+    /// Creates a file and its directories, or replaces its content.
+    Write {
+        /// The file.
+        path: String,
+        /// The whole new content.
+        content: String,
+        /// How `content` is encoded.
+        #[serde(default)]
+        encoding: ContentEncoding,
+        /// By default, an existing file keeps its mode and a new one is not executable.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        executable: Option<bool>,
+    },
+    /// Deletes a file.
+    Delete {
+        /// The file, which must exist.
+        path: String,
+    },
+    /// Moves a file.
+    Rename {
+        /// The file, which must exist.
+        path: String,
+        /// Its new path, which must not exist.
+        to: String,
+    },
+    /// Sets or clears the executable bit.
+    Chmod {
+        /// The file, which must exist.
+        path: String,
+        /// The new value.
+        executable: bool,
+    },
+}
+
+/// How the content of a file is written in JSON.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum ContentEncoding {
+    /// The text itself, which is stored as UTF-8.
+    #[default]
+    Text,
+    /// Base64 with padding. Line breaks are ignored.
+    Base64,
+}
+
+/// The response to `POST /subclusters/NAME/commits`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct CommitResponse {
+    /// What has happened to the change or, in a dry run, what would happen.
+    pub outcome: CommitOutcome,
+    /// Whether this request changed anything. False for a dry run, and if an earlier request had made the same change.
+    pub changed: bool,
+    /// The revision that has the change, if there is one.
+    pub revision: Option<u64>,
+    /// The commit that has the change, if the server has stored one.
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
+    pub commit: Option<Id>,
+    /// The name of the proposal or scheduled change, if there is one.
+    pub proposal: Option<String>,
+    /// Whether the rules require approval for this change.
+    pub needs_approval: bool,
+    /// The most severe problems that the change introduces.
+    pub diagnostics: Vec<CommitDiagnostic>,
+    /// The diagnostics and other warnings, as git would print them for a push.
+    pub messages: String,
+    /// How `revision` will reach the nodes. Absent if all of them get it on their next pull.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<String>,
+    /// In a dry run, what would change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub preview: Option<CommitPreview>,
+}
+
+/// The result of a commit request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum CommitOutcome {
+    /// The change is a revision.
+    Committed,
+    /// The change awaits approval.
+    Proposed,
+    /// The change waits for the time in the option `at`, and for approval if it needs that.
+    Scheduled,
+    /// The files already have this content.
+    Unchanged,
+    /// Validation has found errors. Only a dry run has this outcome; otherwise the request fails.
+    Invalid,
+    /// An outcome from a later version.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+/// A problem in a configuration file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct CommitDiagnostic {
+    /// The path as in a working copy, so a file of `global` starts with `global/`.
+    pub file: String,
+    /// The line, from 1.
+    pub line: usize,
+    /// The column in characters, from 1.
+    pub column: usize,
+    /// `error`, `warning` or `note`.
+    pub severity: String,
+    /// The kind of problem. docs/diagnostics.md lists the codes.
+    pub code: String,
+    /// What is wrong.
+    pub message: String,
+    /// A suggested fix.
+    pub help: Option<String>,
+    /// The subcluster in which a change to `global` causes the problem.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subcluster: Option<String>,
+}
+
+/// What a commit would change. Passwords and private keys are masked.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct CommitPreview {
+    /// A unified diff.
+    pub patch: String,
+    /// False if `patch` omits, masks or escapes any content.
+    pub patch_is_whole: bool,
+    /// What `patch` cannot show, or a reader could overlook in it.
+    pub warnings: Vec<PatchWarning>,
+    /// The effective diff of the subcluster. For a change to `global`, that of each subcluster.
+    pub effective: Vec<PreviewedSubcluster>,
+}
+
+/// What a commit would mean to the mail servers of one subcluster.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct PreviewedSubcluster {
+    /// The subcluster.
+    pub subcluster: String,
+    /// The effective diff. Absent if it was not computed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub diff: Option<EffectiveDiff>,
+    /// Why `diff` is absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }

@@ -101,6 +101,7 @@ pub struct ReportedSubcluster {
 
 /// The result of a node's last reload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum ReloadResult {
     /// No reload is outstanding.

@@ -10,6 +10,7 @@ use crate::{GateResult, GateVerdict, NodeFailure, Release, ReleaseId, is_default
 
 /// The response to `GET` and `POST /subclusters/NAME/rollout`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct RolloutStatus {
     /// The name of the subcluster.
@@ -21,19 +22,20 @@ pub struct RolloutStatus {
     /// The subcluster's revision in `release`.
     pub revision: Option<u64>,
     /// The commit of `revision`.
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
     pub commit: Option<Id>,
     /// The last release whose rollout completed.
     pub stable: Option<Release>,
     /// The subcluster's revision in `stable`.
     #[serde(alias = "finished")]
     pub completed: Option<u64>,
-    /// The newest release, if it is not `release` and is held back by a stop or a freeze.
+    /// The newest release, if it is not `release` and is held back by a stop, a freeze or a maintenance window.
     pub queued: Option<Release>,
     /// The revisions after `stable`, up to `queued` or `release`: the newest of each repository, newest first. Changes
     /// to the settings alone are omitted.
     #[serde(skip_serializing_if = "is_default")]
     pub includes: Vec<IncludedRevision>,
-    /// Why the rollout is stopped, paused or blocked, on one line.
+    /// Why the rollout is stopped, paused, blocked or waiting for a maintenance window, on one line.
     pub reason: Option<String>,
     /// The current wave, starting at 1; `None` before the first wave and after the last.
     pub wave: Option<usize>,
@@ -45,8 +47,12 @@ pub struct RolloutStatus {
     pub started: Option<u64>,
     /// What has to happen next.
     pub waiting: Option<RolloutWait>,
-    /// When the last bake time ends if all nodes update without delay; `None` unless the rollout is running.
+    /// When the last bake time ends if all nodes update without delay; `None` unless the rollout is running
+    /// and can end before its maintenance window closes.
     pub expected_end: Option<u64>,
+    /// The maintenance windows that apply; `None` if there are none, or if the leader cannot be reached.
+    #[serde(skip_serializing_if = "is_default")]
+    pub window: Option<Box<WindowStatus>>,
     /// The details of a stop.
     pub stop: Option<RolloutStop>,
     /// The gates' verdict on each wave so far, in order. That on a wave which is still updating or baking is
@@ -60,8 +66,42 @@ pub struct RolloutStatus {
     pub subclusters: Vec<RolloutStatus>,
 }
 
+/// The maintenance windows of a subcluster. Windows that overlap or adjoin count as one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct WindowStatus {
+    /// The windows as they are written in the settings, such as `Mon-Fri 22:00-02:00`.
+    pub times: Vec<String>,
+    /// The name of their time zone.
+    pub time_zone: String,
+    /// Whether rollouts and waves may start now.
+    pub is_open: bool,
+    /// When the window opens; `None` if it is open, or if the leader cannot read the time zone.
+    pub opens: Option<u64>,
+    /// When the window closes; `None` if it is closed or always open.
+    pub closes: Option<u64>,
+    /// `opens` or `closes` in the time zone, such as `Mon 2026-11-23 22:00 CET`.
+    pub local_time: Option<String>,
+}
+
+impl WindowStatus {
+    /// Completes the phrase "the maintenance window".
+    pub fn summary(&self) -> String {
+        match (self.is_open, &self.local_time) {
+            (true, Some(time)) => format!("is open until {time}"),
+            (true, None) => "is always open".to_owned(),
+            (false, Some(time)) => format!("opens {time}"),
+            (false, None) => {
+                format!("stays closed, because the server cannot read time zone {}", self.time_zone)
+            }
+        }
+    }
+}
+
 /// A revision that is not stable yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct IncludedRevision {
     /// The subcluster whose repository has the revision, which may be `global`.
     pub subcluster: String,
@@ -75,6 +115,7 @@ pub struct IncludedRevision {
 
 /// The state of a release.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutPhase {
@@ -101,6 +142,7 @@ pub enum RolloutPhase {
 
 /// One wave of a rollout. The nodes of a wave that has not started are an estimate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct WaveStatus {
     /// A group name, or a percentage such as `10%`.
@@ -121,6 +163,7 @@ pub struct WaveStatus {
 
 /// How far a wave has advanced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum WaveState {
@@ -140,6 +183,7 @@ pub enum WaveState {
 
 /// What the gates have concluded about one wave.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WaveVerdict {
     /// The wave, starting at 1.
     pub wave: usize,
@@ -157,6 +201,7 @@ pub struct WaveVerdict {
 
 /// A set of nodes that may be too large to list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct NodeSample {
     /// The number of nodes.
@@ -182,6 +227,7 @@ impl NodeSample {
 
 /// What a rollout is waiting for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct RolloutWait {
     /// The event.
@@ -191,12 +237,13 @@ pub struct RolloutWait {
     pub nodes: NodeSample,
     /// The subclusters that it depends on.
     pub subclusters: Vec<String>,
-    /// When the bake time ends, or when the first of `nodes` times out. `None` if there is no deadline.
+    /// When the bake time ends, the window opens, or the first of `nodes` times out. `None` if there is no deadline.
     pub until: Option<u64>,
 }
 
 /// The event that a rollout is waiting for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum WaitReason {
     /// Nodes have to install and confirm the release.
@@ -217,6 +264,8 @@ pub enum WaitReason {
     Resume,
     /// The freeze has to end.
     Freeze,
+    /// A maintenance window has to open.
+    Window,
     /// The leader has to start the rollout, or cannot be reached. Also stands for reasons from a later version.
     #[default]
     #[serde(other)]
@@ -225,6 +274,7 @@ pub enum WaitReason {
 
 /// Why a rollout stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RolloutStop {
     /// The subcluster whose rollout stopped. If its release changed `global`, the stop applies to all subclusters.
     pub subcluster: String,
@@ -252,6 +302,7 @@ pub struct RolloutStop {
 
 /// A node that failed a rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FailedNode {
     /// The node's name.
     pub node: String,
@@ -264,6 +315,7 @@ pub struct FailedNode {
 
 /// A finished rollout: an element of `GET /subclusters/NAME/rollout/history`, which is sorted newest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RolloutRecord {
     /// The release that was rolled out.
     pub release: Release,
@@ -283,6 +335,7 @@ pub struct RolloutRecord {
 
 /// How a rollout ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutOutcome {
@@ -307,6 +360,7 @@ pub enum RolloutOutcome {
 
 /// The body of `POST /subclusters/NAME/rollout`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RolloutRequest {
     /// The action to take.
@@ -322,6 +376,7 @@ pub struct RolloutRequest {
 
 /// An administrator's action on a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutAction {

@@ -10,14 +10,17 @@ use crate::{Assignment, is_default};
 /// The latest revision of a subcluster, or the revision assigned to the polling node. Nodes of every version rely on
 /// these fields to pull.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SubclusterHead {
     /// The name of the subcluster.
     pub name: String,
     /// The revision number; `None` in an empty repository.
     pub revision: Option<u64>,
     /// The commit of `revision`.
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
     pub commit: Option<Id>,
     /// The newest commit of the branch `running`.
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
     pub running: Option<Id>,
     /// Whether the subcluster is in CONFLICT.
     #[serde(default)]
@@ -34,15 +37,18 @@ pub struct SubclusterHead {
     pub watched: bool,
     /// The revisions of stopped rollouts, which the node must revert.
     #[serde(default, skip_serializing_if = "is_default")]
+    #[cfg_attr(test, schemars(with = "Vec<crate::openapi::ObjectId>"))]
     pub withdrawn: Vec<Id>,
     /// How many times the rollout of `revision` has been retried.
     #[serde(default, skip_serializing_if = "is_default")]
     pub attempt: u32,
     /// For the commits in the query: the account that pushed each, if that is not the author.
     #[serde(default, skip_serializing_if = "is_default")]
+    #[cfg_attr(test, schemars(with = "Option<BTreeMap<crate::openapi::ObjectId, String>>"))]
     pub pushed_by: Option<BTreeMap<Id, String>>,
     /// For the commits in the query: the reason given for `force-invalid`.
     #[serde(default, skip_serializing_if = "is_default")]
+    #[cfg_attr(test, schemars(with = "Option<BTreeMap<crate::openapi::ObjectId, String>>"))]
     pub forced: Option<BTreeMap<Id, String>>,
     /// Why the repository cannot be read. If set, the other fields are empty.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -51,6 +57,7 @@ pub struct SubclusterHead {
 
 /// The response to `DELETE /subclusters/NAME`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SubclusterDeletion {
     /// The number of days during which the subcluster can be undeleted.
     pub days_kept: u64,
@@ -58,6 +65,7 @@ pub struct SubclusterDeletion {
 
 /// The body of `POST /subclusters/NAME/copy`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, expecting = "an object with \"to\" and \"history\"")]
 pub struct CopyRequest {
     /// The destination subcluster.
@@ -68,6 +76,7 @@ pub struct CopyRequest {
 
 /// The body of `PUT` and `DELETE /subclusters/NAME/override`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, expecting = "an object with \"node\"")]
 pub struct OverrideRequest {
     /// The host name of a member.
@@ -76,6 +85,7 @@ pub struct OverrideRequest {
 
 /// The response to `GET /subclusters/NAME/leader`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Leader {
     /// The host name of the member that accepts commits. A standalone server returns its own name.
     pub leader: String,
@@ -85,6 +95,7 @@ pub struct Leader {
 
 /// The response to `GET /subclusters/NAME/followers`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Followers {
     /// The host names of the other reachable members.
     pub followers: Vec<String>,
@@ -95,15 +106,18 @@ pub struct Followers {
 
 /// A change that awaits approval: an element of `GET /subclusters/NAME/proposals`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProposalStatus {
     /// The target subcluster.
     pub subcluster: String,
     /// The branch name, without `proposals/`.
     pub name: String,
     /// The newest commit on the branch.
+    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
     pub commit: Id,
     /// The newest commit on the branch in `global`, if the proposal changes `global` too.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
     pub global_commit: Option<Id>,
     /// Identifies what the proposal would change now. Since version 6.1.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -150,6 +164,35 @@ pub struct ProposalStatus {
     /// The short form of the effective diff, which accompanies `patch`. Since version 6.2.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effective_changes: Vec<String>,
+    /// Set if this is a scheduled change, which no approval deploys. Since version 6.4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<ScheduleStatus>,
+}
+
+/// Starts the line with which the server confirms a push with the option `at`.
+pub const SCHEDULED_NOTICE: &str = "Scheduled change ";
+
+/// When and how a scheduled change is deployed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ScheduleStatus {
+    /// When the change is due, in Unix seconds.
+    pub at: i64,
+    /// The options of its rollout, as for `git push -o`.
+    pub options: Vec<String>,
+    /// Set if the change will not be deployed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cancelled: Option<ScheduleCancellation>,
+}
+
+/// When and why a scheduled change was cancelled.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ScheduleCancellation {
+    /// The time in Unix seconds.
+    pub time: i64,
+    /// The reason, for people.
+    pub reason: String,
 }
 
 impl ProposalStatus {
@@ -161,6 +204,7 @@ impl ProposalStatus {
 
 /// An approval that no longer counts.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LapsedApproval {
     /// The approver.
     pub account: String,
@@ -170,6 +214,7 @@ pub struct LapsedApproval {
 
 /// A warning to the reviewers of a proposal.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PatchWarning {
     /// The kind of warning, for programs. docs/json.md lists the codes.
     pub code: String,
@@ -182,9 +227,11 @@ pub struct PatchWarning {
 
 /// The body of `POST /subclusters/NAME/proposals/PROPOSAL`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ApprovalRequest {
     /// The commit that the administrator has reviewed.
+    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
     pub commit: Id,
     /// The [digest](ProposalStatus::digest) that came with the reviewed patch. Servers before 6.1 reject it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -196,13 +243,16 @@ pub struct ApprovalRequest {
 
 /// The response to `PUT /config/NAME/running/NODE/FILE`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SavedCommit {
     /// The new commit; `None` if the content was unchanged.
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
     pub commit: Option<Id>,
 }
 
 /// An element of a directory listing below `/config/`.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct IndexEntry {
     /// The entry's name, relative to the directory.
     pub name: String,
@@ -211,11 +261,13 @@ pub struct IndexEntry {
     /// The size in bytes; `None` for a directory.
     pub size: Option<u64>,
     /// The git object ID, if any.
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
     pub id: Option<Id>,
 }
 
 /// The type of an [`IndexEntry`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum IndexKind {
     /// Mode 040000.

@@ -6,12 +6,23 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
     root: PathBuf,
+    is_personal: bool,
 }
 
 impl Layout {
     /// The layout below `root`.
     pub fn new(root: impl Into<PathBuf>) -> Self {
-        Self { root: root.into() }
+        Self { root: root.into(), is_personal: false }
+    }
+
+    /// A user's files for one server. `directory` is [`Layout::eccfg`], and the other paths below it do not exist.
+    pub fn personal(directory: impl Into<PathBuf>) -> Self {
+        Self { root: directory.into(), is_personal: true }
+    }
+
+    /// Whether this is a [`Layout::personal`].
+    pub fn is_personal(&self) -> bool {
+        self.is_personal
     }
 
     /// The directory that holds all state: `/var/ecconfigd`.
@@ -64,7 +75,7 @@ impl Layout {
         self.state().join("nodes")
     }
 
-    /// A copy of the node keys, which seeds a new log: `/var/ecconfigd/node-keys`.
+    /// A copy of the node keys and API token hashes, which seeds a new log: `/var/ecconfigd/node-keys`.
     pub fn node_keys(&self) -> PathBuf {
         self.state().join("node-keys")
     }
@@ -146,7 +157,7 @@ impl Layout {
 
     /// The credentials and pinned keys of eccfg: `/opt/msys/ecelerity/etc/.eccfg`.
     pub fn eccfg(&self) -> PathBuf {
-        self.etc().join(".eccfg")
+        if self.is_personal { self.root.clone() } else { self.etc().join(".eccfg") }
     }
 
     /// Product-wide environment variables, such as `EXTRA_ARGS`: `/opt/msys/ecelerity/etc/environment`.

@@ -12,6 +12,7 @@ pub mod events;
 pub mod files;
 pub mod glob;
 pub mod help;
+pub mod json;
 pub mod layout;
 pub mod message;
 pub mod metrics;

@@ -45,7 +45,12 @@ pub fn line(line: impl Display) {
 
 /// Like [`line()`], for colored text from a renderer that has already replaced the control characters in its input.
 pub fn styled_line(line: impl Display) {
-    match writeln!(stdout(), "{line}") {
+    check_written(writeln!(stdout(), "{line}"));
+}
+
+/// Reports a failed write to standard output, unless the reader has closed the pipe.
+pub(crate) fn check_written(result: std::io::Result<()>) {
+    match result {
         Err(cause) if cause.kind() != ErrorKind::BrokenPipe => {
             IS_INCOMPLETE.store(true, Ordering::Relaxed);
             error(format_args!("cannot write to standard output: {cause}"));

@@ -4,10 +4,20 @@ use std::fmt::Display;
 use std::time::Instant;
 
 use jiff::Timestamp;
+pub use jiff::tz::TimeZone;
 
 /// The current time in Unix seconds.
 pub fn unix_now() -> i64 {
     Timestamp::now().as_second()
+}
+
+/// Reads a zone such as `Europe/Berlin` from the system's database, which is cached for a few minutes. `UTC` needs no
+/// database. Blocks.
+pub fn time_zone(name: &str) -> Option<TimeZone> {
+    match name {
+        "UTC" => Some(TimeZone::UTC),
+        _ => TimeZone::get(name).ok().filter(|zone| !zone.is_unknown()),
+    }
 }
 
 /// Formats Unix seconds as `2026-11-22 18:03:02 UTC`.
@@ -36,6 +46,29 @@ pub fn duration(seconds: u64) -> String {
     }
 }
 
+/// Parses a lifetime such as `30m`, `12h`, `90d` or `1y` into seconds.
+///
+/// # Errors
+/// A message for the user, if the text is malformed or the lifetime is zero or longer than `max_days`.
+pub fn parse_lifetime(text: &str, max_days: u64) -> Result<u64, String> {
+    const DAY: u64 = 24 * 60 * 60;
+    let usage = || "expected a number followed by s, m, h or d, such as 30m or 1h".to_owned();
+    let (number, unit) = text.split_at_checked(text.len().saturating_sub(1)).ok_or_else(usage)?;
+    let unit = match unit {
+        "s" => 1,
+        "m" => 60,
+        "h" => 60 * 60,
+        "d" => DAY,
+        "y" => 365 * DAY,
+        _ => return Err(usage()),
+    };
+    let seconds = u64::from(number.parse::<u32>().map_err(|_| usage())?) * unit;
+    match (1..=max_days * DAY).contains(&seconds) {
+        true => Ok(seconds),
+        false => Err(format!("must be between 1s and {max_days}d")),
+    }
+}
+
 /// Runs `work` and logs its duration.
 pub fn timed<T>(what: impl Display, work: impl FnOnce() -> T) -> T {
     let start = Instant::now();
@@ -47,6 +80,16 @@ pub fn timed<T>(what: impl Display, work: impl FnOnce() -> T) -> T {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lifetime_needs_a_unit_and_is_limited() {
+        assert_eq!(parse_lifetime("90s", 30), Ok(90));
+        assert_eq!(parse_lifetime("1h", 30), Ok(3600));
+        assert_eq!(parse_lifetime("30d", 30), Ok(30 * 86400));
+        for invalid in ["", "h", "1", "1w", "1y", "-1h", "0m", "31d", "1é", "99999999999d"] {
+            assert!(parse_lifetime(invalid, 30).is_err(), "{invalid}");
+        }
+    }
 
     #[test]
     fn any_number_of_seconds_can_be_formatted() {

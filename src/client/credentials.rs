@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use ecconfigd_momentum::Address;
+
 /// A user name and password. `Debug` omits the password.
 #[derive(Clone)]
 pub struct Credentials {
@@ -26,6 +28,11 @@ pub enum PasswordSource {
     NodeKey,
     /// A one-time token that registers the node.
     Token,
+    /// An API token, which is sent as the password.
+    ApiToken {
+        /// The server that `eccfg login` stored it for, or `None` if it is from the environment.
+        login: Option<Address>,
+    },
     /// The file in which the node stores the service account's password.
     Stored(PathBuf),
 }

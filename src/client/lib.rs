@@ -2,7 +2,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `remote`, `heads`, `secrets` | [`Remote`] and its API requests |
+//! | `remote`, `heads`, `secrets`, `tokens` | [`Remote`] and its API requests |
 //! | `git` | fetches and pushes packs |
 //! | `http` | connects, sends, retries, and decodes error responses (`problem`) |
 //! | [`trust`] | pinned keys, certificate authorities, and the members learned from a trusted server |
@@ -22,6 +22,7 @@ mod remote;
 mod sanitize;
 mod secrets;
 pub mod state_directory;
+mod tokens;
 pub mod trust;
 
 pub use credentials::{Credentials, PasswordSource};
@@ -37,4 +38,5 @@ pub use http::problem::{ServerRejection, ServerRejectionKind};
 pub use http::request::percent_encode;
 pub use remote::{NodeList, Remote, SaveResult};
 pub use sanitize::sanitize;
+pub use tokens::TokenClient;
 pub use trust::TrustError;

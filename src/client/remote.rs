@@ -154,6 +154,11 @@ impl Remote {
         read_json(self.client.execute(&request, &mut |_| {})?)
     }
 
+    /// The requests about API tokens and join tokens.
+    pub fn tokens(&mut self) -> crate::TokenClient<'_> {
+        crate::TokenClient(self)
+    }
+
     /// Lists all nodes, or the nodes of one subcluster.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use ecconfigd_accounts::SERVICE;
-use ecconfigd_base::files::Owner;
+use ecconfigd_base::files::{self, Owner};
 use ecconfigd_base::layout::Layout;
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
 use nix::unistd::{User, geteuid};
@@ -32,6 +32,14 @@ fn create_directory(path: &Path) -> io::Result<()> {
     // Set the mode after creation, so that the umask does not apply.
     directory.set_permissions(Permissions::from_mode(0o755))?;
     file_owner().map_or(Ok(()), |owner| owner.chown(&directory))
+}
+
+/// Replaces a file that holds no secret. On a node, every user needs to read it.
+pub(crate) fn replace(layout: &Layout, path: &Path, text: &str) -> io::Result<()> {
+    match layout.is_personal() {
+        true => files::replace_private(path, text),
+        false => files::replace(path, text, 0o644, file_owner()),
+    }
 }
 
 pub(crate) fn write_error(path: &Path, source: io::Error) -> Error {

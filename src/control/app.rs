@@ -38,7 +38,7 @@ use crate::node_reports::NodeReports;
 use crate::push::CommitQueues;
 use crate::rollouts::PlannerLink;
 use crate::saved_files::SaveQueue;
-use crate::{notifications, rollouts};
+use crate::{notifications, rollouts, scheduled};
 
 /// The state of the running server, shared by the API and the console. Each component owns its own state.
 pub struct App {
@@ -200,6 +200,7 @@ impl App {
         tokio::spawn(supervisor::task("rollouts", rollouts::drive(self.clone())));
         tokio::spawn(supervisor::task("rollout reports", rollouts::send_reports(self.clone())));
         tokio::spawn(supervisor::task("rollout series", rollouts::store_series(self.clone())));
+        tokio::spawn(supervisor::task("scheduled changes", scheduled::run(self.clone())));
         tokio::spawn(supervisor::task("notifications", notifications::run(self.clone())));
         tokio::spawn(supervisor::task("leader alert", notifications::watch_leader(self.clone())));
     }

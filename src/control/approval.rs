@@ -4,11 +4,14 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use ecconfigd_accounts::{Accounts, Role};
-use ecconfigd_api::{ApprovalRequest, LapsedApproval, ProposalStatus};
+use ecconfigd_api::{
+    ApprovalRequest, LapsedApproval, PatchWarning, ProposalStatus, ScheduleStatus,
+};
+use ecconfigd_base::time::utc;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::access::Action;
-use ecconfigd_policy::approval::{ChangeProposal, required_for_proposal};
+use ecconfigd_policy::approval::{self, ChangeProposal};
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, Reviewed};
 use ecconfigd_repository::proposals::{OpenProposal, ProposalHalf, Review};
 use ecconfigd_repository::{
@@ -19,7 +22,7 @@ use parking_lot::Mutex;
 use crate::error::Error;
 use crate::push::{BootMove, JointPush, Push, PushOptions, RolloutNotice};
 use crate::subclusters::Administrator;
-use crate::{App, Caller};
+use crate::{App, Caller, scheduled};
 
 /// How many times an approval is attempted when it races with commits or other approvals.
 const MAX_ATTEMPTS: usize = 6;
@@ -57,7 +60,8 @@ impl RecentReviews {
     }
 }
 
-/// The first proposals of a subcluster, without their patches. Blocks.
+/// The first proposals of a subcluster, without their patches. Scheduled changes are listed if they need approval.
+/// Blocks.
 ///
 /// # Errors
 /// If the subcluster does not exist, or a repository or the settings cannot be read.
@@ -70,6 +74,7 @@ pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
             found => all.push(status_of(app, &accounts, &found?.review()?)?),
         }
     }
+    all.retain(|status| status.required > 0);
     Ok(all)
 }
 
@@ -85,14 +90,30 @@ pub fn show(
     is_masked: bool,
 ) -> Result<ProposalStatus, Error> {
     let review = OpenProposal::find(&app.store, subcluster, name)?.review()?;
-    let (status, patch) =
-        (status_of(app, &app.accounts.fresh(), &review)?, review.patch(is_masked)?);
-    if caller.is_administrator() {
-        app.reviews.record(&caller.account.name, &review);
+    show_review(app, caller, &review, is_masked)
+}
+
+pub(crate) fn show_review(
+    app: &App,
+    caller: &Caller,
+    review: &Review,
+    is_masked: bool,
+) -> Result<ProposalStatus, Error> {
+    let (status, mut patch) =
+        (status_of(app, &app.accounts.fresh(), review)?, review.patch(is_masked)?);
+    // Older clients ignore `schedule`, but their users must know what they approve.
+    if let Some(ScheduleStatus { at, options, cancelled: None }) = &status.schedule {
+        let options: String = options.iter().map(|option| format!(", {option}")).collect();
+        let message = format!("this change is scheduled for {}{options}", utc(*at));
+        patch.warnings.push(PatchWarning { code: "scheduled".into(), path: None, message });
+    }
+    // What a token has read must not stand in for a review by its account.
+    if caller.is_administrator() && caller.token.is_none() {
+        app.reviews.record(&caller.account.name, review);
     }
     let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
     Ok(ProposalStatus {
-        effective_changes: repository::summarize_proposal(&app.store, &review, &is_visible),
+        effective_changes: repository::summarize_proposal(&app.store, review, &is_visible),
         patch: Some(patch.text),
         patch_is_whole: Some(patch.is_whole),
         warnings: patch.warnings,
@@ -100,7 +121,7 @@ pub fn show(
     })
 }
 
-/// Records an approval. The last required approval commits the proposal.
+/// Records an approval. The last required approval commits the proposal, unless it is scheduled.
 ///
 /// # Errors
 /// If the proposal does not exist, is the caller's own, has changed since the caller reviewed it, or cannot be
@@ -163,7 +184,14 @@ fn try_approve(
     let (account, accounts) = (&caller.account.name, app.accounts.fresh());
     let digest = request.digest.clone().map(PatchDigest::received);
     let digest = digest.or_else(|| app.reviews.digest(account, &review, request.commit));
-    let by_commit = Reviewed::Commit { may_differ: review.base_moved };
+    let is_scheduled = review.scheduled.is_some();
+    if options.at.is_some() || is_scheduled && !request.options.is_empty() {
+        return Err(Error::BadRequest(
+            "only the author can set the time and the options of a scheduled change".into(),
+        ));
+    }
+    // A commit does not identify the time.
+    let by_commit = Reviewed::Commit { may_differ: review.base_moved || is_scheduled };
     let reviewed = digest.as_ref().map_or(by_commit, Reviewed::Digest);
     review.facts.authorize_approval(account, request.commit, reviewed)?;
     if let Some(problem) = review.problem.take() {
@@ -176,7 +204,7 @@ fn try_approve(
     let mut status = status_of(app, &accounts, &review)?;
     let own = &review.halves[0];
     let (notice, mut moves) = (RolloutNotice::new(app, own.name()), Vec::new());
-    let is_final = status.approved_by.len() >= status.required;
+    let is_final = !is_scheduled && status.approved_by.len() >= status.required;
     if is_final {
         let committed = commit(administrator, &review, &status.approved_by, options)?;
         let revision = |half: usize| Some(committed.get(half)?.1.head?.revision);
@@ -197,7 +225,7 @@ fn try_approve(
 }
 
 /// Commits all halves and deletes the proposal, in one log entry. Returns each half's update of `boot` with its result.
-fn commit(
+pub(crate) fn commit(
     administrator: &Administrator,
     review: &Review,
     approved_by: &[String],
@@ -231,7 +259,7 @@ fn commit(
     Ok(prepared.into_iter().map(|(_, boot, _)| boot).zip(applied).collect())
 }
 
-/// Deletes a proposal, with both halves if it is a joint one. Blocks.
+/// Deletes a proposal, with both halves if it is a joint one. A scheduled change is cancelled. Blocks.
 ///
 /// # Errors
 /// If the proposal does not exist, or the change cannot be committed.
@@ -240,6 +268,12 @@ pub fn reject(
     (subcluster, name): (&str, &str),
 ) -> Result<(), Error> {
     let OpenProposal { halves } = OpenProposal::find(&administrator.app.store, subcluster, name)?;
+    if halves[0].snapshot.schedule(name).is_some() {
+        return scheduled::cancel(administrator, (subcluster, name));
+    }
+    for half in &halves {
+        administrator.app.authorize(administrator.caller.actor(), Action::Push(half.name()))?;
+    }
     let own = push_to(administrator, &halves[0]);
     match halves.get(1) {
         Some(global) => JointPush { own, global: push_to(administrator, global) }
@@ -285,16 +319,22 @@ fn credential_of(accounts: &Accounts, name: &str) -> Option<String> {
 }
 
 /// The status of a proposal, without its patch. Blocks.
-fn status_of(app: &App, accounts: &Accounts, review: &Review) -> Result<ProposalStatus, Error> {
+pub(crate) fn status_of(
+    app: &App,
+    accounts: &Accounts,
+    review: &Review,
+) -> Result<ProposalStatus, Error> {
     let (active, facts) = (active_settings(&app.store)?, &review.facts);
     let required = review.halves.iter().zip(&review.entries).map(|(half, entries)| {
         let path = |entry: &PatchEntry| String::from_utf8_lossy(&entry.path).into_owned();
-        required_for_proposal(
-            &active.settings,
-            half.name(),
-            &Vec::from_iter(entries.iter().map(path)),
-        )
+        let paths = Vec::from_iter(entries.iter().map(path));
+        let of_path = |path: &String| approval::required(&active.settings, half.name(), path);
+        match review.scheduled {
+            Some(_) => paths.iter().map(of_path).fold(0, usize::max),
+            None => approval::required_for_proposal(&active.settings, half.name(), &paths),
+        }
     });
+    let is_cancelled = review.scheduled.as_ref().is_some_and(|entry| entry.cancelled.is_some());
     let tally = facts.tally(|name| credential_of(accounts, name));
     let lapsed = tally.lapsed.into_iter();
     let lapsed =
@@ -312,8 +352,8 @@ fn status_of(app: &App, accounts: &Accounts, review: &Review) -> Result<Proposal
         proposed_by: facts.proposed_by.clone(),
         approved_by: tally.approved_by,
         lapsed: lapsed.collect(),
-        problem: review.problem.clone(),
-        required: required.fold(1, usize::max),
+        problem: review.problem.clone().filter(|_| !is_cancelled),
+        required: required.fold(0, usize::max),
         revision: None,
         global_revision: None,
         rollout: None,
@@ -321,5 +361,10 @@ fn status_of(app: &App, accounts: &Accounts, review: &Review) -> Result<Proposal
         patch_is_whole: None,
         warnings: Vec::new(),
         effective_changes: Vec::new(),
+        schedule: review.scheduled.clone().map(|entry| ScheduleStatus {
+            at: entry.schedule.at,
+            options: entry.schedule.options,
+            cancelled: entry.cancelled,
+        }),
     })
 }

@@ -12,6 +12,7 @@ use ecconfigd_settings::ActiveSettings;
 
 use crate::app::App;
 use crate::error::Error;
+use crate::login::token::AuthenticatedToken;
 use crate::node_identity::AuthenticatedNode;
 
 /// The account or node that a request authenticated as, and the client's address.
@@ -23,6 +24,8 @@ pub struct Caller {
     pub client: IpAddr,
     /// The node, if it authenticated with its key.
     pub node: Option<AuthenticatedNode>,
+    /// The API token, if the account authenticated with one. The role in `account` is then the token's.
+    pub token: Option<AuthenticatedToken>,
 }
 
 impl Caller {
@@ -38,18 +41,40 @@ impl Caller {
 
     /// The caller as the policy sees it.
     pub fn actor(&self) -> Actor<'_> {
-        match &self.node {
-            Some(node) => Actor::Node { name: &node.name, subcluster: &node.subcluster },
-            None => Actor::Account { name: &self.account.name, role: self.role() },
+        match (&self.node, &self.token) {
+            (Some(node), _) => Actor::Node { name: &node.name, subcluster: &node.subcluster },
+            (_, Some(token)) => token.actor(),
+            _ => Actor::Account { name: &self.account.name, role: self.role() },
         }
+    }
+
+    /// The caller's name in logs, audit records and the history: `token ACCOUNT/NAME`, or else the account's name.
+    pub fn label(&self) -> String {
+        self.token.as_ref().map_or_else(|| self.account.name.clone(), |it| it.limits().to_string())
+    }
+
+    /// Whether lists may mention this subcluster. This is [`Action::SeeSubcluster`], without building an error.
+    pub fn sees(&self, subcluster: &str) -> bool {
+        self.token.as_ref().is_none_or(|token| token.limits().sees(subcluster))
+    }
+
+    /// Checks that the caller's node key or API token, if it has one, is still valid.
+    ///
+    /// # Errors
+    /// The error that a new request would get.
+    pub fn check_revocation(&self, app: &App) -> Result<(), Error> {
+        self.node.iter().try_for_each(|node| node.check(app))?;
+        self.token.iter().try_for_each(|token| token.check(app))
     }
 
     /// Authorizes an action. This waits only if the `writers` rules decide, because the copy of the settings in memory
     /// may not have the latest commit yet.
     ///
     /// # Errors
-    /// The policy's reason for the denial, or [`Error::Busy`].
+    /// The policy's reason for the denial, [`Error::InvalidToken`], or [`Error::Busy`].
     pub async fn authorize(&self, app: &App, action: Action<'_>) -> Result<(), Error> {
+        // This member may have learned of a revocation since the request began.
+        self.token.iter().try_for_each(|token| token.check(app))?;
         if !(self.is_administrator() && action.depends_on_rules()) {
             return app.authorize(self.actor(), action);
         }
@@ -61,9 +86,10 @@ impl Caller {
         Ok(access::authorize(self.actor(), action, &active)?)
     }
 
-    /// Whether the caller is an administrator whom no `writers` rule restricts. `false` if that cannot be determined.
+    /// Whether the caller is an administrator whom neither a `writers` rule nor the limits of a token restrict. `false`
+    /// if that cannot be determined.
     pub async fn is_unrestricted(&self, app: &App) -> bool {
-        self.authorize(app, Action::ChangeMembers).await.is_ok()
+        self.authorize(app, Action::CreateSubcluster).await.is_ok()
     }
 
     /// Whether to show the caller something that the action would give access to. Does not block.
@@ -73,7 +99,12 @@ impl Caller {
 
     /// An audit record of something that the caller has just done.
     pub fn audit_record(&self, what: String) -> AuditRecord {
-        AuditRecord::now(&self.account.name, self.client.to_string(), what)
+        AuditRecord::now(self.label(), self.client.to_string(), what)
+    }
+
+    /// The caller as the submitter of a log entry. Unlike [`Self::author`], this names the token.
+    pub fn submitter(&self) -> Author {
+        Author { who: self.label(), ..self.author() }
     }
 
     /// The caller as the author of a change, timestamped now.

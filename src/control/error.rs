@@ -32,6 +32,10 @@ pub enum Error {
     UnknownMethod,
     #[error("a valid username and password are required")]
     Unauthorized,
+    #[error(
+        "the API token is invalid, expired or revoked\nhint: to create a new one, run `eccfg token create NAME`"
+    )]
+    InvalidToken,
     /// The client authenticated with a key that is not registered.
     #[error(
         "no node is registered with this key\nhint: to register this node, run `eccfg register`"
@@ -115,7 +119,7 @@ impl Error {
             }
             Self::BadMethod(_) => ErrorCode::MethodNotAllowed,
             Self::UnknownMethod => ErrorCode::UnknownMethod,
-            Self::Unauthorized => ErrorCode::Unauthenticated,
+            Self::Unauthorized | Self::InvalidToken => ErrorCode::Unauthenticated,
             Self::UnknownKey => ErrorCode::UnknownKey,
             Self::Forbidden(_) => ErrorCode::Forbidden,
             Self::BadContentType | Self::NotJson => ErrorCode::UnsupportedMediaType,
@@ -243,7 +247,10 @@ fn repository_code(error: &repository::Error) -> ErrorCode {
             ErrorCode::Internal
         }
         Error::Protocol(_) | Error::BadPack(_) | Error::Cancelled => ErrorCode::InvalidRequest,
-        Error::Exists(_) => ErrorCode::AlreadyExists,
+        Error::Exists(_)
+        | Error::RejectedCommand(ecconfigd_state::Rejection::ApiToken(
+            ecconfigd_state::ApiTokenRejection::NameInUse(_),
+        )) => ErrorCode::AlreadyExists,
         Error::InConflict(_) => ErrorCode::SubclusterInConflict,
         Error::Corrupt(_) => ErrorCode::RepositoryDamaged,
         Error::Stale { .. } => ErrorCode::Stale,

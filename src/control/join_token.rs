@@ -1,36 +1,197 @@
 //! Join tokens, each of which lets one node register its key without an administrator's password.
 //!
-//! `ecconfigd token` creates a token, and the log stores only its hash. [`register`] looks up the hash, counts a miss
-//! as a failed login, checks the subcluster, and proposes a command that names the token. Applying that command checks
-//! the node's name and consumes the token, so two members cannot both accept it.
+//! `ecconfigd token` or [`create`] creates a token, and the log stores only its hash. [`register`] looks up the hash,
+//! counts a miss as a failed login, checks the subcluster, and proposes a command that names the token. Applying that
+//! command checks the node's name and consumes the token, so two members cannot both accept it.
+//!
+//! A join token that an API token has created ends with that one. Its secret includes the API token's ID, which the
+//! bearer cannot remove without changing the hash.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
+use ecconfigd_api::{CreatedJoinToken, JoinTokenRequest, JoinTokenStatus, MAX_JOIN_TOKEN_DAYS};
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::time::unix_now;
+use ecconfigd_momentum::is_node_name;
+use ecconfigd_policy::access::Action;
+use ecconfigd_repository as repository;
+use ecconfigd_state::{NodeKeyChange, NodeKeys, token_id};
 use sha2::{Digest, Sha256};
 
+use crate::login::token::AuthenticatedToken;
 use crate::node_keys::{self, NodeKeyRequest};
-use crate::{App, Error, login};
+use crate::{App, Caller, Error, login, tokens};
 
 /// The length of a token. It gives enough entropy for a fast hash to be safe.
 const TOKEN_BYTES: usize = 20;
+/// Separates the random part of a token from the ID of the API token that created it.
+const CREATOR_SEPARATOR: char = '_';
+/// The default lifetime of a token, in seconds.
+const DEFAULT_LIFETIME: u64 = 60 * 60;
 
 /// Generates a token in hexadecimal.
 ///
 /// # Errors
 /// If the system's random number generator fails.
-pub fn generate() -> Result<String, getrandom::Error> {
+pub(crate) fn generate() -> Result<String, Error> {
     let mut bytes = [0; TOKEN_BYTES];
-    getrandom::fill(&mut bytes)?;
+    getrandom::fill(&mut bytes)
+        .map_err(|error| repository::Error::Io(std::io::Error::other(error)))?;
     Ok(HEXLOWER.encode(&bytes))
 }
 
 /// The hexadecimal SHA-256 of a token, as stored in the log.
 pub fn hash(token: &str) -> String {
     HEXLOWER.encode(&Sha256::digest(token))
+}
+
+/// The name under which the servers know a node.
+///
+/// # Errors
+/// [`Error::BadRequest`] if it is invalid.
+pub fn node_name(name: &str) -> Result<String, Error> {
+    match is_node_name(name) {
+        true => Ok(name.to_ascii_lowercase()),
+        false => Err(Error::BadRequest(format!("invalid node name {name:?}"))),
+    }
+}
+
+/// The subcluster that a requested token is for.
+pub fn subcluster_of<'a>(keys: &'a NodeKeys, request: &'a JoinTokenRequest) -> &'a str {
+    let current = keys.valid().find(|(_, key)| key.node.eq_ignore_ascii_case(&request.node));
+    let current = current.map(|(_, key)| key.own_subcluster());
+    request.subcluster.as_deref().or(current).unwrap_or("default")
+}
+
+/// Generates a token, and the change that makes it valid. The caller checks that the subcluster exists.
+///
+/// # Errors
+/// [`Error::BadRequest`] if the node's name or the lifetime is invalid.
+pub fn prepare(
+    keys: &NodeKeys,
+    request: &JoinTokenRequest,
+    by: String,
+    creator: Option<&AuthenticatedToken>,
+) -> Result<(CreatedJoinToken, NodeKeyChange), Error> {
+    let (node, subcluster) = (node_name(&request.node)?, subcluster_of(keys, request));
+    let lifetime = request.expires_in.unwrap_or(DEFAULT_LIFETIME);
+    let (mut token, when) = (generate()?, unix_now());
+    let mut until = when + tokens::lifetime(lifetime, MAX_JOIN_TOKEN_DAYS)?;
+    if let Some(creator) = creator {
+        token = format!("{token}{CREATOR_SEPARATOR}{}", creator.id());
+        until = until.min(creator.expires());
+    }
+    let status = JoinTokenStatus {
+        node: request.node.clone(),
+        subcluster: Some(subcluster.to_owned()),
+        by: by.clone(),
+        expires: until,
+    };
+    let change = NodeKeyChange::AddToken {
+        hash: token_id(&hash(&token), subcluster),
+        node,
+        by,
+        when,
+        until,
+    };
+    Ok((CreatedJoinToken { token, status }, change))
+}
+
+/// The tokens that can still be used, by node and expiry.
+pub fn unused(keys: &NodeKeys) -> Vec<JoinTokenStatus> {
+    let mut tokens = Vec::from_iter(keys.unused_tokens(unix_now()));
+    tokens.sort_by_key(|token| (token.node, token.until));
+    Vec::from_iter(tokens.into_iter().map(|token| JoinTokenStatus {
+        node: token.node.to_owned(),
+        subcluster: token.subcluster.map(str::to_owned),
+        by: token.by.to_owned(),
+        expires: token.until,
+    }))
+}
+
+/// The changes that revoke a node's unused tokens, but not its key. `list_command` is for the hint.
+///
+/// # Errors
+/// `not-found` if the node has no unused token, which may mean that someone has used it.
+pub fn revocations(
+    keys: &NodeKeys,
+    name: &str,
+    list_command: &str,
+) -> Result<Vec<NodeKeyChange>, Error> {
+    let node = node_name(name)?;
+    let changes = keys.token_revocations(&node, unix_now());
+    if !changes.is_empty() {
+        return Ok(changes);
+    }
+    let hint = match keys.is_registered(&node) {
+        true => format!(
+            "if someone else has used a token, run `eccfg nodes revoke {name}` to revoke the key"
+        ),
+        false => format!("to list the tokens, run `{list_command}`"),
+    };
+    let text = format!("node {name} has no unused token\nhint: {hint}");
+    Err(repository::Error::NotFound(text).into())
+}
+
+/// Creates a token on behalf of a caller who could also register the node.
+///
+/// # Errors
+/// Same as [`prepare`], and `forbidden` unless the caller controls the subcluster and any that the node is in. Also
+/// fails if the subcluster does not exist, or the change cannot be committed.
+pub async fn create(
+    app: &Arc<App>,
+    caller: &Caller,
+    request: &JoinTokenRequest,
+) -> Result<CreatedJoinToken, Error> {
+    let node = node_name(&request.node)?;
+    app.log.catch_up().await?;
+    let keys = app.log.state().node_keys.clone();
+    let subcluster = subcluster_of(&keys, request);
+    caller.authorize(app, Action::RegisterNode(subcluster)).await?;
+    app.subcluster(caller, subcluster.to_owned()).await?;
+    let is_unrestricted = caller.is_unrestricted(app).await;
+    if !is_unrestricted {
+        node_keys::authorize_eviction(app, caller, &node).await?;
+    }
+    let (created, change) = prepare(&keys, request, caller.label(), caller.token.as_ref())?;
+    node_keys::run(app, caller.client, change).await?;
+    // A later registration ends the token. After one in between, nobody must learn the secret.
+    if !is_unrestricted {
+        node_keys::authorize_eviction(app, caller, &node).await?;
+    }
+    let what = format!("created a token for node {node} in subcluster {subcluster}");
+    app.log.audit(caller.audit_record(what));
+    Ok(created)
+}
+
+/// The unused tokens of the subclusters that the caller may see. Without a quorum, the list may be out of date.
+pub async fn list(app: &App, caller: &Caller) -> Vec<JoinTokenStatus> {
+    let _ = app.log.catch_up().await;
+    let mut tokens = unused(&app.log.state().node_keys);
+    tokens.retain(|token| caller.sees(token.subcluster.as_deref().unwrap_or("default")));
+    tokens
+}
+
+/// Revokes a node's unused tokens, but not its key.
+///
+/// # Errors
+/// Same as [`revocations`], and `forbidden` unless the caller controls the subcluster of each token. Also fails if a
+/// change cannot be committed.
+pub async fn revoke(app: &Arc<App>, caller: &Caller, name: &str) -> Result<(), Error> {
+    app.log.catch_up().await?;
+    let keys = app.log.state().node_keys.clone();
+    let changes = revocations(&keys, name, "eccfg token list --nodes")?;
+    for token in unused(&keys).iter().filter(|token| token.node.eq_ignore_ascii_case(name)) {
+        let subcluster = token.subcluster.as_deref().unwrap_or("default");
+        caller.authorize(app, Action::EvictNode(subcluster)).await?;
+    }
+    for change in changes {
+        node_keys::run(app, caller.client, change).await?;
+    }
+    app.log.audit(caller.audit_record(format!("revoked the tokens for node {name}")));
+    Ok(())
 }
 
 /// Registers a node with a join token. `key` is the key that the connection authenticated with.
@@ -52,13 +213,19 @@ pub async fn register(
     let find = || {
         let state = app.log.state();
         let (id, subcluster) = state.node_keys.find_token(&hash)?;
-        let is_valid = state.node_keys.allows(id, key?, unix_now());
+        let may_register = |(_, creator)| {
+            let action = Action::RegisterNode(subcluster.unwrap_or("default"));
+            login::token::caller_of(app, creator, client).is_ok_and(|it| it.may(app, action))
+        };
+        let is_valid = state.node_keys.allows(id, key?, unix_now())
+            && token.split_once(CREATOR_SEPARATOR).is_none_or(may_register);
         is_valid.then(|| (id.to_owned(), subcluster.map(str::to_owned)))
     };
     // Another member may have created the token a moment ago.
     let throttle = &app.logins.throttle;
-    if find().is_none() && !throttle.was_rejected(client, &digest) && !throttle.is_throttled(client)
-    {
+    let may_be_new = || !throttle.was_rejected(client, &digest) && !throttle.is_throttled(client);
+    // Or it may have revoked the API token that created this one.
+    if find().map_or_else(may_be_new, |_| token.contains(CREATOR_SEPARATOR)) {
         let _ = app.log.catch_up().await;
     }
     let Some((id, subcluster)) = find() else {

@@ -2,11 +2,13 @@
 //!
 //! | module | use case |
 //! |---|---|
-//! | [`login`] | check a password, and throttle guessing |
+//! | [`login`] | check a password, throttle guessing, and manage accounts |
+//! | [`tokens`] | create, list or revoke an API token |
 //! | [`push`] | receive, authorize, validate and commit a change |
 //! | [`approval`] | show, approve or reject a proposal |
+//! | [`scheduled`] | list or cancel scheduled changes, and deploy them when they are due |
 //! | [`rollouts`] | roll out a revision in waves |
-//! | [`subclusters`] | create, copy, delete or lock a subcluster |
+//! | [`subclusters`] | create, copy, delete or lock a subcluster; revert or cherry-pick a revision |
 //! | [`saved_files`] | commit the files that nodes save |
 //! | [`secrets`] | create or destroy a key for secrets, and decrypt them |
 //! | [`join_token`], [`node_keys`] | register a node, or revoke its key |
@@ -38,9 +40,11 @@ mod notifications;
 pub mod push;
 pub mod rollouts;
 pub mod saved_files;
+pub mod scheduled;
 pub mod secrets;
 mod shared_keys;
 pub mod subclusters;
+pub mod tokens;
 
 pub use self::app::{App, Pools, Quotas};
 pub use self::caller::Caller;

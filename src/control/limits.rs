@@ -70,6 +70,12 @@ pub const MAX_FETCH_BODY: usize = 8 << 20;
 pub const MAX_SECRET_KEYS: usize = 16;
 /// Maximum uncompressed size of a JSON request, in bytes.
 pub const MAX_JSON_BODY: u64 = 4 << 10;
+/// Maximum uncompressed size of a commit request, in bytes.
+pub const MAX_COMMIT_BODY: u64 = 4 << 20;
+/// Maximum number of changes in a commit request.
+pub const MAX_FILE_OPERATIONS: usize = 1_000;
+/// Maximum length of the message of a commit that the server creates, in bytes.
+pub const MAX_COMMIT_MESSAGE: usize = 8 << 10;
 /// Maximum uncompressed size of a file that a node saves, in bytes.
 pub const MAX_SAVED_FILE: u64 = 8 << 20;
 /// Once a batch of saved files reaches this many bytes, further files go into the next commit.

@@ -3,6 +3,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ecconfigd_accounts::{Account, Role, SERVICE};
 use ecconfigd_api::NodeReport;
@@ -13,6 +14,9 @@ use ecconfigd_replication::NodeKey;
 use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
+
+/// How often a waiting request checks whether its API token has expired or lost its account.
+const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node that authenticated with its key in the TLS handshake.
 #[derive(Clone, Debug)]
@@ -34,7 +38,8 @@ impl AuthenticatedNode {
         let (subcluster, name) = (known.own_subcluster().to_owned(), known.node);
         // Account names cannot contain spaces, so this is never mistaken for an account in the log or the history.
         let account = Account { name: format!("node {name}"), role: Role::Service };
-        Ok(Caller { account, client, node: Some(Self { name, subcluster, key: key.clone() }) })
+        let node = Some(Self { name, subcluster, key: key.clone() });
+        Ok(Caller { account, client, node, token: None })
     }
 
     /// Checks that the key is still valid.
@@ -56,16 +61,25 @@ fn known(app: &App, key: &str) -> Result<NodeKey, Error> {
     }
 }
 
-/// Waits until the caller's key is revoked, and returns the error. Never returns for a caller with a password.
+/// Waits until the caller's key or token is no longer valid, and returns the error. Never returns for a password.
 pub async fn revoked(app: &App, caller: &Caller) -> Error {
-    let Some(node) = &caller.node else { return std::future::pending().await };
+    if caller.node.is_none() && caller.token.is_none() {
+        return std::future::pending().await;
+    }
     let mut changes = app.log.watch_node_keys();
     loop {
-        if let Err(error) = node.check(app) {
+        if let Err(error) = caller.check_revocation(app) {
             return error;
         }
-        if changes.changed().await.is_err() {
-            std::future::pending::<()>().await;
+        let changed = async {
+            if changes.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        };
+        match caller.token {
+            // Boxed, because the long poll of every node would otherwise have room for a timer.
+            Some(_) => drop(Box::pin(tokio::time::timeout(TOKEN_CHECK_INTERVAL, changed)).await),
+            None => changed.await,
         }
     }
 }
@@ -125,7 +139,7 @@ pub fn commit_identity(app: &App, caller: &Caller, node: &str) -> Result<Caller,
         None => Ok(caller.clone()),
         Some(own) if own.name.eq_ignore_ascii_case(node) => {
             let account = Account { name: SERVICE.to_owned(), role: Role::Service };
-            Ok(Caller { account, client: caller.client, node: None })
+            Ok(Caller { account, client: caller.client, node: None, token: None })
         }
         Some(AuthenticatedNode { name, .. }) => {
             Err(Error::Forbidden(format!("node {name} can only write to {name}/").into()))

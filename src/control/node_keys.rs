@@ -85,7 +85,7 @@ pub async fn register(
     key: Option<&str>,
     caller: &Caller,
 ) -> Result<(), Error> {
-    let mut change = wanted.registration(key, &caller.account.name, None)?;
+    let mut change = wanted.registration(key, &caller.label(), None)?;
     if let NodeKeyChange::Register { replaces, .. } = &mut change
         && !caller.is_unrestricted(app).await
     {
@@ -157,7 +157,7 @@ pub async fn remove_node(
 
 /// Authorizes taking a node out of each subcluster that it is known in. Returns the ID of its key. This asks
 /// other members, so callers skip it for an unrestricted administrator.
-async fn authorize_eviction(
+pub(crate) async fn authorize_eviction(
     app: &App,
     caller: &Caller,
     node: &str,

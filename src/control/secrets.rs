@@ -3,22 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ecconfigd_api::{ErrorCode, Problem, SecretKeyStatus, SecretsRequest};
+use ecconfigd_api::{ErrorCode, Problem, SecretComparisonRequest, SecretKeyStatus, SecretsRequest};
 use ecconfigd_base::print::printable;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::Keyring;
+use ecconfigd_repository::prepare::OverlaidSecrets;
 use ecconfigd_repository::secrets::{self, LiveSecret};
 use ecconfigd_repository::{self as repository, ClusterFacts, Quarantine, Subcluster};
 use ecconfigd_state::{Rejection, SecretKeyRecord};
+use tokio::runtime::Handle;
 
 use crate::limits::MAX_SECRET_KEYS;
 use crate::rollouts::state_of;
+use crate::subclusters::Administrator;
 use crate::{App, Caller, Error};
 
 /// How many times the destruction of a key is attempted when it races with commits.
 const MAX_ATTEMPTS: usize = 5;
+/// Maximum number of copied secrets that one audit record names.
+const MAX_AUDITED_PATHS: usize = 50;
 
 /// Looks up a subcluster once this member has all acknowledged changes. A member that is behind could lack a key or a
 /// revision, or have authorized the request with a revoked node key or outdated rules.
@@ -29,7 +34,7 @@ async fn current(
     action: Action<'_>,
 ) -> Result<Arc<Subcluster>, Error> {
     Keyring::of(&app.log).catch_up().await?;
-    caller.node.iter().try_for_each(|node| node.check(app))?;
+    caller.check_revocation(app)?;
     caller.authorize(app, action).await?;
     app.subcluster(caller, name.to_owned()).await
 }
@@ -95,7 +100,7 @@ pub async fn create_key(
     replaces: Option<String>,
 ) -> Result<SecretKeyStatus, Error> {
     let subcluster = current(app, caller, &name, Action::ChangeSecretKeys(&name)).await?;
-    let (worker, author) = (app.clone(), caller.author());
+    let (worker, author) = (app.clone(), caller.submitter());
     let create = move || {
         let (name, keys) = (subcluster.name().as_str(), keys_of(&worker, &subcluster));
         if keys.first().map(|(recipient, _)| recipient) != replaces.as_ref() {
@@ -108,21 +113,28 @@ pub async fn create_key(
             );
             return Err(Problem::new(ErrorCode::Rejected, text).into());
         }
-        // No push can add such a file while there is no key, so this check cannot become outdated.
-        if keys.is_empty()
-            && let Some(LiveSecret { location, .. }) = live_secrets(&worker, &subcluster)?.first()
-        {
-            let text = format!(
-                "cannot create the first key of subcluster {name}: {location} would become an unreadable secret\n\
-                 hint: rename or remove all files named *.age, and let the change reach all nodes"
-            );
-            return Err(Problem::new(ErrorCode::InvalidSecret, text).into());
+        if keys.is_empty() {
+            check_first_key(&worker, &subcluster)?;
         }
         let (by, when) = (author.who.clone(), author.when);
         let recipient = Keyring::of(&worker.log).create(name, replaces, author)?;
         Ok(SecretKeyStatus { recipient, by, when, needed_by: None })
     };
     app.pools.pushes.run_for(caller, create).await?
+}
+
+/// No push can add a file named like a secret while there is no key, so this check cannot become outdated. Blocks.
+fn check_first_key(app: &App, subcluster: &Subcluster) -> Result<(), Error> {
+    let Some(LiveSecret { location, .. }) = live_secrets(app, subcluster)?.into_iter().next()
+    else {
+        return Ok(());
+    };
+    let text = format!(
+        "cannot create the first key of subcluster {}: {location} would become an unreadable secret\n\
+         hint: rename or remove all files named *.age, and let the change reach all nodes",
+        subcluster.name()
+    );
+    Err(Problem::new(ErrorCode::InvalidSecret, text).into())
 }
 
 /// Destroys an old key, which makes the secrets that were encrypted to it unreadable.
@@ -137,7 +149,7 @@ pub async fn destroy_key(
     recipient: String,
 ) -> Result<(), Error> {
     let subcluster = current(app, caller, &name, Action::ChangeSecretKeys(&name)).await?;
-    let (worker, author) = (app.clone(), caller.author());
+    let (worker, author) = (app.clone(), caller.submitter());
     let destroy = move || {
         let attempt = || try_destroy(&worker, &subcluster, &recipient, author.clone());
         for _ in 1..MAX_ATTEMPTS {
@@ -278,23 +290,137 @@ pub(crate) fn check_push(
     checked
 }
 
-/// Checks that copying `commit` would copy no secret, because each subcluster has its own keys. Blocks.
+/// The paths of the secrets that have the same plaintext in two revisions. The caller must be allowed to read both, or
+/// it could guess the secrets of one subcluster by committing candidates to the other.
 ///
 /// # Errors
-/// `invalid-secret` with the name of a file.
-pub(crate) fn check_copy(
-    app: &App,
-    source: &Subcluster,
-    commit: Option<Id>,
-    target: &str,
+/// `not-found` if a subcluster or a revision does not exist. Also fails without a quorum.
+pub async fn compare(
+    administrator: Administrator,
+    name: String,
+    SecretComparisonRequest { commit, other, other_commit }: SecretComparisonRequest,
+) -> Result<BTreeSet<String>, Error> {
+    let (app, caller) = (&administrator.app, &administrator.caller);
+    let one = current(app, caller, &name, Action::ReadSecrets(&name)).await?;
+    let other = current(app, caller, &other, Action::ReadSecrets(&other)).await?;
+    let compare =
+        move |caller: &Administrator| same(caller, [(&*one, commit), (&*other, other_commit)]);
+    administrator.run(compare).await
+}
+
+/// Authorizes an action once this member has all acknowledged changes. Blocks.
+fn authorize(
+    Administrator { app, caller }: &Administrator,
+    action: Action<'_>,
 ) -> Result<(), Error> {
-    let (from, state) = (source.name().as_str(), app.log.state());
-    let has_keys = [from, target].iter().any(|name| !state.secret_keys.of(name).is_empty());
-    let Some(commit) = commit.filter(|_| has_keys) else { return Ok(()) };
-    let Some(path) = secrets::any_in(source, commit)? else { return Ok(()) };
-    let text = format!(
-        "cannot copy subcluster {from}: {path} is a secret that subcluster {target} could not decrypt\n\
-         hint: copy the other files in a working copy, then add each secret with `eccfg secret add FILE`"
-    );
-    Err(Problem::new(ErrorCode::InvalidSecret, text).into())
+    Keyring::of(&app.log).catch_up_blocking()?;
+    if !app.has_administrator(&caller.account.name) {
+        return Err(Error::Unauthorized);
+    }
+    Handle::current().block_on(caller.authorize(app, action))
+}
+
+/// Like [`compare`]. Blocks.
+pub(crate) fn same(
+    administrator: &Administrator,
+    sides: [(&Subcluster, Id); 2],
+) -> Result<BTreeSet<String>, Error> {
+    let names = sides.map(|(subcluster, _)| subcluster.name().as_str());
+    names.iter().try_for_each(|name| authorize(administrator, Action::ReadSecrets(name)))?;
+    let keys = names.map(|name| Keyring::of(&administrator.app.log).private_keys(name));
+    Ok(secrets::same([0, 1].map(|side| (sides[side].0, sides[side].1, &keys[side])))?)
+}
+
+/// Encrypts secrets of a source revision for the target, which gets its first key if it has none. Whoever can do this
+/// can read them there, so it is authorized and audited like [`read`]. Blocks.
+pub(crate) fn reencrypt(
+    administrator: &Administrator,
+    [source, target]: [&Subcluster; 2],
+    commit: Id,
+    paths: &[String],
+) -> Result<Vec<String>, Error> {
+    if paths.is_empty() {
+        return Ok(Vec::new());
+    }
+    let Administrator { app, caller } = administrator;
+    let (name, keyring) = (source.name().as_str(), Keyring::of(&app.log));
+    authorize(administrator, Action::ReadSecrets(name))?;
+    if keys_of(app, target).is_empty() {
+        check_first_key(app, target)?;
+    }
+    let recipient = current_or_first_key(administrator, target)?;
+    let keys = keyring.private_keys(name);
+    let ciphertexts = secrets::reencrypt((source, commit, &keys), paths, &recipient)?;
+    let (revision, target) = (secrets::describe(source, commit), target.name());
+    for paths in paths.chunks(MAX_AUDITED_PATHS) {
+        let noun = if paths.len() == 1 { "secret" } else { "secrets" };
+        let paths = paths.join(", ");
+        keyring.audit(caller.audit_record(format!(
+            "read {noun} {paths} of subcluster {name} at {revision} for a copy in {target}"
+        )))?;
+    }
+    Ok(ciphertexts)
+}
+
+/// The recipient of the current key, which is created if there is none. Blocks.
+pub(crate) fn current_or_first_key(
+    administrator: &Administrator,
+    subcluster: &Subcluster,
+) -> Result<String, Error> {
+    let (Administrator { app, caller }, name) = (administrator, subcluster.name().as_str());
+    if let Some((recipient, _)) = keys_of(app, subcluster).into_iter().next() {
+        return Ok(recipient);
+    }
+    authorize(administrator, Action::ChangeSecretKeys(name))?;
+    Ok(Keyring::of(&app.log).create(name, None, caller.author())?)
+}
+
+/// The paths of the secrets that copying `commit` to the subcluster `target` would copy. Blocks.
+///
+/// # Errors
+/// If there are any and the caller may not read them, or an ordinary file would become a secret.
+pub(crate) fn to_copy(
+    administrator: &Administrator,
+    source: &Subcluster,
+    commit: Id,
+    target: &str,
+) -> Result<Vec<String>, Error> {
+    let from = source.name().as_str();
+    let has_keys = |name| !administrator.app.log.state().secret_keys.of(name).is_empty();
+    if !has_keys(from) && !has_keys(target) {
+        return Ok(Vec::new());
+    }
+    let paths = Vec::from_iter(secrets::all_in(source, commit)?.into_keys());
+    match paths.first() {
+        None => {}
+        Some(_) if has_keys(from) => authorize(administrator, Action::ReadSecrets(from))?,
+        Some(path) => {
+            let text = format!(
+                "cannot copy subcluster {from}: \"{}.age\" would become an unreadable secret in {target}\n\
+                 hint: rename or remove all files named *.age in {from}",
+                printable(path.as_bytes())
+            );
+            return Err(Problem::new(ErrorCode::InvalidSecret, text).into());
+        }
+    }
+    Ok(paths)
+}
+
+/// Prepares the secrets for copying the files of a source revision over those of a target revision. Blocks.
+pub(crate) fn for_overlay(
+    administrator: &Administrator,
+    (source, commit): (&Subcluster, Id),
+    (target, onto): (&Subcluster, Option<Id>),
+) -> Result<OverlaidSecrets, Error> {
+    let paths = to_copy(administrator, source, commit, target.name().as_str())?;
+    let mut equal = BTreeSet::new();
+    if let Some(onto) = onto.filter(|_| !paths.is_empty()) {
+        let existing = secrets::all_in(target, onto)?;
+        if paths.iter().any(|path| existing.contains_key(path)) {
+            equal = same(administrator, [(source, commit), (target, onto)])?;
+        }
+    }
+    let (same, others): (Vec<_>, Vec<_>) = paths.into_iter().partition(|path| equal.contains(path));
+    let ciphertexts = reencrypt(administrator, [source, target], commit, &others)?;
+    Ok(OverlaidSecrets { same, reencrypted: others.into_iter().zip(ciphertexts).collect() })
 }

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use ecconfigd_accounts::{self as accounts, SERVICE};
 use ecconfigd_backup as backup;
+use ecconfigd_base::json::{self, JsonError};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_replication::LogFormatError;
@@ -165,6 +166,7 @@ impl Failure {
     /// Reports the error and returns the exit code. Logs get a single line, and other outputs get the full message.
     pub(super) fn report(&self) -> ExitCode {
         let Self { code, message } = self;
+        json::finish(Some(JsonError::new(self.json_code(), message, *code)));
         super::logging::flush();
         if libsystemd::logging::connected_to_journal() {
             // Old versions of journald cannot attribute a datagram to a unit once its sender has exited, so
@@ -176,6 +178,20 @@ impl Failure {
             print::error(message);
         }
         ExitCode::from(*code)
+    }
+
+    /// The code for scripts, as listed in docs/json.md.
+    fn json_code(&self) -> &'static str {
+        match self.code {
+            UNKNOWN | EX_CANTCREAT => "local-file",
+            EX_USAGE => "usage",
+            EX_DATAERR => "corrupt",
+            EX_UNAVAILABLE => "unavailable",
+            EX_SOFTWARE => "internal",
+            EX_TEMPFAIL => "busy",
+            EX_CONFIG => "invalid-configuration",
+            _ => "failed",
+        }
     }
 
     pub(super) fn code(&self) -> u8 {
@@ -216,7 +232,7 @@ impl From<accounts::Error> for Failure {
                 Self::config(format!("{error}{}", advice(source)))
             }
             File { source, .. } => Self::cannot_create(format!("{error}{}", advice(source))),
-            Hash(_) => Self::system(error),
+            Hash(_) | accounts::Error::Stale(_) => Self::system(error),
         }
     }
 }

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use args::Args;
 use clap::CommandFactory;
-use ecconfigd_base::process;
+use ecconfigd_base::{json, process};
 use start::user;
 use systemd::sockets::PassedSockets;
 
@@ -46,6 +46,7 @@ fn run(passed: &mut PassedSockets) -> ExitCode {
         Some(command) => commands::run(&args, command),
         None => serve::serve(&args, passed).map(|()| ExitCode::SUCCESS),
     };
+    let result = result.inspect(|_| json::finish(None));
     result.unwrap_or_else(|failure| failure.report())
 }
 

@@ -4,6 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_accounts::SERVICE;
+use ecconfigd_api::ErrorCode;
+use ecconfigd_base::json::{self, JsonError};
 use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::system_error::with_hint;
 use ecconfigd_client as client;
@@ -39,6 +41,12 @@ pub enum Error {
     /// Nothing is broken, but the user must act first. A reason that other code must recognize gets its own variant.
     #[error("{message}")]
     Refused { message: String, hints: Vec<String> },
+    /// The text says what was left alone.
+    #[error("cannot ask for confirmation without a terminal\nnote: {0}")]
+    Unconfirmed(&'static str),
+    /// Another error, whose own hints do not fit the situation.
+    #[error("{error}")]
+    WithHints { error: Box<Error>, hints: Vec<String> },
     /// The command line is invalid.
     #[error("{message}")]
     Usage { message: String, hints: Vec<String> },
@@ -50,7 +58,7 @@ pub enum Error {
     #[error("invalid node name {0:?}")]
     InvalidNodeName(String),
     #[error(
-        "{server} has an older revision of {subcluster} than this node, or a different history\n\
+        "{server} has an older revision of {subcluster} than this working copy, or a different history\n\
          note: the working copy was not changed"
     )]
     Older { server: Address, subcluster: String },
@@ -142,6 +150,8 @@ impl Error {
     pub(crate) fn hints(&self) -> Vec<String> {
         match self {
             Self::Refused { hints, .. } | Self::Usage { hints, .. } => hints.clone(),
+            Self::Unconfirmed(_) => at_most_two(["to proceed without confirmation, add `--yes`"]),
+            Self::WithHints { hints, .. } => hints.clone(),
             Self::Remote(error) => error.hints(),
             Self::Worktree(error) => error.hints(),
             Self::NoSuchRevision { .. } => {
@@ -194,6 +204,7 @@ impl Error {
         match self {
             Self::Usage { .. } | Self::Worktree(NoParent(_)) => 2,
             Self::NoStoredPassword(_) | Self::NoPassword { .. } => 3,
+            Self::WithHints { error, .. } => error.exit_code(),
             Self::Remote(error) => error.exit_code(),
             Self::File { .. } | Self::Worktree(File { .. } | Git(_) | PrivateHistory(_)) => 6,
             Self::Reload(_) => 7,
@@ -202,8 +213,51 @@ impl Error {
             Self::InvalidFiles | Self::InvalidCommit | Self::InvalidSettings => 10,
             Self::Proposed { .. } => 11,
             Self::Refused { .. } | Self::Older { .. } | Self::Worktree(_) => 1,
-            Self::Deferred(_) | Self::InvalidEnvironment { .. } => 1,
+            Self::Deferred(_) | Self::InvalidEnvironment { .. } | Self::Unconfirmed(_) => 1,
             Self::NoSuchRevision { .. } | Self::NoSuchPath { .. } | Self::InvalidNodeName(_) => 1,
+        }
+    }
+
+    /// Prints the result of a command that has ended with this error, if JSON was requested.
+    pub(crate) fn print_json(&self) {
+        let Self::Proposed { proposals, .. } = self else {
+            let error = JsonError::new(self.code(), self.with_hints(), self.exit_code());
+            return json::finish(Some(error));
+        };
+        json::changed(true);
+        for CreatedProposal { name, approvals, .. } in proposals {
+            let (approvals, required) = approvals.unzip();
+            let proposal =
+                serde_json::json!({ "name": name, "approvals": approvals, "required": required });
+            json::push("proposals", proposal);
+        }
+        json::finish(None);
+    }
+
+    /// The code for scripts, as listed in docs/json.md: the server's if there is one.
+    fn code(&self) -> &'static str {
+        let code = match self {
+            Self::Remote(error) if error.is_outcome_unknown() => ErrorCode::OutcomeUnknown,
+            Self::Remote(client::Error::Stale { .. }) => ErrorCode::Stale,
+            Self::Remote(client::Error::NeedsApproval(_)) => ErrorCode::ApprovalRequired,
+            Self::Remote(error) => error.code(),
+            Self::NoSuchRevision { .. } | Self::NoSuchPath { .. } => ErrorCode::NotFound,
+            _ => ErrorCode::Unknown,
+        };
+        match (code, self, self.exit_code()) {
+            (_, Self::Unconfirmed(_) | Self::Undecided(_), _) => "confirmation-required",
+            (ErrorCode::Unknown, _, status) => match status {
+                2 => "usage",
+                3 => ErrorCode::Unauthenticated.into(),
+                4 => ErrorCode::Unavailable.into(),
+                5 => "untrusted-server",
+                6 => "local-file",
+                7 => "reload-failed",
+                9 => "update-failed",
+                10 => ErrorCode::InvalidConfiguration.into(),
+                _ => "failed",
+            },
+            _ => code.into(),
         }
     }
 

@@ -8,6 +8,7 @@
 //! | `commit`, `history` | create and push revisions; number and search them |
 //! | `validate` | validates the configuration before it is committed |
 //! | `connection`, `login` | selects the server and the credentials |
+//! | `user` | works without being a node: checkouts, `--server` and stored logins |
 //! | `output` | messages, prompts, diffs and progress |
 //! | `session` | state shared by all commands: paths, settings and the working copy lock |
 //!
@@ -27,6 +28,7 @@ mod login;
 mod output;
 mod session;
 mod settings;
+mod user;
 mod validate;
 
 use std::process::ExitCode;
@@ -35,14 +37,13 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches};
 use ecconfigd_base::help::usage_error;
 use ecconfigd_base::message::Label;
-use ecconfigd_base::{print, process};
+use ecconfigd_base::{json, print, process};
 use libsystemd::logging::connected_to_journal;
 
 use self::cli::args::CommandLine;
 pub use self::cli::completion::VARIABLE as COMPLETION_VARIABLE;
 pub use self::error::Error;
 pub use self::login::password;
-use self::session::Session;
 
 /// The command-line definition, for the manual page, completions and tests.
 pub fn command() -> clap::Command {
@@ -60,9 +61,11 @@ pub fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
-    let arguments = match cli::normalize::normalize(std::env::args_os().collect()) {
+    let typed: Vec<_> = std::env::args_os().collect();
+    let arguments = match cli::normalize::normalize(typed.clone()) {
         Ok(arguments) => arguments,
         Err(error) => {
+            json::start_unparsed(&typed);
             print_failure(&error);
             return ExitCode::from(error.exit_code());
         }
@@ -71,6 +74,10 @@ pub fn main() -> ExitCode {
         print::warning(format_args!("cannot hide the password from the process list: {error}"));
     }
     let matches = command().try_get_matches_from(arguments);
+    if let Ok(Err(error)) = matches.as_ref().map(json::start) {
+        print::error(format_args!("cannot redirect standard output: {error}"));
+        return ExitCode::from(6);
+    }
     let command_line = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
         Ok(command_line) => command_line,
         Err(error) if error.kind() == ErrorKind::MissingSubcommand => {
@@ -82,7 +89,8 @@ pub fn main() -> ExitCode {
                 && error.kind() != ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand =>
         {
             suggest_revision(&mut error);
-            print::error(usage_error("eccfg", &error));
+            json::start_unparsed(&typed);
+            print_failure(&Error::usage(usage_error("eccfg", &error), []));
             return ExitCode::from(2);
         }
         // clap returns help and the version as errors too.
@@ -92,7 +100,7 @@ pub fn main() -> ExitCode {
             return if error.use_stderr() { ExitCode::from(2) } else { ExitCode::SUCCESS };
         }
     };
-    match run(command_line) {
+    match run(command_line).map(|()| json::finish(None)) {
         Ok(()) if print::is_incomplete() => ExitCode::from(6),
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -114,6 +122,7 @@ fn suggest_revision(error: &mut clap::Error) {
 }
 
 fn print_failure(error: &Error) {
+    error.print_json();
     let mut text = error.with_hints();
     if connected_to_journal() {
         text +=
@@ -130,8 +139,15 @@ fn run(command_line: CommandLine) -> Result<(), Error> {
     ecconfigd_git::libgit2::configure()?;
     ecconfigd_git::libgit2::sync_everything()?;
     output::logging::init(&command_line.options);
-    let session = Session::new(command_line.options)?;
-    let result = commands::run(&session, command_line.command);
+    let (mut options, mut command) = (command_line.options, command_line.command);
+    command.share_options(&mut options);
+    let session = session::for_command(options, command.requirement())?;
+    let result = commands::run(&session, command);
     commit::saved::finish(&session, matches!(result, Err(Error::Proposed { .. })));
-    result.inspect_err(|error| _ = session.discard_rejected_password(error))
+    let result = commit::schedule::report(&session, result);
+    let result = result.inspect_err(|error| _ = session.discard_rejected_password(error));
+    match &session.user {
+        Some(user) => result.map_err(|error| user.adapt(error)),
+        None => result,
+    }
 }

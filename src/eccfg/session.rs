@@ -11,15 +11,18 @@ use ecconfigd_client::Credentials;
 use ecconfigd_momentum::{ClusterBoot, Environment};
 use ecconfigd_tls::NodePrivateKey;
 use ecconfigd_worktree::{SavedProposal, WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
+use tempfile::TempDir;
 
 use crate::Error;
 use crate::agent::reload;
 use crate::cli::args::GlobalOptions;
+use crate::cli::requirement::Requirement;
 use crate::commit::saved::reset_proposed;
 use crate::commit::signer::Signer;
 use crate::login::password::CallingUser;
 use crate::output::pager::Pager;
 use crate::output::{Output, changes};
+use crate::user::{BOOTSTRAP_HINT, LOGIN_HINT, UserContext};
 
 /// The prefix of the variables that configure eccfg.
 const OWN_PREFIX: &str = "ECCFG_";
@@ -36,6 +39,12 @@ pub struct Session {
     pub layout: Layout,
     pub output: Output,
     pub options: GlobalOptions,
+    /// Set unless eccfg acts as this machine's node.
+    pub user: Option<UserContext>,
+    /// The account of `ECCFG_TOKEN`, once a server has named it.
+    pub(crate) token_account: OnceCell<String>,
+    /// Stands in for the working copy of a command that only reads the history.
+    pub(crate) temporary_checkout: OnceCell<(TempDir, WorkingCopyPaths)>,
     /// The login credentials, loaded on first use.
     pub(crate) credentials: OnceCell<Credentials>,
     /// The credentials entered after the server rejected a cached password.
@@ -48,6 +57,8 @@ pub struct Session {
     pub(crate) skips_waves: Cell<bool>,
     /// Whether commits become proposals even if the server requires no approval.
     pub(crate) proposes: Cell<bool>,
+    /// The time of `--at`, in Unix seconds. Commits then become scheduled changes.
+    pub(crate) scheduled_at: Cell<Option<i64>>,
     /// The proposals sent so far, until their files have been reset.
     pub(crate) saved_proposals: RefCell<Vec<SavedProposal>>,
     /// Set if the user has specified a signing key.
@@ -60,7 +71,23 @@ pub struct Session {
     pager: RefCell<Option<Pager>>,
 }
 
+/// A session on the node or for the user, whichever a command with this requirement acts on.
+pub fn for_command(options: GlobalOptions, requirement: Requirement) -> Result<Session, Error> {
+    let mut session = Session::new(options)?;
+    session.user = UserContext::select(&session.layout, &session.options, requirement)?;
+    if let Some(user) = &session.user {
+        session.layout = user.layout();
+    }
+    Ok(session)
+}
+
+/// Returns `text` unless the command acts for a user, whose checkout has no mail server and follows no rollout.
+pub fn only_on_node<'a>(session: &Session, text: &'a str) -> Option<&'a str> {
+    session.user.is_none().then_some(text)
+}
+
 impl Session {
+    /// A session on the node.
     pub fn new(options: GlobalOptions) -> Result<Self, Error> {
         let root = options.root.clone().unwrap_or_else(|| PathBuf::from("/"));
         let root = std::path::absolute(&root).map_err(Error::file(&root))?;
@@ -68,12 +95,16 @@ impl Session {
             layout: Layout::new(root),
             output: Output::new(options.quiet),
             options,
+            user: None,
+            token_account: OnceCell::new(),
+            temporary_checkout: OnceCell::new(),
             credentials: OnceCell::new(),
             retry_credentials: OnceCell::new(),
             presented_key: OnceCell::new(),
             caller: OnceCell::new(),
             skips_waves: Cell::default(),
             proposes: Cell::default(),
+            scheduled_at: Cell::default(),
             saved_proposals: RefCell::default(),
             signer: RefCell::default(),
             shown: RefCell::default(),
@@ -100,9 +131,14 @@ impl Session {
 
     /// The paths of the working copy, which may not exist yet.
     pub fn paths(&self) -> Result<WorkingCopyPaths, Error> {
-        Ok(match &self.options.working_copy {
-            Some(directory) => WorkingCopyPaths::discover(directory)?,
-            None => WorkingCopyPaths::of(&self.layout.working_copy())?,
+        if let Some((_, paths)) = self.temporary_checkout.get() {
+            return Ok(paths.clone());
+        }
+        let checkout = self.user.as_ref().map(|user| &user.checkout);
+        Ok(match (&self.options.working_copy, checkout) {
+            (Some(directory), None | Some(Some(_))) => WorkingCopyPaths::discover(directory)?,
+            (None, Some(Some(paths))) => paths.clone(),
+            _ => WorkingCopyPaths::of(&self.layout.working_copy())?,
         })
     }
 
@@ -129,19 +165,33 @@ impl Session {
     pub fn working_copy_for_names(&self) -> Result<WorkingCopy, Error> {
         let paths = self.paths()?;
         WorkingCopy::open(&paths)?.ok_or_else(|| {
-            let hint = match paths.tree.join(ecconfigd_worktree::SVN).exists() {
-                true => "to convert the Subversion working copy there, run `eccfg takeover`",
-                false => "to create one, run `eccfg bootstrap HOST`",
-            };
-            Error::refused(format!("no working copy found in {}", paths.tree.display()), [hint])
+            let message = format!("no working copy found in {}", paths.tree.display());
+            match &self.user {
+                Some(user) => Error::refused(
+                    format!("the current directory is not in a checkout of {}", user.server),
+                    [
+                        "to create one, run `eccfg checkout SUBCLUSTER`",
+                        "to use an existing one, change into it or add `--wc DIR`",
+                    ],
+                ),
+                None if paths.tree.join(ecconfigd_worktree::SVN).exists() => Error::refused(
+                    message,
+                    ["to convert the Subversion working copy there, run `eccfg takeover`"],
+                ),
+                None => Error::refused(message, [LOGIN_HINT, BOOTSTRAP_HINT]),
+            }
         })
     }
 
-    /// Looks up a variable in the process environment, then in the `environment` file.
+    /// Looks up a variable in the process environment, then in the `environment` file. These variables configure a
+    /// node, so a user's session has none.
     ///
     /// # Errors
     /// [`Error::InvalidEnvironment`] for a variable of eccfg, if the file has an invalid line that may affect those.
     pub fn variable(&self, name: &str) -> Result<Option<String>, Error> {
+        if self.user.is_some() {
+            return Ok(None);
+        }
         if let Ok(value) = std::env::var(name) {
             return Ok(Some(value));
         }

@@ -1,6 +1,6 @@
-//! git's wire protocol, pack format and commit signatures, and libgit2's global options.
+//! git's wire protocol, pack format, commit signatures and merges, and libgit2's global options.
 //!
-//! Invariant: this crate knows nothing about subclusters or revisions. Without the `libgit2` feature, it does no I/O
+//! Invariant: this crate knows nothing about servers or working copies. Without the `libgit2` feature, it does no I/O
 //! and does not link libgit2, so that the pure crates can use [`protocol::Id`].
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
@@ -12,7 +12,11 @@ pub mod libgit2;
 #[cfg(feature = "libgit2")]
 pub mod masked_diff;
 #[cfg(feature = "libgit2")]
+pub mod merge;
+#[cfg(feature = "libgit2")]
 pub mod pack_format;
 #[cfg(feature = "libgit2")]
 pub mod pack_intake;
 pub mod protocol;
+#[cfg(feature = "libgit2")]
+pub mod tree_files;

@@ -10,6 +10,7 @@ use ecconfigd_accounts::Role;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{ActiveSettings, SETTINGS_NAME, Settings};
 
+use crate::tokens::TokenLimits;
 use crate::{PolicyRejection, approval, writers};
 
 /// The sender of a request.
@@ -25,6 +26,13 @@ pub enum Actor<'a> {
         name: &'a str,
         /// The account's current role.
         role: Role,
+    },
+    /// A client with a valid API token.
+    ApiToken {
+        /// The token's account and limits.
+        limits: TokenLimits<'a>,
+        /// The account's current role.
+        of_account: Role,
     },
     /// A node that authenticated with its own key.
     Node {
@@ -44,6 +52,8 @@ pub enum Action<'a> {
     ReadMetrics,
     /// Read what contains no files: subcluster names, revision numbers, nodes, members and the lists of proposals.
     ReadStatus,
+    /// Learn anything about a subcluster. Every request whose URL names one takes this besides its own action.
+    SeeSubcluster(&'a str),
     /// Read a subcluster's files and history, or anything that can quote them.
     ReadFiles(&'a str),
     /// Use the console, whose pages show the files of all subclusters.
@@ -52,18 +62,32 @@ pub enum Action<'a> {
     ExplainAccess,
     /// List the accounts.
     ReadAccounts,
+    /// Create, change or remove an account, subject to [`AccountTransition`](crate::AccountTransition).
+    ManageAccounts,
     /// Read the audit log.
     ReadAudit,
     /// Change the actor's own password.
     ChangePassword,
+    /// List the API tokens of the actor's account, or revoke the one that the actor presents.
+    ReadOwnTokens,
+    /// Create or revoke API tokens for the actor's account.
+    ChangeOwnTokens,
+    /// List the API tokens of all accounts.
+    ReadAllTokens,
+    /// Revoke an API token of another account.
+    RevokeAnyToken,
+    /// Create, list or revoke join tokens. It also takes [`Self::RegisterNode`] or [`Self::EvictNode`].
+    ManageJoinTokens,
     /// Send a node report.
     Report,
     /// Push, or save a node's file. Only administrators can update other branches than `running`.
     Push(&'a str),
     /// Have the server commit to `boot`: an edit or rollback in the console, an overlay, or a joint push.
     Commit,
-    /// Approve or reject a proposal. Any administrator may review, so any may reject.
+    /// Approve or reject a proposal.
     ReviewProposal,
+    /// Reject a proposal. Any administrator may review, so any may reject.
+    RejectProposal,
     /// Pause or abort a rollout. This is for emergencies, so `writers` rules do not apply.
     StopRollout,
     /// Resume, promote or retry a rollout, or hold or release a node.
@@ -123,6 +147,12 @@ impl<'a> Action<'a> {
         use Requirement::{Administrator, AnyRole, NotReader, NotService, Unrestricted, WriterOf};
         match self {
             Self::ReadPublic | Self::ReadStatus => (AnyRole, "read the status"),
+            Self::SeeSubcluster(_) => (AnyRole, "read the status"),
+            Self::ReadOwnTokens => (AnyRole, "list API tokens"),
+            Self::ChangeOwnTokens => (NotService, "create or revoke API tokens"),
+            Self::ReadAllTokens => (Unrestricted, "list the API tokens of other accounts"),
+            Self::RevokeAnyToken => (Unrestricted, "revoke the API tokens of other accounts"),
+            Self::ManageJoinTokens => (Administrator, "manage the tokens of nodes"),
             Self::ReadMetrics => (AnyRole, "read the metrics"),
             Self::ReadFiles(_) => (AnyRole, "read files"),
             Self::ReadSecretKeys => (AnyRole, "list secret keys"),
@@ -134,7 +164,9 @@ impl<'a> Action<'a> {
             Self::ReadAccounts => (Administrator, "see the accounts"),
             Self::ReadAudit => (Administrator, "see the audit log"),
             Self::Commit => (Administrator, "change the configuration"),
-            Self::ReviewProposal => (Administrator, "approve or reject proposals"),
+            Self::ReviewProposal | Self::RejectProposal => {
+                (Administrator, "approve or reject proposals")
+            }
             Self::StopRollout => (Administrator, "control rollouts"),
             Self::DeleteSubcluster => (Administrator, "delete subclusters"),
             Self::RemoveNode => (Administrator, "remove nodes or revoke their keys"),
@@ -143,6 +175,7 @@ impl<'a> Action<'a> {
             Self::EvictNode(name) => (WriterOf(name), "remove nodes or change their keys"),
             Self::ChangeSecretKeys(name) => (WriterOf(name), "create or destroy secret keys"),
             Self::ReadSecrets(name) => (WriterOf(name), "read secrets"),
+            Self::ManageAccounts => (Unrestricted, "manage accounts"),
             Self::CreateSubcluster => (Unrestricted, "create subclusters"),
             Self::SetOverride => (Unrestricted, "set CONFLICT or pin the leader"),
             Self::ClearOverride(_) => (Unrestricted, "resolve a CONFLICT or unpin the leader"),
@@ -170,6 +203,18 @@ pub fn authorize(
         (Actor::Anonymous(_) | Actor::TokenHolder, _) => Err(PolicyRejection::NeedsAccount),
         (Actor::Node { name, subcluster }, _) => authorize_node(name, subcluster, action, settings),
         (Actor::Account { name, role }, _) => authorize_account(name, role, action, active),
+        (Actor::ApiToken { limits, of_account }, _) => {
+            let phrase = match action {
+                Action::ReviewProposal => "approve proposals",
+                _ => action.requirement().1,
+            };
+            limits.check(action, phrase, settings)?;
+            authorize_account(limits.account, of_account, action, active)?;
+            let role = limits.effective_role(of_account);
+            authorize_account(limits.account, role, action, active).map_err(|_| {
+                PolicyRejection::TokenRole { token: limits.to_string(), action: phrase, role }
+            })
+        }
     }
 }
 
@@ -184,9 +229,11 @@ fn authorize_node(
     settings: &Settings,
 ) -> Result<(), PolicyRejection> {
     match action {
-        Action::ReadMetrics | Action::ReadStatus | Action::ReadSecretKeys | Action::Report => {
-            Ok(())
-        }
+        Action::ReadMetrics
+        | Action::ReadStatus
+        | Action::SeeSubcluster(_)
+        | Action::ReadSecretKeys
+        | Action::Report => Ok(()),
         Action::ReadFiles(_) | Action::Push(_) if settings.cluster.keys_access_all_subclusters => {
             Ok(())
         }
@@ -227,6 +274,9 @@ fn authorize_account(
         | (Requirement::NotService, Role::Reader | Role::Administrator)
         | (Requirement::Administrator, Role::Administrator) => Ok(()),
         (Requirement::NotReader, _) => Err(PolicyRejection::ReadOnly { account: account() }),
+        (Requirement::NotService, _) if action == Action::ChangeOwnTokens => {
+            Err(PolicyRejection::ServiceTokens { account: account() })
+        }
         (Requirement::NotService, _) => Err(PolicyRejection::SharedAccount { account: account() }),
         (_, Role::Reader | Role::Service) => {
             Err(PolicyRejection::NotAnAdministrator { action: phrase, account: account(), role })
@@ -266,7 +316,7 @@ fn check_unlocked(active: &ActiveSettings) -> Result<(), PolicyRejection> {
 }
 
 /// Whether a change to the rules needs an approval or a signature, which it does as soon as any change does.
-fn needs_more_than_a_password(settings: &Settings) -> bool {
+pub(crate) fn needs_more_than_a_password(settings: &Settings) -> bool {
     settings.cluster.requires_signatures || approval::required(settings, GLOBAL, SETTINGS_NAME) > 0
 }
 

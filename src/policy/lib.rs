@@ -4,11 +4,14 @@
 //! |---|---|
 //! | [`approval`] | whether a change needs approval |
 //! | [`proposal`] | who may approve, and which approvals still count |
+//! | [`schedule`] | whether a scheduled change is deployed or cancelled |
 //! | [`writers`] | who may change which files |
 //! | [`signatures`] | which commit signatures are trusted |
 //! | [`access`] | whether an account, a node or an anonymous client may make a request |
+//! | [`tokens`] | how the limits of an API token reduce its account's rights |
 //! | [`roles`] | which branches and directories a push may update, and whether the shared password is valid |
-//! | `change` | applies the first three to a change to the live configuration |
+//! | `accounts` | which changes to accounts need root on a server |
+//! | `change` | applies approval, writers and signatures to a change to the live configuration |
 //! | `explain` | shows which rules decide about one file |
 //! | `lifecycle` | applies them to creating, deleting and importing a subcluster |
 //!
@@ -18,6 +21,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod access;
+mod accounts;
 pub mod approval;
 mod change;
 mod explain;
@@ -27,9 +31,12 @@ mod pattern_tests;
 pub mod proposal;
 mod rejection;
 pub mod roles;
+pub mod schedule;
 pub mod signatures;
+pub mod tokens;
 pub mod writers;
 
+pub use accounts::AccountTransition;
 pub use change::{ChangeSource, ConfigChange, have_same_rules};
 pub use explain::explain;
 pub use lifecycle::{NewSubcluster, authorize_deletion, authorize_import};

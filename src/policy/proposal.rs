@@ -9,6 +9,7 @@ use ecconfigd_git::protocol::Id;
 use sha2::{Digest, Sha256};
 
 use crate::PolicyRejection;
+use crate::schedule::Schedule;
 
 /// The change to one file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +41,11 @@ impl PatchDigest {
         })))
     }
 
+    /// The digest of these changes at a set time, so that an approval covers the time and the rollout options too.
+    pub fn with_schedule(self, Schedule { at, options, .. }: &Schedule) -> Self {
+        Self(hash([self.0, at.to_string()].iter().chain(options)))
+    }
+
     /// A digest that a client has sent back. It is only ever compared, so it is not validated.
     pub fn received(text: String) -> Self {
         Self(text)
@@ -53,7 +59,7 @@ impl fmt::Display for PatchDigest {
 }
 
 /// Hashes each field with its length, so that no field can imitate the next.
-fn hash(fields: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
+pub(crate) fn hash(fields: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
     let mut hasher = Sha256::new();
     for field in fields {
         hasher.update((field.as_ref().len() as u64).to_be_bytes());
@@ -241,6 +247,11 @@ mod tests {
         assert_eq!(both, PatchDigest::of([("global", one), ("west", one)]));
         for other in [
             both,
+            digest("west", entry()).with_schedule(&Schedule {
+                at: 1,
+                options: Vec::new(),
+                credential: crate::schedule::ScheduleCredential::Token("a".into()),
+            }),
             digest("east", entry()),
             digest("wes", PatchEntry { path: "ta".into(), ..entry() }),
             digest("west", PatchEntry { path: "b".into(), ..entry() }),

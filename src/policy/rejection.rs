@@ -1,10 +1,12 @@
 //! Authorization errors.
 
-use ecconfigd_accounts::Role;
+use ecconfigd_accounts::{Role, SERVICE};
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{SETTINGS_FILE, SettingsProblem};
+
+const TOKEN_HINT: &str = "hint: to create a token with other limits, run `eccfg token create NAME`";
 
 /// Why a request is denied. Keep the first line short: for a push, it becomes git's `ng` reason, and the hints go to
 /// the side-band. Paths are relative to the repository.
@@ -100,6 +102,17 @@ pub enum PolicyRejection {
 
     #[error("this request requires the username and password of an account")]
     NeedsAccount,
+    #[error(
+        "an API token cannot be used to {action}\n\
+         hint: log in with the account's password instead"
+    )]
+    PasswordRequired { action: &'static str },
+    #[error("{token} may not {action}\nnote: the token is limited to {subclusters}\n{TOKEN_HINT}")]
+    OutsideTokenLimits { token: String, action: String, subclusters: String },
+    #[error("{token} may not {action}\nnote: the token has the {role} role\n{TOKEN_HINT}")]
+    TokenRole { token: String, action: &'static str, role: Role },
+    #[error("{account} cannot have API tokens, because it has the service role")]
+    ServiceTokens { account: String },
     #[error("this account is read-only ({account} has the reader role)")]
     ReadOnly { account: String },
     #[error(
@@ -127,6 +140,16 @@ pub enum PolicyRejection {
          hint: as root on a member, run `ecconfigd members admit {name} {key}`, then join again"
     )]
     NotAdmitted { name: String, key: String },
+    #[error(
+        "only root on a server may {action}, because approvals or signatures are required\n\
+         hint: as root on a server, run `{command}`"
+    )]
+    NeedsRoot { action: &'static str, command: String },
+    #[error(
+        "cannot change account {SERVICE} remotely, because all nodes share it\n\
+         hint: as root on a server, run `{command}`"
+    )]
+    ServiceAccount { command: String },
     #[error("this account can only push to the running branch")]
     RunningOnly,
     #[error("only node {node} can write to {node}/, because it has its own key")]
@@ -172,17 +195,23 @@ impl From<PolicyRejection> for Problem {
             | OwnProposal { .. }
             | EmptyProposal { .. } => ErrorCode::InvalidRequest,
             NeedsAccount
+            | OutsideTokenLimits { .. }
+            | TokenRole { .. }
+            | ServiceTokens { .. }
             | ReadOnly { .. }
             | SharedAccount { .. }
             | NotAnAdministrator { .. }
             | PartialWriter { .. }
             | Restricted { .. }
             | NotAdmitted { .. }
+            | NeedsRoot { .. }
+            | ServiceAccount { .. }
             | RunningOnly
             | OtherNodeDirectory { .. }
             | OutsideOwnDirectory { .. }
             | SharedPasswordOff
             | SharedPasswordLocked => ErrorCode::Forbidden,
+            PasswordRequired { .. } => ErrorCode::PasswordRequired,
             OtherSubcluster { .. } => ErrorCode::WrongSubcluster,
         };
         Self::new(code, rejection.to_string())

@@ -169,7 +169,7 @@ impl Log {
         self.submit_blocking(Command::ChangeNodeKeys(change))
     }
 
-    /// Returns a receiver that is notified when the node keys change.
+    /// Returns a receiver that is notified when the node keys or API tokens change.
     pub fn watch_node_keys(&self) -> watch::Receiver<()> {
         self.member.machine.state.watch_node_keys()
     }
@@ -182,15 +182,12 @@ impl Log {
         self.member.until_stopped(submit(&self.member, Command::ChangeNotifications(change))).await
     }
 
-    /// Takes a subcluster out of service on every member. The members retain its repository for a while. Blocks.
+    /// Appends a command that needs no pack, and returns when this member has applied it. Blocks.
     ///
     /// # Errors
-    /// [`Error::Unreplicated`] without a quorum, or the local error on a standalone server.
-    pub fn remove_subcluster(&self, name: &str) -> Result<(), Error> {
-        self.submit_blocking(Command::DeleteSubcluster { subcluster: name.to_owned() })
-    }
-
-    fn submit_blocking(&self, command: Command) -> Result<(), Error> {
+    /// [`Error::RejectedCommand`] if the command is rejected, [`Error::Unreplicated`] without a quorum, or the local
+    /// error on a standalone server.
+    pub fn submit_blocking(&self, command: Command) -> Result<(), Error> {
         self.member.machine.state.reserve_space()?;
         self.config.runtime.block_on(self.member.until_stopped(submit(&self.member, command)))
     }

@@ -72,6 +72,7 @@ pub use start::{
     LogConfig, LogFormatError, known_members, move_repositories_aside, restore_membership,
 };
 pub use status::LogStatus;
+pub use sync::api_tokens::ApiTokenLog;
 pub use sync::key_file::check_key_file;
 pub use sync::secret_keys::Keyring;
 pub use transport::MAX_RESPONSE_BYTES;

@@ -57,7 +57,8 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
             restore_accounts_file(layout, &state.current()).map_err(io::Error::other)?;
             // A log that has applied nothing, as after an earlier `recover`, has not loaded the keys from the file yet.
             if state.current().applied.is_some() {
-                node_keys::write_copy(&layout.node_keys(), &state.current().node_keys)?;
+                let copy = node_keys::CredentialsCopy::of(&state.current());
+                node_keys::write_copy(&layout.node_keys(), &copy)?;
             }
             new_log = Some(prepare_new_log(layout, state.current().for_new_log())?);
             is_complete.then_some(not_applied)

@@ -44,7 +44,7 @@ pub use browse::{BrowsedPath, MAX_TEXT, RevisionInfo, SearchHit};
 pub use changes::{Applied, server_author};
 pub use checks::{
     ClusterFacts, Findings, InspectionRequest, MAX_ANALYSIS_BYTES, MAX_FINDINGS, MAX_SITE_BYTES,
-    SubclusterReport, check_applied, check_new, known_nodes, summarize_proposal,
+    SubclusterReport, check_applied, check_new, known_nodes, preview_commit, summarize_proposal,
     summarize_revisions,
 };
 pub use ecconfigd_state::{
@@ -57,7 +57,7 @@ pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_t
 pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates};
 pub use push_rules::{
     JointHalf, OtherAuthorRevisions, PushValidation, Pusher, Verdict, authorize_creation,
-    entry_rejection_reason, is_ordinary_ref, validate_joint_push, validate_push,
+    entry_rejection_reason, is_ordinary_ref, is_stored, validate_joint_push, validate_push,
 };
 pub use refs::{Head, RUNNING, RefValue, Snapshot};
 pub use repair::{

@@ -10,7 +10,7 @@ use ecconfigd_base::secret_path;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::{GLOBAL, checkout_obstacle, is_subversion_metadata, peers};
 use ecconfigd_policy::approval::PROPOSALS;
-use ecconfigd_secrets::{MAX_CIPHERTEXT_BYTES, SecretError, SecretKey};
+use ecconfigd_secrets::{MAX_CIPHERTEXT_BYTES, Recipient, SecretError, SecretKey};
 use ecconfigd_settings::SETTINGS_NAME;
 use git2::{FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
@@ -25,6 +25,8 @@ const MAX_SECRETS: usize = 50_000;
 const MAX_ENTRIES: usize = 5_000_000;
 /// [`read`] stops when it has this many bytes of plaintext.
 const MAX_READ_BYTES: usize = 2 << 20;
+/// Maximum size of the ciphertexts that [`reencrypt`] returns, in bytes.
+const MAX_REENCRYPTED_BYTES: usize = 64 << 20;
 
 /// The keys of one subcluster that have not been destroyed.
 #[derive(Debug, Default)]
@@ -227,8 +229,7 @@ pub fn read(
 ) -> Result<Vec<Vec<u8>>, Error> {
     let name = subcluster.name();
     if subcluster.revision_of(commit).is_none() && !is_release() {
-        let text = format!("commit {commit} is not a revision of subcluster {name}");
-        return Err(Error::NotFound(text));
+        return Err(not_a_revision(subcluster, commit));
     }
     subcluster.read(|repository| {
         let tree = repository.find_commit(commit.into())?.tree()?;
@@ -334,21 +335,91 @@ pub fn needed_keys(
     })
 }
 
-/// The quoted path of a file in this commit that is named like a secret. Blocks.
+/// The files in this commit that are named like secrets, by their paths without the suffix. Blocks.
 ///
 /// # Errors
 /// If the repository cannot be read.
-pub fn any_in(subcluster: &Subcluster, commit: Id) -> Result<Option<String>, Error> {
+pub fn all_in(subcluster: &Subcluster, commit: Id) -> Result<BTreeMap<String, Oid>, Error> {
     subcluster.read(|repository| {
-        let mut found = None;
+        let mut found = BTreeMap::new();
         ChangedFiles::new(repository).between(Oid::ZERO_SHA1, commit.into(), &mut |file| {
-            if file.is_secret() {
-                found.get_or_insert_with(|| quoted(file.path));
-            }
+            let name = file.path.strip_suffix(secret_path::SUFFIX).filter(|_| file.is_secret());
+            found.extend(name.map(|name| (name.to_owned(), file.entry.id())));
             Ok(())
         })?;
         Ok(found)
     })
+}
+
+/// The paths, without the suffix, of the secrets that have the same plaintext in two revisions. A secret whose key was
+/// destroyed differs from all others. Blocks.
+///
+/// # Errors
+/// [`Error::NotFound`] if a commit is not a revision, [`Error::Unreplicated`] if this server lacks a key.
+pub fn same(sides: [(&Subcluster, Id, &SubclusterKeys); 2]) -> Result<BTreeSet<String>, Error> {
+    let [one, other] = sides.map(|(subcluster, commit, _)| match subcluster.revision_of(commit) {
+        Some(_) => all_in(subcluster, commit),
+        None => Err(not_a_revision(subcluster, commit)),
+    });
+    let (one, other) = (one?, other?);
+    let plaintext = |side: usize, name: &str, blob: Oid| {
+        let (subcluster, _, keys) = sides[side];
+        match subcluster.read(|repository| keys.decrypt(repository, blob))? {
+            Err(error @ SecretError::WrongRecipient) if !keys.missing.is_empty() => {
+                Err(keys.failure(subcluster, name, error))
+            }
+            decrypted => Ok(decrypted.ok().map(|(_, plaintext)| plaintext)),
+        }
+    };
+    // A copy with history has the source's blobs before it has the key for them.
+    let has_same_keys =
+        sides[0].0.name() == sides[1].0.name() || sides.iter().all(|(_, _, keys)| keys.is_empty());
+    let mut same = BTreeSet::new();
+    for (name, blob) in one {
+        let Some(&other) = other.get(&name) else { continue };
+        // The timing reveals nothing, because the caller may read both.
+        let is_same = has_same_keys && blob == other || {
+            let first = plaintext(0, &name, blob)?;
+            first.is_some() && first == plaintext(1, &name, other)?
+        };
+        same.extend(is_same.then_some(name));
+    }
+    Ok(same)
+}
+
+/// Encrypts secrets of a revision to another recipient. `paths` lack the suffix. Blocks.
+///
+/// # Errors
+/// Same as [`read`]. Also fails if the secrets are too large together.
+pub fn reencrypt(
+    (subcluster, commit, keys): (&Subcluster, Id, &SubclusterKeys),
+    paths: &[String],
+    recipient: &str,
+) -> Result<Vec<String>, Error> {
+    let recipient: Recipient = recipient.parse().map_err(std::io::Error::other)?;
+    let (mut ciphertexts, mut bytes) = (Vec::new(), 0);
+    while ciphertexts.len() < paths.len() {
+        for plaintext in read(subcluster, commit, || false, &paths[ciphertexts.len()..], keys)? {
+            let path = &paths[ciphertexts.len()];
+            let encrypted = recipient.encrypt(&plaintext);
+            let encrypted = encrypted.map_err(|error| keys.failure(subcluster, path, error))?;
+            bytes += encrypted.len();
+            if bytes > MAX_REENCRYPTED_BYTES {
+                let limit = MAX_REENCRYPTED_BYTES >> 20;
+                let reason = format!("exceeds the limit of {limit} MiB for all copied secrets");
+                return Err(invalid(path, &reason, ENCRYPT_HINT));
+            }
+            ciphertexts.push(encrypted);
+        }
+    }
+    Ok(ciphertexts)
+}
+
+fn not_a_revision(subcluster: &Subcluster, commit: Id) -> Error {
+    Error::NotFound(format!(
+        "commit {commit} is not a revision of subcluster {}",
+        subcluster.name()
+    ))
 }
 
 /// A file or directory that is new or has changed.

@@ -10,6 +10,7 @@ use std::time::Instant;
 use ecconfigd_base::metrics::{METRICS, RouteKind};
 use ecconfigd_control::Error;
 use ecconfigd_http::response::Body;
+use ecconfigd_momentum::masking::mask;
 use hyper::header::HeaderName;
 use hyper::{Method, Request, Response};
 use tracing::Span;
@@ -68,7 +69,7 @@ impl RequestLog {
 
     /// The method and the path. The query and the headers are omitted because they may contain secrets.
     fn summary(&self) -> impl Display {
-        fmt::from_fn(|f| write!(f, "{} {}", self.method, self.path.escape_default()))
+        fmt::from_fn(|f| write!(f, "{} {}", self.method, mask(&self.path).escape_default()))
     }
 
     pub(crate) fn failed(&self, error: &Error) {
@@ -87,7 +88,7 @@ impl RequestLog {
             let message_id = error.event();
             tracing::error!(message_id, %request_id, %client, "{what} from {client} failed: {cause}");
         } else {
-            tracing::debug!(%request_id, %client, "{what} from {client} was rejected: {cause}");
+            tracing::debug!(%request_id, %client, "{what} from {client} was rejected: {}", mask(&cause));
         }
     }
 

@@ -17,7 +17,7 @@ use ecconfigd_http::{
     ConnectionSlot, Handler, InFlight, RequestBody, Requester, ResponseQuota, WaitingHead,
     request_bytes,
 };
-use ecconfigd_policy::access::Actor;
+use ecconfigd_policy::access::{Action, Actor};
 use ecconfigd_repository::proposals::no_proposal;
 use ecconfigd_repository::{self as repository, Subcluster, SubclusterName};
 use ecconfigd_tls::KeyId;
@@ -39,7 +39,7 @@ use crate::routes::git::{info_refs, joint_push, receive_pack, upload_pack};
 use crate::routes::subclusters::{SubclusterResource, SubclustersRoute};
 use crate::routes::{
     PublicRoute, Resource, Route, health, members, node_keys, nodes, password, saved_files,
-    subclusters,
+    subclusters, tokens,
 };
 
 /// The query parameter that requests a linearizable read, which sees every change acknowledged by any member.
@@ -225,22 +225,33 @@ async fn respond(
         let _share = app.quotas.requests.take(client, request_bytes(&request))?;
         Box::pin(app.log.catch_up()).await?;
     }
+    // This comes first, so that the response does not reveal whether the subcluster exists.
+    for name in route.subclusters() {
+        app.authorize(caller.actor(), Action::SeeSubcluster(name))?;
+    }
     if let Err(denial) = authorize(app, caller, &route, request.method()).await {
         Box::pin(require_existing(app, caller, route, &mut progress.subcluster)).await?;
         return Err(denial);
     }
     match route {
         Route::ToList => Ok(redirect("/config/")),
-        Route::List => Ok(list(app, &request)),
+        Route::List => Ok(list(app, caller, &request)),
         Route::Nodes(query) => Box::pin(nodes::get(app, caller, query)).await,
         Route::Node(name) => Box::pin(nodes::remove(app, &name, caller)).await,
-        Route::NodeKeys => Ok(node_keys::list(app)),
+        Route::NodeKeys => Ok(node_keys::list(app, caller)),
         Route::NodeKey(wanted) => {
             let callers = (caller, &**slot.client());
             Box::pin(node_keys::handle(app, wanted, callers, &request)).await
         }
         Route::Metrics => Box::pin(metrics::get(server, client, *request)).await,
+        Route::OpenApi => {
+            Ok(new_response(hyper::StatusCode::OK, JSON, full(crate::routes::OPENAPI)))
+        }
         Route::Password => Box::pin(password::put(app, caller, *request)).await,
+        Route::Tokens(route) => Box::pin(tokens::handle(app, route, caller, *request)).await,
+        Route::Accounts | Route::Account(_) | Route::AccountRole(_) | Route::AccountPassword(_) => {
+            Box::pin(crate::routes::accounts::handle(app, route, caller, *request)).await
+        }
         Route::Members => Box::pin(members::handle(app, caller, *request)).await,
         Route::Member(name) => Box::pin(members::remove(app, name, caller)).await,
         Route::Subclusters(route) => subclusters::handle(app, route, caller, request).await,
@@ -315,14 +326,15 @@ async fn handle_subcluster(
     }
 }
 
-fn list(app: &App, request: &Request<RequestBody>) -> Response<Body> {
+fn list(app: &App, caller: &Caller, request: &Request<RequestBody>) -> Response<Body> {
     let entry = |name: SubclusterName| IndexEntry {
         name: name.to_string(),
         kind: IndexKind::Directory,
         size: None,
         id: None,
     };
-    let entries = app.store.names().into_iter().map(entry).collect();
+    let names = app.store.names().into_iter().filter(|name| caller.sees(name.as_str()));
+    let entries = names.map(entry).collect();
     DirectoryIndex { title: "config", revision: None, heading: None, entries }
         .respond(request.headers())
 }
@@ -337,7 +349,7 @@ fn error_response(error: &Error, as_problem: bool) -> Response<Body> {
     };
     let headers = response.headers_mut();
     match error {
-        Error::Unauthorized | Error::UnknownKey => {
+        Error::Unauthorized | Error::InvalidToken | Error::UnknownKey => {
             let challenge = format!("Basic realm=\"{REALM}\", charset=\"UTF-8\"");
             let challenge = HeaderValue::from_str(&challenge).expect("the realm is ASCII");
             headers.insert(WWW_AUTHENTICATE, challenge);

@@ -7,6 +7,7 @@
 //! | `parse` | the only parser of the file |
 //! | `pattern` | which files a `writers` or `approval` rule applies to |
 //! | `rule_warnings` | rules that are ambiguous or match nothing |
+//! | `window` | the syntax of a maintenance window, and which times it includes |
 //! | `active` | which version of the file applies if the newest one is invalid |
 //! | `reference` | `docs/settings.md`, generated from the declarations |
 //!
@@ -22,6 +23,7 @@ mod pattern;
 mod reference;
 mod rule_warnings;
 mod stanzas;
+mod window;
 
 pub use active::{ActiveSettings, MAX_SEARCHED_REVISIONS, SettingsProblem};
 pub use parse::{InvalidSettings, MAX_SETTINGS_SIZE};
@@ -37,6 +39,7 @@ pub use stanzas::{
 pub use stanzas::{
     MAX_PROBE_ENDPOINTS, MAX_PROBE_RECIPIENTS, ProbeSettings, is_probe_address, probe_endpoint,
 };
+pub use window::MaintenanceWindow;
 
 /// The path of the file in a working copy.
 pub const SETTINGS_FILE: &str = "global/ecconfigd.conf";

@@ -19,6 +19,8 @@ use crate::{
 pub const MAX_SETTINGS_SIZE: usize = 1 << 20;
 /// Maximum number of receivers. The replicated log holds a copy of each event per receiver.
 const MAX_RECEIVERS: usize = 16;
+/// Maximum number of maintenance windows in a stanza. The planner evaluates them in every step.
+const MAX_WINDOWS: usize = 32;
 /// Names in messages are truncated to this many characters.
 const MAX_QUOTED: usize = 40;
 
@@ -108,11 +110,13 @@ impl Reader<'_> {
             metrics: self.per_subcluster(Default::default()).all,
             subclusters: BTreeSet::new(),
             required_version: self.required_version(),
+            time_zones: self.time_zones(),
             rule_sources: self.rule_sources(content),
         };
         self.require_name_and_list("writers", "PATTERN", "accounts", "ACCOUNT");
         self.require_name_and_list("signer", "NAME", "keys", "ssh-ed25519 AAAA...");
         self.require_groups(&settings);
+        self.check_windows(&settings);
         self.require_signer();
         self.limit_probes();
         settings
@@ -205,10 +209,15 @@ impl Reader<'_> {
         });
         let receivers = self.file.stanzas("webhook").chain(self.file.stanzas("mail"));
         let events = receivers.flat_map(|stanza| items(stanza, "events"));
-        let new_events = events.filter(|event| {
-            text(event).is_some_and(|name| name.eq_ignore_ascii_case(EventKind::GateWarning.into()))
+        let new_events = events.filter_map(|event| {
+            let version = match text(event)?.to_ascii_lowercase().parse().ok()? {
+                EventKind::GateWarning => (6, 3),
+                EventKind::ScheduleCancelled => (6, 4),
+                _ => return None,
+            };
+            Some((version, event.span()))
         });
-        used.chain(new_events.map(|event| ((6, 3), event.span()))).max()
+        used.chain(new_events).max()
     }
 
     fn rule_sources(&self, content: &str) -> Vec<RuleSource> {
@@ -315,6 +324,31 @@ impl Reader<'_> {
                 self.errors.push(
                     invalid(wave.span(), format!("undefined group {word:?}")).with_help(help),
                 );
+            }
+        }
+    }
+
+    fn time_zones(&self) -> Vec<(String, Span)> {
+        let options = self.file.stanzas("rollout").flat_map(|it| it.body.options("time_zone"));
+        options.filter_map(|it| Some((text(&it.value)?.to_owned(), it.value.span()))).collect()
+    }
+
+    /// There is no default zone, because the servers' own may differ and UTC would often be a surprise.
+    fn check_windows(&mut self, settings: &Settings) {
+        for stanza in self.file.stanzas("rollout") {
+            let (windows, rollouts) = (items(stanza, "windows"), &settings.rollout);
+            let rollout = stanza.argument.map_or(&rollouts.all, |name| rollouts.of(name.text));
+            let has_zone =
+                rollout.time_zone.is_some() || stanza.body.options("time_zone").next().is_some();
+            if let Some(first) = windows.first().filter(|_| !has_zone) {
+                self.errors
+                    .push(invalid(first.span(), "windows require a time_zone").with_help(
+                        "add `time_zone = \"Europe/Berlin\"` or another IANA time zone",
+                    ));
+            }
+            if let Some(excess) = windows.get(MAX_WINDOWS) {
+                let message = format!("windows has too many items (the limit is {MAX_WINDOWS})");
+                self.errors.push(invalid(excess.span(), message));
             }
         }
     }

@@ -21,6 +21,7 @@ use crate::declaration::{
 };
 use crate::pattern::EVERY_SUBCLUSTER;
 use crate::rule_warnings::RuleSource;
+use crate::window::{MaintenanceWindow, is_zone_name};
 
 /// Maximum bake time of a wave, in seconds.
 pub const MAX_BAKE: u32 = 86_400;
@@ -50,6 +51,8 @@ pub struct Settings {
     /// The oldest version that can read the file, as major and minor number, and the option that requires it. `None`
     /// if every version that can share a cluster with this one can read it.
     pub required_version: Option<((u32, u32), Span)>,
+    /// Each `time_zone` with its position. Only a server can tell whether the zone exists.
+    pub time_zones: Vec<(String, Span)>,
     pub(crate) rule_sources: Vec<RuleSource>,
 }
 
@@ -65,6 +68,8 @@ pub(crate) const NEW_OPTIONS: &[(&str, &str, (u32, u32))] = &[
     ("rollout", "gate_min_messages", (6, 3)),
     ("rollout", "gate_wait", (6, 3)),
     ("rollout", "on_inconclusive", (6, 3)),
+    ("rollout", "windows", (6, 4)),
+    ("rollout", "time_zone", (6, 4)),
 ];
 
 /// All stanzas, in the order in which the reference lists them.
@@ -135,7 +140,7 @@ const NETWORKS: ListOf<IpNet> = ListOf(
 );
 const EVENTS: ListOf<EventKind> = ListOf(
     |word| word.parse().ok(),
-    "commit, rollout_stopped, gate_warning, node_failed, proposal, drift, certificate and no_leader",
+    "commit, rollout_stopped, gate_warning, node_failed, proposal, schedule_cancelled, drift, certificate and no_leader",
     EventKind::VARIANTS,
 );
 const RISKS: ListOf<&[Code]> = ListOf(
@@ -274,6 +279,15 @@ stanza! {
         "on_failure" => reverts_on_failure: bool = OneOf(&[("back", true), ("stop", false)], true),
         /// Whether new revisions are held back from all nodes, except for an undo or a commit with `--now`.
         "freeze" => is_frozen: bool = OneOf(&[("yes", true), ("no", false)], false),
+        /// The [maintenance windows](rollouts.md#maintenance-windows), outside of which no rollout and no wave starts.
+        /// Requires `time_zone` and version 6.4.
+        "windows" => windows: Arc<[MaintenanceWindow]> =
+            ListOf(MaintenanceWindow::parse, "days and times, such as \"Mon-Fri 22:00-02:00\"", &[]),
+        /// The time zone of `windows`. Requires version 6.4.
+        "time_zone" => time_zone: Option<String> = StringOf(
+            |name| is_zone_name(name).then(|| name.to_owned()),
+            "an IANA time zone, such as \"Europe/Berlin\" or \"UTC\"",
+        ),
         /// Whether the [gates](mail-checks.md#gates) compare each wave's mail traffic with that of the other nodes.
         /// `report` only shows the verdict, and `enforce` stops the rollout if a gate fails. This option and the
         /// following ones require version 6.3.
@@ -516,8 +530,10 @@ pub enum EventKind {
     GateWarning,
     /// An update or a reload has failed on nodes.
     NodeFailed,
-    /// A proposal awaits approval.
+    /// A proposal awaits approval, or a change was scheduled.
     Proposal,
+    /// A scheduled change was cancelled. Since version 6.4.
+    ScheduleCancelled,
     /// Nodes have started to report drift.
     Drift,
     /// A member's certificate expires soon.

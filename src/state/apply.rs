@@ -57,10 +57,11 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
         Command::AdoptRepository { subcluster, refs, overrides } => {
             state.set_subcluster(subcluster, refs, overrides.clone());
         }
-        Command::ChangeAccount(AccountChange { name, from, account }) => {
+        Command::ChangeAccount(change @ AccountChange { name, from, account }) => {
             if state.accounts.get(name) != from.as_ref() {
                 return Err(Rejection::StaleAccount(name.clone()));
             }
+            state.api_tokens.account_changed(change);
             match account {
                 Some(account) => state.accounts.insert(name.clone(), account.clone()),
                 None => state.accounts.remove(name),
@@ -68,6 +69,9 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
         }
         Command::ChangeNodeKeys(change) => {
             state.node_keys.apply(change).map_err(Rejection::NodeKey)?;
+        }
+        Command::ChangeApiTokens(change) => {
+            state.api_tokens.apply(change).map_err(Rejection::ApiToken)?;
         }
         Command::ChangeSecretKeys(change) => crate::secret_keys::apply(state, index, change)?,
         Command::RecordAudit { id, record } => state.audit.record_once(index, *id, record),

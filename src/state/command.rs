@@ -38,6 +38,8 @@ pub enum Command {
     ChangeAccount(AccountChange),
     /// Registers or revokes a node's key, or creates a join token.
     ChangeNodeKeys(NodeKeyChange),
+    /// Creates or revokes an API token, or records its use. Version 6.3 cannot read it.
+    ChangeApiTokens(crate::ApiTokenChange),
     /// Creates or destroys a key for secrets. Version 6.0 cannot read it.
     ChangeSecretKeys(crate::SecretKeyChange),
     /// Adds an audit record for a change that has no command of its own, or whose command names no author.
@@ -150,4 +152,7 @@ pub enum Rejection {
     /// A node key or join token is invalid.
     #[error(transparent)]
     NodeKey(NodeKeyRejection),
+    /// An API token cannot be created.
+    #[error(transparent)]
+    ApiToken(crate::ApiTokenRejection),
 }

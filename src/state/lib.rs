@@ -18,6 +18,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod admissions;
+mod api_tokens;
 mod apply;
 mod audit;
 mod command;
@@ -33,6 +34,7 @@ mod tests;
 mod traffic;
 
 pub use admissions::{Admission, Admissions};
+pub use api_tokens::{ApiToken, ApiTokenChange, ApiTokenRejection, ApiTokens};
 pub use apply::{Effect, apply};
 pub use audit::AuditLog;
 pub use command::{Command, Outcome, Rejection};

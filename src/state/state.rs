@@ -7,6 +7,7 @@ use ecconfigd_accounts::StoredAccount;
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
+use crate::api_tokens::ApiTokens;
 use crate::secret_keys::SecretKeyTable;
 use crate::table::StoredTable;
 use crate::traffic::TrafficTable;
@@ -37,6 +38,9 @@ pub struct State {
     pub pushers: Pushers,
     /// Node keys and join tokens.
     pub node_keys: NodeKeys,
+    /// The hashes and limits of the API tokens.
+    #[serde(default, skip_serializing_if = "ApiTokens::is_empty")]
+    pub api_tokens: ApiTokens,
     /// The public keys for secrets.
     #[serde(default, skip_serializing_if = "SecretKeyTable::is_empty")]
     pub secret_keys: SecretKeyTable,
@@ -68,11 +72,13 @@ impl State {
     pub const ADMISSIONS: &str = "admissions";
     /// The on-disk name of the node keys table.
     pub const NODE_KEYS: &str = "node_keys";
+    /// The on-disk name of the API tokens table.
+    pub const API_TOKENS: &str = "api_tokens";
     /// The on-disk name of the table of keys for secrets.
     pub const SECRET_KEYS: &str = "secret_keys";
 
     /// All tables, with their names on disk.
-    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 14] {
+    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 15] {
         [
             ("subclusters", &mut self.subclusters),
             ("refs", &mut self.refs),
@@ -83,6 +89,7 @@ impl State {
             ("pushers", &mut self.pushers.0),
             (Self::NODE_KEYS, &mut self.node_keys.keys),
             ("join_tokens", &mut self.node_keys.tokens),
+            (Self::API_TOKENS, &mut self.api_tokens.0),
             (Self::SECRET_KEYS, &mut self.secret_keys.0),
             ("noticed", &mut self.outbox.observed),
             ("notifications", &mut self.outbox.notifications),

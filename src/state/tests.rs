@@ -85,6 +85,16 @@ fn node_key_change() -> impl Strategy<Value = NodeKeyChange> {
     ]
 }
 
+fn api_token_change() -> impl Strategy<Value = crate::ApiTokenChange> {
+    (0..3, one_of(WORDS), one_of(WORDS), select(&[0_i64, 50, 10_000][..])).prop_map(
+        |(kind, id, name, when)| match kind {
+            0 => crate::api_tokens::tests::create(&id, &name, when),
+            1 => crate::ApiTokenChange::Revoke { id, when },
+            _ => crate::ApiTokenChange::RecordUse { id, when },
+        },
+    )
+}
+
 fn secret_key_change() -> impl Strategy<Value = SecretKeyChange> {
     let operation = prop_oneof![
         option::of(one_of(WORDS)).prop_map(|replaces| SecretKeyOperation::Create { replaces }),
@@ -133,6 +143,7 @@ fn command() -> impl Strategy<Value = Command> {
             Command::ChangeAccount(AccountChange { name, from, account })
         }),
         4 => node_key_change().prop_map(Command::ChangeNodeKeys),
+        3 => api_token_change().prop_map(Command::ChangeApiTokens),
         1 => (0..3_u64, one_of(WORDS)).prop_map(|(id, what)| {
             let (who, from) = ("root".into(), "here".into());
             Command::RecordAudit { id, record: AuditRecord { when: 0, who, from, what, forced: None } }

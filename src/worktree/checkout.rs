@@ -74,6 +74,20 @@ impl Checkout {
         Ok(Self { subcluster, prefix, repository, index: RefCell::default() })
     }
 
+    /// Creates an empty repository in `directory` that belongs to no working copy.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn without_tree(directory: &Path, subcluster: &str) -> Result<Self, Error> {
+        let repository = create_repository(directory, subcluster)?;
+        Ok(Self {
+            subcluster: subcluster.into(),
+            prefix: "",
+            repository,
+            index: RefCell::default(),
+        })
+    }
+
     /// Removes a lock file left by a killed command.
     pub(crate) fn remove_stale_lock(&self) -> Result<(), Error> {
         remove_file(&self.repository.path().join(format!("{UPSTREAM}.lock")))

@@ -3,8 +3,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `scan` | finds local changes |
-//! | `merge` | merges them with a new revision |
+//! | `scan` | finds local changes, which [`ecconfigd_git::merge`] merges with a new revision |
 //! | `swap` | builds the new tree or file next to the old one, validates it, and swaps the two in one system call |
 //! | `recover` | finishes or undoes an interrupted swap from its intent record, and carries concurrent edits over |
 //! | `generation` | git's worktree metadata, which is swapped together with the tree |
@@ -24,7 +23,6 @@ mod disk;
 mod edit;
 mod error;
 mod generation;
-mod merge;
 mod paths;
 mod plain_index;
 mod proposed;
@@ -34,8 +32,9 @@ mod scan;
 mod secrets;
 mod swap;
 mod takeover;
-mod tree_files;
 mod working_copy;
+
+use ecconfigd_git::{merge, tree_files};
 
 pub use self::checkout::{BOOT, Checkout, GLOBAL, UPSTREAM, first_parents, revisions};
 pub use self::edit::{FileEdits, TreeEditor, store_file, with_edits};

@@ -98,7 +98,7 @@ impl SavedProposal {
             let repository = &checkout.repository;
             message =
                 String::from_utf8_lossy(repository.find_commit(commit)?.message_bytes()).into();
-            let [after, before] = checkout.commit_and_parent_trees(commit)?;
+            let [before, after] = crate::merge::revision::trees_of(repository, commit)?;
             for (path, versions) in difference(repository, [before, after])? {
                 files.extend(save_file(working_copy, checkout, &new, &path, versions)?);
             }

@@ -2,8 +2,8 @@
 
 use git2::Oid;
 
-use crate::merge::{MergeStrategy, merge};
-use crate::tree_files::{TreeFiles, write_tree};
+use crate::merge::{MergeStrategy, merge, revision};
+use crate::tree_files::TreeFiles;
 use crate::{Checkout, Error, MergeConflict, TreeEditor, UpdatedFiles, Updater, Validators};
 
 /// The result of reverting a revision.
@@ -20,22 +20,10 @@ impl Checkout {
     /// # Errors
     /// [`Error::Git`] if the repository cannot be read or written.
     pub fn files_without(&self, commit: Oid, newest: Oid) -> Result<ReversedFiles, Error> {
-        let [after, before] = self.commit_and_parent_trees(commit)?;
-        // Merge the diff from `commit` to its parent into the newest files.
-        let trees = [after, self.tree(newest)?, before];
-        let merged = merge(&self.repository, trees, MergeStrategy::Abort)?;
+        let merged = revision::revert(&self.repository, commit, newest)?;
         let prefix = self.prefix.as_bytes();
         let conflicts = merged.conflicts.into_iter().map(|conflict| conflict.with_prefix(prefix));
         Ok(ReversedFiles { conflicts: conflicts.collect(), files: merged.files })
-    }
-
-    /// The trees of a commit and its parent.
-    pub(crate) fn commit_and_parent_trees(&self, commit: Oid) -> Result<[Oid; 2], Error> {
-        let before = match self.repository.find_commit(commit)?.parent_id(0) {
-            Ok(parent) => self.tree(parent)?,
-            Err(_) => write_tree(&self.repository, &TreeFiles::new())?,
-        };
-        Ok([self.tree(commit)?, before])
     }
 }
 
@@ -47,11 +35,24 @@ impl Updater<'_> {
     /// [`Error::UntrackedFile`] if an untracked file is in the way, [`Error::File`] or [`Error::Git`] if files cannot
     /// be read or written.
     pub fn reverse(&mut self, number: usize, commit: Oid) -> Result<UpdatedFiles, Error> {
+        let repository = &self.working_copy.checkouts[number].repository;
+        let [before, after] = revision::trees_of(repository, commit)?;
+        self.merge_change(number, [after, before])
+    }
+
+    /// Merges the change from one tree to another into the files on disk, like [`Self::reverse`].
+    ///
+    /// # Errors
+    /// Same as [`Self::reverse`].
+    pub fn merge_change(
+        &mut self,
+        number: usize,
+        [from, to]: [Oid; 2],
+    ) -> Result<UpdatedFiles, Error> {
         let heads: Vec<Oid> = self.working_copy.heads()?.into_iter().flatten().collect();
         let mut plan = self.working_copy.plan(&heads, MergeStrategy::Manual)?;
         let (checkout, part) = (&self.working_copy.checkouts[number], &mut plan.checkouts[number]);
-        let [after, before] = checkout.commit_and_parent_trees(commit)?;
-        let trees = [after, part.local_tree, before];
+        let trees = [from, part.local_tree, to];
         part.merged = merge(&checkout.repository, trees, MergeStrategy::Manual)?;
         let mut unknown = part.scanned.untracked.keys();
         if let Some(path) = unknown.find(|path| part.merged.files.contains_key(*path)) {

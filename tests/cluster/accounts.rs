@@ -1,6 +1,7 @@
 //! Accounts and passwords are the same on all members.
 
 use nix::sys::signal::Signal;
+use serde_json::json;
 
 use crate::fixture::{eventually, run_with_input, succeeds};
 use crate::machines::Machines;
@@ -86,4 +87,55 @@ fn first_account_change_on_the_founding_member_is_replicated() {
     founder.signal(Signal::SIGCONT);
     eventually("the old password is rejected", || status(&old) == 401);
     assert_eq!(status("ecuser:another"), 200);
+}
+
+#[test]
+fn two_members_cannot_remove_the_last_two_administrators_at_once() {
+    const PASSWORD: &str = "correct horse battery";
+    let machines = Machines::cluster(2);
+    let servers = [0, 1].map(|number| machines.all[number].running());
+    let administrators = |number: usize| {
+        let listed = succeeds(servers[number].ecconfigd(&["users"], ""));
+        let rows = listed.lines().filter(|row| row.contains(" administrator "));
+        Vec::from_iter(rows.map(|row| row.split(' ').next().unwrap().to_owned()))
+    };
+    let settled = |count: usize| {
+        eventually("the members agree", || {
+            let is_pending = servers.iter().any(|server| server.state("accounts.changes").exists());
+            let names = administrators(0);
+            !is_pending && names.len() == count && names == administrators(1)
+        });
+    };
+    let curl = |number: usize, account: &str, path: &str| {
+        servers[number].curl_anonymous(path).args(["--user", &format!("{account}:{PASSWORD}")])
+    };
+    let new = |name: &str| json!({ "name": name, "role": "administrator", "password": PASSWORD });
+    for (number, name) in ["first", "second"].into_iter().enumerate() {
+        assert_eq!(machines.curl(number, "/accounts").json("POST", new(name)).status, 201);
+    }
+    assert_eq!(machines.curl(1, "/accounts/admin").method("DELETE").status, 200);
+    settled(2);
+
+    let statuses = std::thread::scope(|scope| {
+        let requests = [(0, "first"), (1, "second")].map(|(number, name)| {
+            let request = curl(number, name, &format!("/accounts/{name}"));
+            scope.spawn(move || request.method("DELETE").status)
+        });
+        requests.map(|request| request.join().unwrap())
+    });
+    assert!(matches!(statuses, [200, 409] | [409, 200]), "{statuses:?}");
+    settled(1);
+
+    // Each member accepts root's command, because it has not heard of the other.
+    let last = administrators(0).remove(0);
+    assert_eq!(curl(0, &last, "/accounts").json("POST", new("third")).status, 201);
+    settled(2);
+    servers.iter().for_each(|server| server.signal(Signal::SIGSTOP));
+    succeeds(servers[0].ecconfigd(&["users", "delete", &last], ""));
+    succeeds(servers[1].ecconfigd(&["users", "set-role", "third", "reader"], ""));
+    servers.iter().for_each(|server| server.signal(Signal::SIGCONT));
+    settled(1);
+    assert!(
+        servers.iter().any(|server| server.log().contains("has become the only administrator"))
+    );
 }

@@ -146,3 +146,21 @@ fn eccfg_trust_revokes_the_key_that_it_replaces() {
     machines.start(0);
     assert_eq!(node.pull().status.code(), Some(5));
 }
+
+#[test]
+#[ignore = "long: run by .ci/extended"]
+fn login_works_on_the_other_members() {
+    let mut machines = Machines::cluster(3);
+    let (home, first) = (tempfile::tempdir().unwrap(), machines.all[0].running());
+    let fingerprint = ecconfigd_tls::fingerprint(first.certificate().parent().unwrap()).unwrap();
+    let eccfg = |line: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_eccfg"));
+        command.arg("--root").arg(home.path()).args(line.split(' '));
+        command.env_clear().env("HOME", "/home").output().unwrap()
+    };
+    let (password, address) = (&machines.password, &first.address);
+    succeeds(eccfg(&format!("login -u admin -p {password} --fingerprint {fingerprint} {address}")));
+    (0..3).for_each(|number| machines.catch_up(number));
+    machines.kill(0);
+    eventually("another member responds", || eccfg("subcluster clusters").status.success());
+}

@@ -136,6 +136,11 @@ fn healthy_member_does_not_join_again() {
     let machines = Machines::cluster(2);
     let output = fails(machines.try_join(1));
     assert!(output.contains("m1 is already an active member of that cluster"), "{output}");
+    let mut repeat = std::process::Command::new(env!("CARGO_BIN_EXE_eccfg"));
+    repeat.arg("--root").arg(&machines.all[1].running().root);
+    repeat.args(["join", "--if-missing", "--format", "json"]);
+    let output = repeat.arg(machines.all[0].running().address.to_string()).output().unwrap();
+    assert_eq!(succeeds(output), "{\n  \"changed\": false\n}\n");
 }
 
 #[test]

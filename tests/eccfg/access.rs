@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use crate::fixture::{Server, checked_json, succeeds, text};
+use crate::fixture::{Server, checked_json, eventually, run_with_input, succeeds, text};
 use crate::machine::Machine;
 
 const WESTERNER: &str = "-u westerner -p secret";
@@ -99,4 +99,63 @@ fn rules_are_checked_when_pushed_and_can_be_explained() {
         server.curl_as("ecuser", &path).send().status
     };
     assert_eq!((about("ecuser"), about("admin")), (200, 403));
+}
+
+#[test]
+fn accounts_are_managed_remotely_until_approvals_apply() {
+    const PASSWORD: &str = "correct horse battery";
+    let server = Server::start();
+    let node = Machine::of(&server);
+    let run = |line: &str, password: &str| {
+        let mut command = node.eccfg(&Vec::from_iter(line.split(' ')));
+        run_with_input(&mut command, format!("{password}\n"))
+    };
+    let fails = |line: &str, password: &str, expected: &str| {
+        let output = run(line, password);
+        assert!(!output.status.success() && text(&output).contains(expected), "{}", text(&output));
+    };
+    let login = format!("netops:{PASSWORD}");
+    let status = || server.curl_anonymous("/accounts").args(["--user", &login]).send().status;
+
+    fails("account add netops", "netops1", "too easy to guess");
+    fails("account remove admin", "", "is the only administrator");
+    fails("account password netops", PASSWORD, "does not exist");
+    fails("account role ecuser administrator", "", "all nodes share it");
+    succeeds(run("account add netops", PASSWORD));
+    fails("account add netops", PASSWORD, "already exists");
+    assert_eq!(status(), 403);
+    for changed in [true, false] {
+        let printed = succeeds(run("account role netops administrator --format json", ""));
+        assert!(printed.contains(&format!("\"changed\": {changed}")), "{printed}");
+    }
+    assert_eq!(status(), 200);
+    assert!(node.ok("account list").contains("netops  administrator"));
+    let token = server.curl("/tokens").json("POST", json!({ "name": "ci" })).json();
+    let bearer = format!("Authorization: Bearer {}", token["token"].as_str().unwrap());
+    let reply = server.curl_anonymous("/accounts/netops").header(&bearer).method("DELETE");
+    assert_eq!(reply.problem()["code"], "password-required");
+
+    server.git().clone_of("global").push_file("ecconfigd.conf", "approval \"default\" { }\n");
+    let add = "account add --role administrator second";
+    fails(add, PASSWORD, "`ecconfigd users add --role administrator second`");
+    fails("account password netops", PASSWORD, "`ecconfigd passwd netops`");
+    node.ok("account role netops reader");
+    succeeds(run("account password netops", "four other plain words"));
+    assert_eq!(status(), 401);
+    fails(
+        "account role netops administrator",
+        "",
+        "`ecconfigd passwd --role administrator netops`",
+    );
+    node.ok("account remove netops");
+    let records = [
+        "created account netops with the role reader",
+        "changed the role of netops to reader (was administrator)",
+        "set the password of account netops",
+        "deleted account netops",
+    ];
+    eventually("the changes are audited", || {
+        let audit = succeeds(server.ecconfigd(&["audit"], ""));
+        records.iter().all(|record| audit.contains(record))
+    });
 }

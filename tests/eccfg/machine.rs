@@ -202,6 +202,7 @@ impl Machine {
 
     fn environment(&self, command: &mut Command) {
         command.env("PAGER", "cat");
+        command.env_remove("ECCFG_SERVER").env_remove("ECCFG_FINGERPRINT");
         command.env("USER", "admin").env_remove("ECCFG_PASSWORD").env_remove("ECCFG_RUNNING");
         command.env_remove("ECCFG_CHECK").env_remove("ECCFG_CHECK_LIVE");
         command.env_remove("ECCFG_METRICS").env_remove("ECCFG_HEALTH");

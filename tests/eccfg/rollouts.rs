@@ -2,6 +2,8 @@
 
 use std::process::{Output, Stdio};
 
+use ecconfigd_base::time::{format_utc, unix_now};
+
 use crate::fixture::{Clone, Server, checked_json, eventually, succeeds, text};
 use crate::machine::Machine;
 
@@ -231,6 +233,60 @@ fn freeze_holds_back_everything_but_an_undo_and_now() {
     );
     site.pull(2);
     assert_eq!(site.files()[2], "urgent");
+}
+
+/// Settings without waves, and with a daily window of an hour that opens at this time.
+fn window_at(opens: i64, zone: &str) -> String {
+    // India is five and a half hours ahead of UTC all year.
+    let [from, to] = [opens, opens + 3600].map(|time| format_utc("%R", time + 19_800));
+    format!("rollout {{ windows = ( \"{from}-{to}\" ) time_zone = \"{zone}\" }}")
+}
+
+#[test]
+fn change_waits_for_the_maintenance_window() {
+    let opens = (unix_now() / 60 + 120) * 60;
+    let site = Site::with_settings(&window_at(opens, "Asia/Kolkata"));
+    let summary = format_utc("opens %a %F %R IST", opens + 19_800);
+    site.nodes[0].write("a.conf", "second\n");
+    let notice = site.nodes[0].ok("commit -m Second");
+    assert!(notice.contains(&format!("window of default, which {summary}.")), "{notice}");
+    site.pull(1);
+    assert_eq!(site.files()[1], "first");
+    let status = site.status();
+    assert!(status.contains(&summary) && status.contains("(Asia/Kolkata)"), "{status}");
+    let status = checked_json("eccfg rollout status", &site.nodes[0].ok("rollout --format json"));
+    assert_eq!([&status["window"]["opens"], &status["waiting"]["until"]], [opens; 2]);
+    assert!(site.nodes[1].fails(1, "rollout wait --timeout 1").contains(&summary));
+
+    let global = site.server.git().clone_of("global");
+    global.write("ecconfigd.conf", window_at(opens, "Asia/Kolkatta"));
+    global.commit("Misspell the zone");
+    let rejected = text(&global.git(&["push", "-o", "force-invalid=typo"]));
+    assert!(
+        rejected.contains("unknown time zone") && site.server.revision("global") == 2,
+        "{rejected}"
+    );
+    site.server.commit_unchecked("global", &global);
+    eventually("the rollout is blocked", || site.status().contains("cannot read time zone"));
+    site.server.wait_for_log("cannot read time zone Asia/Kolkatta");
+    global.push_file("ecconfigd.conf", window_at(unix_now(), "Asia/Kolkata"));
+    eventually("the open window releases the change", || {
+        site.pull(1);
+        site.files()[1] == "second"
+    });
+}
+
+#[test]
+#[ignore = "long: run by .ci/extended"]
+fn leader_starts_the_rollout_when_the_window_opens() {
+    let opens = (unix_now() + 80) / 60 * 60;
+    let site = Site::with_settings(&window_at(opens, "Asia/Kolkata"));
+    site.clone.push_file("a.conf", "second\n");
+    // A request would wake the planner.
+    std::thread::sleep(std::time::Duration::from_secs((opens - unix_now() - 2).cast_unsigned()));
+    let complete = "revision 3 of default with global revision 2 is complete";
+    assert!(!site.server.log().contains(complete));
+    site.server.wait_for_log(complete);
 }
 
 #[test]

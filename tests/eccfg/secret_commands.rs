@@ -13,8 +13,18 @@ fn add(machine: &Machine, path: &str, content: &str) {
     succeeds(run_with_input(&mut command, content));
 }
 
+/// Standard input for `secret edit`, which needs a terminal.
+fn terminal() -> fs::File {
+    fs::File::open("/dev/ptmx").unwrap()
+}
+
 fn edit(machine: &Machine, editor: &str) -> std::process::Output {
-    machine.eccfg(&["secret", "edit", KEY]).env("VISUAL", editor).output().unwrap()
+    machine
+        .eccfg(&["secret", "edit", KEY])
+        .env("VISUAL", editor)
+        .stdin(terminal())
+        .output()
+        .unwrap()
 }
 
 fn keys(machine: &Machine) -> Vec<String> {
@@ -41,7 +51,13 @@ fn follow_guide(server: &Server, is_selected: impl Fn(&&str) -> bool) -> Machine
         let words = shlex::split(line).unwrap();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let output = match words[0] {
-            "eccfg" => desk.eccfg(&words[1..]).env("VISUAL", "sed -i s/first/second/").output(),
+            "eccfg" => {
+                let mut eccfg = desk.eccfg(&words[1..]);
+                if words.contains(&"edit") {
+                    eccfg.env("VISUAL", "sed -i s/first/second/").stdin(terminal());
+                }
+                eccfg.output()
+            }
             "git" => Ok(clone.git(&words[1..])),
             program => Command::new(program).args(&words[1..]).current_dir(&clone.path).output(),
         };

@@ -8,7 +8,7 @@ use crate::fixture::{Server, fails, succeeds};
 use crate::machine::Machine;
 
 /// Generates a key, and returns its path and its public key line.
-fn key(directory: &Path, name: &str, kind: &str) -> (String, String) {
+pub fn key(directory: &Path, name: &str, kind: &str) -> (String, String) {
     let file = directory.join(name).display().to_string();
     succeeds(
         Command::new("ssh-keygen")

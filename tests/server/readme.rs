@@ -42,10 +42,13 @@ fn run_page(page: &str) -> String {
     terminal.run(&format!(
         r#"cargo() {{ [[ $* == build*'--bin eccfg' ]] && mkdir -p target/debug && ln -s '{eccfg}' target/debug; }}"#
     ));
+    type_page(&mut terminal, &page.replace("localhost:2027", &format!("localhost:{port}")))
+}
+
+/// Types the commands of a page, compares their output with its `text` blocks, and returns all of it.
+pub fn type_page(terminal: &mut Terminal, page: &str) -> String {
     let (mut screen, mut output) = (String::new(), String::new());
-    for block in
-        page.replace("localhost:2027", &format!("localhost:{port}")).split("```").skip(1).step_by(2)
-    {
+    for block in page.split("```").skip(1).step_by(2) {
         match block.split_once('\n').unwrap() {
             ("sh", commands) => {
                 output = commands.lines().map(|line| terminal.run(line)).collect();
@@ -93,27 +96,31 @@ fn start_server(page: &str, dir: &Path) -> (KillOnDrop, String) {
 }
 
 /// An interactive bash, with history expansion and aliases, on its own terminal.
-struct Terminal(KillOnDrop);
+pub struct Terminal {
+    bash: KillOnDrop,
+    /// The end of each question that a command may ask, and the reply.
+    pub replies: Vec<(String, String)>,
+}
 
 /// The end of both prompts. The first prompt has the exit code before it, the continuation prompt has `more`.
 const PROMPT: &str = "<<prompt>>";
 
 impl Terminal {
-    fn open(dir: &Path) -> Self {
+    pub fn open(dir: &Path) -> Self {
         let bash =
             format!("PS1='\n$?{PROMPT}' PS2='\nmore{PROMPT}' exec bash --norc --noediting -i");
         let mut command = on_terminal(&bash);
         command.env_clear().env("PATH", std::env::var_os("PATH").unwrap()).env("HOME", dir);
         command.env("TERM", "dumb").env("PAGER", "cat").env("HISTFILE", "/dev/null");
         command.current_dir(dir).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut terminal = Self(KillOnDrop(command.spawn().unwrap()));
+        let mut terminal = Self { bash: KillOnDrop(command.spawn().unwrap()), replies: Vec::new() };
         terminal.read_to_prompt();
         terminal
     }
 
     /// Types one line, checks its exit code, and returns its output.
-    fn run(&mut self, line: &str) -> String {
-        writeln!(self.0.0.stdin.as_mut().unwrap(), "{line}").unwrap();
+    pub fn run(&mut self, line: &str) -> String {
+        writeln!(self.bash.0.stdin.as_mut().unwrap(), "{line}").unwrap();
         let shown = self.read_to_prompt();
         let (shown, code) = shown.rsplit_once('\n').unwrap();
         let (_echo, output) = shown.split_once('\n').unwrap();
@@ -127,9 +134,13 @@ impl Terminal {
     fn read_to_prompt(&mut self) -> String {
         let (mut shown, mut buffer) = (Vec::new(), [0; 4096]);
         while !shown.ends_with(PROMPT.as_bytes()) {
-            let length = self.0.0.stdout.as_mut().unwrap().read(&mut buffer).unwrap();
+            let length = self.bash.0.stdout.as_mut().unwrap().read(&mut buffer).unwrap();
             assert_ne!(length, 0, "no prompt after: {}", String::from_utf8_lossy(&shown));
             shown.extend(&buffer[..length]);
+            let asked = self.replies.iter().find(|(end, _)| shown.ends_with(end.as_bytes()));
+            if let Some((_, reply)) = asked {
+                writeln!(self.bash.0.stdin.as_mut().unwrap(), "{reply}").unwrap();
+            }
         }
         let shown = String::from_utf8_lossy(&shown[..shown.len() - PROMPT.len()]);
         // Progress displays overwrite their line.

@@ -140,6 +140,28 @@ fn stop_reaches_idle_nodes_after_those_that_must_revert() {
 }
 
 #[test]
+fn token_cannot_abort_a_shared_rollout_or_read_why_it_stopped_elsewhere() {
+    let server = start();
+    server.curl("/subclusters/west").method("PUT").json();
+    let wanted = json!({ "name": "ci", "subclusters": ["west"] });
+    let created = server.curl("/tokens").json("POST", wanted).json();
+    let token = created["token"].as_str().unwrap();
+    let west = server.git().at(format!("https://ci:{token}@{}/config", server.address));
+    push(&server.git().clone_of("global"), "a.conf", "a\n", &[]);
+    let rollout = || {
+        let curl = server.curl_anonymous("/subclusters/west/rollout");
+        curl.header(&format!("Authorization: Bearer {token}"))
+    };
+    let abort = json!({ "command": "abort", "release": id(&rollout().send().json()["release"]) });
+    assert_eq!(rollout().json("POST", abort).status, 403);
+
+    report(&server, "mta1", Some(&assignment(&server, "mta1")["release"]));
+    eventually("the rollout stops", || status(&server)["state"] == "stopped");
+    let printed = push(&west.clone_of("west"), "a.conf", "a\n", &[]);
+    assert!(printed.contains("(mta1: failed in subcluster default)"), "{printed}");
+}
+
+#[test]
 fn node_that_rejects_a_global_revision_is_failed_in_its_own_subcluster() {
     let server = start();
     let global = server.git().clone_of("global");

@@ -75,12 +75,6 @@ fn invalid_secrets_are_rejected_with_their_names() {
     let key = create_key(server.curl("/subclusters/global/secret-keys"), None);
     global.write("mbus.conf.age", encrypt(&key, "x"));
     assert_rejected(&global, "boot", r#""mbus.conf" must be readable by the servers"#);
-
-    for (to, history) in [("west", true), ("global", false)] {
-        let copy = server.curl("/subclusters/default/copy");
-        let reply = copy.json("POST", json!({ "to": to, "history": history }));
-        assert_problem(reply, "invalid-secret", r#""dir/kept.age" is a secret"#);
-    }
 }
 
 #[test]
@@ -94,6 +88,11 @@ fn age_files_are_ordinary_until_the_first_key() {
     let first = server.curl(KEYS).json("POST", json!({ "replaces": null }));
     assert_problem(first, "invalid-secret", r#""old.age" in revision"#);
     assert!(!server.state("secret-keys").exists());
+
+    create_key(server.curl("/subclusters/global/secret-keys"), None);
+    let copy = json!({ "to": "global", "history": false });
+    let reply = server.curl("/subclusters/default/copy").json("POST", copy);
+    assert_problem(reply, "invalid-secret", r#""old.age" would become an unreadable secret"#);
 }
 
 #[test]

@@ -98,6 +98,12 @@ impl fmt::Display for ServerRejection {
                     PasswordSource::Token => {
                         write!(f, "the token is invalid, expired, revoked or already used")
                     }
+                    PasswordSource::ApiToken { login: Some(_) } => {
+                        write!(f, "the login of {name} has expired or was revoked")
+                    }
+                    PasswordSource::ApiToken { login: None } => {
+                        write!(f, "the token in ECCFG_TOKEN is invalid, expired or revoked")
+                    }
                     PasswordSource::Cached => {
                         write!(
                             f,
@@ -148,6 +154,10 @@ impl ServerRejection {
     pub fn hints(&self) -> Vec<String> {
         let host = &self.server.host;
         let hint = match &self.kind {
+            Kind::NoRevision { .. } => {
+                "to push its first revisions from a git clone, run `git push origin HEAD:refs/heads/boot`"
+                    .to_owned()
+            }
             Kind::NoCredentials => "to log in, add `--username NAME`".to_owned(),
             Kind::WrongPassword { name, source } => match source {
                 PasswordSource::Stored(_) => {
@@ -157,6 +167,12 @@ impl ServerRejection {
                 PasswordSource::Token => format!(
                     "to create a new token, run `ecconfigd token --node {name} --subcluster NAME` on {host}"
                 ),
+                PasswordSource::ApiToken { login: Some(server) } => {
+                    format!("to log in again, run `eccfg login {server}`")
+                }
+                PasswordSource::ApiToken { login: None } => {
+                    "to create a new one, run `eccfg token create NAME`".to_owned()
+                }
                 PasswordSource::Cached => return Vec::new(),
                 _ => {
                     return vec![

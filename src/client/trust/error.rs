@@ -32,6 +32,11 @@ pub enum TrustError {
         expected: Fingerprint,
         file: Option<PathBuf>,
     },
+    #[error(
+        "the key of {server} is not the expected one\nexpected:  {expected}\npresented: {presented}\n\
+         note: either the expected key is out of date, or {INTERCEPTED}"
+    )]
+    KeyMismatch { server: Address, presented: tls::KeyId, expected: tls::KeyId },
     #[error("the certificate of {0} was not accepted\nnote: nothing was changed")]
     Declined(Address),
     #[error(

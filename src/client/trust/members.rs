@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::PathBuf;
 
-use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::{member_list, member_list_tag};
 use ecconfigd_momentum::Address;
@@ -12,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{PinnedKey, TrustStore};
 use crate::Error;
-use crate::state_directory::{file_owner, write_error};
+use crate::state_directory::{self, write_error};
 
 /// The content of `etc/.eccfg/members.json`. The default value describes a standalone server.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +47,7 @@ impl KnownMembers {
     pub fn save(&self, layout: &Layout) -> Result<(), Error> {
         let path = Self::path(layout);
         let text = serde_json::to_string_pretty(self).map_err(std::io::Error::from);
-        let saved = text.and_then(|text| files::replace(&path, &text, 0o644, file_owner()));
+        let saved = text.and_then(|text| state_directory::replace(layout, &path, &text));
         saved.map_err(|error| write_error(&path, error))
     }
 

@@ -14,7 +14,7 @@ use ecconfigd_momentum::Address;
 use ecconfigd_tls::{self as tls, KeyId};
 use rustls::ClientConfig;
 
-use crate::state_directory::{self, file_owner, write_error};
+use crate::state_directory::{self, write_error};
 use crate::{Error, LocalError};
 
 pub use self::error::TrustError;
@@ -120,13 +120,10 @@ impl TrustStore {
             Self::Keys(pins) => (keys_file(layout), to_text(pins), authorities_file(layout)),
             Self::Authorities(text) => (authorities_file(layout), text.clone(), keys_file(layout)),
         };
-        files::replace(&path, &text, MODE, file_owner()).map_err(|e| write_error(&path, e))?;
+        state_directory::replace(layout, &path, &text).map_err(|e| write_error(&path, e))?;
         files::if_present(fs::remove_file(&other)).map(drop).map_err(|e| write_error(&other, e))
     }
 }
-
-/// The trust store holds no secrets.
-const MODE: u32 = 0o644;
 
 const HEADER: &str = "\
 # Keys of trusted configuration servers, each with the address where it was first seen.

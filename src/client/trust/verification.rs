@@ -13,12 +13,24 @@ use crate::Error;
 pub enum ServerVerification<'a> {
     /// Compare it with a fingerprint obtained out of band.
     Fingerprint(Fingerprint),
+    /// Compare its key with one obtained out of band. Unlike a fingerprint, a key survives the renewal.
+    Key(KeyId),
     /// Show the address and fingerprint to the user. The callback returns whether the user accepts them.
     Prompt(&'a mut dyn FnMut(&Address, Fingerprint) -> bool),
     /// Compare it with the local server's certificate file in this layout.
     LocalServer(&'a Layout),
     /// Trust these CAs for all servers from now on. See [`TrustStore::from_ca_file`].
     Authorities(TrustStore),
+}
+
+impl ServerVerification<'_> {
+    /// Parses `SHA256:HEX` as a fingerprint, or `sha256//BASE64` as a key.
+    ///
+    /// # Errors
+    /// If the text is neither.
+    pub fn parse(text: &str) -> Result<Self, tls::FingerprintError> {
+        text.parse().map(Self::Key).or_else(|()| text.parse().map(Self::Fingerprint))
+    }
 }
 
 impl TrustStore {
@@ -54,6 +66,15 @@ impl TrustStore {
                 let (presented, pin) = presented_by(address)?;
                 if !confirm(address, presented) {
                     return Err(TrustError::Declined(address.clone()).into());
+                }
+                self.pin(pin);
+                return Ok(());
+            }
+            ServerVerification::Key(expected) => {
+                let (_, pin) = presented_by(address)?;
+                if pin.key != expected {
+                    let (server, presented) = (pin.address, pin.key);
+                    return Err(TrustError::KeyMismatch { server, presented, expected }.into());
                 }
                 self.pin(pin);
                 return Ok(());

@@ -1,16 +1,14 @@
 //! Changes by administrators. They go through the same rules and validation as a push.
 
 use ecconfigd_api::{
-    ErrorCode, ReleaseId, RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus,
+    CommitOutcome, ErrorCode, ReleaseId, RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus,
 };
 use ecconfigd_control::Error;
-use ecconfigd_control::push::{Push, PushOptions};
+use ecconfigd_control::push::{DraftCommit, Push};
 use ecconfigd_control::rollouts::execute;
-use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::Body;
-use ecconfigd_policy::ChangeSource;
 use ecconfigd_repository::browse;
-use ecconfigd_repository::prepare;
 use ecconfigd_repository::{self as repository, NewFiles};
 use ecconfigd_validation::counted;
 use hyper::Response;
@@ -113,45 +111,23 @@ pub(super) fn commit(
     files: NewFiles<'_>,
 ) -> Result<Response<Body>, Error> {
     let (app, caller) = (&*visit.app, &visit.visitor.caller);
-    let message = visit.parameters.get("message").replace(char::is_control, " ");
-    if message.trim().is_empty() {
-        return Err(Error::BadRequest("a commit message is required".into()));
-    }
-    let (boot, quarantine) = prepare::commit(
-        &at.subcluster,
-        parent,
-        files,
-        (&caller.author(), &message),
-        &app.spool_dir,
-    )?;
     let push = Push { app, subcluster: &at.subcluster, caller };
-    // Treated as a push, so that a password alone is not enough where signatures are required.
-    let push = |command| {
-        push.commit_commands(
-            &[command],
-            Some(&quarantine),
-            ChangeSource::Push,
-            &PushOptions::default(),
-        )
+    let draft = DraftCommit::new(parent, files, visit.parameters.get("message"));
+    let response = match push.commit_draft(&draft) {
+        Err(Error::Problem(problem)) if problem.code == ErrorCode::Stale => return Err(outdated()),
+        accepted => accepted?.response,
     };
-    match push(boot.clone()) {
-        Ok(_) => Ok(see_other(&url("revision", &[("s", &at.name), ("r", &(parent + 1))]))),
-        Err(Error::Repository(repository::Error::Stale { .. })) => Err(outdated()),
-        Err(Error::Problem(problem)) if problem.code == ErrorCode::ApprovalRequired => {
-            let name = format!("{:.7}", boot.new);
-            push(RefCommand {
-                name: format!("refs/heads/proposals/{name}"),
-                old: Id::ZERO,
-                ..boot
-            })?;
-            let mut page = Page::new("Approval required");
-            page.add(Paragraph::of(&format!(
-                "Created proposal {name}. To approve it, another administrator must run: eccfg approve {name}"
-            )));
-            Ok(page.respond(Some(&visit.visitor)))
-        }
-        Err(error) => Err(error),
+    if response.outcome == CommitOutcome::Unchanged {
+        return Err(repository::Error::BadRef("no changes to commit".into()).into());
     }
+    let Some(name) = response.proposal else {
+        return Ok(see_other(&url("revision", &[("s", &at.name), ("r", &(parent + 1))])));
+    };
+    let mut page = Page::new("Approval required");
+    page.add(Paragraph::of(&format!(
+        "Created proposal {name}. To approve it, another administrator must run: eccfg approve {name}"
+    )));
+    Ok(page.respond(Some(&visit.visitor)))
 }
 
 fn outdated() -> Error {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_api::{ContentEncoding, FileOperation};
 use ecconfigd_control::Error;
 use ecconfigd_http::response::Body;
 use ecconfigd_repository::browse;
@@ -82,7 +83,15 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
                         hint: copy your change, then edit the latest version";
             Err(repository::Error::BadRef(text.into()).into())
         }
-        "commit" => commit(visit, &at, at.newest, NewFiles::Edited(at.path, &text)).map(Some),
+        "commit" => {
+            let write = FileOperation::Write {
+                path: at.path.to_owned(),
+                content: text.clone(),
+                encoding: ContentEncoding::Text,
+                executable: None,
+            };
+            commit(visit, &at, at.newest, NewFiles::Edited(&[write])).map(Some)
+        }
         _ => Ok(None),
     };
     match result {

@@ -169,8 +169,15 @@ fn subcluster_issues(
         }
     }
     for proposal in snapshot.proposals().take(NAMED) {
+        let by = proposal.proposed_by.join(" and ");
         add(
-            format!("A proposal by {} is awaiting approval.", proposal.proposed_by.join(" and ")),
+            match snapshot
+                .schedule(&proposal.name)
+                .map(|it| ecconfigd_base::time::utc(it.schedule.at))
+            {
+                Some(at) => format!("A change by {by} is scheduled for {at}."),
+                None => format!("A proposal by {by} is awaiting approval."),
+            },
             Phrase::link(format_args!("Review {}", proposal.name), url_of(name, &proposal.name)),
         );
     }

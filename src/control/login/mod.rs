@@ -1,8 +1,10 @@
-//! Password login, shared by the API and the console.
+//! Login with a password or an API token, shared by the API and the console.
 
 mod attempts;
+pub mod management;
 mod password;
 mod throttle;
+pub mod token;
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -15,7 +17,7 @@ use ecconfigd_accounts::{
 };
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::layout::Layout;
-use ecconfigd_policy::roles;
+use ecconfigd_policy::{PolicyRejection, roles};
 use ecconfigd_replication::Log;
 use parking_lot::Mutex;
 use tracing::Instrument;
@@ -96,12 +98,13 @@ pub struct Logins {
     /// The time and address of each account's last login to this server.
     pub last: LastLogins,
     failures: Mutex<VecDeque<AuditRecord>>,
+    token_uses: token::RecordedUses,
 }
 
 impl Logins {
     pub(crate) fn load(layout: &Layout) -> Self {
-        let (throttle, attempts, failures) = Default::default();
-        Self { throttle, attempts, last: LastLogins::load(layout.logins()), failures }
+        let (throttle, attempts, failures, token_uses) = Default::default();
+        Self { throttle, attempts, last: LastLogins::load(layout.logins()), failures, token_uses }
     }
 
     /// Saves the last login times. Blocks.
@@ -143,6 +146,10 @@ pub async fn log_in(
     client: IpAddr,
     bytes: impl FnOnce() -> usize,
 ) -> Result<Caller, Error> {
+    // A session that was opened with a token would have all the rights of its account.
+    if ecconfigd_api::is_api_token(password) {
+        return Err(PolicyRejection::PasswordRequired { action: "use the console" }.into());
+    }
     if name.len() > MAX_NAME || password.len() > MAX_PASSWORD {
         let tag = app.accounts.load().tag(name, password);
         return Err(password::reject_login(app, "?", client, tag).into());
@@ -164,11 +171,16 @@ pub async fn log_in(
 /// # Errors
 /// [`Error::Forbidden`] for the shared node account if the settings require node keys.
 pub fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
+    let caller = caller_of(app, account, client)?;
+    app.logins.last.note(&caller.account.name, client);
+    Ok(caller)
+}
+
+fn caller_of(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
     if account.name == SERVICE && account.role == Role::Service {
         roles::check_shared_password(&app.settings())?;
     }
-    app.logins.last.note(&account.name, client);
-    Ok(Caller { account, client, node: None })
+    Ok(Caller { account, client, node: None, token: None })
 }
 
 /// Checks a password, subject to throttling.

@@ -91,7 +91,8 @@ fn rehash(app: &App, account: &Account, password: &str) {
 pub(crate) fn reject_login(app: &App, name: &str, client: IpAddr, tag: [u8; 32]) -> LoginError {
     METRICS.auth_failures.inc();
     let failures = app.logins.throttle.failed(client, tag);
-    let account = name.escape_default().to_string();
+    // A token may have been sent in place of the name.
+    let account = ecconfigd_momentum::masking::mask(name).escape_default().to_string();
     log_failure(&account, client, failures);
     app.logins.record_failure(name, app.accounts.load().contains(name), client);
     LoginError::WrongPassword

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use ecconfigd_api::{Event, NodeState, RolloutOutcome, RolloutRecord, RolloutStop};
+use ecconfigd_base::time::{unix_now, utc};
 use ecconfigd_fleet::rejected_commit;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_notify::new_event;
 use ecconfigd_replication::{Observation, Outbox, OutboxChange};
 use ecconfigd_repository::browse;
+use ecconfigd_repository::proposals::ScheduleEntry;
 use ecconfigd_repository::{Head, RevisionInfo, Subcluster};
 use ecconfigd_settings::{EventKind, EventReceiver};
 use strum::VariantArray;
@@ -28,6 +30,8 @@ const MAX_OBSERVATIONS: usize = 500;
 const MAX_NAMED: usize = 20;
 /// A stop that was lifted is reported for this many seconds. Older ones would be a backlog to a new receiver.
 const MAX_LIFTED_STOP_AGE: u64 = 120;
+/// A cancellation is reported for this many seconds, for the same reason.
+const MAX_CANCELLATION_AGE: i64 = 24 * 60 * 60;
 /// Maximum number of new proposals of a subcluster that are reported individually.
 const MAX_SINGLE_PROPOSALS: usize = 5;
 /// The minimum time between two drift events, in seconds. Nodes that drift in the meantime share the next event.
@@ -61,6 +65,7 @@ impl Observer {
         {
             changes.extend(self.commits(&subcluster));
             changes.extend(self.proposals(&subcluster).into_iter().flatten());
+            changes.extend(self.cancellations(&subcluster));
             changes.extend(self.stopped_rollout(subcluster.name().as_str()));
             changes.extend(self.gate_warning(subcluster.name().as_str()));
         }
@@ -72,7 +77,12 @@ impl Observer {
         let names = store.names();
         let is_deleted =
             |what: &str| names.iter().all(|known| what.split('/').next() != Some(known.as_str()));
-        for kind in [EventKind::Commit, EventKind::Proposal, EventKind::GateWarning] {
+        for kind in [
+            EventKind::Commit,
+            EventKind::Proposal,
+            EventKind::ScheduleCancelled,
+            EventKind::GateWarning,
+        ] {
             changes.extend(self.clear(kind, is_deleted));
         }
         // Drop the state of unwanted kinds, so that subscribing again later does not report a backlog.
@@ -145,9 +155,16 @@ impl Observer {
                 let author = Some(proposal.proposed_by.join(", ")).filter(|it| !it.is_empty());
                 let by = author.as_ref().map(|it| format!(" by {it}")).unwrap_or_default();
                 let id = &proposal.name;
-                let text = format!(
-                    "Proposal {id} for {name}{by} is waiting for approval. To review it, run `eccfg proposals {id}`."
-                );
+                let text = match subcluster.snapshot().schedule(id) {
+                    Some(entry) => format!(
+                        "Change {id} for {name}{by} is scheduled for {}. To review it and see whether it needs \
+                         approval, run `eccfg scheduled {id}`.",
+                        utc(entry.schedule.at)
+                    ),
+                    None => format!(
+                        "Proposal {id} for {name}{by} is waiting for approval. To review it, run `eccfg proposals {id}`."
+                    ),
+                };
                 Event { proposal: Some(id.clone()), ..event(text, author) }
             })),
             count => {
@@ -163,6 +180,34 @@ impl Observer {
             (!new.is_empty()).then(|| self.notice(kind, observations, events)),
             self.clear(kind, is_gone),
         ]
+    }
+
+    /// The changes for scheduled changes that were cancelled recently, and for those that no longer are.
+    fn cancellations(&self, subcluster: &Subcluster) -> Vec<OutboxChange> {
+        let (kind, name) = (EventKind::ScheduleCancelled, subcluster.name().as_str());
+        let (snapshot, mut recent, mut changes) =
+            (subcluster.snapshot(), BTreeSet::new(), Vec::new());
+        for ScheduleEntry { name: id, schedule, cancelled, .. } in snapshot.schedules() {
+            let is_listed = snapshot.joint_with(&id).is_none_or(|other| other == GLOBAL);
+            let cancelled = cancelled.filter(|it| unix_now() - it.time < MAX_CANCELLATION_AGE);
+            let Some(cancelled) = cancelled.filter(|_| is_listed) else { continue };
+            let what = format!("{name}/{id}");
+            if let Some(observation) = self.observe(kind, &what, Some(cancelled.time.to_string())) {
+                let text = format!(
+                    "Change {id} for {name}, scheduled for {}, was cancelled: {}. To see it, run `eccfg scheduled {id}`.",
+                    utc(schedule.at),
+                    cancelled.reason
+                );
+                let subcluster = Some(name.to_owned());
+                let event =
+                    Event { subcluster, proposal: Some(id), ..self.event(kind, &text, None) };
+                changes.push(self.notice(kind, vec![observation], vec![event]));
+            }
+            recent.insert(what);
+        }
+        let is_gone = |what: &str| what.split('/').next() == Some(name) && !recent.contains(what);
+        changes.extend(self.clear(kind, is_gone));
+        changes
     }
 
     /// One event for all nodes that have started to drift, unless the last one is too recent.

@@ -60,6 +60,10 @@ impl JointPush<'_> {
         if own.request.commands[0].name != global.request.commands[0].name {
             return Err(malformed("both pushes must be for the same branch"));
         }
+        let schedule = |options: &PushOptions| options.at.map(|at| (at, options.for_rollout()));
+        if schedule(&own.options) != schedule(&global.options) {
+            return Err(malformed("both pushes must have the same schedule"));
+        }
         let halves = [own.as_joint_half(), global.as_joint_half()];
         let mut validations = validate_joint_push(&self.own.app.store, halves, is_wanted)?;
         for (half, validation) in [&own, &global].into_iter().zip(&mut validations) {

@@ -14,12 +14,12 @@ impl Push<'_> {
     /// Logs the outcome of a command.
     pub fn log(&self, command: &RefCommand, verdict: &Verdict, outcome: &CommandOutcome) {
         let Self { caller: Caller { account, client, .. }, subcluster, .. } = self;
-        let (who, name, reference) = (&account.name, subcluster.name(), &command.name);
+        let (who, name, reference) = (self.caller.label(), subcluster.name(), &command.name);
         let paths = paths(verdict);
         match outcome {
             Err(reason) => tracing::info!(
                 message_id = events::COMMIT_REJECTED,
-                account = who,
+                account = account.name,
                 %client,
                 subcluster = %name,
                 reference,
@@ -30,7 +30,7 @@ impl Push<'_> {
             ),
             Ok(Applied { head: Some(head), .. }) if reference == BOOT => tracing::info!(
                 message_id = events::COMMITTED,
-                account = who,
+                account = account.name,
                 %client,
                 subcluster = %name,
                 reference,
@@ -42,7 +42,7 @@ impl Push<'_> {
             ),
             Ok(_) if command.new.is_zero() => tracing::info!(
                 message_id = events::COMMITTED,
-                account = who,
+                account = account.name,
                 %client,
                 subcluster = %name,
                 reference,
@@ -52,7 +52,7 @@ impl Push<'_> {
             ),
             Ok(_) => tracing::info!(
                 message_id = events::COMMITTED,
-                account = who,
+                account = account.name,
                 %client,
                 subcluster = %name,
                 reference,
@@ -75,12 +75,12 @@ impl Push<'_> {
         let live = finished.find(|(command, _)| command.name == BOOT);
         let Some((_, Ok(Applied { head: Some(head), .. }))) = live else { return };
         let Caller { account, client, .. } = self.caller;
-        let (who, name, revision) = (&account.name, self.subcluster.name(), head.revision);
+        let (who, name, revision) = (self.caller.label(), self.subcluster.name(), head.revision);
         let found = &validation.findings.summary;
         match &validation.forced {
             Some(reason) => tracing::warn!(
                 message_id = events::INVALID_FORCED,
-                account = who,
+                account = account.name,
                 %client,
                 subcluster = %name,
                 revision,
@@ -89,7 +89,7 @@ impl Push<'_> {
                 "{who} forced invalid revision {revision} of {name} from {client} ({found}): {reason}",
             ),
             None if !found.is_empty() => tracing::info!(
-                account = who,
+                account = account.name,
                 %client,
                 subcluster = %name,
                 revision,
@@ -103,20 +103,20 @@ impl Push<'_> {
     /// Logs the full cause of a failure, which the client does not see.
     pub(crate) fn log_failure(&self, error: &Error) {
         let Self { caller: Caller { account, client, .. }, subcluster, .. } = self;
-        let (who, name, cause) = (&account.name, subcluster.name(), error.chain());
+        let (who, name, cause) = (self.caller.label(), subcluster.name(), error.chain());
         if error.is_unexpected() {
             let message_id = error.event();
-            tracing::error!(message_id, account = who, %client, subcluster = %name, "push by {who} to {name} failed: {cause}");
+            tracing::error!(message_id, account = account.name, %client, subcluster = %name, "push by {who} to {name} failed: {cause}");
         } else {
-            tracing::debug!(account = who, %client, subcluster = %name, "rejected push by {who} to {name}: {cause}");
+            tracing::debug!(account = account.name, %client, subcluster = %name, "rejected push by {who} to {name}: {cause}");
         }
     }
 
     /// Warns that revision numbers now refer to different commits.
     pub(crate) fn warn_renumbered(&self, revisions: usize) {
-        let (who, name) = (&self.caller.account.name, self.subcluster.name());
+        let (who, name) = (self.caller.label(), self.subcluster.name());
         tracing::warn!(
-            account = who,
+            account = self.caller.account.name,
             subcluster = %name,
             revisions,
             "{who} pushed a merge to {name} that reorders its history, so the last {revisions} revision numbers \

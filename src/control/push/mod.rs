@@ -1,5 +1,6 @@
 //! Handles a push: receives it into a quarantine, validates it, proposes it to the log, and reports the result.
 
+mod commit;
 mod joint;
 mod log;
 mod notice;
@@ -14,9 +15,11 @@ use ecconfigd_accounts::Role;
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::secret_path;
+use ecconfigd_base::time::utc;
 use ecconfigd_fleet::rollout::PushIntent;
 use ecconfigd_git::protocol::{Id, PushRequest, RefCommand, Reporting, report};
 use ecconfigd_policy::ChangeSource;
+use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::roles::PushRights;
 use ecconfigd_repository::{
     self as repository, Applied, BOOT, InlinePack, Operation, Origin, OtherAuthorRevisions,
@@ -24,6 +27,7 @@ use ecconfigd_repository::{
     RefUpdate, Subcluster, SubclusterChange, Verdict, proposals, validate_push,
 };
 
+pub use self::commit::{AcceptedCommit, DraftCommit};
 pub use self::joint::JointPush;
 pub(crate) use self::notice::BootMove;
 pub use self::notice::RolloutNotice;
@@ -34,7 +38,7 @@ use self::report::{CommandOutcome, hint_lines, other_authors, result};
 use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
-use crate::{rollouts, secrets};
+use crate::{rollouts, scheduled, secrets};
 
 /// Maximum number of references updated together in a non-atomic push. Each needs an open file.
 const MAX_BATCH: usize = 64;
@@ -129,7 +133,9 @@ impl Push<'_> {
         if let Err(error) = self.subcluster.check_not_in_conflict() {
             return Ok(self.reject(&request, error.into()));
         }
-        let options = match PushOptions::read(&request.options) {
+        let options = PushOptions::read(&request.options)
+            .and_then(|options| options.check_commands(&request.commands).map(|()| options));
+        let options = match options {
             Ok(options) => options,
             Err(message) => return Ok(self.reject(&request, Error::BadRequest(message))),
         };
@@ -246,6 +252,7 @@ impl Push<'_> {
         let rights = PushRights::of(self.caller.role(), node, keyed);
         Pusher {
             account: &self.caller.account.name,
+            token: self.caller.token.as_ref().map(|token| token.limits()),
             rights,
             force_invalid: None,
             source: ChangeSource::Push,
@@ -373,6 +380,12 @@ impl Push<'_> {
         if commands.iter().any(|command| command.name == BOOT) {
             self.audit_rollout_options(pushed.options);
         }
+        if let Some((at, command)) = pushed.options.at.zip(commands.first()) {
+            let (name, subcluster) =
+                (command.name.trim_start_matches(PROPOSALS), self.subcluster.name());
+            let what = format!("scheduled change {name} to {subcluster} for {}", utc(at));
+            self.app.log.audit(self.caller.audit_record(what));
+        }
     }
 
     /// Audits any override of the rollout settings.
@@ -439,10 +452,15 @@ impl Push<'_> {
         let other_authors = pushed.other_authors.filter(|_| moves_boot);
         let Pushed { quarantine, joint_with, .. } = pushed;
         let (subcluster, account) = (self.subcluster, &self.caller.account.name);
-        let mut records = Vec::new();
+        let schedule = match pushed.options.at {
+            Some(at) => Some(scheduled::admit(self, commands, at, pushed.options)?),
+            None => pushed.options.deploys.clone(),
+        };
+        let (schedule, mut records) = (schedule.as_ref(), Vec::new());
         for command in commands {
-            records
-                .extend(proposals::records(subcluster, quarantine, command, account, joint_with)?);
+            records.extend(proposals::records(
+                subcluster, quarantine, command, account, joint_with, schedule,
+            )?);
         }
         let change = RefTransaction {
             updates: commands.iter().chain(&records).map(update).collect(),
@@ -456,7 +474,7 @@ impl Push<'_> {
         Ok(SubclusterChange {
             subcluster: self.subcluster.name().to_string(),
             change: Operation::Move(change),
-            author: self.caller.author(),
+            author: self.caller.submitter(),
         })
     }
 
@@ -492,16 +510,27 @@ impl Push<'_> {
         // Access to each node's files was authorized when the server received them.
         let pusher = Pusher { source, force_invalid, ..self.pusher(&[]) };
         let validation = self.validate_push(quarantine, commands, pusher, &|| true)?;
+        self.commit_validated(commands, quarantine, &validation, options)
+    }
+
+    /// Applies all commands, or none if `validation` rejects one.
+    fn commit_validated(
+        &self,
+        commands: &[RefCommand],
+        quarantine: Option<&Quarantine>,
+        validation: &PushValidation,
+        options: &PushOptions,
+    ) -> Result<Applied, Error> {
         for verdict in &validation.verdicts {
             if let Verdict::Rejected(reason) = verdict {
                 return Err(reason.clone().into());
             }
         }
-        let applied = self.propose(commands, Pushed::new(quarantine, &validation, options))?;
+        let applied = self.propose(commands, Pushed::new(quarantine, validation, options))?;
         for (command, verdict) in commands.iter().zip(&validation.verdicts) {
             self.log(command, verdict, &Ok(applied));
         }
-        self.log_findings(commands, &validation, &vec![Ok(applied); commands.len()]);
+        self.log_findings(commands, validation, &vec![Ok(applied); commands.len()]);
         Ok(applied)
     }
 }

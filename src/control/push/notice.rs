@@ -9,6 +9,7 @@ use ecconfigd_api::{
     RolloutStatus, RolloutStop, WaitReason,
 };
 use ecconfigd_base::print::printable;
+use ecconfigd_fleet::rollout::add_window;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{Applied, BOOT, Head, Subcluster, browse};
@@ -17,8 +18,8 @@ use tokio::time::timeout;
 
 use super::PushResponse;
 use crate::changes::ChangeListener;
-use crate::rollouts::{SubclusterRollout, local_status, state_of};
-use crate::{App, Caller, included};
+use crate::rollouts::{SubclusterRollout, local_status, restrict_stop, state_of, time_zones};
+use crate::{App, Caller, included, node_reports};
 
 /// How long a push waits for the leader to plan its rollout.
 const PLANNER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -67,8 +68,11 @@ pub struct RolloutNotice {
 enum Delivery {
     Immediate,
     Undo,
-    Waves,
+    /// Holds the subcluster and the state of its maintenance window, if that can delay a wave.
+    Waves(Option<(String, String)>),
     Frozen(String),
+    /// Holds the subcluster, when its maintenance window opens, and whether `promote` would act on this change.
+    AwaitsWindow(String, String, bool),
     /// Holds the subcluster and the reason.
     Paused(String, String),
     /// An earlier change has stopped.
@@ -111,9 +115,10 @@ impl RolloutNotice {
         }
         // After a timeout, the notice says that the rollout has not started.
         let _ = timeout(PLANNER_TIMEOUT, self.planned(app, &moves)).await;
-        let worker = app.clone();
+        let (worker, reader) = (app.clone(), caller.clone());
+        let describe = move || self.describe(&worker, &reader, moves);
         // The commit has succeeded, so a busy server only omits the notice.
-        app.pools.reads.run_for(caller, move || self.describe(&worker, moves)).await.ok()?
+        app.pools.reads.run_for(caller, describe).await.ok()?
     }
 
     async fn planned(&self, app: &App, moves: &[BootMove]) {
@@ -128,7 +133,7 @@ impl RolloutNotice {
     }
 
     /// Blocks.
-    fn describe(&self, app: &App, mut moves: Vec<BootMove>) -> Option<String> {
+    fn describe(&self, app: &App, caller: &Caller, mut moves: Vec<BootMove>) -> Option<String> {
         moves.retain(|moved| needs_rollout(app, moved));
         if moves.is_empty() {
             return None;
@@ -139,7 +144,10 @@ impl RolloutNotice {
             false => &status.subclusters,
         };
         let mut deliveries = Vec::new();
-        for delivery in statuses.iter().filter_map(|status| delivery(app, status, &moves)) {
+        for mut delivery in statuses.iter().filter_map(|status| delivery(app, status, &moves)) {
+            if let Delivery::HeldBack(stop) | Delivery::Stopped(stop) = &mut delivery {
+                restrict_stop(stop, &|name| caller.sees(name));
+            }
             if !deliveries.contains(&delivery) {
                 deliveries.push(delivery);
             }
@@ -218,6 +226,7 @@ fn needs_rollout(app: &App, moved: &BootMove) -> bool {
         || changed().is_none_or(|paths| paths.iter().any(|path| path != SETTINGS_NAME))
 }
 
+/// Blocks.
 fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Delivery> {
     let name = &status.subcluster;
     let rollout = SubclusterRollout::of(app, name)?;
@@ -229,6 +238,12 @@ fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Del
         });
     let is_finished =
         status.waiting.as_ref().is_some_and(|it| it.reason == WaitReason::Subclusters);
+    let (settings, mut timed) = (&app.settings().settings, status.clone());
+    let rules = (settings, &time_zones(settings));
+    add_window(&mut timed, Some(&rollout.state), rules, node_reports::now());
+    let window = timed.window.filter(|window| !window.is_open || window.closes.is_some());
+    let is_closed = window.as_ref().is_some_and(|window| !window.is_open);
+    let is_frozen = settings.rollout.of(name).is_frozen;
     Some(match (rollout.stop(), status.state) {
         _ if !rollout.state.last_planned().is_none_or(has_moves) => Delivery::Unplanned,
         _ if is_undo => Delivery::Undo,
@@ -242,7 +257,12 @@ fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Del
         (Some(stop), _) => Delivery::HeldBack(stop.clone()),
         (None, RolloutPhase::Paused) => Delivery::Paused(name.clone(), status.reason.clone()?),
         (None, RolloutPhase::Running) if is_candidate && is_finished => Delivery::Immediate,
-        (None, RolloutPhase::Running) if is_candidate => Delivery::Waves,
+        (None, RolloutPhase::Running) if is_closed && (is_candidate || !is_frozen) => {
+            Delivery::AwaitsWindow(name.clone(), window?.summary(), is_candidate)
+        }
+        (None, RolloutPhase::Running) if is_candidate => {
+            Delivery::Waves(window.map(|window| (name.clone(), window.summary())))
+        }
         (None, _) => Delivery::Frozen(name.clone()),
     })
 }
@@ -256,7 +276,16 @@ fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Str
             Delivery::Immediate if includes.is_empty() || deliveries.len() > 1 => continue,
             Delivery::Immediate => "All nodes will apply the change on their next pull.".to_owned(),
             Delivery::Undo => "The change restores stable files, so it skips the waves.".to_owned(),
-            Delivery::Waves => {
+            Delivery::AwaitsWindow(name, summary, can_promote) => {
+                hints.push(match can_promote {
+                    true => format!("to release it to all nodes now, {}", command("promote ", name)),
+                    false => format!("to see the earlier rollout, {}", command("", name)),
+                });
+                format!("The change waits for the maintenance window of {name}, which {summary}.")
+            }
+            Delivery::Waves(window) => {
+                let note = |(name, summary): &(_, _)| format!("note: the maintenance window of {name} {summary}");
+                details.extend(window.iter().map(note));
                 format!("The change will roll out in waves. To follow it, {}.", command("", subcluster))
             }
             Delivery::Frozen(name) => format!(

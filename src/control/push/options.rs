@@ -1,7 +1,9 @@
-//! Push options: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…` and `-o bake=…`.
+//! Push options: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…`, `-o bake=…` and `-o at=…`.
 
 use ecconfigd_fleet::rollout::PlanRequest;
-use ecconfigd_git::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
+use ecconfigd_git::protocol::{AT, BAKE, FORCE_INVALID, NOW, RefCommand, WAVES};
+use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_policy::schedule::Schedule;
 use ecconfigd_settings::MAX_BAKE;
 
 /// Maximum length of a reason, in characters. The reason is stored with the revision.
@@ -17,6 +19,10 @@ pub struct PushOptions {
     pub(crate) now: bool,
     /// A rollout plan that overrides the settings.
     pub(crate) plan: Option<PlanRequest>,
+    /// The time for which the change is scheduled, in Unix seconds.
+    pub(crate) at: Option<i64>,
+    /// The schedule that this push carries out. Clients cannot set it.
+    pub(crate) deploys: Option<Schedule>,
     /// A warning line for each unknown option.
     pub unknown: Vec<String>,
 }
@@ -34,14 +40,70 @@ impl PushOptions {
                 (FORCE_INVALID, text) => read.force_invalid = Some(reason(text)?),
                 (WAVES, text) => read.plan.get_or_insert_default().waves = waves(text)?,
                 (BAKE, text) => read.plan.get_or_insert_default().bake = Some(bake(text)?),
+                (AT, text) => read.at = Some(time(text)?),
                 (name, _) => read.unknown.push(unknown(name)),
             }
+        }
+        // It would also override errors that appear later, and that nobody has seen.
+        if read.at.is_some() && read.force_invalid.is_some() {
+            return Err(format!("{AT} cannot be combined with {FORCE_INVALID}"));
         }
         match read.now && read.plan.is_some() {
             true => Err(format!("{NOW} cannot be combined with {WAVES} or {BAKE}")),
             false => Ok(read),
         }
     }
+
+    /// Ensures that a push with `at` only creates one proposal. An older server ignores the option, so nobody must get
+    /// used to sending it with `boot`.
+    pub(crate) fn check_commands(&self, commands: &[RefCommand]) -> Result<(), String> {
+        let Some(at) = self.at else { return Ok(()) };
+        match commands {
+            [RefCommand { name, old, new }]
+                if name.starts_with(PROPOSALS) && old.is_zero() && !new.is_zero() =>
+            {
+                Ok(())
+            }
+            _ => {
+                let commit = commands.iter().map(|it| it.new).find(|new| !new.is_zero());
+                let hint = commit.map(|commit| {
+                    let options = self.for_rollout().into_iter();
+                    let options: String = options.map(|option| format!(" -o {option}")).collect();
+                    let at = ecconfigd_base::time::format_utc("%FT%TZ", at);
+                    format!(
+                        "\nhint: to schedule it, run `git push -o {AT}={at}{options} origin \
+                         {commit:.12}:{PROPOSALS}{commit:.7}`"
+                    )
+                });
+                let hint = hint.unwrap_or_default();
+                Err(format!(
+                    "a scheduled change must be pushed to one new branch proposals/NAME{hint}"
+                ))
+            }
+        }
+    }
+
+    /// The options that apply to the rollout, sorted, in the form that [`Self::read`] accepts.
+    pub(crate) fn for_rollout(&self) -> Vec<String> {
+        let plan = self.plan.as_ref();
+        let waves = plan.map(|plan| plan.waves.join(",")).filter(|waves| !waves.is_empty());
+        let options = [
+            plan.and_then(|plan| plan.bake).map(|seconds| format!("{BAKE}={seconds}")),
+            self.now.then(|| NOW.to_owned()),
+            waves.map(|waves| format!("{WAVES}={waves}")),
+        ];
+        options.into_iter().flatten().collect()
+    }
+}
+
+/// The server does not know the client's time zone, so the offset is required.
+fn time(text: &str) -> Result<i64, String> {
+    text.parse().map(jiff::Timestamp::as_second).map_err(|_| {
+        format!(
+            "{AT} requires a date and time with an offset, in the form {AT}=YYYY-MM-DDTHH:MM:SS+HH:MM\n\
+             hint: to print one, run `date -Iseconds -d 'tomorrow 02:00'`"
+        )
+    })
 }
 
 fn reason(text: &str) -> Result<String, String> {
@@ -74,7 +136,7 @@ fn unknown(name: &str) -> String {
     let name: String = name.chars().take(40).collect();
     format!(
         "warning: ignoring unknown push option {name:?} (supported: {FORCE_INVALID}=REASON, {NOW}, \
-         {WAVES}=LIST, {BAKE}=SECONDS)\n\
+         {WAVES}=LIST, {BAKE}=SECONDS, {AT}=TIME)\n\
          "
     )
 }

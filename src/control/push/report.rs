@@ -1,18 +1,26 @@
 //! The status report for a push, including the lines that git prints after `remote:`.
 
-use ecconfigd_api::{Problem, PushNotice};
+use ecconfigd_api::{Problem, PushNotice, SCHEDULED_NOTICE};
 use ecconfigd_base::print::for_terminal;
+use ecconfigd_base::time::{unix_now, utc};
 use ecconfigd_git::protocol::{
     Band, FORCE_INVALID, PushRequest, RefCommand, RefResult, Sideband, report,
 };
-use ecconfigd_repository::{Applied, BOOT, OtherAuthorRevisions, PushValidation, Verdict};
+use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_policy::schedule::countdown;
+use ecconfigd_repository::{
+    Applied, BOOT, OtherAuthorRevisions, PushValidation, Subcluster, Verdict,
+};
 
-use super::{BootMove, Push};
+use super::{BootMove, Push, PushOptions};
 
 /// Maximum number of authors listed in the message.
 const MAX_AUTHORS: usize = 5;
 /// The maximum number of rejections that are repeated on the side-band with their hints.
 const MAX_EXPLAINED: usize = 3;
+
+/// The branches that other git servers use by default, and that users therefore expect to be deployed.
+const USUAL_BRANCHES: [&str; 2] = ["main", "master"];
 
 pub(crate) type CommandOutcome = Result<Applied, Problem>;
 
@@ -51,11 +59,15 @@ impl Push<'_> {
         validation: &PushValidation,
         outcomes: Vec<CommandOutcome>,
     ) -> PushResponse {
-        let account = &self.caller.account.name;
+        let account = &self.caller.label();
         let committed = committed(request, account, other_authors(&validation.verdicts), &outcomes);
+        let committed = committed + &scheduled(request, &outcomes).unwrap_or_default();
         let hints = hint_lines(outcomes.iter().filter_map(|outcome| outcome.as_ref().err()));
+        let undeployed = undeployed(self.subcluster, &request.commands, &outcomes);
         // git passes the side-band to the terminal as it is.
-        let message = for_terminal((findings_text(validation) + &hints + &committed).as_bytes());
+        let message = for_terminal(
+            (findings_text(validation) + &hints + &undeployed + &committed).as_bytes(),
+        );
         let moves = request.commands.iter().zip(&outcomes).filter_map(|(command, outcome)| {
             BootMove::new(self.subcluster, command, outcome.as_ref().ok()?)
         });
@@ -85,6 +97,28 @@ pub(super) fn hint_lines<'a>(problems: impl IntoIterator<Item = &'a Problem>) ->
     distinct.into_iter().map(|problem| problem.render() + "\n").collect()
 }
 
+/// A note if the push has updated `main` or `master` to a commit that is not a revision. Empty otherwise.
+fn undeployed(
+    subcluster: &Subcluster,
+    commands: &[RefCommand],
+    outcomes: &[CommandOutcome],
+) -> String {
+    // If the same push has tried to update `boot`, its author knows.
+    if commands.iter().any(|command| command.name == BOOT) {
+        return String::new();
+    }
+    let note = |(RefCommand { name, new, .. }, outcome): (&RefCommand, &CommandOutcome)| {
+        let branch = name.strip_prefix("refs/heads/").filter(|it| USUAL_BRANCHES.contains(it))?;
+        (outcome.is_ok() && !new.is_zero() && subcluster.revision_of(*new).is_none()).then(|| {
+            format!(
+                "note: {branch} was stored, but only the branch boot is deployed\n\
+                 hint: to deploy it, run `git push origin {new:.12}:{BOOT}`\n"
+            )
+        })
+    };
+    commands.iter().zip(outcomes).find_map(note).unwrap_or_default()
+}
+
 /// The original's message for a new revision. If the push has revisions by other authors, a second line names them.
 fn committed(
     request: &PushRequest,
@@ -96,7 +130,8 @@ fn committed(
     let boot = finished.find(|(command, _)| command.name == BOOT);
     let Some((_, Ok(Applied { head: Some(head), .. }))) = boot else { return String::new() };
     let committed = format!("{}\n", PushNotice::Committed(head.revision));
-    let Some(OtherAuthorRevisions { authors, .. }) = other_authors else { return committed };
+    let authors = other_authors.map(|revisions| &revisions.authors);
+    let Some(authors) = authors.filter(|authors| !authors.is_empty()) else { return committed };
     let label = if authors.len() == 1 { "Author" } else { "Authors" };
     let named: Vec<&str> = authors.iter().take(MAX_AUTHORS).map(String::as_str).collect();
     let more = match authors.len() - named.len() {
@@ -104,6 +139,14 @@ fn committed(
         more => format!(" and {more} more"),
     };
     format!("{committed}{label}: {}{more} (via {account})\n", named.join(", "))
+}
+
+/// Confirms the option `at`.
+fn scheduled(request: &PushRequest, outcomes: &[CommandOutcome]) -> Option<String> {
+    let [Ok(_)] = outcomes else { return None };
+    let at = PushOptions::read(&request.options).ok()?.at?;
+    let name = request.commands.first()?.name.strip_prefix(PROPOSALS)?;
+    Some(format!("{SCHEDULED_NOTICE}{name} for {} ({}).\n", utc(at), countdown(at, unix_now())))
 }
 
 /// The pushed revisions whose author is not the pushing account, if any.

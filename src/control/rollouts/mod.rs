@@ -19,7 +19,7 @@ mod view;
 use std::time::Duration;
 
 use ecconfigd_api::{
-    ErrorCode, Problem, RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus,
+    ErrorCode, Problem, RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus, RolloutStop,
 };
 use ecconfigd_fleet::rollout::{
     CommandError, NodeObservation, PlannerCommand, PushIntent, RolloutState, uses_rollouts,
@@ -39,6 +39,7 @@ pub(crate) use self::reports::send_reports;
 pub(crate) use self::requests::PlannerLink;
 pub(crate) use self::series::store_series;
 pub use self::series::traffic;
+pub(crate) use self::view::time_zones;
 pub use self::view::{SubclusterRollout, assignment, history, local_status, state_of};
 
 /// After this time without a response from the leader, the status has no nodes and deadlines.
@@ -62,6 +63,17 @@ pub async fn status(app: &App, subcluster: &str) -> RolloutStatus {
     local_status(app, subcluster)
 }
 
+/// Removes the cause of a stop in a subcluster that the caller may not read, because it can quote that one's files.
+pub fn restrict_stop(stop: &mut RolloutStop, may_read: &dyn Fn(&str) -> bool) {
+    if stop.aborted_by.is_none() && !may_read(&stop.subcluster) {
+        let reason = format!("failed in subcluster {}", stop.subcluster);
+        stop.nodes.iter_mut().for_each(|it| (it.reason, it.failure) = (reason.clone(), None));
+        for verdict in stop.gates.iter_mut() {
+            (verdict.nodes, verdict.results) = Default::default();
+        }
+    }
+}
+
 /// Executes and audits an administrator's command. Returns when this member has applied the result.
 ///
 /// # Errors
@@ -76,7 +88,7 @@ pub async fn execute(
     let node = node.map(|node| node.to_ascii_lowercase()).ok_or_else(|| missing("a node name"));
     let control = |done: &str| {
         let release = release.ok_or_else(|| missing("the release that the status shows"))?;
-        let (subcluster, by) = (subcluster.to_owned(), caller.account.name.clone());
+        let (subcluster, by) = (subcluster.to_owned(), caller.label());
         let record = format!("{done} the rollout of {subcluster}");
         Ok::<_, Error>((record, PlannerCommand::Control { subcluster, action, release, by }))
     };
@@ -99,6 +111,14 @@ pub async fn execute(
             (record, PlannerCommand::Unhold { node })
         }
     };
+    // Any administrator may stop any rollout, but the limits of a token still apply.
+    caller.authorize(app, Action::Push(subcluster)).await?;
+    let stable = state_of(app, subcluster).stable().map(|stable| stable.id().global);
+    if action == RolloutAction::Abort && stable.zip(release).is_some_and(|(id, it)| id != it.global)
+    {
+        // This also ends the rollouts of the other subclusters.
+        caller.authorize(app, Action::Push(GLOBAL)).await?;
+    }
     for name in directed_by(app, &command) {
         caller.authorize(app, Action::DirectRollout(&name)).await?;
     }
@@ -152,11 +172,8 @@ pub(crate) fn announce(
     subcluster: &str,
     intent: PushIntent,
 ) -> Result<(), repository::Error> {
+    check_plan(app, subcluster, intent.plan.as_ref())?;
     let settings = &active_settings(&app.store)?.settings;
-    if let Some(plan) = &intent.plan {
-        let checked = plan.validate(settings, subcluster);
-        checked.map_err(|error| repository::Error::BadRef(error.to_string()))?;
-    }
     // The first revision of a subcluster has nothing to fall back to.
     let Some(SubclusterRollout { state, .. }) = SubclusterRollout::of(app, subcluster) else {
         return Ok(());
@@ -172,6 +189,20 @@ pub(crate) fn announce(
         return Ok(());
     }
     run(app, PlannerCommand::Announce { subcluster: subcluster.to_owned(), intent })
+}
+
+/// Checks the custom waves of a push against the settings. Blocks.
+///
+/// # Errors
+/// [`repository::Error::BadRef`] if they are invalid.
+pub(crate) fn check_plan(
+    app: &App,
+    subcluster: &str,
+    plan: Option<&ecconfigd_fleet::rollout::PlanRequest>,
+) -> Result<(), repository::Error> {
+    let Some(plan) = plan else { return Ok(()) };
+    let checked = plan.validate(&active_settings(&app.store)?.settings, subcluster);
+    checked.map(drop).map_err(|error| repository::Error::BadRef(error.to_string()))
 }
 
 /// Releases a node if it is held. Blocks.

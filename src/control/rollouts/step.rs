@@ -8,7 +8,7 @@ use ecconfigd_api::{GateVerdict, NumberedCommit, Release, RolloutOutcome, Timest
 use ecconfigd_base::events;
 use ecconfigd_fleet::rollout::{
     NodeTable, Planner, PlannerCommand, PlannerInput, PlannerStep, RepositoryHead, RolloutEvent,
-    RolloutState, RolloutStates, TrafficRecorder,
+    RolloutState, RolloutStates, TimeZones, TrafficRecorder, awaits_window,
 };
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -58,7 +58,10 @@ pub(super) struct LeaderState {
     heads: BTreeMap<String, RepositoryHead>,
     /// One moment on both clocks. The planner's time follows the monotonic one.
     started: (Instant, Timestamp),
+    /// Whether a rollout is in progress or waits for a maintenance window.
     is_rolling_out: bool,
+    /// The time zones that the last step could not read, which is logged once.
+    unreadable_zones: BTreeSet<String>,
     /// Whether the last step failed, which is logged once.
     is_failing: bool,
 }
@@ -85,6 +88,7 @@ impl Default for LeaderState {
             heads: BTreeMap::new(),
             started: (Instant::now(), node_reports::now()),
             is_rolling_out: false,
+            unreadable_zones: BTreeSet::new(),
             is_failing: false,
         }
     }
@@ -187,6 +191,7 @@ impl LeaderState {
             let revoked = state.node_keys.revoked_nodes();
             revoked.into_iter().for_each(|node| reports.remove_revoked(node));
         }
+        let zones = self.read_zones(settings);
         let (reports, no_nodes) = (self.reports.as_ref(), NodeTable::default());
         let input = PlannerInput {
             now: self.time_of(Instant::now()),
@@ -194,6 +199,7 @@ impl LeaderState {
             states: &states,
             heads: &self.heads,
             settings,
+            zones: &zones,
             nodes: reports.map_or(&no_nodes, |reports| &reports.nodes),
             has_asked_all_members: reports.is_some_and(|reports| reports.has_asked(&members)),
             has_heard_all_members: reports.is_some_and(|reports| reports.has_heard(&members)),
@@ -211,7 +217,8 @@ impl LeaderState {
         for (name, state) in states.iter().filter(|(name, _)| converted.contains(*name)) {
             changes.entry(name.clone()).or_insert_with(|| state.clone()).serial = 1;
         }
-        self.is_rolling_out = states.values().any(RolloutState::is_rolling_out);
+        self.is_rolling_out =
+            states.values().any(RolloutState::is_rolling_out) || awaits_window(&states, settings);
         let stored = |name: &str, started| state.traffic.get(name, started);
         for series in self.traffic.observe(&input, &changes, &stored) {
             // If the queue is full, the next version of the series includes this one.
@@ -238,6 +245,22 @@ impl LeaderState {
         }
         events.iter().for_each(|(name, event)| log_event(name, event));
         Ok(result)
+    }
+
+    /// Blocks.
+    fn read_zones(&mut self, settings: &Settings) -> TimeZones {
+        let zones = view::time_zones(settings);
+        let names = settings.time_zones.iter().map(|(name, _)| name);
+        let unreadable: BTreeSet<_> =
+            names.filter(|it| !zones.contains_key(*it)).cloned().collect();
+        for zone in unreadable.difference(&self.unreadable_zones) {
+            tracing::warn!(
+                "cannot read time zone {zone}, so its maintenance windows stay closed; install the tzdata package \
+                 on this server and restart ecconfigd",
+            );
+        }
+        self.unreadable_zones = unreadable;
+        zones
     }
 
     /// Updates the heads. Returns the states, and the names of those that have just been converted from version 5.

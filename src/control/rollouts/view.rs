@@ -1,4 +1,4 @@
-//! What any member can derive from its own copy of the replicated state. Nothing here blocks.
+//! What any member can derive from its own copy of the replicated state. Only `time_zones` blocks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,9 +7,10 @@ use ecconfigd_api::{
     AssignedSettings, Assignment, NewestRelease, NumberedCommit, Release, RolloutRecord,
     RolloutStatus, RolloutStop,
 };
+use ecconfigd_base::time::time_zone;
 use ecconfigd_fleet::probe;
 use ecconfigd_fleet::rollout::{
-    RolloutState, RolloutStates, UnconvertedSubcluster, has_gates, replicated_status,
+    RolloutState, RolloutStates, TimeZones, UnconvertedSubcluster, has_gates, replicated_status,
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::Snapshot;
@@ -114,6 +115,12 @@ pub fn local_status(app: &App, subcluster: &str) -> RolloutStatus {
     let states: RolloutStates = states.collect();
     let newest = |name: &str| pair(name).and_then(|(own, global)| newest(own, global));
     replicated_status(&states, newest, settings, subcluster)
+}
+
+/// The time zones of the settings that this server can read. Blocks.
+pub(crate) fn time_zones(settings: &Settings) -> TimeZones {
+    let names = settings.time_zones.iter().map(|(name, _)| name);
+    names.filter_map(|name| Some((name.clone(), time_zone(name)?))).collect()
 }
 
 /// Whether the planner assigns the releases of any subcluster, and therefore needs the nodes' reports.

@@ -1,40 +1,46 @@
 //! Creating, copying, deleting and undeleting subclusters.
 
 use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_base::print::printable;
+use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_policy::authorize_deletion;
+use ecconfigd_policy::access::Action;
+use ecconfigd_policy::{approval, authorize_deletion};
 use ecconfigd_repository::{
     self as repository, Findings, Operation, Overrides, PreparedChange, Subcluster, SubclusterName,
     active_settings, prepare,
 };
+use ecconfigd_state::Command;
 
 use super::{Administrator, new_name};
 use crate::error::Error;
 use crate::push::Push;
 use crate::rollouts::state_of;
-use crate::secrets;
+use crate::{scheduled, secrets};
 
-/// Creates a subcluster from the packaged templates.
+/// What a new subcluster starts with.
+#[derive(Clone, Copy, Debug)]
+pub enum InitialContent {
+    /// A first revision with the packaged templates.
+    Templates,
+    /// A first revision without files, for a mail server other than Momentum.
+    NoFiles,
+    /// No revision. The first push to `boot` brings the history, under the same rules as any other.
+    NoHistory,
+}
+
+/// Creates a subcluster.
 ///
 /// # Errors
 /// If the name is invalid or already in use, or the change cannot be committed.
-pub async fn create(administrator: Administrator, name: String) -> Result<(), Error> {
-    let name = new_name(&name)?;
-    require_absent(&administrator, &name)?;
-    administrator.run(move |administrator| from_templates(administrator, &name)).await
-}
-
-/// Creates a subcluster whose first revision has no files, for a mail server other than Momentum.
-///
-/// # Errors
-/// Same as [`create`].
-pub async fn create_without_templates(
+pub async fn create(
     administrator: Administrator,
     name: String,
+    content: InitialContent,
 ) -> Result<(), Error> {
     let name = new_name(&name)?;
     require_absent(&administrator, &name)?;
-    administrator.run(move |administrator| without_files(administrator, &name)).await
+    administrator.run(move |administrator| with_content(administrator, &name, content)).await
 }
 
 /// Fails early if the subcluster exists. A concurrent creation is detected when the change is proposed.
@@ -48,28 +54,27 @@ fn require_absent(administrator: &Administrator, name: &SubclusterName) -> Resul
     }
 }
 
-fn from_templates(administrator: &Administrator, name: &SubclusterName) -> Result<(), Error> {
+fn with_content(
+    administrator: &Administrator,
+    name: &SubclusterName,
+    content: InitialContent,
+) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
-    propose(administrator, name, prepare::from_templates(&app.store, name, &caller.author())?)?;
-    let (who, client) = (&caller.account.name, caller.client);
+    let (store, author) = (&app.store, &caller.author());
+    let (prepared, how) = match content {
+        InitialContent::Templates => {
+            (prepare::from_templates(store, name, author)?, "from the templates")
+        }
+        InitialContent::NoFiles => (prepare::without_files(store, name, author)?, "without files"),
+        InitialContent::NoHistory => (prepare::without_history(store)?, "without revisions"),
+    };
+    propose(administrator, name, prepared)?;
+    let (who, client) = (&caller.label(), caller.client);
     tracing::info!(
-        account = who,
+        account = caller.account.name,
         %client,
         subcluster = %name,
-        "{who} created subcluster {name} from the templates (client {client})",
-    );
-    Ok(())
-}
-
-fn without_files(administrator: &Administrator, name: &SubclusterName) -> Result<(), Error> {
-    let Administrator { app, caller } = administrator;
-    propose(administrator, name, prepare::without_files(&app.store, name, &caller.author())?)?;
-    let (who, client) = (&caller.account.name, caller.client);
-    tracing::info!(
-        account = who,
-        %client,
-        subcluster = %name,
-        "{who} created subcluster {name} without files (client {client})",
+        "{who} created subcluster {name} {how} (client {client})",
     );
     Ok(())
 }
@@ -122,6 +127,7 @@ fn check(
 const MAX_ATTEMPTS: usize = 5;
 
 /// Copies a subcluster. With `history`, creates `to` as a full copy. Otherwise, commits the newest files to `to`.
+/// Secrets are encrypted for `to`, provided that the caller may read them.
 ///
 /// # Errors
 /// If a subcluster is missing, `history` is set and `to` already exists, or the change cannot be committed.
@@ -152,19 +158,63 @@ fn with_history(
     require_absent(administrator, name)?;
     let prepared = prepare::copy(&app.store, &source, &app.spool_dir)?;
     let copied = prepared.change.boot().map(|boot| boot.new);
-    secrets::check_copy(app, &source, copied, name.as_str())?;
+    let to_copy = |commit| secrets::to_copy(administrator, &source, commit, name.as_str());
+    let paths = copied.map(to_copy).transpose()?.unwrap_or_default();
+    require_unprotected_secrets(administrator, (source.name(), name), &paths)?;
     propose(administrator, name, prepared)?;
-    let (who, client, from) = (&caller.account.name, caller.client, source.name());
+    let (who, client, from) = (&caller.label(), caller.client, source.name());
     tracing::info!(
-        account = who,
+        account = caller.account.name,
         %client,
         subcluster = %name,
         "{who} created subcluster {name} with the history of {from} (client {client})",
     );
-    Ok(())
+    if paths.is_empty() {
+        return Ok(());
+    }
+    // Only an existing subcluster can have a key, so the secrets follow in a revision of their own.
+    let created = app.store.get(name.as_str()).map_err(Error::from);
+    let key = created.and_then(|it| secrets::current_or_first_key(administrator, &it));
+    key.and_then(|_| overlay(administrator, from.as_str(), name.as_str())).map_err(|error| {
+        tracing::warn!(
+            "cannot encrypt the secrets of {from} for the new subcluster {name}: {error}"
+        );
+        let text = format!(
+            "created subcluster {name}, but its secrets are still encrypted for {from}\n\
+             note: its nodes cannot install a revision until they are replaced\n\
+             hint: to try again and see the reason, run `eccfg subcluster copy {from} {name}`"
+        );
+        Problem::new(ErrorCode::InvalidSecret, text).into()
+    })
+}
+
+/// Fails if the rules would reject the revision with the secrets of a copy. They would also forbid deleting the copy,
+/// which no node could install.
+fn require_unprotected_secrets(
+    Administrator { app, .. }: &Administrator,
+    (from, name): (&SubclusterName, &SubclusterName),
+    paths: &[String],
+) -> Result<(), Error> {
+    let settings = &active_settings(&app.store)?.settings;
+    let needs_signature = settings.cluster.requires_signatures;
+    let is_protected = |path: &&String| {
+        needs_signature
+            || approval::required(settings, name.as_str(), &format!("{path}{SUFFIX}")) > 0
+    };
+    let Some(path) = paths.iter().find(is_protected) else { return Ok(()) };
+    let text = format!(
+        "cannot copy subcluster {from} with its history: encrypting \"{}\" for {name} would need {}\n\
+         note: nothing was changed\n\
+         hint: run `eccfg subcluster create {name}`, copy the files in a checkout, and add each secret with \
+         `eccfg secret add FILE`",
+        printable(path.as_bytes()),
+        if needs_signature { "a signature" } else { "approval" },
+    );
+    Err(Problem::new(ErrorCode::InvalidSecret, text).into())
 }
 
 fn overlay(administrator: &Administrator, source: &str, destination: &str) -> Result<(), Error> {
+    administrator.app.authorize(administrator.caller.actor(), Action::Push(destination))?;
     let source = administrator.app.store.get(source)?;
     let destination = administrator.app.store.get(destination)?;
     for _ in 1..MAX_ATTEMPTS {
@@ -183,15 +233,19 @@ fn overlay_once(
     destination: &Subcluster,
 ) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
-    let head = source.snapshot().head.map(|head| head.commit);
-    secrets::check_copy(app, source, head, destination.name().as_str())?;
-    let prepared = prepare::overlay(destination, source, &caller.author(), &app.spool_dir)?;
+    source.check_not_in_conflict()?;
+    destination.check_not_in_conflict()?;
+    let (from, onto) = (source.head()?, destination.snapshot().head);
+    let target = (destination, onto.map(|head| head.commit));
+    let secrets = &secrets::for_overlay(administrator, (source, from.commit), target)?;
+    let (author, spool) = (&caller.author(), &app.spool_dir);
+    let prepared = prepare::overlay((destination, onto), (source, from), secrets, author, spool)?;
     let Some(prepared) = prepared else { return Ok(()) };
     Push { app, subcluster: destination, caller }.commit(&prepared)?;
-    let (who, client) = (&caller.account.name, caller.client);
+    let (who, client) = (&caller.label(), caller.client);
     let (from, name) = (source.name(), destination.name());
     tracing::info!(
-        account = who,
+        account = caller.account.name,
         %client,
         subcluster = %name,
         "{who} copied the files of subcluster {from} into {name} (client {client})",
@@ -205,7 +259,7 @@ const DEFAULT: &str = "default";
 /// Deletes a subcluster on all members.
 ///
 /// # Errors
-/// If the subcluster does not exist or is `global` or `default`, or the change cannot be committed.
+/// If the subcluster does not exist or is `global` or `default`, has a scheduled change, or the change cannot be committed.
 pub async fn delete(administrator: Administrator, name: String) -> Result<(), Error> {
     let name = new_name(&name)?;
     if [GLOBAL, DEFAULT].contains(&name.as_str()) {
@@ -223,12 +277,11 @@ fn remove(
     name: &SubclusterName,
 ) -> Result<(), Error> {
     // This only fails if the subcluster does not exist. An unreadable one yields `None` and can be deleted.
-    if let Some(Err(error)) = app.store.get_if_open(name.as_str()) {
-        return Err(error.into());
-    }
+    let subcluster = app.store.get_if_open(name.as_str()).transpose()?;
     let active = active_settings(&app.store)?;
     authorize_deletion(&active, name.as_str(), &caller.account.name)?;
-    app.log.remove_subcluster(name.as_str())?;
+    subcluster.as_deref().map_or(Ok(()), scheduled::require_none_pending)?;
+    app.log.submit_blocking(Command::DeleteSubcluster { subcluster: name.to_string() })?;
     app.log.audit(caller.audit_record(format!("deleted subcluster {name}")));
     Ok(())
 }
@@ -246,7 +299,7 @@ pub async fn undelete(administrator: Administrator, name: String) -> Result<(), 
 fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
     let removed = app.store.open_removed(name)?;
-    let (who, client) = (&caller.account.name, caller.client);
+    let (who, client) = (&caller.label(), caller.client);
     let mut prepared = prepare::restore(&app.store, &removed, &app.spool_dir)?;
     let Overrides { rollout, legacy_rollouts, .. } = removed.snapshot().overrides.clone();
     let rollout = rollout.map(|state| state.undeleted(&state_of(app, GLOBAL), who).into());
@@ -254,7 +307,7 @@ fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), E
     prepared.change.overrides = Some(overrides.into());
     propose(administrator, name, prepared)?;
     tracing::info!(
-        account = who,
+        account = caller.account.name,
         %client,
         subcluster = %name,
         "{who} restored deleted subcluster {name} (client {client})",

@@ -2,6 +2,7 @@
 
 mod lifecycle;
 mod overrides;
+mod promotion;
 
 use std::sync::Arc;
 
@@ -11,8 +12,9 @@ use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
 
-pub use self::lifecycle::{copy, create, create_without_templates, delete, undelete};
+pub use self::lifecycle::{InitialContent, copy, create, delete, undelete};
 pub use self::overrides::{enter_conflict, override_leader, resolve_conflict};
+pub use self::promotion::{PickPurpose, cherry_pick, revert_revision};
 
 /// A caller that is known to be an administrator.
 #[derive(Clone)]
@@ -52,7 +54,7 @@ impl Administrator {
         change: Operation,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
-        let author = self.caller.author();
+        let author = self.caller.submitter();
         let entry = SubclusterChange { subcluster: name.to_string(), change, author };
         Ok(self.app.log.propose(&entry, quarantine)?)
     }

@@ -28,10 +28,10 @@ fn begin_conflict(administrator: &Administrator, name: &str) -> Result<(), Error
     let subcluster = app.store.get(name)?;
     let name = subcluster.name();
     if !administrator.propose(name, Operation::BeginConflict, None)?.unchanged {
-        let (who, client) = (&caller.account.name, caller.client);
+        let (who, client) = (&caller.label(), caller.client);
         tracing::warn!(
             message_id = events::CONFLICT,
-            account = who,
+            account = caller.account.name,
             %client,
             subcluster = %name,
             "{who} put subcluster {name} into CONFLICT (client {client}), so pulls and commits are \
@@ -50,10 +50,10 @@ fn end_conflict(administrator: &Administrator, name: &str) -> Result<(), Error> 
     }
     app.log.compare(name.as_str()).map_err(|error| still_in_conflict(&subcluster, error))?;
     if !administrator.propose(name, Operation::EndConflict, None)?.unchanged {
-        let (who, client) = (&caller.account.name, caller.client);
+        let (who, client) = (&caller.label(), caller.client);
         tracing::info!(
             message_id = events::CONFLICT_RESOLVED,
-            account = who,
+            account = caller.account.name,
             %client,
             subcluster = %name,
             "{who} resolved the CONFLICT of subcluster {name} (client {client})",
@@ -114,10 +114,10 @@ fn propose_leader(
     if administrator.propose(name, change.clone(), None)?.unchanged {
         return Ok(());
     }
-    let (who, client) = (&caller.account.name, caller.client);
+    let (who, client) = (&caller.label(), caller.client);
     match change {
         Operation::Pin { node } => tracing::info!(
-            account = who,
+            account = caller.account.name,
             %client,
             subcluster = %name,
             node,
@@ -125,7 +125,7 @@ fn propose_leader(
              `eccfg subcluster resume {name} {node}`",
         ),
         Operation::Resume { node } => tracing::info!(
-            account = who,
+            account = caller.account.name,
             %client,
             subcluster = %name,
             node,

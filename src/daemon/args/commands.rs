@@ -1,7 +1,6 @@
 //! The administrative subcommands.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Subcommand;
 use ecconfigd_accounts::Role;
@@ -62,8 +61,7 @@ pub(crate) enum HostCommand {
               conflicts_with = "remove")]
         addresses: Vec<(String, String)>,
         /// Output format.
-        #[arg(long, value_name = "FORMAT", value_enum, default_value_t,
-              conflicts_with_all = ["remove", "addresses"])]
+        #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
         format: OutputFormat,
         /// Act as a Nagios or Icinga plugin: print one line and exit with status 0 to 3.
         #[arg(long, conflicts_with_all = ["remove", "addresses", "format"])]
@@ -72,7 +70,8 @@ pub(crate) enum HostCommand {
     /// Create, list or revoke tokens for registering nodes.
     ///
     /// Without a subcommand, prints a new token on standard output, and on standard error the command that sets up the
-    /// node with it. Uses the server on this host, or the one at --listen.
+    /// node with it. Uses the server on this host, or the one at --listen. From another machine, and for API tokens, use
+    /// `eccfg token`.
     #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = examples(&[
         "ecconfigd token --node mta1",
         "ecconfigd token --node mta2 --subcluster west --ttl 2d",
@@ -88,7 +87,7 @@ pub(crate) enum HostCommand {
         subcluster: Option<String>,
         /// How long the token is valid, such as 30m, 1h or 2d (at most 30d).
         #[arg(long = "ttl", alias = "for", value_name = "TIME", default_value = "1h", value_parser = parse_time)]
-        valid_for: Duration,
+        valid_for: u64,
     },
     /// Show the audit log.
     ///
@@ -225,7 +224,7 @@ pub(crate) enum HostCommand {
         #[arg(short, long)]
         quiet: bool,
         /// Act as a Nagios or Icinga plugin: print one line and exit with status 0 to 3.
-        #[arg(long, conflicts_with = "quiet")]
+        #[arg(long, conflicts_with_all = ["quiet", "format"])]
         nagios: bool,
     },
 }
@@ -312,7 +311,13 @@ pub(crate) enum UsersCommand {
         "ecconfigd users add monitoring",
         "ecconfigd users add --role administrator postmaster",
     ]))]
-    Add(AccountOptions),
+    Add {
+        /// Do nothing if the account exists. Its password is neither read nor changed.
+        #[arg(long)]
+        if_missing: bool,
+        #[command(flatten)]
+        account: AccountOptions,
+    },
     /// Change an account's role and keep its password.
     ///
     /// The change takes effect immediately, on all members of the cluster. The last administrator cannot be demoted.

@@ -10,8 +10,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches, Parser};
 use ecconfigd_base::help::{COMMON_OPTIONS, examples, exit_status, usage_error};
+use ecconfigd_base::json;
 use ecconfigd_base::layout::Layout;
 
 use self::extra::ExtraArgs;
@@ -26,6 +27,9 @@ pub(crate) use self::subversion::{ConversionOptions, ImportOptions, TakeoverOpti
 /// The default port, which the original server also uses.
 pub(crate) const PORT: u16 = 2027;
 
+/// The command without `--format json`: it prints a dump.
+const WITHOUT_JSON: [&str; 1] = ["export-svn"];
+
 /// Run or administer the Momentum configuration server.
 ///
 /// Stores a mail cluster's configuration in git repositories and serves them over TLS. Without a command, runs the
@@ -36,6 +40,7 @@ pub(crate) const PORT: u16 = 2027;
 #[derive(Debug, Parser)]
 #[command(name = "ecconfigd", version = ecconfigd_base::version::full(), args_override_self = true)]
 #[command(after_help = after_help())]
+#[command(mut_subcommands = |command| json::with_format_option(command, &WITHOUT_JSON))]
 pub(crate) struct Args {
     /// Log verbosity from 0 to 7: 3 errors, 4 warnings, 5 notices such as commits, 6 requests, 7 debug output. The
     /// packaged service uses 5.
@@ -101,7 +106,11 @@ impl Args {
     /// # Errors
     /// Returns the exit code after printing help or a usage error.
     pub(crate) fn from_process() -> Result<Self, ExitCode> {
-        let own = Self::try_parse_from(std::env::args_os()).map_err(|error| print_error(&error))?;
+        let matches = Self::command().try_get_matches().map_err(|error| print_error(&error))?;
+        let own = Self::from_arg_matches(&matches).map_err(|error| print_error(&error))?;
+        json::start(&matches).map_err(|error| {
+            Failure::system(format!("cannot redirect standard output: {error}")).report()
+        })?;
         let args = ExtraArgs::from_environment().and_then(|extra| own.with_extra(extra));
         args.map_err(|failure| failure.report())
     }
@@ -167,6 +176,7 @@ impl Args {
 /// Prints help or a usage error, and returns the exit code.
 fn print_error(error: &clap::Error) -> ExitCode {
     if error.use_stderr() {
+        json::start_unparsed(&Vec::from_iter(std::env::args_os()));
         return Failure::usage(usage_error("ecconfigd", error)).report();
     }
     // If the output cannot be written, nothing else can be done.

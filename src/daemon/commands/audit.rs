@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use ecconfigd_base::audit::AuditNotes;
 use ecconfigd_base::layout::Layout;
-use ecconfigd_base::{print, time};
+use ecconfigd_base::{json, print, time};
 use ecconfigd_replication as replication;
 
 use super::{local_server, members};
@@ -16,14 +16,19 @@ pub(crate) fn audit(args: &Args, count: usize) -> Result<(), Failure> {
     let response = replication::fetch_audit(&args.layout(), address);
     let records = response.map_err(|error| members::unreachable_server(address, &error))?;
     let first = records.len().saturating_sub(count);
+    if json::is_requested() {
+        json::print(&&records[first..]);
+        return Ok(());
+    }
     for record in &records[first..] {
         print::line(format_args!("{}  {record}", time::utc(record.when)));
     }
     Ok(())
 }
 
-/// Leaves an audit record for the server to import.
+/// Records a change: for the server to import into the audit log, and for `--format json`.
 pub(crate) fn note(layout: &Layout, what: impl Display) {
+    json::changed(true);
     if let Err(error) = AuditNotes::of(layout).add(what.to_string()) {
         print::warning(format_args!(
             "the change was made, but is missing from the audit log\ncannot write {}: {error}",

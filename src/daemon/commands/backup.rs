@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 use ecconfigd_backup::{self as backup, CheckReport, Error, RestoreMode, SubclusterSummary};
 use ecconfigd_base::files::{self, AtomicFile};
 use ecconfigd_base::layout::Layout;
-use ecconfigd_base::print;
 use ecconfigd_base::time::format_utc;
+use ecconfigd_base::{json, print};
 use ecconfigd_git::libgit2;
 use ecconfigd_replication::check_key_file;
+use ecconfigd_repository::RepositoryFiles;
 use nix::unistd::geteuid;
 
 use super::audit;
@@ -28,6 +29,11 @@ const BUFFER: usize = 1 << 20;
 pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Result<(), Failure> {
     system_limits::set_umask();
     libgit2::configure().map_err(Failure::system)?;
+    if file == Path::new(STREAM) && json::is_requested() {
+        return Err(Failure::usage(
+            "cannot write both a backup and JSON to standard output\nhint: give a file name",
+        ));
+    }
     let state = layout.state();
     let no_state = |e| {
         let state = state.display();
@@ -69,6 +75,9 @@ pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Resu
         report
     };
     target.finish()?;
+    json::changed(true);
+    json::set("file", file.to_string_lossy());
+    json::set("skipped", &report.skipped);
     report.skipped.iter().for_each(print::warning);
     // cron would mail any output.
     if stdout().is_terminal() {
@@ -114,8 +123,10 @@ pub(crate) fn restore(
         );
         return Ok(());
     }
+    json::set("subclusters", &summaries);
     summaries.iter().for_each(|(name, summary)| print::line(line(name, summary)));
     print::line("Restored the backup. Next, run `systemctl start ecconfigd`.");
+    summaries.keys().for_each(|name| warn_of_pending_changes(layout, name));
     if mode == RestoreMode::NewCluster {
         print::line(
             "The server is now standalone. To add the other servers again, run `eccfg join HOST` on each \
@@ -126,6 +137,19 @@ pub(crate) fn restore(
         print::warning("the restored files belong to root, because the user ecuser does not exist");
     }
     Ok(())
+}
+
+/// A change that was cancelled after the backup is pending again.
+fn warn_of_pending_changes(layout: &Layout, subcluster: &str) {
+    let files = RepositoryFiles::open(&layout.repositories().join(subcluster));
+    // The restore has just verified this repository.
+    let Ok(state) = files.and_then(|files| files.read_state()) else { return };
+    for name in state.pending_changes() {
+        print::warning(format!(
+            "change {name} to {subcluster} is scheduled again, even if it was cancelled after the backup\n\
+             hint: to cancel it, start the server and run `eccfg scheduled cancel {name} --subcluster {subcluster}`"
+        ));
+    }
 }
 
 /// Checks a backup or a directory, and prints the newest revision of each subcluster in it.
@@ -163,6 +187,9 @@ pub(crate) fn verify(
         }
     };
     let CheckReport { format, intact, problems } = checked;
+    json::set("created", format.as_ref().map(|format| format.made));
+    json::set("subclusters", &intact);
+    json::set("problems", &problems);
     if let Some(format) = format {
         print::line(format_args!(
             "Backup created {} by ecconfigd {}.",

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_base::print;
+use ecconfigd_base::{json, print};
 use ecconfigd_git::libgit2;
 use ecconfigd_repository::{Error, SubclusterName, SubclusterReport};
 use ecconfigd_validation::{ReportFormat, TextStyle};
@@ -38,7 +38,11 @@ pub(crate) fn check(
         return Ok(ExitCode::SUCCESS);
     }
     let content = |path: &str| checked.content(path);
-    print::text(&format.show(&checked.report, &content, TextStyle::default()));
+    let text = format.show(&checked.report, &content, TextStyle::default());
+    match format {
+        ReportFormat::Json => json::print_rendered(&text),
+        _ => print::text(&text),
+    }
     Ok(match checked.report.has_errors() || checked.settings_problem.is_some() {
         true => ExitCode::FAILURE,
         false => ExitCode::SUCCESS,

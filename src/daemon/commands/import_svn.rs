@@ -5,6 +5,7 @@ use std::io::{BufWriter, IsTerminal, Write, stdout};
 use std::path::Path;
 
 use ecconfigd_accounts::AccountsFile;
+use ecconfigd_base::json;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::{files, print};
 use ecconfigd_git::libgit2;
@@ -72,6 +73,8 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
             format!("imported {name} from Subversion, up to revision {}", conversion.newest),
         );
     }
+    json::set("revision", conversion.newest);
+    json::set("report", Vec::from_iter(conversion.report.iter().map(ToString::to_string)));
     print_result(name, &conversion, if options.dry_run { "would be imported" } else { "imported" });
     Ok(())
 }

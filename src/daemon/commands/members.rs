@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use ecconfigd_api::{Impairment, MemberList, MemberStatus};
+use ecconfigd_base::json;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print::{self, OutputFormat};
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_replication::{self as replication};
 use ecconfigd_tls::KeyId;
-use serde_json::json;
 
 use super::audit;
 use super::local_server::address;
@@ -27,7 +27,7 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
     if !layout.introduction().exists() {
         match format {
             OutputFormat::Text => print::line("This server is standalone."),
-            OutputFormat::Json => print_json(&MemberList::default()),
+            OutputFormat::Json => json::print(&MemberList::default()),
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -46,17 +46,13 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
     let admitted = replication::fetch_admitted(&layout, address).map_err(unreachable_server)?;
     let all_healthy = members.iter().all(|member| member.problem().is_none());
     match format {
-        OutputFormat::Json => print_json(&MemberList { members, admitted }),
+        OutputFormat::Json => json::print(&MemberList { members, admitted }),
         OutputFormat::Text => print::line(MemberList { members, admitted }),
     }
     Ok(match all_healthy {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
     })
-}
-
-fn print_json(list: &MemberList) {
-    print::line(format_args!("{:#}", json!(list)));
 }
 
 /// Admits a server, so that it can join while approvals or signatures are required.
@@ -134,6 +130,7 @@ pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
         return Ok(());
     };
     audit::note(layout, "made this server standalone (recover --force-new-cluster)");
+    json::set("not_applied", recovered.not_applied);
     print::line("This server is now standalone, with its current repositories.");
     if let Some(old_log) = &recovered.old_log {
         print::line(format_args!("The replication log was saved in {}.", old_log.display()));

@@ -39,8 +39,8 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
     }
     let result = match command {
         HostCommand::Passwd(options) => users::passwd(layout, options),
-        HostCommand::Users { command: Some(UsersCommand::Add(account)), .. } => {
-            users::add(layout, account)
+        HostCommand::Users { command: Some(UsersCommand::Add { account, if_missing }), .. } => {
+            users::add(layout, account, *if_missing)
         }
         HostCommand::Users { command: Some(UsersCommand::SetRole { name, role }), .. } => {
             users::set_role(layout, name, *role)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ecconfigd_base::print;
+use ecconfigd_base::{json, print};
 use ecconfigd_tls::{self as tls, Fingerprint};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1;
@@ -40,7 +40,12 @@ pub(crate) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
             "ecconfigd at {address} failed its liveness check (HTTP {status})"
         )));
     }
-    if !quiet {
+    if json::is_requested() {
+        let (is_ready, status) = readiness(args, address)?;
+        json::print(
+            &serde_json::json!({ "address": address, "ready": is_ready, "status": status }),
+        );
+    } else if !quiet {
         let (is_ready, status_text) = readiness(args, address)?;
         print::line(match (is_ready, &*status_text) {
             (true, "ok") => format!("ecconfigd on {address} is ready."),

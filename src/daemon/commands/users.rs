@@ -6,8 +6,8 @@ use std::path::Path;
 
 use ecconfigd_accounts::{self as accounts, Accounts, AccountsFile, Role};
 use ecconfigd_base::layout::Layout;
-use ecconfigd_base::print;
 use ecconfigd_base::time::format_utc;
+use ecconfigd_base::{json, print};
 
 use super::audit;
 use crate::daemon::args::{AccountOptions, PasswdOptions};
@@ -25,6 +25,17 @@ pub(crate) fn users(layout: &Layout) -> Result<(), Failure> {
         ));
         Default::default()
     });
+    if json::is_requested() {
+        let entries = accounts.list().map(|(name, role, is_md5)| {
+            let (time, from) = logins.get(name).map(|it| (it.when, it.from.to_canonical())).unzip();
+            serde_json::json!({
+                "name": name, "role": role.to_string(), "last_login": time, "last_login_from": from,
+                "password_storage": if is_md5 { "htdigest" } else { "argon2id" },
+            })
+        });
+        json::print(&entries.collect::<Vec<_>>());
+        return Ok(());
+    }
     let mut rows = vec![["NAME", "ROLE", "LAST LOGIN (UTC)", "FROM", "PASSWORD"].map(String::from)];
     for (name, role, is_md5) in accounts.list() {
         let login = logins.get(name);
@@ -76,14 +87,29 @@ pub(crate) fn passwd(layout: &Layout, options: &PasswdOptions) -> Result<(), Fai
     set_password(layout, account, is_new)
 }
 
-pub(crate) fn add(layout: &Layout, account: &AccountOptions) -> Result<(), Failure> {
+pub(crate) fn add(
+    layout: &Layout,
+    account: &AccountOptions,
+    if_missing: bool,
+) -> Result<(), Failure> {
     let name = &account.name;
-    if load_for(layout, name)?.contains(name) {
+    let accounts = load_for(layout, name)?;
+    let Some((_, role, _)) = accounts.list().find(|(other, ..)| other == name) else {
+        return set_password(layout, account, true);
+    };
+    if !if_missing {
         return Err(Failure::usage(format!(
             "account \"{name}\" already exists\nhint: to change its password, run `ecconfigd passwd {name}`"
         )));
     }
-    set_password(layout, account, true)
+    if let Some(wanted) = account.role.filter(|wanted| *wanted != role) {
+        return Err(Failure::usage(format!(
+            "account \"{name}\" already exists with the role {role}, not {wanted}\n\
+             hint: to change it, run `ecconfigd users set-role {name} {wanted}`"
+        )));
+    }
+    print::line(format_args!("Account {name} already exists."));
+    Ok(())
 }
 
 pub(crate) fn set_role(layout: &Layout, name: &str, role: Role) -> Result<(), Failure> {

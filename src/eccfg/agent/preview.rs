@@ -43,6 +43,7 @@ pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Er
     let adds_directory = !working_copy.exists(node.as_bytes())
         && files.iter().any(|(_, path)| is_in_node_directory(path));
     changes::print_files(session.output, &UpdatedFiles { files, ..Default::default() });
+    ecconfigd_base::json::set("changed", false);
     changes::print_conflicts(session.output, &plan.conflicts);
     if !plan.conflicts.is_empty() {
         return Err(Error::refused(

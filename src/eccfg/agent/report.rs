@@ -159,8 +159,11 @@ pub fn own_name(session: &Session, working_copy: &WorkingCopy) -> Result<Option<
     }
 }
 
-/// Whether this is the node's own working copy, as opposed to one created elsewhere with `--wc`.
+/// Whether this is the node's own working copy, as opposed to a checkout or one created elsewhere with `--wc`.
 pub fn is_node_working_copy(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
+    if session.user.is_some() {
+        return Ok(false);
+    }
     if !working_copy.paths.is_explicit {
         return Ok(true);
     }

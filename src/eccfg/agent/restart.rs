@@ -52,6 +52,9 @@ pub struct PendingRestart {
 /// Records the changes that need a restart, and warns about them unless the node is about to restart the mail server.
 /// A failure here does not fail the update.
 pub fn record(session: &Session, working_copy: &WorkingCopy, change: &Change, warns: bool) {
+    if session.user.is_some() {
+        return;
+    }
     let pending = timed("find changes that need a restart", || {
         PendingRestart::after(session, working_copy, change)
     });
@@ -76,6 +79,9 @@ pub fn record(session: &Session, working_copy: &WorkingCopy, change: &Change, wa
 
 /// Prints the changes that would need a restart after a pull.
 pub fn preview(session: &Session, working_copy: &WorkingCopy, change: &Change) {
+    if session.user.is_some() {
+        return;
+    }
     match PendingRestart::after(session, working_copy, change) {
         Ok(pending) => pending.iter().flat_map(PendingRestart::reasons).for_each(|reason| {
             session

@@ -22,6 +22,7 @@ use rustix::fs::{MemfdFlags, memfd_create};
 use super::redaction::Redactor;
 use crate::Error;
 use crate::login::password::PASSWORD_VARIABLE;
+use crate::login::registration::TOKEN_VARIABLE;
 use crate::session::Session;
 
 /// A command that runs longer is killed, along with its process group.
@@ -63,9 +64,10 @@ pub fn mail_server_command(
     }
 }
 
-/// Whether one of the mail server's programs is installed.
+/// Whether one of the mail server's programs is installed. A user's session never runs them.
 pub fn has_program(session: &Session, name: &str) -> bool {
-    env::split_paths(&session.search_path()).any(|directory| directory.join(name).exists())
+    session.user.is_none()
+        && env::split_paths(&session.search_path()).any(|directory| directory.join(name).exists())
 }
 
 /// A command line for `sh`.
@@ -151,7 +153,7 @@ impl<'a> ShellCommand<'a> {
         let mut shell = detached_shell();
         shell.args(["-c", self.line]).env("PATH", self.session.search_path()).envs(self.variable);
         // The mail server does not need the password, and might disclose it.
-        shell.env_remove(PASSWORD_VARIABLE);
+        shell.env_remove(PASSWORD_VARIABLE).env_remove(TOKEN_VARIABLE);
         // The current directory may have been replaced by the update.
         shell.current_dir("/");
         shell.stdin(stdin.stream()?).stdout(stdout.stream()?).stderr(stderr.stream()?);

@@ -83,7 +83,8 @@ impl<'a> Update<'a> {
 
     /// Whether cluster.boot allows reloading the mail server.
     pub fn reloads(&self) -> bool {
-        self.boot.as_ref().is_none_or(|boot| boot.reload_config_on_update)
+        self.session.user.is_none()
+            && self.boot.as_ref().is_none_or(|boot| boot.reload_config_on_update)
     }
 
     /// Updates the working copy. `heads` is the server's latest response; without it, the server is polled.

@@ -31,6 +31,7 @@ impl CallerFiles {
             EccfgCommand::Bootstrap(options) => &options.enrollment.verification,
             EccfgCommand::Takeover(options) => &options.enrollment.verification,
             EccfgCommand::Join(options) => &options.verification,
+            EccfgCommand::Login(options) => &options.verification,
             EccfgCommand::Trust(options) => &options.verification,
             EccfgCommand::Put(PutOptions { source, destination: Some(_), .. }) => {
                 return Ok(Self { source: read_file(source)?, ..Self::default() });

@@ -10,6 +10,7 @@ use clap_complete::env::CompleteEnv;
 use ecconfigd_base::print::printable;
 
 use super::args::GlobalOptions;
+use super::requirement::Requirement;
 use crate::Error;
 use crate::connection::best_effort::{try_node_names, try_subcluster_names};
 use crate::history::{History, decode};
@@ -80,7 +81,7 @@ fn session() -> Result<Session, Error> {
     let username = username.map(|name| name.to_string_lossy().into_owned());
     let options =
         GlobalOptions { quiet: true, root, working_copy, username, ..GlobalOptions::default() };
-    let session = Session::new(options)?;
+    let session = crate::session::for_command(options, Requirement::History)?;
     drop_privileges_read_only(&session.layout)?;
     Ok(session)
 }

@@ -3,7 +3,8 @@
 use clap::Command;
 
 /// The command groups, in the order used by the help and the manual page. Every command belongs to exactly one.
-pub const GROUPS: [(&str, &[&str]); 5] = [
+pub const GROUPS: [(&str, &[&str]); 6] = [
+    ("Work from your own machine", &["login", "checkout", "logout"]),
     (
         "Inspect",
         &[
@@ -20,6 +21,7 @@ pub const GROUPS: [(&str, &[&str]); 5] = [
             "nodes",
             "drift",
             "proposals",
+            "scheduled",
             "access",
         ],
     ),
@@ -43,8 +45,8 @@ pub const GROUPS: [(&str, &[&str]); 5] = [
             "reject",
         ],
     ),
-    ("Secrets", &["secret"]),
-    ("Subclusters", &["subcluster", "rollout"]),
+    ("Secrets and accounts", &["secret", "token", "account"]),
+    ("Subclusters", &["subcluster", "cherry-pick", "rollout"]),
     (
         "This node",
         &[

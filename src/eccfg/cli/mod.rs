@@ -6,5 +6,7 @@ pub mod completion;
 pub mod help;
 pub mod normalize;
 pub mod paths;
+pub mod requirement;
 pub mod secret_editor;
 pub mod selection;
+pub mod time;

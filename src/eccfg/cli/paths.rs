@@ -165,6 +165,7 @@ pub fn warn_about_current_directory(session: &Session) {
     if let Some(directory) = replaced_directory(&paths) {
         session.output.warn(stale_directory_warning(&directory, &paths.tree));
     } else if let Some(other) = other_working_copy(&paths)
+        && session.user.is_none()
         && WorkingCopy::exists_at(&paths).unwrap_or(false)
     {
         session.output.warn(format_args!(

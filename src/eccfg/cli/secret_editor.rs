@@ -1,10 +1,11 @@
 //! Runs the caller's editor on a secret.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::process::{Child, Command, Stdio};
 
 use crate::Error;
 use crate::login::password::PASSWORD_VARIABLE;
+use crate::login::registration::TOKEN_VARIABLE;
 
 /// Reads a file name and then the contents from standard input, and prints the edited contents. The editor reaches the
 /// terminal through standard error. `/dev/shm` keeps the file and the editor's backups off the disk.
@@ -26,10 +27,20 @@ impl SecretEditor {
     /// use an editor of that user to inject input into root's terminal.
     ///
     /// # Errors
-    /// [`Error::File`] if the shell cannot be started.
+    /// [`Error::Refused`] without a terminal, [`Error::File`] if the shell cannot be started.
     pub fn start() -> Result<Self, Error> {
+        if !io::stdin().is_terminal() {
+            return Err(Error::refused(
+                "cannot open an editor without a terminal",
+                ["to replace the secret, run `eccfg secret add --from SOURCE FILE`"],
+            ));
+        }
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", SCRIPT, "eccfg"]).current_dir("/").env_remove(PASSWORD_VARIABLE);
+        shell
+            .args(["-c", SCRIPT, "eccfg"])
+            .current_dir("/")
+            .env_remove(PASSWORD_VARIABLE)
+            .env_remove(TOKEN_VARIABLE);
         let process = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         process.map(Self).map_err(Error::file("/bin/sh".as_ref()))
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use ecconfigd_worktree::{LocalChange, WorkingCopy};
 
+use super::args::DiffOptions;
 use super::paths::{is_within, resolve};
 use crate::Error;
 use crate::history::is_revision;
@@ -75,4 +76,35 @@ pub fn split_revision(file: &Path) -> Option<(&str, &Path)> {
     let mut found = before.into_iter().chain(after);
     let (revision, path) = found.find(|(revision, _)| is_revision(revision))?;
     Some((revision, Path::new(path)))
+}
+
+/// The arguments of `eccfg diff staging production:12 PATH…`.
+pub struct SubclusterPair<'a> {
+    /// The name and the revision of the old side and the new side.
+    pub sides: [(&'a str, &'a str); 2],
+    pub paths: &'a [PathBuf],
+}
+
+impl<'a> SubclusterPair<'a> {
+    /// Looks only at the form of the arguments, which may also name two directories.
+    pub fn parse(options: &'a DiffOptions) -> Option<Self> {
+        if options.server || options.change.is_some() || !options.revision.is_empty() {
+            return None;
+        }
+        let (first, rest) = options.files.split_first()?;
+        let (first, second, paths) = match first.to_str()?.split_once("..") {
+            Some((first, second)) => (first, second, rest),
+            None => (first.to_str()?, rest.first()?.to_str()?, &rest[1..]),
+        };
+        Some(Self { sides: [split_subcluster(first)?, split_subcluster(second)?], paths })
+    }
+}
+
+/// Splits `staging:12` or `staging@12` into the subcluster and the revision, which is `HEAD` if there is none.
+pub fn split_subcluster(text: &str) -> Option<(&str, &str)> {
+    let (name, revision) = text.split_once([':', '@']).unwrap_or((text, "HEAD"));
+    let is_name = name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-' | '_'));
+    let is_revision_of_it = is_revision(revision) || revision.starts_with('{');
+    (is_name && !is_revision(name) && is_revision_of_it).then_some((name, revision))
 }

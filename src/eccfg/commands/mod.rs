@@ -4,12 +4,15 @@ mod change;
 mod helper;
 mod inspect;
 mod nodes;
+mod promote;
 mod proposals;
 mod pull;
 mod rollout;
+mod scheduled;
 mod secret;
 mod setup;
 mod subcluster;
+mod token;
 
 use self::change::copy_directory::ExtraFiles;
 use self::change::{
@@ -17,16 +20,22 @@ use self::change::{
     saved_proposals,
 };
 use self::inspect::{access, blame, cat, check, diff, eval, info, log, ls, status};
-use self::setup::{bootstrap, join, password, register, takeover, trust};
+use self::promote::{cherry_pick, compare};
+use self::setup::{bootstrap, checkout, join, login, password, register, takeover, trust};
 use crate::Error;
 use crate::agent::report::report_end_of_conflict;
 use crate::agent::watch;
 use crate::cli::args::{
-    AccessCommand, EccfgCommand, NodesCommand, ProposalsCommand, SubclusterCommand,
+    AccessCommand, EccfgCommand, NodesCommand, ProposalsCommand, ScheduledCommand,
+    SubclusterCommand,
 };
 use crate::cli::caller_files::CallerFiles;
 use crate::cli::paths::warn_about_current_directory;
+use crate::cli::requirement::Requirement;
+use crate::cli::selection::SubclusterPair;
+use crate::cli::time::resolve_time;
 use crate::commit::signer::Signer;
+use crate::connection::own_subcluster;
 use crate::history::reversal::Extent;
 use crate::login::privileges::drop_privileges;
 use crate::session::Session;
@@ -34,6 +43,7 @@ use crate::session::Session;
 /// Runs a command. Root first switches to the service user, who could otherwise plant links in the working copy to make
 /// root read or write any file.
 pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
+    session.scheduled_at.set(command.schedule().map(resolve_time).transpose()?);
     let files = CallerFiles::read(&command)?;
     if matches!(command, EccfgCommand::Log(_) | EccfgCommand::Diff(_) | EccfgCommand::Blame(_)) {
         session.prepare_pager();
@@ -50,6 +60,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
     }
     if let EccfgCommand::Diff(options) = &command
         && options.effective
+        && SubclusterPair::parse(options).is_none()
         && let Some(clone) = check::clone_of_caller(session)
     {
         return inspect::effective_diff::run_in_clone(session, options, &clone);
@@ -71,7 +82,15 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
     };
     drop_privileges(session)?;
     warn_about_current_directory(session);
+    match command.requirement() {
+        Requirement::History => checkout::create_temporary_if_needed(session)?,
+        Requirement::WorkingCopy | Requirement::Node(_) => ensure_own_subcluster(session)?,
+        Requirement::User | Requirement::Server => {}
+    }
     match command {
+        EccfgCommand::Login(options) => login::log_in(session, &options, files),
+        EccfgCommand::Logout(options) => login::log_out(session, &options),
+        EccfgCommand::Checkout(options) => checkout::run(session, &options),
         EccfgCommand::Delete { files } => delete::run(session, &files),
         EccfgCommand::Revert { files } => {
             revert::run(session, &files).and_then(|()| report_end_of_conflict(session))
@@ -83,8 +102,13 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
             status::run(session, format, ignored, &files)
         }
         EccfgCommand::Access(AccessCommand::Explain(options)) => access::explain(session, &options),
+        EccfgCommand::Account(command) => setup::account::run(session, &command),
         EccfgCommand::Info => info::run(session),
-        EccfgCommand::Diff(options) => diff::run(session, options),
+        EccfgCommand::Diff(options) => match compare::subclusters(session, &options) {
+            Some(pair) => compare::run(session, &options, &pair),
+            None => diff::run(session, options),
+        },
+        EccfgCommand::CherryPick(options) => cherry_pick::run(session, &options),
         EccfgCommand::Check(options) => check::run(session, &options, &files),
         EccfgCommand::Eval(options) => eval::values(session, &options, None),
         EccfgCommand::Files(options) => eval::files(session, &options, None),
@@ -111,6 +135,11 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
                 saved_proposals::restore(session, &name, manual)
             }
         },
+        EccfgCommand::Scheduled { command, options } => match command {
+            None => scheduled::run(session, &options),
+            Some(ScheduledCommand::List(options)) => scheduled::run(session, &options),
+            Some(ScheduledCommand::Cancel { name }) => scheduled::cancel(session, &name),
+        },
         EccfgCommand::Approve(options) => proposals::approve(session, &options),
         EccfgCommand::Reject { name } => proposals::reject(session, &name),
         EccfgCommand::Rollback { options, only } => {
@@ -124,6 +153,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Overlay(options) => copy_directory::run(session, &options, ExtraFiles::Keep),
         EccfgCommand::Put(options) => put::run(session, &options, &files.source),
         EccfgCommand::Secret(command) => secret::run(session, &command, files),
+        EccfgCommand::Token(command) => token::run(session, command),
         EccfgCommand::Trust(options) => trust::run(session, &options, files),
         EccfgCommand::StorePassword => password::store(session),
         EccfgCommand::Passwd => password::change(session),
@@ -144,5 +174,17 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Subcluster(command) => subcluster::run(session, &command),
         EccfgCommand::Override(pin) => subcluster::run(session, &SubclusterCommand::Override(pin)),
         EccfgCommand::Resume(pin) => subcluster::run(session, &SubclusterCommand::Resume(pin)),
+    }
+}
+
+/// Rejects a `--subcluster` that the command would ignore, because it acts on the working copy.
+fn ensure_own_subcluster(session: &Session) -> Result<(), Error> {
+    let Some(wanted) = &session.options.subcluster else { return Ok(()) };
+    match own_subcluster(session).filter(|own| own != wanted) {
+        None => Ok(()),
+        Some(own) => Err(Error::usage(
+            format!("this command acts on the working copy, which belongs to {own}, not {wanted}"),
+            [&format!("to get a working copy of {wanted}, run `eccfg checkout {wanted}`")],
+        )),
     }
 }

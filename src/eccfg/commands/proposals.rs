@@ -1,7 +1,7 @@
 //! `eccfg proposals`, `approve` and `reject`: changes that await approval.
 
 use ecconfigd_api::{ApprovalRequest, Done, LapsedApproval, PatchWarning, ProposalStatus};
-use ecconfigd_base::print;
+use ecconfigd_base::{json, print};
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
@@ -10,6 +10,7 @@ use super::nodes::lines;
 use crate::Error;
 use crate::cli::args::{ApproveOptions, OutputFormat, ProposalsOptions};
 use crate::commit::next_step::{add_notice, print_next_steps};
+use crate::commit::record_revision;
 use crate::login::LoginAs;
 use crate::output::patch::remote_patch;
 use crate::output::require_confirmation;
@@ -18,12 +19,24 @@ use crate::session::Session;
 /// A shorter prefix would let the author search for two patches that both match it.
 const SHORTEST_DIGEST: usize = 32;
 
+/// Connects, and returns the subclusters to look in: all, or only that of `--subcluster`.
+fn connect(session: &Session, login: LoginAs) -> Result<(Remote, Vec<SubclusterHead>), Error> {
+    let (remote, mut subclusters) = session.connect_to_any(login)?;
+    if let Some(name) = &session.options.subcluster {
+        subclusters.retain(|head| head.name == *name);
+        if subclusters.is_empty() {
+            return Err(super::subcluster::unknown_subcluster(name));
+        }
+    }
+    Ok((remote, subclusters))
+}
+
 /// Lists the proposals of all subclusters, or shows one.
 pub fn run(session: &Session, options: &ProposalsOptions) -> Result<(), Error> {
-    let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
+    let (mut remote, subclusters) = connect(session, LoginAs::Reader)?;
     let mut all: Vec<ProposalStatus> = Vec::new();
     match &options.name {
-        Some(name) => all.push(find(&mut remote, &subclusters, name)?.1),
+        Some(name) => all.push(find(&mut remote, &subclusters, name, Collection::Proposals)?.1),
         None => {
             for subcluster in subclusters.iter().filter(|head| head.error.is_none()) {
                 all.extend(remote.get::<Vec<ProposalStatus>>(&proposals_path(subcluster))?);
@@ -51,8 +64,8 @@ pub fn run(session: &Session, options: &ProposalsOptions) -> Result<(), Error> {
 
 /// Shows a proposal and approves exactly the changes that were shown.
 pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error> {
-    let (mut remote, subclusters) = session.connect_to_any(LoginAs::Caller)?;
-    let (path, shown) = find(&mut remote, &subclusters, &options.name)?;
+    let (mut remote, subclusters) = connect(session, LoginAs::Password)?;
+    let (path, shown) = find(&mut remote, &subclusters, &options.name, Collection::Proposals)?;
     check_is_as_reviewed(&shown, options)?;
     let is_interactive = !options.yes && session.output.can_prompt();
     if is_interactive || !session.output.is_quiet {
@@ -63,15 +76,29 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     require_confirmation(session, !is_interactive, "Approve this proposal?")?;
     if is_interactive {
         // The server may have closed the idle connection during the prompt.
-        (remote, _) = session.connect_to_any(LoginAs::Caller)?;
+        (remote, _) = session.connect_to_any(LoginAs::Password)?;
     }
     let (commit, digest) = (shown.commit, shown.digest);
     let approval = ApprovalRequest { commit, digest, options: options.deploy.push_options() };
     let approved: ProposalStatus = remote.send(Method::POST, &path, &approval)?;
     let ([name, _, _, approvals, ..], subcluster) =
         (cells(&approved), sanitize(approved.subcluster.as_bytes()));
+    json::changed(true);
+    match approved.revision {
+        Some(revision) => record_revision(&approved.subcluster, revision),
+        None => {
+            let (approvals, required) = (approved.approved_by.len(), approved.required);
+            let proposal =
+                serde_json::json!({ "name": name, "approvals": approvals, "required": required });
+            json::push("proposals", proposal);
+        }
+    }
     session.output.info(match approved.revision {
         Some(revision) => format!("Committed revision {revision} of {subcluster}."),
+        None if approved.schedule.is_some() => format!(
+            "Approved change {name}. Approvals: {approvals}.\nIt stays scheduled for {}.",
+            crate::cli::time::due_time(approved.schedule.as_ref().map_or(0, |it| it.at))
+        ),
         None => format!(
             "Approved proposal {name}. Approvals: {approvals}.\n\
              To deploy it, another administrator must run `eccfg approve {name}{}`.",
@@ -80,6 +107,7 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     });
     if let Some(revision) = approved.global_revision {
         session.output.info(format_args!("Committed revision {revision} of global."));
+        record_revision(ecconfigd_worktree::GLOBAL, revision);
     }
     add_notice(session, approved.rollout.as_deref().unwrap_or_default());
     print_next_steps(session);
@@ -92,7 +120,8 @@ fn check_is_as_reviewed(proposal: &ProposalStatus, options: &ApproveOptions) -> 
         wanted.as_ref().is_some_and(|it| it.len() < shortest || !actual.starts_with(it))
     };
     let commit = proposal.commit.to_string();
-    let is_ambiguous = proposal.base_moved || proposal.global_commit.is_some();
+    let is_ambiguous =
+        proposal.base_moved || proposal.global_commit.is_some() || proposal.schedule.is_some();
     let problem = if differs(&options.commit, &commit, 7) {
         format!("the proposal does not match --commit\nit is now at commit {commit}")
     } else if differs(
@@ -105,7 +134,7 @@ fn check_is_as_reviewed(proposal: &ProposalStatus, options: &ApproveOptions) -> 
         )
     } else if is_ambiguous && options.commit.is_some() && options.digest.is_none() {
         "--commit does not identify the changes of this proposal\n\
-         it also changes global, or its base has moved\n\
+         it also changes global, is scheduled, or its base has moved\n\
          note: use --digest instead"
             .to_owned()
     } else {
@@ -118,37 +147,60 @@ fn check_is_as_reviewed(proposal: &ProposalStatus, options: &ApproveOptions) -> 
 }
 
 pub fn reject(session: &Session, name: &str) -> Result<(), Error> {
-    let (mut remote, subclusters) = session.connect_to_any(LoginAs::Caller)?;
-    let (path, _) = find(&mut remote, &subclusters, name)?;
+    let (mut remote, subclusters) = connect(session, LoginAs::Caller)?;
+    let (path, _) = find(&mut remote, &subclusters, name, Collection::Proposals)?;
     remote.call::<Done>(Method::DELETE, &path)?;
+    json::changed(true);
     session.output.info(format_args!(
         "Rejected proposal {name}.\n\
-         If it came from a node, run `eccfg proposals restore {name}` there to edit it again."
+         If it came from a working copy, run `eccfg proposals restore {name}` there to edit it again."
     ));
     Ok(())
 }
 
+/// Where [`find`] looks.
+#[derive(Clone, Copy)]
+pub(super) enum Collection {
+    Proposals,
+    /// Includes cancelled changes.
+    Scheduled,
+}
+
 /// Finds the proposal `NAME` or `SUBCLUSTER/NAME`, and returns its URL path and status.
-fn find(
+pub(super) fn find(
     remote: &mut Remote,
     subclusters: &[SubclusterHead],
     wanted: &str,
+    collection: Collection,
 ) -> Result<(String, ProposalStatus), Error> {
+    let (noun, word) = match collection {
+        Collection::Proposals => ("proposal", "proposals"),
+        Collection::Scheduled => ("scheduled change", "scheduled"),
+    };
     // Accept the branch name that git users see.
     let wanted = wanted.strip_prefix("proposals/").unwrap_or(wanted);
     let (only, name) =
         wanted.split_once('/').map_or((None, wanted), |(only, name)| (Some(only), name));
-    let mut found: Vec<(String, ProposalStatus)> = Vec::new();
+    let (mut found, mut denied): (Vec<(String, ProposalStatus)>, _) = (Vec::new(), None);
     for subcluster in subclusters
         .iter()
         .filter(|head| only.map_or(head.error.is_none(), |only| head.name == only))
     {
-        let path = format!("{}/{}", proposals_path(subcluster), percent_encode(name));
+        let path = format!(
+            "/subclusters/{}/{word}/{}",
+            percent_encode(&subcluster.name),
+            percent_encode(name)
+        );
         // The proposal may have been pushed to another server a moment ago.
         match remote.get(&format!("{path}?consistent")) {
             Err(client::Error::NotFound(_)) => {}
+            // A node or a token may be limited to some subclusters.
+            Err(error) if error.code().status() == 403 => denied = Some(error),
             proposal => found.push((path, proposal?)),
         }
+    }
+    if let Some(error) = denied.filter(|_| found.is_empty()) {
+        return Err(error.into());
     }
     // A joint proposal is found in both of its subclusters.
     found.sort_by(|(_, one), (_, other)| one.subcluster.cmp(&other.subcluster));
@@ -156,11 +208,11 @@ fn find(
     match found.len() {
         1 => Ok(found.remove(0)),
         0 => Err(Error::refused(
-            format!("proposal {wanted:?} does not exist"),
-            ["to list the proposals, run `eccfg proposals`"],
+            format!("{noun} {wanted:?} does not exist"),
+            [&format!("to list the {noun}s, run `eccfg {word}`")],
         )),
         _ => Err(Error::refused(
-            format!("proposal {name:?} exists in more than one subcluster"),
+            format!("{noun} {name:?} exists in more than one subcluster"),
             [&format!("specify it as SUBCLUSTER/{name}")],
         )),
     }
@@ -190,14 +242,17 @@ fn row(proposal: &ProposalStatus) -> [String; 6] {
     [name, subcluster, by, approvals, files, subject]
 }
 
-fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), Error> {
+pub(super) fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), Error> {
     let [name, subcluster, by, approvals, ..] = cells(proposal);
     let (commit, patch) = (&proposal.commit, proposal.patch.as_deref().unwrap_or_default());
     let message: String = proposal.message.lines().map(|line| format!("    {line}\n")).collect();
-    let mut text = format!("Proposal {name} for {subcluster}, by {by}\nCommit: {commit}\n");
+    let noun = if proposal.schedule.is_some() { "Change" } else { "Proposal" };
+    let mut text = format!("{noun} {name} for {subcluster}, by {by}\n");
+    text.extend(proposal.schedule.as_ref().map(|it| super::scheduled::describe(proposal, it)));
+    text += &format!("Commit: {commit}\n");
     text.extend(proposal.global_commit.map(|commit| format!("Commit in global: {commit}\n")));
     text.extend(proposal.digest.as_ref().map(|digest| format!("Digest: {digest}\n")));
-    text += &format!("Approvals: {approvals}\n");
+    text.extend((proposal.required > 0).then(|| format!("Approvals: {approvals}\n")));
     for LapsedApproval { account, reason } in &proposal.lapsed {
         text += &format!("The approval by {account} has lapsed: {reason}.\n");
     }
@@ -213,13 +268,12 @@ fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), Error> {
 }
 
 /// Reports what the diff does not show, and why the proposal cannot be approved.
-fn print_warnings(proposal: &ProposalStatus) {
-    proposal
-        .warnings
-        .iter()
-        .for_each(|warning| print::warning(sanitize(warning.message.as_bytes())));
-    let is_secret = |warning: &PatchWarning| warning.code == "secret";
-    let has_only_secrets = !proposal.warnings.is_empty() && proposal.warnings.iter().all(is_secret);
+pub(super) fn print_warnings(proposal: &ProposalStatus) {
+    // The heading shows the schedule.
+    let warnings = Vec::from_iter(proposal.warnings.iter().filter(|it| it.code != "scheduled"));
+    warnings.iter().for_each(|warning| print::warning(sanitize(warning.message.as_bytes())));
+    let is_secret = |warning: &&PatchWarning| warning.code == "secret";
+    let has_only_secrets = !warnings.is_empty() && warnings.iter().all(is_secret);
     if proposal.patch_is_whole == Some(false) && !has_only_secrets {
         let name = sanitize(proposal.name.as_bytes());
         print::warning(format_args!(

@@ -3,9 +3,11 @@
 use ecconfigd_api::{
     CopyRequest, Done, ErrorCode, Followers, Leader, NodeState, OverrideRequest, SubclusterDeletion,
 };
+use ecconfigd_base::json;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
 
+use super::promote::copy_preview;
 use crate::Error;
 use crate::cli::args::{PinOptions, SubclusterCommand};
 use crate::login::LoginAs;
@@ -13,21 +15,59 @@ use crate::output::require_confirmation;
 use crate::session::Session;
 
 pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> {
+    match (execute(session, command), command) {
+        // The server decides, because a list of subclusters could be out of date.
+        (
+            Err(Error::Remote(error)),
+            SubclusterCommand::Create { cluster, if_missing: true, .. },
+        ) if error.code() == ErrorCode::AlreadyExists => {
+            session.output.info(format_args!("Subcluster {cluster} already exists."));
+            Ok(())
+        }
+        (result, _) => result,
+    }
+}
+
+fn execute(session: &Session, command: &SubclusterCommand) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(login(command))?;
-    let info = |line: String| session.output.info(line);
+    let is_in_conflict =
+        |name: &str| subclusters.iter().any(|head| head.name == name && head.conflict);
+    let report = |has_changed: bool, line: String| {
+        json::changed(has_changed);
+        session.output.info(line);
+    };
+    let info = |line: String| report(true, line);
     match command {
         SubclusterCommand::Clusters => print_names(session, &subclusters),
         SubclusterCommand::Conflict { cluster } => {
             remote.call::<Done>(Method::PUT, &path(cluster, "/conflict"))?;
-            info(format!(
-                "Subcluster {cluster} is in CONFLICT. Pulls and commits will be rejected."
-            ));
+            report(
+                !is_in_conflict(cluster),
+                format!("Subcluster {cluster} is in CONFLICT. Pulls and commits will be rejected."),
+            );
         }
         SubclusterCommand::Resolve { cluster } => {
             remote.call::<Done>(Method::DELETE, &path(cluster, "/conflict"))?;
-            info(format!("Subcluster {cluster} is no longer in CONFLICT."));
+            report(
+                is_in_conflict(cluster),
+                format!("Subcluster {cluster} is no longer in CONFLICT."),
+            );
         }
-        SubclusterCommand::Create { cluster, no_templates: true } => {
+        SubclusterCommand::Create { cluster, empty: true, .. } => {
+            match remote.call::<Done>(Method::PUT, &path(cluster, "/empty")) {
+                Err(error) if error.code() == ErrorCode::NoSuchRoute => {
+                    let message = "--empty requires a server of version 6.4 or later";
+                    return Err(Error::refused(message, []));
+                }
+                result => result?,
+            };
+            info(format!(
+                "Created subcluster {cluster} without revisions. To import a history, run this in its git clone:\n    \
+                 git push https://{}/config/{cluster} HEAD:refs/heads/boot",
+                remote.address()
+            ));
+        }
+        SubclusterCommand::Create { cluster, no_templates: true, .. } => {
             match remote.call::<Done>(Method::PUT, &path(cluster, "/without-templates")) {
                 Err(error) if error.code() == ErrorCode::NoSuchRoute => {
                     let message = "--no-templates requires a server of version 6.3 or later";
@@ -37,7 +77,7 @@ pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
             };
             info(format!("Created subcluster {cluster} without files."));
         }
-        SubclusterCommand::Create { cluster, no_templates: false } => {
+        SubclusterCommand::Create { cluster, no_templates: false, .. } => {
             remote.call::<Done>(Method::PUT, &path(cluster, ""))?;
             info(format!("Created subcluster {cluster}."));
         }
@@ -66,19 +106,26 @@ pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
         {
             return Err(unknown_subcluster(source));
         }
-        SubclusterCommand::Copy { with_history, yes, source, destination } => {
+        SubclusterCommand::Copy { with_history, yes, dry_run, source, destination } => {
             let existing = subclusters.iter().find(|head| head.name == *destination);
-            let copy = Copy { source, destination, with_history: *with_history, existing };
+            let (with_history, is_dry_run, heads) = (*with_history, *dry_run, &subclusters[..]);
+            let copy = Copy { source, destination, with_history, is_dry_run, heads, existing };
             copy_subcluster(session, &mut remote, &copy, *yes)?;
         }
         SubclusterCommand::Master { cluster } => {
             let Leader { leader, .. } = remote.get(&path(&or_default(cluster), "/leader"))?;
-            session.output.print(leader);
+            match json::is_requested() {
+                true => json::print(&serde_json::json!({ "leader": leader })),
+                false => session.output.print(leader),
+            }
         }
         SubclusterCommand::Slaves { verbose, cluster } => {
             let Followers { followers, behind } =
                 remote.get(&path(&or_default(cluster), "/followers"))?;
             match verbose {
+                _ if json::is_requested() => {
+                    json::print(&serde_json::json!({ "followers": followers, "behind": behind }));
+                }
                 true => behind.iter().for_each(|(name, behind)| {
                     session.output.print(format!("{name:<24} {behind} behind"));
                 }),
@@ -101,7 +148,7 @@ pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
     Ok(())
 }
 
-fn unknown_subcluster(name: &str) -> Error {
+pub fn unknown_subcluster(name: &str) -> Error {
     Error::refused(
         format!("subcluster {name:?} does not exist"),
         ["to list the subclusters, run `eccfg subcluster clusters`"],
@@ -130,10 +177,7 @@ fn confirm_deletion(session: &Session, remote: &mut Remote, name: &str) -> Resul
     match session.output.prompt(question) {
         Some(answer) if answer.trim() == name => Ok(()),
         Some(_) => Err(Error::refused("canceled\nnote: nothing was deleted", [])),
-        None => Err(Error::refused(
-            "cannot ask for confirmation without a terminal\nnote: nothing was deleted",
-            ["to proceed without confirmation, add `--yes`"],
-        )),
+        None => Err(Error::Unconfirmed("nothing was deleted")),
     }
 }
 
@@ -141,6 +185,9 @@ struct Copy<'a> {
     source: &'a str,
     destination: &'a str,
     with_history: bool,
+    is_dry_run: bool,
+    /// The current state of all subclusters.
+    heads: &'a [SubclusterHead],
     /// The current state of the destination, if it exists.
     existing: Option<&'a SubclusterHead>,
 }
@@ -153,7 +200,7 @@ fn copy_subcluster(
     copy: &Copy<'_>,
     is_confirmed: bool,
 ) -> Result<(), Error> {
-    let Copy { source, destination, with_history, existing } = copy;
+    let Copy { source, destination, with_history, is_dry_run, heads, existing } = copy;
     let before = existing.and_then(|head| head.revision);
     match (with_history, existing) {
         (true, Some(_)) => {
@@ -161,6 +208,18 @@ fn copy_subcluster(
                 format!("subcluster {destination:?} already exists"),
                 [&format!("to copy the latest files of {source} over it, omit `--with-history`")],
             ));
+        }
+        _ if *is_dry_run => {
+            session.output.info(
+                match copy_preview::print(session, remote, heads, [source, destination])? {
+                    _ if existing.is_none() => {
+                        format!("Dry run: subcluster {destination} was not created.")
+                    }
+                    true => "Dry run: nothing was copied.".to_owned(),
+                    false => format!("Subcluster {destination} already has the files of {source}."),
+                },
+            );
+            return Ok(());
         }
         (false, None) if is_confirmed || session.output.can_prompt() => {
             let question = format_args!(
@@ -174,12 +233,20 @@ fn copy_subcluster(
                 ["to create it, add `--with-history`"],
             ));
         }
+        (false, Some(_)) if is_confirmed || !session.output.can_prompt() => {}
         (false, Some(_)) => {
+            if !copy_preview::print(session, remote, heads, [source, destination])? {
+                session
+                    .output
+                    .info(format!("Subcluster {destination} already has the files of {source}."));
+                return Ok(());
+            }
             let question = format_args!(
                 "Subcluster {destination} already exists, at revision {}. Copy the files of {source} over it?",
                 before.unwrap_or_default()
             );
-            require_confirmation(session, is_confirmed || !session.output.can_prompt(), question)?;
+            require_confirmation(session, false, question)?;
+            copy_preview::ensure_unchanged(remote, heads, [source, destination])?;
         }
         (true, None) => {}
     }
@@ -187,6 +254,10 @@ fn copy_subcluster(
     let body = CopyRequest { to: (*destination).to_owned(), history: with_history };
     let SubclusterHead { revision, .. } =
         remote.send(Method::POST, &path(source, "/copy"), &body)?;
+    if let Some(revision) = revision.filter(|revision| Some(*revision) != before) {
+        crate::commit::record_revision(destination, revision);
+    }
+    json::changed(with_history);
     session.output.info(match (with_history, revision) {
         (true, _) => format!("Created subcluster {destination} with the history of {source}."),
         (false, Some(revision)) if Some(revision) != before => format!(
@@ -200,6 +271,10 @@ fn copy_subcluster(
 
 /// Prints all names on one line, with `!` before each subcluster in CONFLICT.
 fn print_names(session: &Session, heads: &[SubclusterHead]) {
+    if json::is_requested() {
+        let entry = |SubclusterHead { name, revision, conflict, error, .. }: &SubclusterHead| serde_json::json!({ "name": name, "revision": revision, "conflict": conflict, "problem": error });
+        return json::print(&heads.iter().map(entry).collect::<Vec<_>>());
+    }
     let mark = |conflict| if conflict { "!" } else { "" };
     let names: Vec<String> =
         heads.iter().map(|head| format!("{}{}", mark(head.conflict), head.name)).collect();

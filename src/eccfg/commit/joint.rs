@@ -9,11 +9,11 @@ use git2::{ObjectType, Oid};
 
 use super::saved::with_saved_copy;
 use super::{
-    MAX_ATTEMPTS, NewCommit, PushedCommit, create_commit, too_many_attempts, with_progress,
+    MAX_ATTEMPTS, NewCommit, PushedCommit, create_commit, must_propose, schedule,
+    too_many_attempts, with_progress,
 };
 use crate::Error;
 use crate::agent::heads::{fetch_commit, request_heads};
-use crate::connection::best_effort::try_proposal;
 use crate::error::CreatedProposal;
 use crate::session::Session;
 
@@ -74,7 +74,7 @@ pub fn commit_and_push_both(
             }
             None => Ok(None),
         };
-        if session.proposes.get() {
+        if must_propose(session) {
             return propose(remote);
         }
         match push_both(session, remote, commits) {
@@ -146,6 +146,7 @@ pub fn propose_both(
     commits: [UnpushedCommit<'_>; 2],
 ) -> Result<Option<CreatedProposal>, Error> {
     session.proposes.set(true);
+    schedule::prepare(session, remote, &commits[0].checkout.subcluster)?;
     let both = commits.map(|half| half.commit.to_string()).concat();
     let name = format!("{:.7}", Oid::hash_object(ObjectType::Blob, both.as_bytes())?);
     let updates = commits.map(UnpushedCommit::update);
@@ -158,12 +159,16 @@ pub fn propose_both(
     });
     match created {
         // An invalid push option has the same code, but it also fails the separate proposals.
-        Err(Error::Remote(error)) if error.code() == ErrorCode::InvalidRequest => return Ok(None),
+        Err(Error::Remote(error))
+            if error.code() == ErrorCode::InvalidRequest
+                && session.scheduled_at.get().is_none() =>
+        {
+            return Ok(None);
+        }
         created => created?,
     }
     let [own, global] = updates.map(|update| update.subcluster);
-    let status = try_proposal(session, own, &name);
-    let approvals = status.map(|status| (status.approved_by.len(), status.required));
+    let approvals = schedule::approvals(session, remote, (own, &name))?;
     Ok(Some(CreatedProposal { subcluster: format!("{own} and {global}"), name, approvals }))
 }
 

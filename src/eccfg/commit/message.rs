@@ -9,6 +9,7 @@ use nix::unistd::geteuid;
 
 use crate::Error;
 use crate::login::password::PASSWORD_VARIABLE;
+use crate::login::registration::TOKEN_VARIABLE;
 use crate::output::Output;
 use crate::session::Session;
 
@@ -109,7 +110,11 @@ pub fn edit(editor: &str, text: &str) -> Result<String, Error> {
     // The variable may include options.
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", &format!("{editor} \"$@\""), editor]).arg(&file);
-    let status = shell.env_remove(PASSWORD_VARIABLE).status().map_err(Error::file(&file))?;
+    let status = shell
+        .env_remove(PASSWORD_VARIABLE)
+        .env_remove(TOKEN_VARIABLE)
+        .status()
+        .map_err(Error::file(&file))?;
     if !status.success() {
         return Err(Error::refused(
             format!("commit aborted: editor {editor:?} failed ({status})"),

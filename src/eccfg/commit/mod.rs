@@ -4,8 +4,10 @@ pub mod joint;
 pub mod message;
 pub mod next_step;
 pub mod saved;
+pub mod schedule;
 pub mod signer;
 
+use ecconfigd_base::json;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{PushResult, Remote, TransferProgress};
@@ -16,7 +18,6 @@ use self::joint::UnpushedCommit;
 use self::saved::with_saved_copy;
 use crate::Error;
 use crate::agent::heads::{fetch_commit, request_heads};
-use crate::connection::best_effort::try_proposal;
 use crate::error::CreatedProposal;
 use crate::output::Output;
 use crate::output::diagnostics::print_server_messages;
@@ -122,12 +123,13 @@ pub fn push_commit(
     parent: Option<Oid>,
     commit: Oid,
 ) -> Result<PushResult, Error> {
-    if !session.proposes.get() {
+    if !must_propose(session) {
         match push(session, remote, new, parent, commit) {
             Err(client::Error::NeedsApproval(_)) => {}
             pushed => return Ok(pushed?),
         }
     }
+    schedule::prepare(session, remote, &new.checkout.subcluster)?;
     let name = format!("{commit:.7}");
     let proposal = NewCommit { branch: &format!("proposals/{name}"), ..*new };
     let sent = UnpushedCommit { checkout: new.checkout, parent: parent.unwrap_or(commit), commit };
@@ -139,10 +141,14 @@ pub fn push_commit(
         }
     })?;
     let subcluster = new.checkout.subcluster.clone();
-    let status = try_proposal(session, &subcluster, &name);
-    let approvals = status.map(|status| (status.approved_by.len(), status.required));
+    let approvals = schedule::approvals(session, remote, (&subcluster, &name))?;
     let proposals = vec![CreatedProposal { subcluster, name, approvals }];
     Err(Error::Proposed { proposals, options: String::new() })
+}
+
+/// Whether commits must stay off `boot`, even if they need no approval.
+pub fn must_propose(session: &Session) -> bool {
+    session.proposes.get() || session.scheduled_at.get().is_some()
 }
 
 fn push(
@@ -167,6 +173,8 @@ fn with_progress<T>(
 ) -> Result<T, client::Error> {
     let (mut display, mut server_output) = (session.output.progress(), String::new());
     let progress = &mut |progress: TransferProgress<'_>| match progress {
+        // It is repeated in the user's time zone.
+        TransferProgress::Server(line) if line.starts_with(ecconfigd_api::SCHEDULED_NOTICE) => {}
         TransferProgress::Server(line) => server_output.extend([line, "\n"]),
         other => display.update(other),
     };
@@ -183,13 +191,29 @@ pub fn print_result(output: Output, checkout: &Checkout, pushed: Option<&PushedC
         Some(PushedCommit { revision: Some(revision), .. }) => {
             print_revision(output, checkout, *revision);
         }
-        Some(PushedCommit { commit, .. }) => output.info(format_args!("Committed {commit:.12}.")),
+        Some(PushedCommit { commit, .. }) => print_commit(output, commit),
     }
 }
 
 pub fn print_revision(output: Output, checkout: &Checkout, revision: u64) {
     let of = if checkout.prefix.is_empty() { "" } else { " of global" };
     output.info(format_args!("Committed revision {revision}{of}."));
+    record_revision(&checkout.subcluster, revision);
+}
+
+/// Prints a new commit that has no revision number.
+pub fn print_commit(output: Output, commit: impl std::fmt::Display) {
+    output.info(format_args!("Committed {commit:.12}."));
+    json::changed(true);
+    json::set("commit", commit.to_string());
+}
+
+/// Records a new revision for `--format json`.
+pub fn record_revision(subcluster: &str, revision: u64) {
+    json::changed(true);
+    json::push("revisions", serde_json::json!({ "subcluster": subcluster, "revision": revision }));
+    let is_global = subcluster == ecconfigd_worktree::GLOBAL;
+    json::set(if is_global { "global_revision" } else { "revision" }, revision);
 }
 
 /// Fetches the branch's latest commit. Returns `None` if the branch does not exist yet.

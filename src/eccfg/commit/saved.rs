@@ -64,7 +64,7 @@ pub fn finish(session: &Session, is_confirmed: bool) {
     if let Err(error) = finished {
         session.output.error(format_args!(
             "cannot remove the proposed changes from the working copy\n  {error}\n\
-             note: this node does not update until they are removed\n\
+             note: it cannot be updated until they are removed\n\
              hint: fix the problem, then run `eccfg pull`"
         ));
     }
@@ -86,10 +86,13 @@ fn report(
             session.output.info(format_args!("{:<15}{}", "Reverted", printable(path)));
         }
         session.output.info(format_args!(
-            "Saved the proposed changes in {}.\n\
-             If the mail server on this node has already loaded them, reload it.",
+            "Saved a copy of the changes in {}.",
             saved.files_directory(&working_copy.paths).display()
         ));
+        if session.user.is_none() {
+            let reload = "If the mail server on this node has already loaded them, reload it.";
+            session.output.info(reload);
+        }
     } else if !reset.is_empty() {
         // Printed even with `--quiet`, like the next one, because the files are not what the user expects.
         print::warning(format_args!(
@@ -100,9 +103,12 @@ fn report(
         ));
     }
     if !edited.is_empty() {
+        let note = match session.user {
+            None => "note: the next reload on this node loads them without approval\n",
+            Some(_) => "",
+        };
         print::warning(format_args!(
-            "these files of proposal {name} have other edits and were not reverted\n  {}\n\
-             note: the next reload on this node loads them without approval\n\
+            "these files of proposal {name} have other edits and were not reverted\n  {}\n{note}\
              hint: to review them, run `eccfg diff`",
             printable_truncated_list(&edited, MAX_LISTED)
         ));

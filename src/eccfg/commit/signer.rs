@@ -1,6 +1,6 @@
 //! Signs commits with the user's SSH key. ssh-keygen(1) does the work: it handles agents, passphrases and hardware.
 
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -8,6 +8,7 @@ use ecconfigd_git::commit_signature::NAMESPACE;
 
 use crate::Error;
 use crate::login::password::PASSWORD_VARIABLE;
+use crate::login::registration::TOKEN_VARIABLE;
 
 /// Names the key file if `--signing-key` is not given.
 const VARIABLE: &str = "ECCFG_SIGNING_KEY";
@@ -35,7 +36,16 @@ impl Signer {
             key.metadata().and_then(|_| std::path::absolute(key)).map_err(Error::file(key))?;
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", SCRIPT, "eccfg", NAMESPACE]).arg(&key).current_dir("/");
-        shell.env_remove(PASSWORD_VARIABLE).stdin(Stdio::piped()).stdout(Stdio::piped());
+        shell
+            .env_remove(PASSWORD_VARIABLE)
+            .env_remove(TOKEN_VARIABLE)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
+        if !io::stdin().is_terminal() && std::env::var_os("SSH_ASKPASS_REQUIRE").is_none() {
+            // Otherwise ssh-keygen asks for a passphrase on /dev/tty. OpenSSH before 8.4 needs DISPLAY for this.
+            shell.env("SSH_ASKPASS", "/bin/false").env("SSH_ASKPASS_REQUIRE", "force");
+            shell.env("DISPLAY", "none");
+        }
         Ok(Some(Self { process: shell.spawn().map_err(Error::file("/bin/sh".as_ref()))?, key }))
     }
 
@@ -46,7 +56,9 @@ impl Signer {
     pub fn sign(&mut self, commit: &str) -> Result<String, Error> {
         self.exchange(commit).map_err(|_| {
             let key = self.key.display();
-            Error::refused(format!("commit aborted: ssh-keygen could not sign with {key}"), [])
+            Error::refused(format!("commit aborted: ssh-keygen could not sign with {key}"), [
+                "without a terminal, a key that has a passphrase must be in ssh-agent: pass its public key to --signing-key",
+            ])
         })
     }
 

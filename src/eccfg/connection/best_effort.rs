@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::channel;
+use std::thread;
 use std::time::Duration;
-use std::{env, thread};
 
 use ecconfigd_api::{NodeStatus, ProposalStatus};
 use ecconfigd_client as client;
@@ -15,8 +15,8 @@ use git2::Oid;
 
 use crate::Error;
 use crate::agent::report::status_parameters;
-use crate::login::LoginAs;
-use crate::login::password::PASSWORD_VARIABLE;
+use crate::login::password::is_password_given;
+use crate::login::{LoginAs, api_token};
 use crate::session::Session;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -68,6 +68,9 @@ pub fn try_proposal(session: &Session, subcluster: &str, name: &str) -> Option<P
 /// # Errors
 /// [`Error::File`] if the node's status cannot be read.
 pub fn report_status(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
+    if session.user.is_some() {
+        return Ok(());
+    }
     let node_status = status_parameters(session, working_copy)?;
     let names: Vec<String> = working_copy.subclusters().into_iter().map(str::to_owned).collect();
     // Servers ignore a report that is sent with a password for a node that has a key.
@@ -120,12 +123,9 @@ fn with_timeout<T: Send + 'static>(
 
 /// The caller's credentials if they are available without a prompt, otherwise the node's.
 fn known_credentials(session: &Session) -> Option<Credentials> {
-    let options = &session.options;
-    let has_password = options.password.is_some()
-        || options.password_file.is_some()
-        || env::var_os(PASSWORD_VARIABLE).is_some();
-    let is_known =
-        session.known_credentials().is_some() || has_password && session.caller().has_account();
+    let is_known = session.known_credentials().is_some()
+        || api_token::credentials(session).is_some()
+        || is_password_given(&session.options) && session.caller().has_account();
     let credentials: Result<Credentials, Error> = match is_known {
         true => session.credentials(LoginAs::Caller).cloned(),
         false => session.node_credentials(),

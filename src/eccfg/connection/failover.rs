@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use ecconfigd_base::layout::Layout;
 use ecconfigd_client::Remote;
 use ecconfigd_client::trust::{KnownMembers, PinnedKey, TrustStore};
 use ecconfigd_git::protocol::member_list;
@@ -24,10 +25,10 @@ impl Session {
     /// Stores any member list received since the last call, and returns whether there was one. Errors are ignored.
     pub(crate) fn learn_members(&self, remote: &mut Remote) -> bool {
         let Some(list) = remote.take_members() else { return false };
-        if let (Ok(key), Ok(working_copy)) = (KeyId::of(remote.certificate()), self.working_copy())
-        {
+        let working_copy = self.working_copy().ok();
+        if let Ok(key) = KeyId::of(remote.certificate()) {
             let sender = PinnedKey { key, address: remote.address().clone() };
-            self.store_members(&working_copy, &list, &sender);
+            self.store_members(working_copy.as_ref(), &list, &sender);
         }
         true
     }
@@ -51,20 +52,21 @@ impl Session {
         {
             // Avoid `localhost`, which may be the origin, because the local key may be newer than the list.
             let address = Address { host: String::new(), port: None };
-            self.store_members(working_copy, &list, &PinnedKey { key, address });
+            self.store_members(Some(working_copy), &list, &PinnedKey { key, address });
         }
     }
 
-    fn store_members(&self, working_copy: &WorkingCopy, list: &str, sender: &PinnedKey) {
+    fn store_members(&self, working_copy: Option<&WorkingCopy>, list: &str, sender: &PinnedKey) {
         let store = || -> Result<(), Error> {
-            let known = self.known_members()?;
-            // A working copy in another location may belong to another cluster.
-            let Some(known) =
-                known.filter(|_| is_node_working_copy(self, working_copy).unwrap_or(false))
-            else {
-                return Ok(());
+            let origin = match (&self.user, working_copy) {
+                // Only a stored key can vouch for other keys, which then receive the stored token.
+                (Some(user), _) if is_stored_key(&self.layout, sender.key)? => user.server.clone(),
+                // A working copy in another location may belong to another cluster.
+                (None, Some(own)) if is_node_working_copy(self, own)? => own.origin()?,
+                _ => return Ok(()),
             };
-            let known = known.for_origin(&working_copy.origin()?.with_default_port());
+            let Some(known) = self.known_members()? else { return Ok(()) };
+            let known = known.for_origin(&origin.with_default_port());
             let mut trust = TrustStore::load(&self.layout)?;
             let Some(updated) = known.updated(list, sender, &trust) else { return Ok(()) };
             let removed = known.removed_by(&updated, sender.key);
@@ -86,6 +88,13 @@ impl Session {
             tracing::debug!("cannot store the cluster's members: {error}");
         }
     }
+}
+
+/// Whether the files in `layout` trust this key. With CAs, learned keys are not used, so any key passes.
+fn is_stored_key(layout: &Layout, key: KeyId) -> Result<bool, Error> {
+    let TrustStore::Keys(pins) = TrustStore::load(layout)? else { return Ok(true) };
+    let members = KnownMembers::load(layout);
+    Ok(pins.iter().map(|pin| pin.key).chain(members.trusted_keys()).any(|known| known == key))
 }
 
 /// The cluster membership learned with `repo=auto`.

@@ -4,6 +4,7 @@ pub mod best_effort;
 mod failover;
 pub mod trust;
 
+use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::trust::TrustStore;
@@ -15,10 +16,11 @@ use rustls::ClientConfig;
 
 use self::failover::Learned;
 use crate::Error;
-use crate::login::LoginAs;
 use crate::login::identity::NodeIdentity;
 use crate::login::password::load_service_credentials;
+use crate::login::{LoginAs, api_token};
 use crate::session::Session;
+use crate::user::{BOOTSTRAP_HINT, LOGIN_HINT, is_node};
 
 impl Session {
     /// Connects to a server that can serve the subcluster of this checkout.
@@ -36,22 +38,38 @@ impl Session {
     /// Connects to one of this node's servers, with or without a working copy. Also returns the heads of all
     /// subclusters, which are requested to check that the server is usable.
     pub fn connect_to_any(&self, login: LoginAs) -> Result<(Remote, Vec<SubclusterHead>), Error> {
-        let servers = self.servers(WorkingCopy::open(&self.paths()?)?.as_ref())?;
+        let working_copy = WorkingCopy::open(&self.paths()?)?;
+        if working_copy.is_none() && self.user.is_none() {
+            ensure_some_server(&self.layout)?;
+        }
+        let servers = self.servers(working_copy.as_ref())?;
         let request = |remote: &mut Remote| Ok(remote.subclusters(&[])?);
         self.with_failover(&servers, login, request)
     }
 
-    /// The named subcluster, or by default the working copy's.
+    /// The named subcluster, or else that of `--subcluster`, or else the working copy's.
     pub fn subcluster_or_own(&self, named: Option<&str>) -> Result<String, Error> {
-        match named {
+        match named.or(self.options.subcluster.as_deref()) {
             Some(name) => Ok(name.to_owned()),
+            None if self.user.as_ref().is_some_and(|user| user.checkout.is_none()) => {
+                Err(Error::usage(
+                    "no subcluster was given",
+                    [
+                        "add `--subcluster NAME`, or run the command in a checkout",
+                        "to list the subclusters, run `eccfg subcluster clusters`",
+                    ],
+                ))
+            }
             None => Ok(self.working_copy_for_names()?.checkouts[0].subcluster.clone()),
         }
     }
 
     /// This node's servers, in the order they are tried.
     pub fn servers(&self, working_copy: Option<&WorkingCopy>) -> Result<Vec<Address>, Error> {
-        let origin = working_copy.map(WorkingCopy::origin).transpose()?;
+        let origin = match &self.user {
+            Some(user) => Some(user.server.clone()),
+            None => working_copy.map(WorkingCopy::origin).transpose()?,
+        };
         working_copy.inspect(|working_copy| self.learn_members_locally(working_copy));
         let mut learned = Learned::default();
         if let Some((known, origin)) = self.known_members()?.zip(origin.as_ref()) {
@@ -80,7 +98,8 @@ impl Session {
                     let connected = others.iter().position(|server| server == remote.address());
                     others = &others[connected.map_or(others.len(), |position| position + 1)..];
                     remote.set_waits_while_busy(others.is_empty());
-                    let mut result = request(&mut remote);
+                    let identified = api_token::identify(self, &mut remote);
+                    let mut result = identified.and_then(|()| request(&mut remote));
                     // With several standalone servers, some may know this node only by its password.
                     if let Err(Error::Remote(client::Error::UnknownNode(_))) = &result
                         && let Ok(stored) = load_service_credentials(&self.layout)
@@ -134,6 +153,9 @@ impl Session {
 
     /// The TLS configuration for these credentials: which servers to trust, and which key to present.
     pub fn tls(&self, credentials: &Credentials) -> Result<ClientConfig, Error> {
+        if let Some(user) = &self.user {
+            return trust::user_tls(user, credentials);
+        }
         let trust = TrustStore::load(&self.layout)?.with_local_server(&self.layout);
         let mut tls = trust.client_config_with(&self.known_members()?.unwrap_or_default())?;
         let own = match credentials.source {
@@ -149,6 +171,22 @@ impl Session {
     /// Presents this key on all later connections, regardless of who logs in.
     pub fn present_key(&self, key: NodePrivateKey) {
         let _ = self.presented_key.set(key);
+    }
+}
+
+/// The subcluster that commands act on without `--subcluster`, if there is a working copy.
+pub fn own_subcluster(session: &Session) -> Option<String> {
+    Some(session.working_copy_for_names().ok()?.checkouts[0].subcluster.clone())
+}
+
+/// Fails on a machine that has never been set up, where the default server would be a poor guess.
+fn ensure_some_server(machine: &Layout) -> Result<(), Error> {
+    match is_node(machine) || machine.state().exists() || !TrustStore::load(machine)?.is_empty() {
+        true => Ok(()),
+        false => Err(Error::refused(
+            "no server is known: this machine has no working copy, and you are not logged in",
+            [LOGIN_HINT, BOOTSTRAP_HINT],
+        )),
     }
 }
 

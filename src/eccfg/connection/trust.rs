@@ -2,16 +2,21 @@
 
 use std::slice;
 
+use ecconfigd_base::json;
+use ecconfigd_base::layout::Layout;
 use ecconfigd_client as client;
 use ecconfigd_client::trust::{FINGERPRINT_COMMAND, KnownMembers, ServerVerification, TrustStore};
-use ecconfigd_client::{Remote, TrustError};
+use ecconfigd_client::{Credentials, PasswordSource, Remote, TrustError};
 use ecconfigd_momentum::Address;
 use ecconfigd_tls as tls;
+use rustls::ClientConfig;
 
 use crate::Error;
 use crate::cli::args::VerificationOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::session::Session;
+use crate::user::stored_login::StoredLogin;
+use crate::user::{FINGERPRINT_VARIABLE, UserContext, variable};
 
 /// Verifies a server's certificate and trusts the server from then on. An already trusted server is verified again
 /// only if the command line specifies how.
@@ -25,6 +30,7 @@ pub fn trust_server(
     files: CallerFiles,
 ) -> Result<(), Error> {
     let mut trust = TrustStore::load(&session.layout)?;
+    let machine = session.user.as_ref().map_or(&session.layout, |user| &user.machine);
     let mut unverified = None;
     let mut confirm = |address: &Address, fingerprint| {
         let prompt = format_args!(
@@ -39,27 +45,52 @@ pub fn trust_server(
     };
     let verification = match (&options.fingerprint, files.authorities) {
         (Some(text), _) => {
-            let fingerprint = text.parse().map_err(|error| Error::usage(error, []))?;
-            ServerVerification::Fingerprint(fingerprint)
+            ServerVerification::parse(text).map_err(|error| Error::usage(error, []))?
         }
         (None, Some(authorities)) => ServerVerification::Authorities(authorities),
         (None, None) if is_trusted(server, &trust)? => return Ok(()),
-        (None, None) if is_local_server(session, server) => {
-            ServerVerification::LocalServer(&session.layout)
+        (None, None) if is_local_server(machine, server) => {
+            ServerVerification::LocalServer(machine)
         }
         (None, None) => ServerVerification::Prompt(&mut confirm),
     };
     let before = trust.clone();
     let accepted = trust.accept(server, verification);
     accepted.map_err(|error| unverified.map_or(error, Into::into))?;
-    let etc = session.layout.etc();
-    std::fs::create_dir_all(&etc).map_err(Error::file(&etc))?;
+    if session.user.is_none() {
+        let etc = session.layout.etc();
+        std::fs::create_dir_all(&etc).map_err(Error::file(&etc))?;
+    } else if trust != before {
+        // The new key may belong to another cluster, which must not receive the token.
+        StoredLogin::remove(&session.layout)?;
+    }
     if trust != before && KnownMembers::path(&session.layout).exists() {
         let mut members = KnownMembers::load(&session.layout);
         members.distrust();
         members.save(&session.layout)?;
     }
-    Ok(trust.save(&session.layout)?)
+    trust.save(&session.layout)?;
+    json::changed(trust != before);
+    Ok(())
+}
+
+/// The servers that may receive these credentials of a user. A stored token goes only to the keys that are stored with
+/// it. For other credentials, `ECCFG_FINGERPRINT` comes first, then those keys, then the ones that the machine trusts.
+pub fn user_tls(user: &UserContext, credentials: &Credentials) -> Result<ClientConfig, Error> {
+    let (mut layout, mut trust) = (user.layout(), TrustStore::load(&user.layout())?);
+    if !matches!(credentials.source, PasswordSource::ApiToken { login: Some(_) }) {
+        if let Some(text) = variable(FINGERPRINT_VARIABLE) {
+            let invalid = |error| Error::usage(format!("{FINGERPRINT_VARIABLE}: {error}"), []);
+            let mut given = TrustStore::empty();
+            given.accept(&user.server, ServerVerification::parse(text.trim()).map_err(invalid)?)?;
+            return Ok(given.client_config()?);
+        }
+        if trust.is_empty() {
+            layout = user.machine.clone();
+            trust = TrustStore::load(&layout)?.with_local_server(&layout);
+        }
+    }
+    Ok(trust.client_config_with(&KnownMembers::load(&layout))?)
 }
 
 fn is_trusted(server: &Address, trust: &TrustStore) -> Result<bool, Error> {
@@ -76,8 +107,8 @@ fn is_trusted(server: &Address, trust: &TrustStore) -> Result<bool, Error> {
 
 /// Whether the server is local and its certificate file is readable. On a fresh host, the first connection starts the
 /// server, which creates its certificate before responding.
-fn is_local_server(session: &Session, server: &Address) -> bool {
-    let has_certificate = || tls::fingerprint(&session.layout.certificates()).is_ok();
+fn is_local_server(machine: &Layout, server: &Address) -> bool {
+    let has_certificate = || tls::fingerprint(&machine.certificates()).is_ok();
     if server.is_loopback() && !has_certificate() {
         // Only the side effect matters: the certificate file is checked below.
         let _ = client::probe_certificate(server);

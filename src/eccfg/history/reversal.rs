@@ -106,26 +106,30 @@ impl<'r> Reversal<'r> {
             )
         }));
         lines.push("Files to change (A restored, D deleted, M modified):".to_owned());
-        lines.extend(self.changes().into_iter().map(|(status, path)| {
+        lines.extend(changed_files(&self.before, &self.after).into_iter().map(|(status, path)| {
             format!("    {status}    {}", printable(&checkout.tree_path(path)))
         }));
         lines
     }
+}
 
-    fn changes(&self) -> Vec<(FileStatus, &[u8])> {
-        let paths: BTreeSet<&Vec<u8>> = self.before.keys().chain(self.after.keys()).collect();
-        let change = |path: &'_ Vec<u8>| match (self.before.get(path), self.after.get(path)) {
-            (before, after) if before == after => None,
-            (None, _) => Some(FileStatus::Added),
-            (_, None) => Some(FileStatus::Deleted),
-            _ => Some(FileStatus::Modified),
-        };
-        paths.into_iter().filter_map(|path| Some((change(path)?, &path[..]))).collect()
-    }
+/// The files that differ, ordered by path.
+pub fn changed_files<'f>(
+    before: &'f TreeFiles,
+    after: &'f TreeFiles,
+) -> Vec<(FileStatus, &'f [u8])> {
+    let paths: BTreeSet<&Vec<u8>> = before.keys().chain(after.keys()).collect();
+    let change = |path: &'_ Vec<u8>| match (before.get(path), after.get(path)) {
+        (before, after) if before == after => None,
+        (None, _) => Some(FileStatus::Added),
+        (_, None) => Some(FileStatus::Deleted),
+        _ => Some(FileStatus::Modified),
+    };
+    paths.into_iter().filter_map(|path| Some((change(path)?, &path[..]))).collect()
 }
 
 /// A one-line summary in the style of the `eccfg log` heading.
-fn summary(Revision { number, commit }: &Revision<'_>) -> String {
+pub fn summary(Revision { number, commit }: &Revision<'_>) -> String {
     let author = decode(commit, commit.author().name_bytes());
     let message = decode(commit, commit.message_bytes());
     let subject = message.trim_start().lines().next().unwrap_or_default();

@@ -1,5 +1,6 @@
 //! Chooses who eccfg logs in as: the calling user or the node.
 
+pub mod api_token;
 pub mod identity;
 pub mod password;
 pub mod privileges;
@@ -19,8 +20,10 @@ use crate::session::Session;
 /// Who to log in as.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoginAs {
-    /// The user who ran eccfg.
+    /// The user who ran eccfg, with a token if there is one.
     Caller,
+    /// The user who ran eccfg, for a request that no token may make.
+    Password,
     /// For read-only requests: the node if it has credentials and no account was given, otherwise the caller.
     Reader,
     /// This node, with its key or the service account's stored password.
@@ -30,15 +33,22 @@ pub enum LoginAs {
 impl Session {
     /// The credentials to log in with. Prompts for a password at most once.
     pub fn credentials(&self, login: LoginAs) -> Result<&Credentials, Error> {
-        if let Some(credentials) = self.known_credentials() {
+        let is_usable =
+            |known: &&Credentials| login != LoginAs::Password || !api_token::is_token(known);
+        if let Some(credentials) = self.known_credentials().filter(is_usable) {
             return Ok(credentials);
         }
         let caller_credentials = || self.caller().credentials(&self.options);
-        let credentials = match login {
-            LoginAs::Caller => caller_credentials()?,
-            LoginAs::Reader if is_account_given(&self.options) => caller_credentials()?,
-            LoginAs::Reader => self.node_credentials().or_else(|_| caller_credentials())?,
-            LoginAs::Service => self.node_credentials()?,
+        let credentials = match (login, api_token::credentials(self)) {
+            (LoginAs::Caller | LoginAs::Reader, Some(token)) => token,
+            (LoginAs::Password, Some(_)) => caller_credentials().map_err(|error| {
+                let why = "a token cannot do this, so use --username and --password-file FILE";
+                Error::WithHints { error: Box::new(error), hints: vec![why.to_owned()] }
+            })?,
+            (LoginAs::Caller | LoginAs::Password, None) => caller_credentials()?,
+            (LoginAs::Reader, None) if is_account_given(&self.options) => caller_credentials()?,
+            (LoginAs::Reader, None) => self.node_credentials().or_else(|_| caller_credentials())?,
+            (LoginAs::Service, _) => self.node_credentials()?,
         };
         let cell = if self.credentials.get().is_some() {
             &self.retry_credentials
@@ -71,7 +81,9 @@ impl Session {
 
     /// The user who ran eccfg, even after root has dropped privileges.
     pub fn caller(&self) -> &CallingUser {
-        self.caller.get_or_init(|| CallingUser::find(&self.layout, &self.options))
+        let login = self.user.as_ref().and_then(|user| user.login.as_ref());
+        let account = login.map(|login| login.account.as_str());
+        self.caller.get_or_init(|| CallingUser::find(&self.layout, &self.options, account))
     }
 
     /// Caches the credentials. Call this once a server has accepted them.
@@ -94,7 +106,10 @@ impl Session {
 
     /// The author name for commits, which is the logged-in account.
     pub fn author(&self) -> &str {
-        self.known_credentials().map_or(SERVICE, |credentials| &credentials.name)
+        match (self.known_credentials(), self.token_account.get()) {
+            (Some(credentials), Some(account)) if api_token::is_token(credentials) => account,
+            (credentials, _) => credentials.map_or(SERVICE, |credentials| &credentials.name),
+        }
     }
 
     /// Stores the password if these are the service account's credentials. Returns whether they are.

@@ -22,6 +22,10 @@ use crate::session::Session;
 /// Switches to the service user if running as root. Reads the caller's identity and password file first, because they
 /// may be readable only by root.
 pub fn drop_privileges(session: &Session) -> Result<(), Error> {
+    // A checkout belongs to the caller, and `UserContext::select` has verified that.
+    if session.user.is_some() {
+        return Ok(());
+    }
     session.caller();
     if session.options.password_file.is_some() {
         session.credentials(LoginAs::Caller)?;

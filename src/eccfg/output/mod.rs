@@ -11,6 +11,7 @@ mod progress;
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
+use ecconfigd_base::json;
 use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::print::{self, for_terminal};
 use serde::Serialize;
@@ -91,7 +92,7 @@ impl Output {
     }
 
     pub fn print_json(&self, value: &impl Serialize) {
-        self.print(format_args!("{:#}", serde_json::json!(value)));
+        json::print(value);
     }
 
     /// Prints a status line, unless `--quiet` is set.
@@ -161,9 +162,6 @@ pub fn require_confirmation(
     match session.output.confirm(question) {
         Some(true) => Ok(()),
         Some(false) => Err(Error::refused("canceled\nnote: nothing was changed", [])),
-        None => Err(Error::refused(
-            "cannot ask for confirmation without a terminal\nnote: nothing was changed",
-            ["to proceed without confirmation, add `--yes`"],
-        )),
+        None => Err(Error::Unconfirmed("nothing was changed")),
     }
 }

@@ -5,10 +5,12 @@ use std::io::{self, IsTerminal, Write, stdout};
 use std::os::fd::OwnedFd;
 use std::process::{Child, ChildStdin, Command, Stdio};
 
+use ecconfigd_base::json;
 use nix::sys::signal::{SIGINT, SigSet};
 use nix::unistd::{dup, dup2_stdout};
 
 use crate::login::password::PASSWORD_VARIABLE;
+use crate::login::registration::TOKEN_VARIABLE;
 
 /// Used if `PAGER` is not set.
 const DEFAULT: &str = "if command -v less >/dev/null; then less; else cat; fi";
@@ -24,18 +26,23 @@ pub struct Pager {
 }
 
 impl Pager {
-    /// Starts a pager if standard output is a terminal and paging is not disabled. The pager runs as the caller,
+    /// Starts a pager if there is a terminal and paging is not disabled. The pager runs as the caller,
     /// because processes of the service user can control each other and must not gain access to root's terminal.
     pub fn start() -> Option<Self> {
         let pager = env::var("PAGER").unwrap_or_else(|_| DEFAULT.to_owned());
-        if !stdout().is_terminal() || ["", "cat"].contains(&pager.trim()) {
+        let is_interactive = io::stdin().is_terminal() && stdout().is_terminal();
+        if !is_interactive || json::is_requested() || ["", "cat"].contains(&pager.trim()) {
             return None;
         }
         // The pager starts after the first line, because a prompt may need the terminal until then. If the pager is
         // not installed, `cat` takes over.
         let script = format!("read -r start && {{ {pager}\n}} || [ $? -ne 127 ] || cat");
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", &script]).env_remove(PASSWORD_VARIABLE).stdin(Stdio::piped());
+        shell
+            .args(["-c", &script])
+            .env_remove(PASSWORD_VARIABLE)
+            .env_remove(TOKEN_VARIABLE)
+            .stdin(Stdio::piped());
         if env::var_os("LESS").is_none() {
             shell.env("LESS", LESS);
         }

@@ -64,13 +64,17 @@ pub fn custom_profile(own: &NodeProfile, reported_name: &str) -> (Option<String>
 
 /// The nodes of the working copy's subcluster, or `None` if no server responds quickly.
 pub fn reported(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<NodeProfile>> {
-    let mut rows = try_nodes(session, working_copy, &working_copy.checkouts[0].subcluster)?;
+    try_nodes(session, working_copy, &working_copy.checkouts[0].subcluster).map(profiles)
+}
+
+/// One profile for each node, from its latest report.
+pub fn profiles(mut rows: Vec<NodeStatus>) -> Vec<NodeProfile> {
     rows.sort_by(|one, other| (&one.node, one.age).cmp(&(&other.node, other.age)));
     rows.dedup_by(|one, other| one.node == other.node);
     let profile = |row: &NodeStatus| {
         NodeProfile::new(&row.node, row.search_path.as_deref(), row.main_file.as_deref())
     };
-    Some(rows.iter().map(profile).collect())
+    rows.iter().map(profile).collect()
 }
 
 #[cfg(test)]

@@ -298,6 +298,7 @@ mod tests {
             BTreeMap::insert(&mut heads, name.to_owned(), head);
         }
         let step = Planner::default().step(&PlannerInput {
+            zones: &Default::default(),
             now,
             epoch: 0,
             states: &states,

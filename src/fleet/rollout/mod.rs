@@ -8,6 +8,7 @@
 //! | `planner` | one planning step: the inputs, the order of decisions, and the effects |
 //! | `releases` | when a rollout starts, stops and completes, across subclusters |
 //! | `waves` | when a wave reaches more nodes, and when it passes |
+//! | `windows` | whether a maintenance window is open, and when that changes |
 //! | `gates` | whose traffic is compared, and what the verdict does to a wave |
 //! | `progress` | whether a node counts, and whether it has confirmed or failed |
 //! | `command` | what administrators can request |
@@ -27,6 +28,7 @@ mod series;
 mod state;
 mod status;
 mod waves;
+mod windows;
 
 pub use command::{CommandError, PlannerCommand};
 pub use legacy::{LegacyRollouts, UnconvertedSubcluster};
@@ -35,4 +37,5 @@ pub use plan::{Plan, PlanError, PlanRequest, groups_of, has_gates, uses_rollouts
 pub use planner::{ChangedFiles, Planner, PlannerInput, PlannerStep, RolloutEvent};
 pub use series::{StoredSeries, TrafficRecorder, TrafficSeries};
 pub use state::{PushIntent, ReleaseHeads, RepositoryHead, RolloutState, RolloutStates};
-pub use status::replicated_status;
+pub use status::{add_window, replicated_status};
+pub use windows::{TimeZones, awaits_window};

@@ -199,10 +199,12 @@ pub(crate) fn is_frozen(settings: &Settings, subcluster: &str, changes_global: b
         || changes_global && settings.rollout.of(GLOBAL).is_frozen
 }
 
-/// Whether any subcluster has waves or a freeze. All subclusters then get their releases from the planner, because
-/// they share `global`.
+/// Whether any subcluster has waves, windows or a freeze. All subclusters then get their releases from the planner,
+/// because they share `global`.
 pub fn uses_rollouts(settings: &Settings) -> bool {
-    let applies = |rollout: &RolloutSettings| rollout.is_frozen || !rollout.waves.is_empty();
+    let applies = |rollout: &RolloutSettings| {
+        rollout.is_frozen || !rollout.waves.is_empty() || !rollout.windows.is_empty()
+    };
     // Locked settings freeze everything without having a stanza.
     settings.rollout.explicit().any(applies) || applies(settings.rollout.of(GLOBAL))
 }

@@ -12,6 +12,7 @@ use super::nodes::NodeTable;
 use super::progress::NodeProgress;
 use super::state::{ReleaseHeads, RepositoryHead, RolloutState, RolloutStates};
 use super::waves::{self, WaveTimers};
+use super::windows::TimeZones;
 use super::{releases, status};
 
 /// Returns the paths that differ between two commits of a repository, or `None` if it cannot be read. It is only
@@ -32,6 +33,8 @@ pub struct PlannerInput<'a> {
     pub heads: &'a BTreeMap<String, RepositoryHead>,
     /// The settings of the `global` revision in `heads`.
     pub settings: &'a Settings,
+    /// The time zones of the maintenance windows in `settings`.
+    pub zones: &'a TimeZones,
     /// The nodes' reports.
     pub nodes: &'a NodeTable,
     /// Whether every member has sent its reports or has timed out. Until then, no wave advances.

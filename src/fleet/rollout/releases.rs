@@ -15,6 +15,7 @@ use super::planner::{Draft, PlannerInput, RolloutEvent};
 use super::state::{
     Census, PushIntent, ReleaseHeads, Rollout, RolloutState, RolloutStates, Stage, Stop, Track,
 };
+use super::windows;
 
 /// Maximum number of superseded candidates whose failures stop a rollout.
 const MAX_SUPERSEDED: usize = 16;
@@ -199,8 +200,9 @@ pub(super) fn start_waiting(draft: &mut Draft<'_>, urgent: &BTreeSet<String>) {
         let Some(own) = track(&name).filter(|track| track.has_waiting_release()) else { continue };
         // A pause carries over even to a commit with `--now`, which would otherwise release the paused change.
         let is_urgent = urgent.contains(&name) && own.paused_by.is_none();
-        let is_frozen = is_frozen(draft.input.settings, &name, own.changes_global());
-        if own.stop_in_effect(track(GLOBAL)).is_none() && (is_urgent || !is_frozen) {
+        let may_start = !is_frozen(draft.input.settings, &name, own.changes_global())
+            && windows::is_open(draft.input, &name, own.changes_global());
+        if own.stop_in_effect(track(GLOBAL)).is_none() && (is_urgent || may_start) {
             start(draft, &name, is_urgent);
         }
     }
@@ -391,8 +393,9 @@ pub(super) fn complete(draft: &mut Draft<'_>) {
 
 /// The subclusters that keep the newest unproven `global` revision from becoming stable.
 ///
-/// Stopped, paused and frozen subclusters are not waited for, unless no other subcluster has tested the revision on a
-/// node and they have waves: it would then become stable without the evidence that the settings ask for.
+/// Subclusters that are stopped, paused, frozen or have yet to start in their window are not waited for, unless no other
+/// subcluster has tested the revision on a node and they have waves: it would then become stable without the evidence
+/// that the settings ask for.
 pub(super) fn awaited_subclusters<'a>(
     states: &'a RolloutStates,
     settings: &Settings,
@@ -484,6 +487,7 @@ mod tests {
             states: &readable,
             heads: &heads,
             settings: &Settings::parse(br#"rollout { waves = ( "50%" ) }"#).unwrap(),
+            zones: &Default::default(),
             nodes,
             has_asked_all_members: !with_keys.is_empty(),
             has_heard_all_members: !with_keys.is_empty(),

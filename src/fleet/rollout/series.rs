@@ -368,6 +368,7 @@ mod tests {
 
         fn step(&mut self, now: u64, plans: bool) {
             let input = PlannerInput {
+                zones: &Default::default(),
                 now: time(now),
                 epoch: 1,
                 states: &self.states,

@@ -200,7 +200,7 @@ pub struct PushIntent {
     pub after: Id,
     /// The commit being pushed.
     pub commit: Id,
-    /// Whether to skip the waves and a freeze.
+    /// Whether to skip the waves, a freeze and the maintenance windows.
     pub now: bool,
     /// Overrides of the plan.
     pub plan: Option<PlanRequest>,
@@ -429,6 +429,14 @@ impl Track {
         self.newest.global.content != self.global.head.content
     }
 
+    /// Like [`Self::changes_global`], for the release that reaches nodes next: a candidate with waves to go, or else the
+    /// newest one.
+    pub(crate) fn next_changes_global(&self) -> bool {
+        let rollout = self.rollout.as_ref().filter(|rollout| !rollout.is_finished());
+        let next = rollout.map_or(self.newest, |rollout| rollout.candidate);
+        next.global.content != self.global.head.content
+    }
+
     /// Whether the newest release has files that are neither stable nor being rolled out.
     pub(crate) fn has_waiting_release(&self) -> bool {
         let latest = self.rollout.as_ref().map_or(self.stable(), |rollout| rollout.candidate);
@@ -487,6 +495,11 @@ impl Rollout {
         self.verdicts.push(verdict.clone());
         self.verdicts.iter_mut().rev().skip(MAX_DETAILED).for_each(keep_failures);
         true
+    }
+
+    /// Whether the end of the current wave assigns the candidate to more nodes. Without waves, that is all of them.
+    pub(crate) fn has_waves_to_go(&self) -> bool {
+        self.waves.len() < self.plan.waves.len().max(1)
     }
 
     /// Whether only other subclusters keep the candidate from becoming stable.

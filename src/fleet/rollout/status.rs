@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ecconfigd_api::{
-    NodeSample, Release, RolloutPhase, RolloutStatus, RolloutWait, WaitReason, WaveState,
-    WaveStatus,
+    NodeSample, Release, RolloutPhase, RolloutStatus, RolloutWait, Timestamp, WaitReason,
+    WaveState, WaveStatus,
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::Settings;
@@ -15,8 +15,9 @@ use super::plan::is_frozen;
 use super::planner::PlannerInput;
 use super::progress::{self, NodeProgress, Progress};
 use super::releases::awaited_subclusters;
-use super::state::{Rollout, RolloutStates, Stage};
+use super::state::{Rollout, RolloutState, RolloutStates, Stage};
 use super::waves::{WaveTimers, lacks_mail_server, last_bucket, next_mail_server};
+use super::windows::{self, TimeZones};
 
 /// The status as far as the replicated state shows it, which is all that members other than the leader know. It has
 /// no nodes and no deadlines, and a blocked rollout appears as running. `newest` returns a subcluster's heads.
@@ -38,8 +39,33 @@ pub(super) fn leader_status(
         let newest = input.newest(name).map(|heads| heads.release());
         let mut status = status_of(input.states, newest, input.settings, name);
         add_nodes(&mut status, input, timers.get(name));
+        add_window(&mut status, input.states.get(name), (input.settings, input.zones), input.now);
         status
     })
+}
+
+/// Adds what depends on the time and the zone to the status of one subcluster, which has this `state`.
+pub fn add_window(
+    status: &mut RolloutStatus,
+    state: Option<&RolloutState>,
+    rules: (&Settings, &TimeZones),
+    now: Timestamp,
+) {
+    let track = state.and_then(|state| state.track.as_ref());
+    let Some(window) = windows::status(rules, &status.subcluster, track, now) else { return };
+    if let Some(wait) = status.waiting.as_mut().filter(|wait| wait.reason == WaitReason::Window) {
+        wait.until = window.opens;
+        // Clients of version 6.3 show the reason, but know nothing of windows.
+        status.reason = Some(format!("the maintenance window {}", window.summary()));
+        if !window.is_open && window.opens.is_none() {
+            status.state = RolloutPhase::Blocked;
+        }
+    }
+    let has_later_waves = status.plan.iter().any(|wave| wave.state == WaveState::Pending);
+    status.expected_end.take_if(|end| {
+        has_later_waves && (!window.is_open || window.closes.is_some_and(|closes| closes < *end))
+    });
+    status.window = Some(window.into());
 }
 
 /// The subclusters in which the newest `global` revision is not stable, `global` first.
@@ -110,6 +136,11 @@ pub(super) fn status_of(
         let wait = |reason| Some(RolloutWait { reason, ..RolloutWait::default() });
         let stop = own.stop_in_effect(track(GLOBAL));
         let is_seen = Some(own.newest.release()) == newest;
+        let is_frozen = is_frozen(settings, name, own.changes_global());
+        // The planner has seen the release, so it would have started the rollout if a window were open.
+        let awaits_window = own.has_waiting_release()
+            && !is_frozen
+            && windows::apply_to(settings, name, own.changes_global());
         status.stable = Some(own.stable().release());
         if let Some(rollout) = &own.rollout {
             status.state = RolloutPhase::Running;
@@ -126,6 +157,7 @@ pub(super) fn status_of(
                     (WaitReason::Subclusters, awaited_subclusters(states, settings));
                 // A subcluster waits for itself if it has to test a newer `global` revision than its candidate's.
                 (status.state, status.waiting) = match subclusters == [name] {
+                    true if awaits_window => (status.state, wait(WaitReason::Window)),
                     true => (RolloutPhase::Frozen, wait(WaitReason::Freeze)),
                     false => (
                         status.state,
@@ -145,8 +177,10 @@ pub(super) fn status_of(
             status.queued = newest.filter(|newest| *newest != stopped);
             (status.wave, status.waves) = (details.wave, details.wave.map(|_| stop.waves));
             (status.reason, status.stop) = (Some(details.reason()), Some(details.clone()));
-        } else if own.has_waiting_release() && is_frozen(settings, name, own.changes_global()) {
+        } else if own.has_waiting_release() && is_frozen {
             (status.state, status.waiting) = (RolloutPhase::Frozen, wait(WaitReason::Freeze));
+        } else if awaits_window {
+            (status.state, status.waiting) = (RolloutPhase::Running, wait(WaitReason::Window));
         } else if own.has_waiting_release() || !is_seen {
             (status.state, status.waiting) = (RolloutPhase::Running, wait(WaitReason::Leader));
         } else {
@@ -195,6 +229,11 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
         || !input.has_asked_all_members
     {
         return;
+    }
+    if timers.awaits_window {
+        status.waiting = Some(RolloutWait { reason: WaitReason::Window, ..RolloutWait::default() });
+        let started = status.plan.iter_mut().take(rollout.waves.len());
+        return started.for_each(|wave| wave.state = WaveState::Passed);
     }
     let bake = Duration::from_secs(rollout.plan.bake.into());
     let mut remaining = match rollout.stage {

@@ -4,6 +4,8 @@
 //! After that the planner starts a new generation, and the wave passes when every counted node that the rollout has
 //! reached reports healthy for it. The clock alone never ends a wave.
 //!
+//! A wave starts only in a maintenance window, but continues when that closes.
+//!
 //! Gates can stop the rollout at any stage of a wave, and extend the bake time while they are inconclusive.
 
 use std::collections::HashSet;
@@ -16,7 +18,8 @@ use super::plan::{Wave, bucket_of};
 use super::planner::{Draft, PlannerInput, RolloutEvent};
 use super::progress::{self, NEXT_POLL, NodeProgress, Progress};
 use super::releases::StopCause;
-use super::state::{Census, PAUSED_BY_GATES, Rollout, RolloutState, Stage, StartedWave};
+use super::state::{Census, PAUSED_BY_GATES, Rollout, RolloutState, Stage, StartedWave, Track};
+use super::windows;
 use crate::OFFLINE_AFTER;
 
 /// Maximum number of failed nodes whose output is stored with a stop.
@@ -43,6 +46,8 @@ pub(super) struct WaveTimers {
     knows_all_nodes: bool,
     missing: usize,
     is_blocked: bool,
+    /// Whether only a maintenance window keeps the next wave from starting.
+    pub(super) awaits_window: bool,
     pub(super) gates: GateWatch,
 }
 
@@ -298,6 +303,14 @@ pub(super) fn advance(
             true => Next::Wait,
             false => decide(input, name, &mut rollout, &nodes, is_baked),
         };
+        if next == Next::EndWave {
+            let changes_global = state.track.as_ref().is_some_and(Track::next_changes_global);
+            next = match rollout.has_waves_to_go() && !windows::is_open(input, name, changes_global)
+            {
+                true => Next::AwaitWindow,
+                false => start_next_wave(&mut rollout, &nodes, input.now),
+            };
+        }
         let (release, waves) = (rollout.candidate.release(), rollout.plan.waves.len());
         let can_wait = !timers.gate_wait(before, input.now).is_zero();
         let mut pauses = false;
@@ -322,6 +335,7 @@ pub(super) fn advance(
             draft.events.push((name.to_owned(), RolloutEvent::Blocked(release)));
         }
         timers.is_blocked = next == Next::Blocked;
+        timers.awaits_window = next == Next::AwaitWindow;
         if rollout.waves.len() > before.waves.len() && !nodes.is_empty() {
             let wave = rollout.waves.len();
             draft.events.push((name.to_owned(), RolloutEvent::Wave { release, wave, waves }));
@@ -339,8 +353,8 @@ pub(super) fn advance(
             }
         }
         match next {
-            Next::Wait | Next::Blocked => break,
-            Next::Continue => observed = Some(nodes),
+            Next::Wait | Next::Blocked | Next::AwaitWindow => break,
+            Next::Continue | Next::EndWave => observed = Some(nodes),
             Next::Observe | Next::Verify => earlier = nodes,
         }
     }
@@ -369,6 +383,9 @@ enum Next {
     Observe,
     /// Ask the nodes for fresh reports.
     Verify,
+    /// The current wave has passed, or none has started.
+    EndWave,
+    AwaitWindow,
     Wait,
     Blocked,
 }
@@ -385,7 +402,7 @@ fn decide(
         return Next::Wait;
     }
     let Some(index) = rollout.waves.len().checked_sub(1) else {
-        return start_next_wave(rollout, nodes, input.now);
+        return Next::EndWave;
     };
     let next_mail_server = next_mail_server(nodes, rollout);
     let awaited = nodes.iter().filter(|node| node.is_awaited()).count();
@@ -434,7 +451,7 @@ fn decide(
             rollout.stage = Stage::Baking { baked: 0 };
             Next::Continue
         }
-        _ => start_next_wave(rollout, nodes, input.now),
+        _ => Next::EndWave,
     }
 }
 

@@ -38,7 +38,7 @@ pub use member_list::{KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list, member_
 pub use negotiation::{Negotiated, ObjectLookup, ShallowUpdate, negotiate_v0, negotiate_v2};
 pub use pkt::{Pkt, PktReader};
 pub use push::{
-    BAKE, FORCE_INVALID, NOW, PushRequest, REBASE_HEADER, RefCommand, Reporting, WAVES,
+    AT, BAKE, FORCE_INVALID, NOW, PushRequest, REBASE_HEADER, RefCommand, Reporting, WAVES,
 };
 pub use report::{RefResult, report};
 pub use server_response::{PushReport, SidebandReader, read_refs};

@@ -12,6 +12,8 @@ use super::{Error, Id, Pkt, PktReader, Sideband};
 pub const REBASE_HEADER: &str = "x-config-rebase";
 /// The push option that deploys a configuration despite validation errors. Its value is the reason.
 pub const FORCE_INVALID: &str = "force-invalid";
+/// The push option that schedules a new proposal. Its value is an RFC 3339 time.
+pub const AT: &str = "at";
 /// The push option that deploys the revision to all nodes immediately.
 pub const NOW: &str = "now";
 /// The push option that lists the waves of this revision's rollout, separated by commas.

@@ -25,6 +25,8 @@ pub use keys::private_key_ranges;
 pub const MASK: &str = "********";
 /// Replaces a value that the previous version of the file does not have.
 pub const CHANGED: &str = "**changed**";
+/// The beginning of every API token, by which servers and secret scanners recognize one.
+pub const API_TOKEN_PREFIX: &str = "ecct_";
 
 /// Whether the content has a PEM, OpenSSH, PGP or age private key. This is fast for content without one.
 pub fn contains_private_key(content: &[u8]) -> bool {
@@ -35,6 +37,7 @@ pub fn contains_private_key(content: &[u8]) -> bool {
 pub fn masked_ranges(content: &[u8]) -> Vec<Range<usize>> {
     let mut ranges = private_key_ranges(content);
     ranges.extend(passwords::ranges(content));
+    ranges.extend(api_token_ranges(content));
     ranges.sort_unstable_by_key(|range| range.start);
     ranges.dedup_by(|next, previous| {
         let overlaps = next.start < previous.end;
@@ -44,6 +47,14 @@ pub fn masked_ranges(content: &[u8]) -> Vec<Range<usize>> {
         overlaps
     });
     ranges
+}
+
+/// Finds the digits of API tokens. Part of a token counts too, but a short word that only begins like one does not.
+fn api_token_ranges(content: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    let prefix = API_TOKEN_PREFIX.as_bytes();
+    let found = content.windows(prefix.len()).enumerate().filter(move |(_, it)| *it == prefix);
+    let digits = |start| start..start + leading(&content[start..], |byte| byte.is_ascii_hexdigit());
+    found.map(move |(at, _)| digits(at + prefix.len())).filter(|range| range.len() >= 16)
 }
 
 /// Replaces each private key and password with [`MASK`]. Pass whole files: a part of a key is not recognized.

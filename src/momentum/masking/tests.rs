@@ -157,3 +157,13 @@ proptest::proptest! {
         assert_eq!((masked.len(), masked.chars().count()), (text.len(), text.chars().count()));
     }
 }
+
+#[test]
+fn api_token_is_masked_wherever_it_appears() {
+    let token = format!("ecct_{}", "0a".repeat(20));
+    assert_eq!(
+        mask(&format!("curl -H 'Bearer {token}' # ecct_abc")),
+        "curl -H 'Bearer ecct_********' # ecct_abc"
+    );
+    assert!(!mask(&format!("token = \"{token}\"")).contains("0a"));
+}

@@ -31,7 +31,8 @@ pub async fn initialize(local: &Member) -> io::Result<()> {
     // An unreadable accounts file is copied later, once it has been fixed.
     state.accounts = local.machine.accounts.read().unwrap_or_default().into();
     state.pushers = logged_pushers(&local.machine.store);
-    state.node_keys = node_keys::read_copy(&local.node_keys_file);
+    let copy = node_keys::read_copy(&local.node_keys_file);
+    (state.node_keys, state.api_tokens) = (copy.node_keys, copy.api_tokens);
     if state.secret_keys.is_empty() {
         state.secret_keys = local.key_file.public();
     }

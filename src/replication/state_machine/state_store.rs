@@ -113,7 +113,7 @@ impl StateStore {
         let rows = state.take_changed(&before)?;
         let changes = |table| rows.iter().any(|row| row.table == table);
         let (changes_accounts, changes_node_keys) =
-            (changes(State::ACCOUNTS), changes(State::NODE_KEYS));
+            (changes(State::ACCOUNTS), changes(State::NODE_KEYS) || changes(State::API_TOKENS));
         let changes_members = changes(State::ADMISSIONS) || state.membership != before.membership;
         let changes_secret_keys = changes(State::SECRET_KEYS);
         let mut unsaved = self.unsaved.lock();

@@ -80,9 +80,11 @@ async fn sync_once(local: &Member, copied: &mut Option<StoredAccounts>) -> Resul
     }
     let (file, state) = (local.machine.accounts.clone(), local.machine.state.current());
     let accounts: StoredAccounts = state.accounts.clone().into();
-    let (unapplied, settled): (Vec<_>, Vec<_>) = pending
-        .into_iter()
-        .partition(|pending| !pending.is_empty() && pending.applies_to(&accounts));
+    let (unapplied, settled): (Vec<_>, Vec<_>) = pending.into_iter().partition(|pending| {
+        !pending.is_empty()
+            && pending.applies_to(&accounts)
+            && !pending.removes_last_administrator(&accounts)
+    });
     let remove = move || {
         settled.iter().for_each(|pending| warn_if_overridden(pending, &state));
         file.lock()?.remove_changes(&settled)
@@ -156,7 +158,12 @@ fn write_copy(
 
 fn warn_if_overridden(pending: &AccountChange, state: &AppliedState) {
     let name = &pending.name;
-    if state.accounts.get(name) != pending.account.as_ref() {
+    if !pending.is_empty() && state.accounts.get(name) == pending.from.as_ref() {
+        tracing::warn!(
+            account = name,
+            "discarded the local change to account {name} because it has become the only administrator",
+        );
+    } else if state.accounts.get(name) != pending.account.as_ref() {
         tracing::warn!(
             account = name,
             "discarded the local change to account {name} because another member changed it first; if it \

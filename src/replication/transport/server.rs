@@ -117,6 +117,7 @@ async fn respond(
         }
         (Method::POST, READ) if local.is_leader() => json(&ReadIndex(local.read_index().await)),
         (Method::POST, READ) => json(&ReadIndex(None)),
+        (Method::POST, super::CATCH_UP) => json(&local.catch_up().await.map_err(unavailable)?),
         (Method::POST, MEMBERS) => json(&local.member_statuses().await),
         (Method::POST, AUDIT) => json(&local.machine.state.current().audit.records()),
         (Method::POST, ADMITTED) => json(&admit::waiting(local)),

@@ -26,6 +26,8 @@ pub const SNAPSHOT: &str = "/v2/snapshot";
 pub const PROPOSE: &str = "/v2/propose";
 /// The index that must be applied for a linearizable read.
 pub const READ: &str = "/read";
+/// Makes the member apply every committed entry before it responds. Version 6.3 does not know it.
+pub const CATCH_UP: &str = "/catch-up";
 /// The members and their status.
 pub const MEMBERS: &str = "/members";
 /// The status of the responding member.

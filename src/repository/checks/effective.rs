@@ -1,26 +1,33 @@
-//! The short form of the effective diff, for proposals and notifications. It is never computed during a push.
+//! The effective diff, for previews, and its short form, for proposals and notifications. It is never computed during
+//! a push.
 
 use std::io;
 use std::time::Duration;
 
-use ecconfigd_api::EffectiveDiff;
-use ecconfigd_git::protocol::Id;
+use ecconfigd_api::{CommitPreview, EffectiveDiff, PreviewedSubcluster};
+use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::inspect_change;
+use git2::Repository;
 
 use super::site_files::{RevisionTree, SiteFiles, with_global};
 use crate::browse::{changed_files, commit_of};
-use crate::proposals::Review;
-use crate::{Error, Store, Subcluster};
+use crate::proposals::{PatchWriter, Review, ShownPatch, entries_between};
+use crate::{Error, Quarantine, Store, Subcluster};
 
 /// Maximum number of subclusters for which a change to `global` is evaluated.
 const MAX_SUBCLUSTERS: usize = 8;
 /// How long a summary waits for the others. They are computed one at a time, to limit memory use.
 const MAX_WAIT: Duration = Duration::from_secs(3);
 
+const BUSY: &str = "the effective changes were not computed because the server is busy";
+const FAILED: &str = "the effective changes could not be computed";
+
 /// A change to one repository: the files at `paths` are taken from `source` and applied to `base`.
 struct RepositoryChange<'a> {
     subcluster: &'a Subcluster,
+    /// Where to read `base` and `source`, if the subcluster does not have `source` yet.
+    quarantined: Option<&'a Repository>,
     base: Id,
     source: Id,
     paths: Vec<String>,
@@ -36,6 +43,7 @@ pub fn summarize_proposal(
     let halves =
         review.halves.iter().zip(&review.entries).map(|(half, entries)| RepositoryChange {
             subcluster: &half.subcluster,
+            quarantined: None,
             base: half.head().into(),
             source: half.proposal.commit,
             paths: entries.iter().map(|it| String::from_utf8_lossy(&it.path).into()).collect(),
@@ -55,6 +63,7 @@ pub fn summarize_revisions(
     let subcluster = store.get(name)?;
     let change = RepositoryChange {
         subcluster: &subcluster,
+        quarantined: None,
         base: if from == 0 { Id::ZERO } else { commit_of(&subcluster, from)?.into() },
         source: commit_of(&subcluster, to)?.into(),
         paths: changed_files(&subcluster, from, to)?,
@@ -62,32 +71,80 @@ pub fn summarize_revisions(
     Ok(summarize(store, &[change], &|_| true))
 }
 
+/// What an update of `boot` would change. Its commit must have passed the content checks. A change to `global` is
+/// evaluated only for the subclusters that `is_visible` accepts. Blocks.
+///
+/// # Errors
+/// If an object cannot be read.
+pub fn preview_commit(
+    store: &Store,
+    subcluster: &Subcluster,
+    (boot, quarantine): (&RefCommand, &Quarantine),
+    is_visible: &dyn Fn(&str) -> bool,
+) -> Result<CommitPreview, Error> {
+    let repository = quarantine.repository(subcluster)?;
+    let entries = entries_between(&repository, boot.old.into(), boot.new.into())?;
+    let mut writer = PatchWriter::new(true);
+    entries.iter().try_for_each(|entry| writer.add(&repository, "", entry))?;
+    let ShownPatch { text, is_whole, warnings } = writer.finish();
+    let changes = [RepositoryChange {
+        subcluster,
+        quarantined: Some(&repository),
+        base: boot.old,
+        source: boot.new,
+        paths: entries.iter().map(|it| String::from_utf8_lossy(&it.path).into()).collect(),
+    }];
+    let guard = store.checks.summary_lock.try_lock_for(MAX_WAIT);
+    let names = affected(store, &changes, is_visible).into_iter().enumerate();
+    let effective = names.map(|(index, name)| {
+        let diff = match index {
+            _ if guard.is_none() => Err(BUSY.to_owned()),
+            MAX_SUBCLUSTERS.. => Err(format!("only {MAX_SUBCLUSTERS} subclusters are compared")),
+            _ => try_compare(store, &name, &changes).ok_or_else(|| FAILED.to_owned()),
+        };
+        let error = diff.as_ref().err().cloned();
+        PreviewedSubcluster { subcluster: name, diff: diff.ok(), error }
+    });
+    let effective = effective.collect();
+    Ok(CommitPreview { patch: text, patch_is_whole: is_whole, warnings, effective })
+}
+
+fn change_of<'a>(
+    changes: &'a [RepositoryChange<'a>],
+    name: &str,
+) -> Option<&'a RepositoryChange<'a>> {
+    changes.iter().find(|it| it.subcluster.name().as_str() == name)
+}
+
+/// The subclusters whose nodes get one of the changes, starting with those that have a change of their own.
+fn affected(
+    store: &Store,
+    changes: &[RepositoryChange<'_>],
+    is_visible: &dyn Fn(&str) -> bool,
+) -> Vec<String> {
+    let is_changed = |name: &str| change_of(changes, name).is_some();
+    let mut names: Vec<_> = store.names().iter().map(|name| name.as_str().to_owned()).collect();
+    names.retain(|name| {
+        name != GLOBAL && (is_changed(name) || is_changed(GLOBAL) && is_visible(name))
+    });
+    names.sort_by_key(|name| !is_changed(name));
+    names
+}
+
 fn summarize(
     store: &Store,
     changes: &[RepositoryChange<'_>],
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Vec<String> {
-    let change_of = |name: &str| changes.iter().find(|it| it.subcluster.name().as_str() == name);
-    let global = change_of(GLOBAL);
-    let mut names: Vec<_> = store.names().iter().map(|name| name.as_str().to_owned()).collect();
-    names.retain(|name| {
-        name != GLOBAL && (change_of(name).is_some() || global.is_some() && is_visible(name))
-    });
-    names.sort_by_key(|name| change_of(name).is_none());
+    let (names, global) = (affected(store, changes, is_visible), change_of(changes, GLOBAL));
     let Some(_guard) = store.checks.summary_lock.try_lock_for(MAX_WAIT) else {
-        return vec!["the effective changes were not computed because the server is busy".into()];
+        return vec![BUSY.to_owned()];
     };
     let mut lines = Vec::new();
     for name in names.iter().take(MAX_SUBCLUSTERS) {
         let prefix = if global.is_some() { format!("{name}: ") } else { String::new() };
-        // A reviewer must get the patch even if this fails.
-        let summary = match compare(store, name, change_of(name), global) {
-            Ok(diff) => diff.summary(),
-            Err(error) => {
-                tracing::debug!("cannot compute the effective changes for {name}: {error}");
-                vec!["the effective changes could not be computed".to_owned()]
-            }
-        };
+        let diff = try_compare(store, name, changes);
+        let summary = diff.map_or_else(|| vec![FAILED.to_owned()], |diff| diff.summary());
         lines.extend(summary.iter().map(|line| format!("{prefix}{line}")));
     }
     if names.len() > MAX_SUBCLUSTERS && !lines.is_empty() {
@@ -95,6 +152,19 @@ fn summarize(
             .push(format!("subclusters that were not compared: {}", names.len() - MAX_SUBCLUSTERS));
     }
     lines
+}
+
+/// Only logs a failure, because a reviewer must still get the patch.
+fn try_compare(
+    store: &Store,
+    name: &str,
+    changes: &[RepositoryChange<'_>],
+) -> Option<EffectiveDiff> {
+    let diff = compare(store, name, change_of(changes, name), change_of(changes, GLOBAL));
+    diff.map_err(|error| {
+        tracing::debug!("cannot compute the effective changes for {name}: {error}")
+    })
+    .ok()
 }
 
 fn compare(
@@ -110,10 +180,12 @@ fn compare(
     subcluster.read(|repository| {
         with_global(store, |latest| {
             let list = |commit: fn(&RepositoryChange<'_>) -> Id| -> Result<_, Error> {
+                let repository = own.and_then(|it| it.quarantined).unwrap_or(repository);
                 let own = RevisionTree::of(repository, own.map_or(head, commit))?;
                 let global = match (latest, global) {
                     (Some(latest), Some(it)) => {
-                        Some(RevisionTree::of(latest.repository, commit(it))?)
+                        let repository = it.quarantined.unwrap_or(latest.repository);
+                        Some(RevisionTree::of(repository, commit(it))?)
                     }
                     _ => latest,
                 };

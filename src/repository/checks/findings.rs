@@ -1,5 +1,6 @@
 //! Formats validation results for the user.
 
+use ecconfigd_api::CommitDiagnostic;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_momentum::config::{Position, decode};
 use ecconfigd_validation::{Content, FileDiagnostic, Report, human};
@@ -19,6 +20,8 @@ const MAX_SUMMARY_MESSAGE: usize = 200;
 pub struct Findings {
     /// Each diagnostic with its source line and a caret, for terminals.
     pub text: String,
+    /// The first diagnostics of `text`, for programs.
+    pub diagnostics: Vec<CommitDiagnostic>,
     /// The most severe diagnostic and the number of others, on one line. Empty if there are none.
     pub summary: String,
     /// Whether there is an error, which rejects the change.
@@ -47,7 +50,8 @@ impl Findings {
         if let Some(more @ 1..) = found.len().checked_sub(MAX_SHOWN) {
             text.push_str(&format!("and {more} more\n"));
         }
-        Self { text, summary, has_errors: report.has_errors(), is_fatal: false }
+        let diagnostics = shown.diagnostics.iter().map(|found| locate(found, content)).collect();
+        Self { text, diagnostics, summary, has_errors: report.has_errors(), is_fatal: false }
     }
 
     /// The findings to report when validation could not run for a reason unrelated to the change.
@@ -68,7 +72,7 @@ impl Findings {
         tracing::error!(subcluster = %name, "cannot validate a change to subcluster {name}: {error}");
         let summary = "cannot enforce `refuse_risks` because the files could not be validated";
         let text = format!("error: {summary}\nnote: the server's log has the details\n");
-        Self { text, summary: summary.to_owned(), has_errors: true, is_fatal: false }
+        Self { text, summary: summary.to_owned(), has_errors: true, ..Self::default() }
     }
 
     /// Adds the problems that the change causes in another subcluster. They do not reject the change.
@@ -78,6 +82,8 @@ impl Findings {
         }
         let text = format!("{}In subcluster {subcluster}:\n{}", self.text, other.text);
         self.text = truncate(text);
+        let mark = |found| CommitDiagnostic { subcluster: Some(subcluster.to_owned()), ..found };
+        self.diagnostics.extend(other.diagnostics.into_iter().map(mark));
         if self.summary.is_empty() {
             self.summary = format!("in subcluster {subcluster}: {}", other.summary);
         }
@@ -93,6 +99,9 @@ impl Findings {
             true => other.text + &self.text,
             false => format!("{}{}", self.text, other.text),
         });
+        let position = if other.has_errors { 0 } else { self.diagnostics.len() };
+        self.diagnostics.splice(position..position, other.diagnostics);
+        self.diagnostics.truncate(MAX_SHOWN);
         self.has_errors |= other.has_errors;
         self.is_fatal |= other.is_fatal;
     }
@@ -113,6 +122,24 @@ fn truncate(text: String) -> String {
         end += line.len();
     }
     text
+}
+
+fn locate(
+    FileDiagnostic { file, diagnostic }: &FileDiagnostic,
+    content: &Content<'_>,
+) -> CommitDiagnostic {
+    let bytes = content(file).unwrap_or_default();
+    let Position { line, column } = Position::of(diagnostic.span.start, &decode(&bytes).0);
+    CommitDiagnostic {
+        file: file.clone(),
+        line,
+        column,
+        severity: <&str>::from(diagnostic.severity).to_owned(),
+        code: diagnostic.code.name().to_owned(),
+        message: diagnostic.message.clone(),
+        help: diagnostic.help.clone(),
+        subcluster: None,
+    }
 }
 
 /// Formats a diagnostic on one line: `default/ecelerity.conf, line 2: ...`.

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::Severity;
+use ecconfigd_policy::tokens::TokenLimits;
 use ecconfigd_settings::{RuleSurvey, SETTINGS_NAME, Settings, SettingsProblem};
 use ecconfigd_validation::{
     FileDiagnostic, MAX_KEY_SEARCH, Report, counted, new_private_key, validate_change,
@@ -36,6 +37,8 @@ pub(crate) struct LiveChange<'a> {
     pub(crate) old: Id,
     pub(crate) new: Id,
     pub(crate) other_half: Option<OtherHalf<'a>>,
+    /// The API token that receives the findings.
+    pub(crate) token: Option<TokenLimits<'a>>,
 }
 
 /// The change to `global` that is committed together with a change to a subcluster, or the reverse.
@@ -291,6 +294,13 @@ impl LiveChange<'_> {
                         || rejects && is_global_error(it)
                 });
                 let mut effects = Findings { has_errors: rejects, ..Findings::default() };
+                if self.token.is_some_and(|token| !token.sees(name.as_str()))
+                    && redact(&mut report)
+                {
+                    effects.text = format!(
+                        "warning: the change causes problems in subcluster {name}, which this token may not read\n"
+                    );
+                }
                 effects.add_from(name.as_str(), Findings::new(&report, &files));
                 findings.add(effects);
                 Ok(())
@@ -367,6 +377,18 @@ fn is_rollback(subcluster: &Subcluster, repository: &Repository, new: Id) -> Res
         }
     }
     Ok(false)
+}
+
+/// Removes everything that can quote the files of a subcluster. Returns whether one of them had an error or a warning.
+fn redact(report: &mut Report) -> bool {
+    let has_problems = (report.diagnostics.iter())
+        .any(|it| !is_in_global(it) && it.diagnostic.severity != Severity::Note);
+    report.diagnostics.retain(is_in_global);
+    for FileDiagnostic { diagnostic, .. } in &mut report.diagnostics {
+        diagnostic.message = "the details need read access to this subcluster".into();
+        (diagnostic.help, diagnostic.related) = Default::default();
+    }
+    has_problems
 }
 
 fn is_in_global(found: &FileDiagnostic) -> bool {

@@ -9,7 +9,7 @@
 //! | `live_change` | validates a change to the live configuration |
 //! | `whole_subcluster` | validation outside a push: new subclusters, manual ref updates, `ecconfigd check` |
 //! | `rules` | finds the rules in the settings that match nothing |
-//! | `effective` | summarizes the effective changes of a proposal or a commit |
+//! | `effective` | the effective changes of a proposal or a commit |
 //! | `findings` | formats the results |
 //!
 //! This file contains the cache of per-file results.
@@ -24,7 +24,7 @@ mod site_cache;
 mod site_files;
 mod whole_subcluster;
 
-pub use effective::{summarize_proposal, summarize_revisions};
+pub use effective::{preview_commit, summarize_proposal, summarize_revisions};
 pub use findings::{Findings, MAX_FINDINGS};
 pub use inspect::InspectionRequest;
 pub use known_nodes::known_nodes;

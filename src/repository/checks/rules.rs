@@ -1,7 +1,9 @@
 //! Compares the `writers` and `approval` rules with the cluster: its subclusters, files, accounts and members.
 
+use std::collections::HashSet;
 use std::fmt;
 
+use ecconfigd_base::time::time_zone;
 use ecconfigd_momentum::config::{Code, Diagnostic};
 use ecconfigd_settings::{RuleSurvey, SETTINGS_FILE, Settings};
 use ecconfigd_validation::{FileDiagnostic, Files};
@@ -49,6 +51,20 @@ pub(super) fn problems_in(
             Diagnostic::error(span, Code::InvalidSetting, message)
                 .with_help("upgrade all servers first"),
         );
+    }
+    // A zone that has become unreadable must not block other changes to the settings.
+    let old_zones: HashSet<&String> = before.time_zones.iter().map(|(name, _)| name).collect();
+    for (name, span) in changed.time_zones.iter().filter(|(name, _)| !old_zones.contains(name)) {
+        if time_zone(name).is_none() {
+            found.push(
+                Diagnostic::error(
+                    *span,
+                    Code::InvalidSetting,
+                    format!("unknown time zone {name:?}"),
+                )
+                .with_help("to list the zones, run `timedatectl list-timezones` on a server"),
+            );
+        }
     }
     found.into_iter().map(in_settings).collect()
 }

@@ -118,6 +118,7 @@ pub fn check_applied(store: &Store, name: &str, old: Id, new: Id) -> Result<Find
             old,
             new,
             other_half: None,
+            token: None,
         }
         .check()
     })

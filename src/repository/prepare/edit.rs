@@ -2,56 +2,82 @@
 
 use std::path::Path;
 
-use ecconfigd_git::protocol::RefCommand;
-use git2::Repository;
-use git2::build::TreeUpdateBuilder;
+use ecconfigd_api::FileOperation;
+use ecconfigd_git::protocol::{Id, RefCommand};
+use git2::{ObjectType, Oid, Repository};
 
-use super::new_objects;
+use super::{MergedFile, file_operations, new_objects};
 use crate::changes::signature;
 use crate::{Author, BOOT, Error, Quarantine, Subcluster, browse};
 
 /// The files of a new revision.
 #[derive(Clone, Copy)]
 pub enum NewFiles<'a> {
-    /// Replaces the content of an existing file: its path and the new text.
-    Edited(&'a str, &'a str),
+    /// Applies these operations in order.
+    Edited(&'a [FileOperation]),
+    /// Applies the result of a revert or a cherry-pick.
+    Merged(&'a [MergedFile]),
     /// Restores the tree of this revision.
     FromRevision(u64),
 }
 
-/// Prepares a commit on top of revision `parent`. Blocks.
+/// Prepares a commit on top of revision `parent`, or the first revision if that is 0. Returns `None` if the commit
+/// would change nothing. Blocks.
 ///
 /// # Errors
-/// [`Error::BadRef`] if the commit would change nothing, or another error if an object cannot be read or written.
+/// [`Error::BadPack`] or [`Error::BadRef`] if an operation is malformed or impossible, or another error if an object
+/// cannot be read or written.
 pub fn commit(
     subcluster: &Subcluster,
     parent: u64,
     files: NewFiles<'_>,
     (author, message): (&Author, &str),
     spool_dir: &Path,
-) -> Result<(RefCommand, Quarantine), Error> {
+) -> Result<Option<(RefCommand, Quarantine)>, Error> {
     let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
-    let parent = repository.find_commit(browse::commit_of(subcluster, parent)?)?;
-    let before = parent.tree()?;
+    let old = (parent > 0).then(|| browse::commit_of(subcluster, parent)).transpose()?;
+    let parent = old.map(|id| repository.find_commit(id)).transpose()?;
+    let before = match &parent {
+        Some(parent) => parent.tree()?,
+        None => repository.find_tree(repository.treebuilder(None)?.write()?)?,
+    };
     let tree = match files {
         NewFiles::FromRevision(revision) => {
             repository.find_commit(browse::commit_of(subcluster, revision)?)?.tree_id()
         }
-        NewFiles::Edited(path, text) => {
-            let mode = new_objects::blob_mode(before.get_path(path.as_ref())?.filemode());
-            let (mut update, blob) = (TreeUpdateBuilder::new(), repository.blob(text.as_bytes())?);
-            update.upsert(path, blob, mode).create_updated(&repository, &before)?
-        }
+        NewFiles::Merged(files) => file_operations::replace(&repository, &before, files)?,
+        NewFiles::Edited(operations) => file_operations::apply(&repository, &before, operations)?,
     };
     if tree == before.id() {
-        return Err(Error::BadRef("no changes to commit".into()));
+        return Ok(None);
     }
-    let who = signature(author)?;
-    let commit =
-        repository.commit(None, &who, &who, message, &repository.find_tree(tree)?, &[&parent])?;
-    let boot = RefCommand { name: BOOT.into(), old: parent.id().into(), new: commit.into() };
-    Ok((
-        boot,
-        new_objects::quarantine(subcluster, &repository, commit, Some(parent.id()), spool_dir)?,
-    ))
+    let (who, tree) = (signature(author)?, repository.find_tree(tree)?);
+    let commit = repository.commit(None, &who, &who, message, &tree, &Vec::from_iter(&parent))?;
+    let boot =
+        RefCommand { name: BOOT.into(), old: old.map_or(Id::ZERO, Id::from), new: commit.into() };
+    Ok(Some((boot, new_objects::quarantine(subcluster, &repository, commit, old, spool_dir)?)))
+}
+
+/// An ID that is equal for commits with the same parents, files, author's name and message. Unlike the commit's ID, it
+/// does not depend on when and from where the change was requested, so it identifies a retry. Blocks.
+///
+/// # Errors
+/// If the commit is in neither the subcluster nor the quarantine.
+pub fn change_id(
+    subcluster: &Subcluster,
+    quarantine: Option<&Quarantine>,
+    commit: Id,
+) -> Result<Id, Error> {
+    let read = |repository: &Repository| {
+        let commit = repository.find_commit(commit.into())?;
+        let ids = commit.parent_ids().chain([commit.tree_id()]);
+        let ids: String = ids.map(|id| id.to_string()).collect();
+        let author = commit.author();
+        let parts = [ids.as_bytes(), author.name_bytes(), commit.message_raw_bytes()];
+        Ok(Oid::hash_object(ObjectType::Blob, &parts.join(&b'\n'))?.into())
+    };
+    match quarantine {
+        Some(quarantine) => read(&quarantine.repository(subcluster)?),
+        None => subcluster.read(read),
+    }
 }

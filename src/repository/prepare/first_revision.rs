@@ -72,6 +72,17 @@ pub fn without_files(
     with_files(store, name, author, &[])
 }
 
+/// Prepares a new subcluster that has no revision, so that its first push can bring any history.
+///
+/// # Errors
+/// If the quarantine cannot be created.
+pub fn without_history(store: &Store) -> Result<PreparedChange, Error> {
+    let repository = Repository::from_odb(git2::Odb::new()?)?;
+    let mut pack = Buf::new();
+    repository.packbuilder()?.write_buf(&mut pack)?;
+    Ok(PreparedChange::new(Vec::new(), Quarantine::receive_standalone(store.dir(), &*pack)?))
+}
+
 fn with_files(
     store: &Store,
     name: &SubclusterName,

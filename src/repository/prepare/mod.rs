@@ -3,21 +3,24 @@
 
 mod copy;
 mod edit;
+mod file_operations;
 mod first_revision;
 mod imported_history;
 mod merge;
 pub(crate) mod new_objects;
 mod overlay;
+mod pick;
 mod rebase;
 mod saved_files;
 
 pub use self::copy::{copy, restore};
-pub use self::edit::{NewFiles, commit};
+pub use self::edit::{NewFiles, change_id, commit};
 pub(crate) use self::first_revision::template_tree;
-pub use self::first_revision::{from_templates, is_from_templates, without_files};
+pub use self::first_revision::{from_templates, is_from_templates, without_files, without_history};
 pub use self::imported_history::{ImportedHistory, import};
 pub use self::merge::merge;
-pub use self::overlay::overlay;
+pub use self::overlay::{OverlaidSecrets, overlay};
+pub use self::pick::{MergedFile, MergedRevision, PickedSecrets, cherry_pick, revert_revision};
 pub use self::rebase::rebase;
 pub use self::saved_files::{SavedFile, saved_files};
 use crate::{Quarantine, RefTransaction, RefUpdate};

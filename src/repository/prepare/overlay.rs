@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 use std::path::Path;
 
+use ecconfigd_base::secret_path;
 use ecconfigd_git::protocol::Id;
+use git2::build::TreeUpdateBuilder;
 use git2::{ObjectType, Oid, Repository};
 
 use super::new_objects;
@@ -12,33 +14,59 @@ use crate::incoming::quarantine::add_objects;
 use crate::push_rules::MAX_DEPTH;
 use crate::{Author, BOOT, Error, Head, PreparedChange, RefUpdate, Subcluster};
 
-/// Prepares a commit that copies the newest files of `source` into `subcluster`, keeping files that `source` lacks.
-/// Returns `None` if nothing would change. A large pack is spooled to `spool_dir`.
+/// The source's secrets, by their paths without the suffix.
+#[derive(Debug, Default)]
+pub struct OverlaidSecrets {
+    /// Those that the destination already has.
+    pub same: Vec<String>,
+    /// The others, each with its ciphertext for the destination.
+    pub reencrypted: Vec<(String, String)>,
+}
+
+/// Prepares a commit on `onto` that copies the files of the revision `from` of `source` into `subcluster`, keeping
+/// files that `source` lacks. Returns `None` if nothing would change. A large pack is spooled to `spool_dir`.
 ///
 /// # Errors
-/// If `source` has no revision, either subcluster is in CONFLICT, or an object cannot be read or written.
+/// If an object cannot be read or written.
 pub fn overlay(
-    subcluster: &Subcluster,
-    source: &Subcluster,
+    (subcluster, onto): (&Subcluster, Option<Head>),
+    (source, from): (&Subcluster, Head),
+    secrets: &OverlaidSecrets,
     author: &Author,
     spool_dir: &Path,
 ) -> Result<Option<PreparedChange>, Error> {
-    source.check_not_in_conflict()?;
-    subcluster.check_not_in_conflict()?;
-    let (from, onto) = (source.head()?, subcluster.snapshot().head);
     let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
     add_objects(&repository.odb()?, &source.objects())?;
 
     let parent = onto.map(|head| Oid::from(head.commit));
     let message = message(source, from, subcluster);
-    let Some(commit) = write_commit(&repository, from.commit.into(), parent, author, &message)?
-    else {
+    let upper = with_secrets(&repository, from.commit.into(), secrets)?;
+    let Some(commit) = write_commit(&repository, upper, parent, author, &message)? else {
         return Ok(None);
     };
     let quarantine = new_objects::quarantine(subcluster, &repository, commit, parent, spool_dir)?;
     let old = onto.map_or(Id::ZERO, |head| head.commit);
     let boot = RefUpdate { name: BOOT.into(), old, new: commit.into() };
     Ok(Some(PreparedChange::new(vec![boot], quarantine)))
+}
+
+/// The tree of `commit` without the secrets that the destination has, and with the others encrypted for it.
+fn with_secrets(
+    repository: &Repository,
+    commit: Oid,
+    OverlaidSecrets { same, reencrypted }: &OverlaidSecrets,
+) -> Result<Oid, Error> {
+    let (tree, mut update) = (repository.find_commit(commit)?.tree()?, TreeUpdateBuilder::new());
+    if same.is_empty() && reencrypted.is_empty() {
+        return Ok(tree.id());
+    }
+    let path = |name: &str| format!("{name}{}", secret_path::SUFFIX);
+    same.iter().for_each(|name| _ = update.remove(path(name)));
+    for (name, ciphertext) in reencrypted {
+        let mode = new_objects::blob_mode(tree.get_path(path(name).as_ref())?.filemode());
+        update.upsert(path(name), repository.blob(ciphertext.as_bytes())?, mode);
+    }
+    Ok(update.create_updated(repository, &tree)?)
 }
 
 fn message(source: &Subcluster, from: Head, onto: &Subcluster) -> String {
@@ -57,7 +85,6 @@ fn write_commit(
     author: &Author,
     message: &str,
 ) -> Result<Option<Oid>, Error> {
-    let upper = repository.find_commit(upper)?.tree_id();
     let parent = parent.map(|id| repository.find_commit(id)).transpose()?;
     let lower = parent.as_ref().map(git2::Commit::tree_id);
     let tree = match lower {

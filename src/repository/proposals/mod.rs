@@ -7,15 +7,19 @@
 //! | file | purpose |
 //! |---|---|
 //! | `records` | the refs that record who pushed and who approved |
+//! | `schedule` | the refs that record when a scheduled change is due, or why it was cancelled |
 //! | `review` | what a proposal would change now |
 //! | `patch` | shows that to a reviewer |
 
 mod patch;
 mod records;
 mod review;
+mod schedule;
 
+pub(crate) use self::patch::PatchWriter;
 pub use self::patch::ShownPatch;
 pub use self::records::records;
 pub(crate) use self::records::{APPROVALS, is_proposal_name};
 pub use self::review::{OpenProposal, ProposalHalf, Review, no_proposal};
 pub(crate) use self::review::{base_of, entries_between, outdated};
+pub use self::schedule::ScheduleEntry;

@@ -35,7 +35,7 @@ pub struct ShownPatch {
     pub warnings: Vec<PatchWarning>,
 }
 
-pub(super) struct PatchWriter {
+pub(crate) struct PatchWriter {
     is_masked: bool,
     patch: ShownPatch,
     /// The total size of the files compared so far.
@@ -48,13 +48,13 @@ pub(super) struct PatchWriter {
 }
 
 impl PatchWriter {
-    pub(super) fn new(is_masked: bool) -> Self {
+    pub(crate) fn new(is_masked: bool) -> Self {
         let patch = ShownPatch { is_whole: true, ..ShownPatch::default() };
         Self { is_masked, patch, read: 0, is_full: false, omitted_files: 0, omitted_warnings: 0 }
     }
 
     /// Adds a file, with `prefix` in front of its path.
-    pub(super) fn add(
+    pub(crate) fn add(
         &mut self,
         repository: &Repository,
         prefix: &str,
@@ -108,7 +108,7 @@ impl PatchWriter {
         self.add_lines(path, entry, files)
     }
 
-    pub(super) fn finish(mut self) -> ShownPatch {
+    pub(crate) fn finish(mut self) -> ShownPatch {
         let mut add = |code: &str, count: usize, message: String| {
             let warning = PatchWarning { code: code.into(), path: None, message };
             self.patch.warnings.extend((count > 0).then_some(warning));

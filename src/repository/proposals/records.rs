@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `proposed-by/ACCOUNT` | the commit that the account pushed last |
 //! | `joint/SUBCLUSTER/ACCOUNT` | the same, if the other half is in that subcluster. Version 6.0 finds no proposer, so it cannot approve one half |
+//! | `scheduled-by/ACCOUNT[/SUBCLUSTER]` | replaces these two in a scheduled change. Version 6.3 finds no proposer, so no approval deploys it early |
 //! | `contributed-by/ACCOUNT/COMMIT` | a commit that the account pushed in another proposal, on which this one builds |
 //! | `pushed-at` | the newest revision at the time of the last push |
 //! | `approved/ACCOUNT/BINDING` | the approved commit. A joint proposal has these in the subcluster, not in `global` |
@@ -16,10 +17,12 @@ use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::approval::{ChangeProposal, PROPOSALS};
 use ecconfigd_policy::proposal::ApprovalRecord;
+use ecconfigd_policy::schedule::Schedule;
 use git2::{ErrorCode, Repository};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use super::review::pending_commits;
+use super::schedule;
 use crate::{Error, Quarantine, RefValue, Snapshot, Subcluster};
 
 /// The prefix of the branches that only the server writes.
@@ -27,7 +30,7 @@ pub(crate) const APPROVALS: &str = "refs/heads/approvals/";
 
 const MAX_NAME: usize = 100;
 /// Account names may contain characters that are invalid in a ref name.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+pub(super) const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
 pub(crate) fn is_proposal_name(name: &str) -> bool {
     name.len() <= MAX_NAME
@@ -37,7 +40,7 @@ pub(crate) fn is_proposal_name(name: &str) -> bool {
 
 /// The meaning of a record's name.
 pub(super) enum ProposalRecord<'a> {
-    Proposed { account: String, joint_with: Option<&'a str> },
+    Proposed { account: String, joint_with: Option<&'a str>, is_scheduled: bool },
     Contributed { account: String, commit: &'a str },
     PushedAt,
     Approved(ApprovalRecord),
@@ -51,13 +54,16 @@ impl<'a> ProposalRecord<'a> {
             let binding = binding.map(str::to_owned);
             Self::Approved(ApprovalRecord { account: decode(account), binding })
         };
+        let proposed = |account, joint_with, is_scheduled| Self::Proposed {
+            account: decode(account),
+            joint_with,
+            is_scheduled,
+        };
         match name.split('/').collect::<Vec<_>>()[..] {
-            ["proposed-by", account] => {
-                Self::Proposed { account: decode(account), joint_with: None }
-            }
-            ["joint", other, account] => {
-                Self::Proposed { account: decode(account), joint_with: Some(other) }
-            }
+            ["proposed-by", account] => proposed(account, None, false),
+            ["joint", other, account] => proposed(account, Some(other), false),
+            ["scheduled-by", account] => proposed(account, None, true),
+            ["scheduled-by", account, other] => proposed(account, Some(other), true),
             ["contributed-by", account, commit] => {
                 Self::Contributed { account: decode(account), commit }
             }
@@ -71,10 +77,14 @@ impl<'a> ProposalRecord<'a> {
     fn ref_name(&self, proposal: &str) -> String {
         let encode = |account: &str| utf8_percent_encode(account, ESCAPED).to_string();
         let name = match self {
-            Self::Proposed { account, joint_with: None } => {
+            Self::Proposed { account, joint_with, is_scheduled: true } => {
+                let other = joint_with.map(|other| format!("/{other}")).unwrap_or_default();
+                format!("scheduled-by/{}{other}", encode(account))
+            }
+            Self::Proposed { account, joint_with: None, .. } => {
                 format!("proposed-by/{}", encode(account))
             }
-            Self::Proposed { account, joint_with: Some(other) } => {
+            Self::Proposed { account, joint_with: Some(other), .. } => {
                 format!("joint/{other}/{}", encode(account))
             }
             Self::Contributed { account, commit } => {
@@ -109,6 +119,10 @@ impl Snapshot {
     pub fn proposal(&self, name: &str) -> Option<ChangeProposal> {
         let commit =
             self.get(&format!("{PROPOSALS}{name}")).filter(|_| is_proposal_name(name))?.target;
+        Some(self.proposal_at(name, commit))
+    }
+
+    pub(super) fn proposal_at(&self, name: &str, commit: Id) -> ChangeProposal {
         let (mut proposed_by, mut is_recorded) = (Vec::new(), false);
         for (record, reference) in self.records_of(name) {
             if let ProposalRecord::Proposed { account, .. } = record {
@@ -117,7 +131,7 @@ impl Snapshot {
             }
         }
         proposed_by.retain(|_| is_recorded);
-        Some(ChangeProposal { name: name.to_owned(), commit, proposed_by, approved_by: Vec::new() })
+        ChangeProposal { name: name.to_owned(), commit, proposed_by, approved_by: Vec::new() }
     }
 
     /// The subcluster that has the other half of this proposal, if it is a joint one.
@@ -160,7 +174,10 @@ impl Snapshot {
     }
 
     /// The refs whose names start with `prefix`, each with the rest of its name.
-    fn refs_with_prefix(&self, prefix: String) -> impl Iterator<Item = (&str, &RefValue)> {
+    pub(super) fn refs_with_prefix(
+        &self,
+        prefix: String,
+    ) -> impl Iterator<Item = (&str, &RefValue)> {
         let rest = &self.refs()[self.refs().partition_point(|reference| reference.name < prefix)..];
         rest.iter()
             .map_while(move |reference| Some((reference.name.strip_prefix(&prefix)?, reference)))
@@ -168,24 +185,43 @@ impl Snapshot {
 }
 
 /// The updates of records that must accompany a command by `account`; none unless it pushes or deletes a proposal.
-/// `joint_with` is the other subcluster of a joint push. Blocks.
+/// `joint_with` is the other subcluster of a joint push. `schedule` is that of a change that is being created or
+/// deployed. Blocks.
 ///
 /// # Errors
-/// If the repository cannot be read.
+/// If the repository cannot be read, or the command would update or delete a proposal that has another schedule.
 pub fn records(
     subcluster: &Subcluster,
     quarantine: Option<&Quarantine>,
     command: &RefCommand,
     account: &str,
     joint_with: Option<&str>,
+    schedule: Option<&Schedule>,
 ) -> Result<Vec<RefCommand>, Error> {
     let name = command.name.strip_prefix(PROPOSALS).filter(|name| is_proposal_name(name));
     let Some(name) = name.filter(|_| command.old != command.new) else { return Ok(Vec::new()) };
     let (snapshot, mut values) = (subcluster.snapshot(), NewValues::new());
+    // The records that are deleted below come from the same snapshot, so this check holds until the change is applied.
+    let stored = snapshot.schedule(name).map(|entry| entry.schedule);
+    match schedule {
+        Some(schedule) if command.old.is_zero() => {
+            values.extend(
+                schedule::ref_names(name, schedule)?.into_iter().map(|it| (it, command.new)),
+            );
+        }
+        _ if command.old.is_zero() || stored.as_ref() == schedule => {}
+        Some(_) => return Err(Error::Stale { name: command.name.clone() }),
+        None => {
+            return Err(Error::BadRef(format!(
+                "{name} is a scheduled change, which cannot be updated or deleted\n\
+                 hint: to cancel it, run `eccfg scheduled cancel {name}`"
+            )));
+        }
+    }
     for (record, reference) in snapshot.records_of(name) {
         // An approval that raced with a deletion may be left over from an earlier proposal of this name.
         if command.old.is_zero() || command.new.is_zero() {
-            values.insert(reference.name.clone(), Id::ZERO);
+            values.entry(reference.name.clone()).or_insert(Id::ZERO);
         } else if let ProposalRecord::Approved(approval) = record {
             let binding = Some(ApprovalRecord::SUPERSEDED.to_owned());
             let superseded = ProposalRecord::Approved(ApprovalRecord { binding, ..approval });
@@ -194,7 +230,8 @@ pub fn records(
         }
     }
     if !command.new.is_zero() {
-        let proposed = ProposalRecord::Proposed { account: account.to_owned(), joint_with };
+        let (account, is_scheduled) = (account.to_owned(), schedule.is_some());
+        let proposed = ProposalRecord::Proposed { account, joint_with, is_scheduled };
         values.insert(proposed.ref_name(name), command.new);
         values.extend(
             snapshot.head.map(|head| (ProposalRecord::PushedAt.ref_name(name), head.commit)),

@@ -10,6 +10,7 @@ use git2::{ErrorCode, Oid, Repository};
 
 use super::patch::{PatchWriter, ShownPatch};
 use super::records::ProposalRecord;
+use super::schedule::ScheduleEntry;
 use crate::browse::authors::author_name;
 use crate::push_rules::changed_entries;
 use crate::{Error, Snapshot, Store, Subcluster};
@@ -53,6 +54,8 @@ pub struct Review {
     pub base_moved: bool,
     /// Why the proposal cannot be committed, with a hint.
     pub problem: Option<String>,
+    /// Set if it is a scheduled change.
+    pub scheduled: Option<ScheduleEntry>,
 }
 
 impl OpenProposal {
@@ -61,6 +64,33 @@ impl OpenProposal {
     /// # Errors
     /// [`Error::NotFound`] if it does not exist, or another error if a repository cannot be read.
     pub fn find(store: &Store, subcluster: &str, name: &str) -> Result<Self, Error> {
+        let found = Self::find_with(store, subcluster, name, |snapshot| snapshot.proposal(name))?;
+        found.ok_or_else(|| no_proposal(name))
+    }
+
+    /// Like [`Self::find`] for a scheduled change, which may have been cancelled. Blocks.
+    ///
+    /// # Errors
+    /// Same as [`Self::find`].
+    pub fn find_scheduled(store: &Store, subcluster: &str, name: &str) -> Result<Self, Error> {
+        let half = |snapshot: &Snapshot| {
+            let commit = snapshot.schedule(name)?.commit;
+            Some(snapshot.proposal(name).unwrap_or_else(|| snapshot.proposal_at(name, commit)))
+        };
+        Self::find_with(store, subcluster, name, half)?.ok_or_else(|| {
+            Error::NotFound(format!(
+                "scheduled change {name:?} does not exist, or has been deployed\n\
+                 hint: to list the scheduled changes, run `eccfg scheduled`"
+            ))
+        })
+    }
+
+    fn find_with(
+        store: &Store,
+        subcluster: &str,
+        name: &str,
+        half_in: impl Fn(&Snapshot) -> Option<ChangeProposal>,
+    ) -> Result<Option<Self>, Error> {
         let first = store.get(subcluster)?.snapshot();
         let mut names = vec![subcluster];
         names.extend(first.joint_with(name));
@@ -72,14 +102,11 @@ impl OpenProposal {
                 None => store.get(half)?.snapshot(),
             };
             let belongs = halves.is_empty() || snapshot.joint_with(name) == Some(subcluster);
-            let Some(proposal) = snapshot.proposal(name).filter(|_| belongs) else { break };
+            let Some(proposal) = half_in(&snapshot).filter(|_| belongs) else { break };
             halves.push(ProposalHalf { subcluster: store.get(half)?, snapshot, proposal });
         }
         halves.sort_by_key(|half| half.name() == GLOBAL);
-        match halves.is_empty() {
-            false => Ok(Self { halves }),
-            true => Err(no_proposal(name)),
-        }
+        Ok((!halves.is_empty()).then_some(Self { halves }))
     }
 
     /// Compares the proposal with the live configuration. Blocks.
@@ -120,16 +147,20 @@ impl OpenProposal {
         proposed_by.sort_unstable();
         proposed_by.dedup();
         let patches = halves.iter().zip(&entries).map(|(half, own)| (half.name(), &own[..]));
+        let (mut digest, scheduled) = (PatchDigest::of(patches), own.snapshot.schedule(name));
+        if let Some(entry) = &scheduled {
+            digest = digest.with_schedule(&entry.schedule);
+        }
         let facts = ProposalFacts {
             name: name.clone(),
             commits: halves.iter().map(|half| half.proposal.commit).collect(),
-            digest: PatchDigest::of(patches),
+            digest,
             files: entries.iter().map(Vec::len).sum(),
             proposed_by,
             authors,
             approvals: own.approvals(),
         };
-        Ok(Review { halves, entries, facts, author, message, base_moved, problem })
+        Ok(Review { halves, entries, facts, author, message, base_moved, problem, scheduled })
     }
 }
 
@@ -164,8 +195,12 @@ impl ProposalHalf {
     }
 
     /// Whether this half has moved since a joint push, or has lost the other one. That happens if a subcluster is
-    /// deleted, or through a member that runs version 6.0.
+    /// deleted, or through a member that runs version 6.0. One that runs version 6.3 can move a scheduled change.
     fn is_torn(&self, halves: &[Self]) -> bool {
+        let scheduled = self.snapshot.schedule(&self.proposal.name);
+        if scheduled.is_some_and(|entry| entry.commit != self.proposal.commit) {
+            return true;
+        }
         self.snapshot.records_of(&self.proposal.name).any(|(record, reference)| {
             let ProposalRecord::Proposed { joint_with: Some(other), .. } = record else {
                 return false;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_git::commit_signature::CommitSignature;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::{ConfigChange, NewSubcluster, PolicyRejection};
 use ecconfigd_settings::ActiveSettings;
 use git2::{Oid, Repository};
@@ -49,13 +50,15 @@ pub(super) fn check(
 
 /// Whether any subcluster has the commit, even if its branch has been deleted. A repeated push does not count.
 fn is_reused(store: &Store, change: &ConfigChange<'_>) -> Result<bool, Error> {
-    let has_commit = |repository: &Repository| Ok(repository.odb()?.exists(change.commit.into()));
-    // An unreadable subcluster must not block the commits to all others.
-    let is_stored =
-        store.opened_subclusters().iter().any(|it| it.read(has_commit).unwrap_or(false));
     let own = store.get(change.subcluster)?;
     let is_head = own.snapshot().head.is_some_and(|head| head.commit == change.commit);
-    Ok(is_stored && !is_head && own.revision_of(change.commit).is_none())
+    Ok(is_stored(store, change.commit) && !is_head && own.revision_of(change.commit).is_none())
+}
+
+/// Whether any readable subcluster has the commit. An unreadable one must not block the commits to all others. Blocks.
+pub fn is_stored(store: &Store, commit: Id) -> bool {
+    let has_commit = |repository: &Repository| Ok(repository.odb()?.exists(commit.into()));
+    store.opened_subclusters().iter().any(|it| it.read(has_commit).unwrap_or(false))
 }
 
 /// Returns the rejection if `account` may not create this subcluster. Otherwise, records in `prepared` which settings

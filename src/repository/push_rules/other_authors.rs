@@ -6,7 +6,7 @@ use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository};
 
 use crate::browse::authors::{author_name, matches_account};
-use crate::{Error, Subcluster};
+use crate::{Error, Pusher, Subcluster};
 
 /// Maximum number of revisions inspected per push, starting with the newest.
 const MAX_REVISIONS: usize = 1_000;
@@ -14,7 +14,7 @@ const MAX_REVISIONS: usize = 1_000;
 /// The revisions in a push whose author is not the pushing account.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct OtherAuthorRevisions {
-    /// The commit IDs, newest first.
+    /// The commit IDs, newest first. A push with an API token lists all its revisions, so that each names the token.
     pub commits: Vec<Id>,
     /// The author names.
     pub authors: BTreeSet<String>,
@@ -25,7 +25,7 @@ impl OtherAuthorRevisions {
     pub(super) fn find(
         repository: &Repository,
         subcluster: &Subcluster,
-        account: &str,
+        pusher: Pusher<'_>,
         (old, tip): (Oid, Oid),
     ) -> Result<Self, Error> {
         let is_new = |id: &Oid| *id != old && subcluster.revision_number(*id).is_none();
@@ -35,8 +35,11 @@ impl OtherAuthorRevisions {
             let Some(id) = next.filter(is_new) else { break };
             let commit = repository.find_commit(id)?;
             let author = author_name(&commit);
-            if !matches_account(&author, account) {
+            let is_other = !matches_account(&author, pusher.account);
+            if is_other || pusher.token.is_some() {
                 found.commits.push(id.into());
+            }
+            if is_other {
                 found.authors.insert(author);
             }
             next = commit.parent_ids().next();

@@ -8,6 +8,7 @@ use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::roles::PushRights;
+use ecconfigd_policy::tokens::TokenLimits;
 use ecconfigd_policy::{ChangeSource, ConfigChange, PolicyRejection};
 use ecconfigd_settings::ActiveSettings;
 use git2::{ErrorClass, ObjectType, Oid, Repository};
@@ -31,6 +32,8 @@ const MAX_PATHS: usize = 20;
 pub struct Pusher<'a> {
     /// The account name.
     pub account: &'a str,
+    /// The limits of the API token that the account pushes with.
+    pub token: Option<TokenLimits<'a>>,
     /// Which refs the account may update.
     pub rights: PushRights<'a>,
     /// The reason given for deploying the change despite validation errors.
@@ -220,6 +223,11 @@ impl PushValidator<'_> {
         if !ref_names::is_valid(name) {
             return reject("invalid ref name");
         }
+        let subcluster = self.subcluster.name().as_str();
+        if let Some(Err(rejection)) = self.pusher.token.map(|token| token.check_change(subcluster))
+        {
+            return Ok(Verdict::Rejected(rejection.into()));
+        }
         if let Err(rejection) = self.pusher.rights.check_ref(name) {
             return reject(rejection.to_string());
         }
@@ -310,7 +318,7 @@ impl PushValidator<'_> {
             true => OtherAuthorRevisions::find(
                 self.repository,
                 self.subcluster,
-                self.pusher.account,
+                self.pusher,
                 (command.old.into(), tip),
             )?,
             false => OtherAuthorRevisions::default(),
@@ -335,8 +343,9 @@ impl PushValidator<'_> {
         };
         let Self { store, repository, subcluster, .. } = *self;
         let (settings, old) = (&self.active.settings, self.before(command)?.into());
-        let new = command.new;
-        let change = LiveChange { store, settings, subcluster, repository, old, new, other_half };
+        let (new, token) = (command.new, self.pusher.token);
+        let change =
+            LiveChange { store, settings, subcluster, repository, old, new, other_half, token };
         let mut findings = change
             .check_settings()?
             .unwrap_or_else(|| change.check().unwrap_or_else(|error| change.unchecked(&error)));

@@ -137,7 +137,10 @@ impl Subcluster {
     }
 
     /// The newest revision. Fails if the repository is empty.
-    pub(crate) fn head(&self) -> Result<Head, Error> {
+    ///
+    /// # Errors
+    /// If there is none.
+    pub fn head(&self) -> Result<Head, Error> {
         let empty = || Error::BadRef(format!("subcluster {} has no revisions yet", self.name));
         self.snapshot().head.ok_or_else(empty)
     }

@@ -1,18 +1,19 @@
-//! Authentication: HTTP Basic, checked against the accounts. A node with a key needs no password.
+//! Authentication: HTTP Basic, checked against the accounts, or an API token. A node with a key needs no password.
 
 pub(crate) mod cross_site;
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_api::is_api_token;
 use ecconfigd_control::node_identity::AuthenticatedNode;
 use ecconfigd_control::{App, Caller, Error, login};
 use ecconfigd_http::{RequestBody, request_bytes};
 use headers::HeaderMapExt;
-use headers::authorization::{Authorization, Basic};
+use headers::authorization::{Authorization, Basic, Bearer};
 use hyper::{HeaderMap, Request};
 
-/// Authenticates a request by its name and password or, if it has none, by the connection's node key.
+/// Authenticates a request by its name and password or its API token or, if it has none, by the connection's node key.
 ///
 /// # Errors
 /// [`Error::Unauthorized`] or [`Error::UnknownKey`] if the credentials are missing or wrong; [`Error::Forbidden`] if
@@ -25,10 +26,26 @@ pub(crate) async fn authenticate(
     key: Option<&Arc<str>>,
 ) -> Result<Caller, Error> {
     let Some(Authorization(basic)) = request.headers().typed_get::<Authorization<Basic>>() else {
-        return AuthenticatedNode::caller(app, key.ok_or(Error::Unauthorized)?, client);
+        return match request.headers().typed_get::<Authorization<Bearer>>() {
+            Some(bearer) => with_token(app, bearer.token(), client, request).await,
+            None => AuthenticatedNode::caller(app, key.ok_or(Error::Unauthorized)?, client),
+        };
     };
+    if is_api_token(basic.password()) {
+        return with_token(app, basic.password(), client, request).await;
+    }
     login::log_in(app, (basic.username(), basic.password()), client, || request_bytes(request))
         .await
+}
+
+async fn with_token(
+    app: &Arc<App>,
+    token: &str,
+    client: IpAddr,
+    request: &Request<RequestBody>,
+) -> Result<Caller, Error> {
+    // Boxed to keep the future of every request small.
+    Box::pin(login::token::log_in(app, token, client, || request_bytes(request))).await
 }
 
 /// Checks that the caller still has the role that the request started with. The body may arrive many minutes after the
@@ -41,8 +58,8 @@ pub(crate) async fn confirm(
     headers: &HeaderMap,
     caller: &Caller,
 ) -> Result<(), Error> {
-    if let Some(node) = &caller.node {
-        return node.check(app);
+    if caller.node.is_some() || caller.token.is_some() {
+        return caller.check_revocation(app);
     }
     let Authorization(basic) =
         headers.typed_get::<Authorization<Basic>>().ok_or(Error::Unauthorized)?;

@@ -3,6 +3,7 @@
 use std::io::Read;
 use std::sync::Arc;
 
+use ecconfigd_base::message::shorten;
 use ecconfigd_control::limits::MAX_JSON_BODY;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
@@ -27,6 +28,19 @@ pub(crate) async fn read<T: DeserializeOwned>(
     caller: &Caller,
     request: Request<RequestBody>,
 ) -> Result<T, Error> {
+    parse(&receive(app, caller, request, MAX_JSON_BODY).await?, MAX_JSON_BODY)
+}
+
+/// Receives a JSON body of up to `limit` bytes, for [`parse`].
+///
+/// # Errors
+/// Same as [`read`].
+pub(crate) async fn receive(
+    app: &Arc<App>,
+    caller: &Caller,
+    request: Request<RequestBody>,
+    limit: u64,
+) -> Result<Upload, Error> {
     let (head, body) = request.into_parts();
     let content_type = head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let kind = content_type.and_then(|value| value.split(';').next());
@@ -34,19 +48,28 @@ pub(crate) async fn read<T: DeserializeOwned>(
         return Err(Error::NotJson);
     }
     // Reject early. Only git needs an oversized body to be read to the end.
-    if body.size_hint().lower() > MAX_JSON_BODY {
-        return Err(Error::TooLarge(MAX_JSON_BODY));
+    if body.size_hint().lower() > limit {
+        return Err(Error::TooLarge(limit));
     }
-    let upload = Upload::receive(&head.headers, body, MAX_JSON_BODY, app, caller).await?;
+    let upload = Upload::receive(&head.headers, body, limit, app, caller).await?;
     auth::confirm(app, &head.headers, caller).await?;
+    Ok(upload)
+}
+
+/// Decompresses and parses a body. Blocks if it is large.
+///
+/// # Errors
+/// Same as [`read`].
+pub(crate) fn parse<T: DeserializeOwned>(upload: &Upload, limit: u64) -> Result<T, Error> {
     let mut content = Vec::new();
-    let mut reader = upload.reader().take(MAX_JSON_BODY + 1);
+    let mut reader = upload.reader().take(limit + 1);
     reader.read_to_end(&mut content).map_err(|_| Error::ClientDisconnected)?;
-    if content.len() as u64 > MAX_JSON_BODY {
-        return Err(Error::TooLarge(MAX_JSON_BODY));
+    if content.len() as u64 > limit {
+        return Err(Error::TooLarge(limit));
     }
     serde_json::from_slice(&content).map_err(|error| {
-        let what = error.to_string().replace(char::is_control, " ");
+        // The error may quote a value of any size.
+        let what = shorten(&error.to_string().replace(char::is_control, " "), 500);
         Error::BadRequest(format!("malformed request: {what}"))
     })
 }

@@ -3,6 +3,7 @@
 //! A pattern-based router does not suit these URLs, because branch and file names contain slashes and git appends its
 //! own suffixes.
 
+pub(crate) mod accounts;
 mod action;
 pub(crate) mod files;
 pub(crate) mod git;
@@ -13,6 +14,7 @@ pub(crate) mod nodes;
 pub(crate) mod password;
 pub(crate) mod saved_files;
 pub(crate) mod subclusters;
+pub(crate) mod tokens;
 
 use ecconfigd_api::query::{decode, parameter};
 use ecconfigd_control::Error;
@@ -22,6 +24,10 @@ use ecconfigd_git::protocol::Service;
 
 use self::nodes::NodesQuery;
 use self::subclusters::SubclustersRoute;
+use self::tokens::TokensRoute;
+
+/// The OpenAPI document, which `api/openapi/` generates.
+pub(crate) const OPENAPI: &str = include_str!("../../../docs/openapi.json");
 
 /// A URL that may need no authentication.
 #[derive(Debug, PartialEq, Eq)]
@@ -67,8 +73,20 @@ pub(crate) enum Route {
     NodeKeys,
     /// `/metrics`: for Prometheus.
     Metrics,
+    /// `/openapi.json`: the description of the API.
+    OpenApi,
     /// `/password`: the caller's password.
     Password,
+    /// `/tokens…` and `/join-tokens…`: API tokens and join tokens.
+    Tokens(TokensRoute),
+    /// `/accounts`: all accounts.
+    Accounts,
+    /// `/accounts/NAME`: one account.
+    Account(String),
+    /// `/accounts/NAME/role`: its role.
+    AccountRole(String),
+    /// `/accounts/NAME/password`: its password.
+    AccountPassword(String),
     /// `/members`: the cluster's members.
     Members,
     /// `/members/NAME`: one member.
@@ -103,9 +121,11 @@ impl Route {
         match path {
             "/config" => return Ok(Self::ToList),
             "/config/" => return Ok(Self::List),
+            "/accounts" => return Ok(Self::Accounts),
             "/members" => return Ok(Self::Members),
             crate::metrics::PATH => return Ok(Self::Metrics),
             "/node-keys" => return Ok(Self::NodeKeys),
+            "/openapi.json" => return Ok(Self::OpenApi),
             "/password" => return Ok(Self::Password),
             "/nodes" => return NodesQuery::parse(query).map(Self::Nodes),
             _ => {}
@@ -119,6 +139,12 @@ impl Route {
                 subcluster: parameter(query, "subcluster")?,
                 replaces: parameter(query, "replaces")?,
             }));
+        }
+        if let Some(route) = TokensRoute::parse(path)? {
+            return Ok(Self::Tokens(route));
+        }
+        if let Some(below) = path.strip_prefix("/accounts/") {
+            return accounts::parse(below);
         }
         if let Some(name) = path.strip_prefix("/members/") {
             return Ok(Self::Member(decode(name)?));

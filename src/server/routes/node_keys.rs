@@ -18,9 +18,10 @@ use super::Route;
 use crate::request::json;
 
 /// Lists the nodes that have a key.
-pub(crate) fn list(app: &App) -> Response<Body> {
+pub(crate) fn list(app: &App, caller: &Caller) -> Response<Body> {
     let state = app.log.state();
     let keys = state.node_keys.valid().map(|(_, key)| key.clone());
+    let keys = keys.filter(|key| caller.sees(key.own_subcluster()));
     let listed =
         |NodeKey { node, subcluster, by, when, .. }| RegisteredKey { node, subcluster, by, when };
     let mut keys: Vec<_> = keys.map(listed).collect();
@@ -49,7 +50,7 @@ pub(crate) async fn handle<B>(
 /// The join token that a request sends instead of a password.
 pub(crate) fn bearer_token(headers: &HeaderMap) -> Option<String> {
     let Authorization(token) = headers.typed_get::<Authorization<Bearer>>()?;
-    Some(token.token().to_owned())
+    (!ecconfigd_api::is_api_token(token.token())).then(|| token.token().to_owned())
 }
 
 /// Registers a node with a join token.

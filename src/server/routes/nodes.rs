@@ -27,7 +27,7 @@ const MAX_DETAILED_FAILURES: usize = 1000;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NodesQuery {
     /// Restricts the list to one subcluster.
-    subcluster: Option<String>,
+    pub(super) subcluster: Option<String>,
     /// Whether to use only the reports that this member received.
     is_local: bool,
 }
@@ -101,8 +101,12 @@ fn write_list(
     let mut detailed = 0..MAX_DETAILED_FAILURES;
     // Most nodes have the same commits.
     let mut revisions: HashMap<(&str, Id), Revision> = HashMap::new();
+    // The row for `global` of a node in another subcluster is hidden too.
+    let is_visible =
+        |it: &&ReceivedReport| it.report.parts.iter().all(|part| caller.sees(&part.subcluster));
     let parts = reports
         .iter()
+        .filter(is_visible)
         .flat_map(|received| received.report.parts.iter().map(move |part| (received, part)));
     let parts = parts.filter(|(_, part)| subcluster.is_none_or(|name| part.subcluster == name));
     let nodes = parts.map(|(received, part)| {

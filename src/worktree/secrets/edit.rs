@@ -24,6 +24,19 @@ impl TreeEditor<'_> {
         ciphertext: &[u8],
         plaintext: &[u8],
     ) -> Result<(), Error> {
+        self.write_encrypted(tree_path, ciphertext, Some(plaintext))
+    }
+
+    /// Like [`Self::write_secret`], but without `plaintext`, none is kept on disk.
+    ///
+    /// # Errors
+    /// The same as for [`Self::write_secret`].
+    pub fn write_encrypted(
+        &self,
+        tree_path: &[u8],
+        ciphertext: &[u8],
+        plaintext: Option<&[u8]>,
+    ) -> Result<(), Error> {
         let (number, path) = self.working_copy.locate_index(tree_path);
         let (checkout, name) = (&self.working_copy.checkouts[number], secret_path::encrypted(path));
         if plaintext_path(checkout, &name).is_none() {
@@ -32,7 +45,9 @@ impl TreeEditor<'_> {
         self.ensure_free(checkout, path)?;
         self.ensure_free(checkout, &name)?;
         let id = checkout.repository.blob(ciphertext)?;
-        self.working_copy.secrets().cache().insert(id, plaintext)?;
+        if let Some(plaintext) = plaintext {
+            self.working_copy.secrets().cache().insert(id, plaintext)?;
+        }
         // The plaintext is written only once `PATH` has left the index, where it could be committed.
         self.write_version(number, &name, FileVersion { id, mode: FILE })?;
         let generation = self.working_copy.generation;

@@ -86,7 +86,7 @@ impl WorkingCopy {
         let merged =
             timed(format_args!("merge into {target}"), || match local_tree == base_tree {
                 true => Ok(MergeResult { files: upstream.clone(), conflicts: Vec::new() }),
-                false => merge(&checkout.repository, trees, strategy),
+                false => merge(&checkout.repository, trees, strategy).map_err(Error::from),
             })?;
         let plaintexts = Plaintexts::new();
         let mut plan = CheckoutPlan {

@@ -172,7 +172,10 @@ fn wc_option_selects_another_directory() {
     }
     let printed = machine.fails(1, "status");
     assert!(printed.contains("no working copy found in"), "{printed}");
-    assert!(printed.contains("to create one, run `eccfg bootstrap HOST`"), "{printed}");
+    assert!(
+        printed.contains("to make this machine a node, run `eccfg bootstrap HOST`"),
+        "{printed}"
+    );
 }
 
 #[test]

@@ -12,8 +12,10 @@ packaging() (
 check "the package scripts pass shellcheck" packaging
 check "the Postfix example passes shellcheck" \
     shellcheck "$top"/examples/postfix/{create-instance,eccfg-postfix,helper} "$top/tests/postfix-example"
+check "the CI and mirror examples pass shellcheck" \
+    shellcheck "$top"/examples/{ci/eccfg-ci,mirror/ecconfigd-mirror}
 check "the CI scripts pass shellcheck" shellcheck -x -P SCRIPTDIR "$top"/.ci/{run,extended}
 check "the tests pass shellcheck" \
-    shellcheck -S warning -s bash -x -P SCRIPTDIR run lib/*.sh cases/*.sh ../platforms/run ../postfix/run
+    shellcheck -S warning -s bash -x -P SCRIPTDIR run lib/*.sh cases/*.sh ../openapi/run ../platforms/run ../postfix/run
 check "dash can parse the init script" dash -n "$top/compat/init.d/ecconfigd"
 check "dash can parse ecconfigd_ctl" dash -n "$top/compat/ecconfigd_ctl"

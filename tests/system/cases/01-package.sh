@@ -49,6 +49,12 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/bash-completion/completions/ecconfigd_ctl
 -rw-r--r-- /usr/share/ecconfigd/etc/cron.d/msys-ecelerity
 -rw-r--r-- /usr/share/ecconfigd/etc/init.d/ecconfigd
+-rwxr-xr-x /usr/share/ecconfigd/examples/ci/eccfg-ci
+-rw-r--r-- /usr/share/ecconfigd/examples/ci/github-actions.yml
+-rw-r--r-- /usr/share/ecconfigd/examples/ci/gitlab-ci.yml
+-rwxr-xr-x /usr/share/ecconfigd/examples/mirror/ecconfigd-mirror
+-rw-r--r-- /usr/share/ecconfigd/examples/mirror/ecconfigd-mirror.service
+-rw-r--r-- /usr/share/ecconfigd/examples/mirror/ecconfigd-mirror.timer
 -rw-r--r-- /usr/share/ecconfigd/examples/postfix/config/main.cf
 -rw-r--r-- /usr/share/ecconfigd/examples/postfix/config/transport
 -rw-r--r-- /usr/share/ecconfigd/examples/postfix/count.awk
@@ -63,6 +69,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/changelog.gz
 -rw-r--r-- /usr/share/doc/ecconfigd/approvals.md
 -rw-r--r-- /usr/share/doc/ecconfigd/architecture.md
+-rw-r--r-- /usr/share/doc/ecconfigd/automation.md
 -rw-r--r-- /usr/share/doc/ecconfigd/backup.md
 -rw-r--r-- /usr/share/doc/ecconfigd/canary-analysis.md
 -rw-r--r-- /usr/share/doc/ecconfigd/cluster.md
@@ -83,6 +90,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/troubleshooting.md
 -rw-r--r-- /usr/share/doc/ecconfigd/nodes.md
 -rw-r--r-- /usr/share/doc/ecconfigd/notifications.md
+-rw-r--r-- /usr/share/doc/ecconfigd/openapi.json
 -rw-r--r-- /usr/share/doc/ecconfigd/overrides.md
 -rw-r--r-- /usr/share/doc/ecconfigd/performance.md
 -rw-r--r-- /usr/share/doc/ecconfigd/mail-checks.md

@@ -9,7 +9,7 @@ use std::os::unix::fs::DirBuilderExt;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::package_switch::{self, SwitchStep};
-use ecconfigd_base::print;
+use ecconfigd_base::{json, print};
 use ecconfigd_git::libgit2;
 use ecconfigd_subversion::takeover::TakeoverRecord;
 use nix::unistd::geteuid;
@@ -36,6 +36,7 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
     match TakeoverRecord::read(&layout)? {
         Some(record) if options.undo => {
             undo::undo(&layout, record, options.export.as_deref(), options.force)
+                .map(|()| json::changed(true))
         }
         Some(record) if !record.is_complete || package_switch::is_waiting(&layout) => {
             Err(Failure::usage(
@@ -43,7 +44,7 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
                  hint: run `ecconfigd takeover --undo`, then start again",
             ))
         }
-        Some(record) if options.finish => finish(&layout, record),
+        Some(record) if options.finish => finish(&layout, record).map(|()| json::changed(true)),
         Some(_) => {
             print::line(
                 "This host has already been taken over. Next, run `ecconfigd takeover --finish` or \
@@ -61,7 +62,7 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
                 return forward::dry_run(args, &plan, &options.conversion);
             }
             Failure::from_all(plan.obstacles())?;
-            forward::take_over(args, &plan, &options.conversion)
+            forward::take_over(args, &plan, &options.conversion).map(|()| json::changed(true))
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ecconfigd_api::{AssignmentKind, ReleaseId};
+use ecconfigd_base::json;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client::Remote;
 use ecconfigd_fleet::agent::{ActionResult, AgentAction, AgentMemory, NodeFiles};
@@ -25,6 +26,7 @@ use crate::agent::report::node_name;
 use crate::agent::restart::{self, Moment, PendingRestart};
 use crate::agent::state::ids;
 use crate::output::changes;
+use crate::session::only_on_node;
 
 /// A trial that is about to start.
 struct PreparedTrial<'a> {
@@ -367,6 +369,7 @@ impl<'a> Execution<'a> {
             *scanned = ids(&commits_of(self.working_copy, release));
         }
         changes::print_files(output, updated);
+        json::changed(previous != release);
         if updated.conflicts.is_empty() {
             self.print_revisions();
         }
@@ -376,11 +379,10 @@ impl<'a> Execution<'a> {
             return Ok(());
         }
         changes::print_conflicts(output, &updated.conflicts);
+        let note = only_on_node(self.update.session, "\nnote: the mail server was not reloaded");
+        let note = note.unwrap_or_default();
         Err(Error::refused(
-            format!(
-                "merge conflict in {}\nnote: the mail server was not reloaded",
-                conflicting_paths(&updated.conflicts)
-            ),
+            format!("merge conflict in {}{note}", conflicting_paths(&updated.conflicts)),
             [
                 "after fixing the conflicts in an editor, run `eccfg resolve`",
                 "to keep one side, run `eccfg resolve --mine` or `eccfg resolve --theirs`",

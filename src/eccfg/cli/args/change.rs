@@ -17,8 +17,10 @@ pub struct CommitOptions {
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     pub message: Option<String>,
     /// Create a proposal for another administrator to approve, even if no approval is required.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "at")]
     pub propose: bool,
+    #[command(flatten)]
+    pub schedule: ScheduleOptions,
     #[command(flatten)]
     pub deploy: DeployOptions,
     #[command(flatten)]
@@ -38,6 +40,14 @@ pub struct DeployOptions {
 }
 
 #[derive(Debug, Args)]
+pub struct ScheduleOptions {
+    /// Schedule the change for this time instead of deploying it now: 02:00 (the next one, in your time zone),
+    /// 'YYYY-MM-DD 02:00', '02:00 UTC' or +90m. See `eccfg scheduled`.
+    #[arg(long, value_name = "TIME", alias = "schedule", conflicts_with = "wait")]
+    pub at: Option<String>,
+}
+
+#[derive(Debug, Args)]
 pub struct CommitWaitOptions {
     /// Wait until all nodes run the change. Exit with status 1 if its rollout stops, a node fails, or time runs out.
     #[arg(long)]
@@ -49,7 +59,7 @@ pub struct CommitWaitOptions {
 
 #[derive(Debug, Args)]
 pub struct WaveOptions {
-    /// Deploy to all nodes immediately, overriding any waves or freeze. The override is recorded.
+    /// Deploy to all nodes immediately, overriding any waves, freeze or maintenance window. The override is recorded.
     #[arg(long, conflicts_with_all = ["waves", "bake"])]
     pub now: bool,
     /// Roll out in these waves: groups or percentages of nodes, such as canary,10%,50%. The override is recorded.
@@ -126,11 +136,44 @@ pub struct UndoOptions {
     #[arg(long, value_name = "REVISION", conflicts_with = "global")]
     pub with_global: Option<String>,
     #[command(flatten)]
+    pub schedule: ScheduleOptions,
+    #[command(flatten)]
     pub waves: WaveOptions,
     #[command(flatten)]
     pub wait: CommitWaitOptions,
     /// Revision number, or at least seven digits of a commit ID.
     pub revision: String,
+}
+
+#[derive(Debug, Args)]
+pub struct CherryPickOptions {
+    /// Do not prompt for confirmation.
+    #[arg(short, long)]
+    pub yes: bool,
+    /// Show what would change, without changing anything.
+    #[arg(short = 'n', long, alias = "preview", conflicts_with_all = ["manual", "wait"])]
+    pub dry_run: bool,
+    /// Commit message [default: that of the revision]. The origin is appended to it.
+    #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
+    pub message: Option<String>,
+    /// If there are conflicts, leave conflict markers in the working copy and commit nothing.
+    #[arg(long, conflicts_with = "at")]
+    pub manual: bool,
+    // Another spelling: `12 --from staging`.
+    #[arg(long, hide = true, value_name = "SUBCLUSTER")]
+    pub from: Option<String>,
+    #[command(flatten)]
+    pub schedule: ScheduleOptions,
+    #[command(flatten)]
+    pub deploy: DeployOptions,
+    #[command(flatten)]
+    pub wait: CommitWaitOptions,
+    /// Revision to apply, such as staging:12. The name of a subcluster alone lists its latest revisions.
+    #[arg(value_name = "SUBCLUSTER:REVISION")]
+    pub revision: String,
+    /// Apply only the changes to these files and directories, named from the top of the working copy.
+    #[arg(value_name = "FILE")]
+    pub paths: Vec<String>,
 }
 
 #[derive(Debug, Args)]

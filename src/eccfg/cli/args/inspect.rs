@@ -17,6 +17,9 @@ pub struct DiffOptions {
     /// Show the changes on the server that this node has not pulled.
     #[arg(long, alias = "remote", conflicts_with_all = ["revision", "change"])]
     pub server: bool,
+    // Has the ID of the global --server, which is therefore not added to this command a second time.
+    #[arg(id = "server_url", long = "server-url", hide = true)]
+    _server_url: Option<String>,
     /// Show only the number of changed lines in each file.
     #[arg(long)]
     pub stat: bool,
@@ -29,13 +32,13 @@ pub struct DiffOptions {
     /// With --effective, show only what changes on this node.
     #[arg(long, value_name = "NODE", requires = "effective")]
     pub node: Option<String>,
-    /// With --effective, the output format.
-    #[arg(long, value_name = "FORMAT", value_enum, default_value_t, requires = "effective")]
+    /// Output format.
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
     pub format: OutputFormat,
     // Accepted for git users and ignored: eccfg has no staging area.
     #[arg(long, alias = "cached", hide = true)]
     pub staged: bool,
-    /// Files and directories to compare [default: all]. Revisions can be given here too: diff 3 5 FILE.
+    /// Files and directories to compare [default: all]. Two revisions or subclusters can come first: diff 3 5 FILE.
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }

@@ -1,31 +1,39 @@
 //! The command-line definition. `--help` and eccfg(8) are generated from the doc comments and examples.
 
 mod access;
+mod account;
 mod change;
 mod inspect;
+mod login;
 mod nodes;
 mod proposals;
 mod rollout;
 mod secret;
 mod setup;
 mod subcluster;
+mod token;
 
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 use ecconfigd_base::help::{examples, exit_status};
+use ecconfigd_base::json;
 
 pub use self::access::{AccessCommand, ExplainOptions};
+pub use self::account::AccountCommand;
 pub use self::change::{
-    AcceptedSide, AddOptions, CommitOptions, CommitWaitOptions, CopyDirectoryOptions,
-    DeployOptions, PutOptions, ResolveOptions, RestoreOptions, UndoOptions,
+    AcceptedSide, AddOptions, CherryPickOptions, CommitOptions, CommitWaitOptions,
+    CopyDirectoryOptions, DeployOptions, PutOptions, ResolveOptions, RestoreOptions, UndoOptions,
 };
 pub use self::inspect::{
     BlameOptions, CheckOptions, DiffOptions, EvalOptions, FilesOptions, InspectionOptions,
     ListOptions, LogOptions, OutputFormat,
 };
+pub use self::login::{CheckoutOptions, LoginOptions, LogoutOptions};
 pub use self::nodes::{NodesCommand, NodesOptions, TimesOptions, WaitOptions};
-pub use self::proposals::{ApproveOptions, ProposalsCommand, ProposalsOptions};
+pub use self::proposals::{
+    ApproveOptions, ProposalsCommand, ProposalsOptions, ScheduledCommand, ScheduledOptions,
+};
 pub use self::rollout::{RolloutCommand, RolloutOptions};
 pub use self::secret::{KeyOwner, RotateKeyOptions, SecretCommand};
 pub use self::setup::{
@@ -33,19 +41,27 @@ pub use self::setup::{
     VerificationOptions,
 };
 pub use self::subcluster::{PinOptions, SubclusterCommand};
+pub use self::token::{TokenCreateOptions, TokensCommand};
 use crate::error::EXIT_CODES;
 
-/// Manage the configuration of a mail cluster from one of its nodes.
+/// The commands without `--format json`: they print a file as it is, or never end.
+const WITHOUT_JSON: [&str; 4] = ["cat", "helper", "secret show", "watch"];
+
+/// Manage the configuration of a mail cluster, from a node or from your own machine.
 ///
-/// eccfg acts on the working copy in /opt/msys/ecelerity/etc/conf, regardless of the current directory.
+/// On your own machine, start with `eccfg login HOST` and `eccfg checkout SUBCLUSTER`. Outside such a checkout, eccfg
+/// acts on the node's working copy in /opt/msys/ecelerity/etc/conf, regardless of the current directory.
 /// Options can be abbreviated to any unique prefix and written with a single hyphen.
 #[derive(Debug, Parser)]
 #[command(name = "eccfg", version = ecconfigd_base::version::full(), args_override_self = true)]
 #[command(after_help = format!("{}\n\n{}", examples(&[
+    "eccfg login cm1.example.com",
+    "eccfg checkout default",
     "eccfg status",
     "eccfg commit -m 'Listen on the new address'",
     "eccfg nodes",
 ]), exit_status(&EXIT_CODES)))]
+#[command(mut_subcommands = |command| json::with_format_option(command, &WITHOUT_JSON))]
 pub struct CommandLine {
     #[command(flatten)]
     pub options: GlobalOptions,
@@ -86,10 +102,18 @@ pub struct GlobalOptions {
     #[arg(long, global = true, value_name = "FILE")]
     pub signing_key: Option<PathBuf>,
 
-    /// Working copy to use, or a directory inside it to limit the command to [default:
-    /// /opt/msys/ecelerity/etc/conf].
+    /// Working copy to use, or a directory inside it to limit the command to [default: the checkout that contains the
+    /// current directory, or /opt/msys/ecelerity/etc/conf].
     #[arg(long = "wc", alias = "working-copy", global = true, value_name = "PATH")]
     pub working_copy: Option<PathBuf>,
+
+    /// Server to use without being a node [default: $ECCFG_SERVER, that of the working copy, or the last login].
+    #[arg(long = "server", global = true, value_name = "HOST[:PORT]")]
+    pub server_url: Option<String>,
+
+    /// Subcluster to act on, for commands that need no working copy [default: the working copy's].
+    #[arg(long, global = true, value_name = "NAME")]
+    pub subcluster: Option<String>,
 
     /// Use DIR as the root directory for all files. Requires no privileges.
     #[arg(long, global = true, value_name = "DIR")]
@@ -98,7 +122,29 @@ pub struct GlobalOptions {
 
 #[derive(Debug, Subcommand)]
 pub enum EccfgCommand {
-    /// Check out the configuration for the first time.
+    /// Log in to a server, to work without being a node.
+    ///
+    /// Verifies the server, asks for your password once, and stores a token for this machine in ~/.config/eccfg.
+    /// Logging in again replaces the token. In CI, set ECCFG_SERVER, ECCFG_TOKEN and ECCFG_FINGERPRINT instead.
+    #[command(after_help = examples(&[
+        "eccfg login --username postmaster cm1.example.com",
+        "eccfg login https://cm1.example.com:2027",
+    ]))]
+    Login(LoginOptions),
+    /// Revoke and delete the token of a login.
+    #[command(after_help = examples(&["eccfg logout"]))]
+    Logout(LogoutOptions),
+    /// Get a subcluster's files, to edit and commit them.
+    ///
+    /// Requires `eccfg login`, but not root. No mail server reads a checkout, and it is not listed as a node. Inside
+    /// it, eccfg acts on the checkout. Its history is stored in .eccfg, next to DIR. To set up a node, use
+    /// `eccfg bootstrap` instead.
+    #[command(after_help = examples(&["eccfg checkout default", "eccfg checkout west ~/mail/west"]))]
+    Checkout(CheckoutOptions),
+    /// Make this machine a node and fetch its configuration.
+    ///
+    /// To add a node without a password, run `eccfg token create --node NAME --subcluster NAME` where you are logged
+    /// in, or `ecconfigd token --node NAME` on a server. Both print the bootstrap command to run on the node.
     #[command(after_help = examples(&[
         "eccfg bootstrap --username admin --clustername west scmgr",
         "eccfg bootstrap --singlenode",
@@ -187,6 +233,7 @@ pub enum EccfgCommand {
         "eccfg commit -m 'Listen on the new address'",
         "eccfg commit --add-all -m 'Add a relay' default",
         "eccfg commit --wait -m 'Raise the queue limit'",
+        "eccfg commit --at 02:00 -m 'Switch to the new relay'",
         "eccfg commit --waves 10%,50% --bake 600 -m 'Tighten TLS settings'",
     ]))]
     Commit(CommitOptions),
@@ -198,6 +245,18 @@ pub enum EccfgCommand {
         command: Option<ProposalsCommand>,
         #[command(flatten)]
         options: ProposalsOptions,
+    },
+    /// List, show or cancel scheduled changes.
+    ///
+    /// To schedule a change, run `eccfg commit --at TIME`. At that time the server merges, authorizes and validates it
+    /// again, and deploys it. If that fails, or cannot be done within 15 minutes, the change is cancelled.
+    #[command(after_help = examples(&["eccfg scheduled", "eccfg scheduled 3f2a91c", "eccfg scheduled cancel 3f2a91c"]))]
+    #[command(args_conflicts_with_subcommands = true, alias = "schedule")]
+    Scheduled {
+        #[command(subcommand)]
+        command: Option<ScheduledCommand>,
+        #[command(flatten)]
+        options: ScheduledOptions,
     },
     /// Approve another administrator's proposal.
     ///
@@ -285,12 +344,17 @@ pub enum EccfgCommand {
     /// Show the working copy's subcluster, server and revision.
     #[command(after_help = examples(&["eccfg info"]))]
     Info,
-    /// Show local changes, or the differences between revisions.
+    /// Show local changes, or compare revisions or subclusters.
+    ///
+    /// With the names of two subclusters, each optionally with :REVISION, shows what would turn the first into the
+    /// second. The directories of nodes that only one of them has are skipped. Secrets are compared, but never shown.
     #[command(after_help = examples(&[
         "eccfg diff",
         "eccfg diff --server",
         "eccfg diff -r 41:47 default",
         "eccfg diff --effective -c 47",
+        "eccfg diff production staging",
+        "eccfg diff --effective production staging:12",
     ]))]
     Diff(DiffOptions),
     /// Check the configuration for errors before committing it.
@@ -340,7 +404,7 @@ pub enum EccfgCommand {
     ///
     /// Lists the revisions to undo and the affected files, asks for confirmation, and commits the result as a new
     /// revision. To undo one revision and keep the later ones, use `eccfg revert-revision`. Returning to the stable
-    /// release or the one before it skips waves and freezes.
+    /// release or the one before it skips waves, freezes and maintenance windows.
     #[command(after_help = examples(&["eccfg rollback 46", "eccfg rollback --now 41", "eccfg rollback --global --yes 12"]))]
     Rollback {
         #[command(flatten)]
@@ -360,6 +424,17 @@ pub enum EccfgCommand {
         #[arg(long, conflicts_with = "with_global")]
         manual: bool,
     },
+    /// Promote one revision from another subcluster.
+    ///
+    /// Merges the changes of that revision into this subcluster, or into the one that --subcluster names. Shows the
+    /// result, asks for confirmation, commits it, and pulls it. The commit message records the origin. Secrets are
+    /// encrypted for this subcluster, provided that you may show them in both.
+    #[command(after_help = examples(&[
+        "eccfg cherry-pick staging:12",
+        "eccfg cherry-pick --dry-run staging:12",
+        "eccfg cherry-pick --subcluster production --yes --wait staging:12",
+    ]))]
+    CherryPick(CherryPickOptions),
     /// Make a repository directory an exact copy of another.
     #[command(after_help = examples(&["eccfg clone mta1 mta2"]))]
     Clone(CopyDirectoryOptions),
@@ -377,12 +452,26 @@ pub enum EccfgCommand {
     #[command(after_help = examples(&["eccfg access explain postmaster default/ecelerity.conf"]))]
     #[command(subcommand)]
     Access(AccessCommand),
+    /// List, create, change and remove accounts.
+    ///
+    /// Changes need the password of an administrator whom no writers rule restricts. A token is not enough.
+    #[command(after_help = examples(&["eccfg account list", "eccfg account add --role administrator postmaster"]))]
+    #[command(subcommand, aliases = ["accounts", "user", "users"])]
+    Account(AccountCommand),
     /// Store keys and passwords encrypted.
     ///
     /// Only the servers can decrypt a secret. They send it to the registered nodes of its subcluster.
     #[command(after_help = examples(&["eccfg secret add default/dkim/example.com.key", "eccfg secret list"]))]
     #[command(subcommand)]
     Secret(SecretCommand),
+    /// Manage the tokens of CI jobs, scripts and new nodes.
+    #[command(alias = "tokens", after_help = examples(&[
+        "eccfg token create ci --subcluster west",
+        "eccfg token revoke ci",
+        "eccfg token create --node mta3 --subcluster west",
+    ]))]
+    #[command(subcommand)]
+    Token(TokensCommand),
     /// Trust a server's key.
     #[command(after_help = examples(&["eccfg trust scmgr", "eccfg trust --ca-file /etc/pki/ca.pem scmgr"]))]
     Trust(TrustOptions),
@@ -417,11 +506,24 @@ impl EccfgCommand {
             Self::Commit(_)
                 | Self::Rollback { .. }
                 | Self::RevertRevision { .. }
+                | Self::CherryPick(_)
                 | Self::Clone(_)
                 | Self::Overlay(_)
                 | Self::Secret(SecretCommand::RotateKey(_))
                 | Self::Put(PutOptions { destination: Some(_), .. })
         )
+    }
+
+    /// The value of `--at`.
+    pub fn schedule(&self) -> Option<&str> {
+        match self {
+            Self::Commit(options) => options.schedule.at.as_deref(),
+            Self::CherryPick(options) => options.schedule.at.as_deref(),
+            Self::Rollback { options, .. } | Self::RevertRevision { options, .. } => {
+                options.schedule.at.as_deref()
+            }
+            _ => None,
+        }
     }
 }
 

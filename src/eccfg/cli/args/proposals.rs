@@ -1,4 +1,4 @@
-//! The arguments of `eccfg proposals`, `approve` and `reject`.
+//! The arguments of `eccfg proposals`, `approve`, `reject` and `scheduled`.
 
 use clap::{Args, Subcommand};
 use ecconfigd_base::help::examples;
@@ -50,4 +50,28 @@ pub struct ApproveOptions {
     pub deploy: DeployOptions,
     /// Proposal to approve, as NAME or SUBCLUSTER/NAME.
     pub name: String,
+}
+
+#[derive(Debug, Args)]
+pub struct ScheduledOptions {
+    /// Output format.
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
+    pub format: OutputFormat,
+    /// Change to show, as NAME or SUBCLUSTER/NAME.
+    pub name: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum ScheduledCommand {
+    /// Cancel a scheduled change.
+    ///
+    /// Any administrator may cancel any change. It stays in the list for 30 days.
+    #[command(after_help = examples(&["eccfg scheduled cancel 3f2a91c"]))]
+    Cancel {
+        /// Change to cancel, as NAME or SUBCLUSTER/NAME.
+        name: String,
+    },
+    /// Another spelling of `eccfg scheduled [NAME]`.
+    #[command(hide = true, alias = "show", after_help = examples(&["eccfg scheduled list"]))]
+    List(ScheduledOptions),
 }

@@ -3,16 +3,11 @@
 use clap::{Args, Subcommand};
 use ecconfigd_base::help::examples;
 
-use super::OutputFormat;
-
 #[derive(Debug, Args)]
 pub struct RolloutOptions {
     /// Subcluster to act on [default: the working copy's].
     #[arg(long, value_name = "NAME", global = true)]
     pub subcluster: Option<String>,
-    /// Output format of the status [default: text].
-    #[arg(long, value_name = "FORMAT", value_enum)]
-    pub format: Option<OutputFormat>,
     #[command(subcommand)]
     pub command: Option<RolloutCommand>,
 }
@@ -24,18 +19,10 @@ pub enum RolloutCommand {
     /// After a stop, shows the failed nodes with their output, and the commands that end the stop. With
     /// `--subcluster global`, shows the combined state of all subclusters.
     #[command(after_help = examples(&["eccfg rollout status", "eccfg rollout status --subcluster global"]))]
-    Status {
-        /// Output format.
-        #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
-        format: OutputFormat,
-    },
+    Status,
     /// List past rollouts and their outcomes, newest first.
     #[command(after_help = examples(&["eccfg rollout history", "eccfg rollout history --format json"]))]
-    History {
-        /// Output format.
-        #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
-        format: OutputFormat,
-    },
+    History,
     /// Wait until all nodes run a change.
     ///
     /// A later release that contains the change also counts. Held and offline nodes are skipped. Exits with status 1

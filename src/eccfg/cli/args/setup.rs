@@ -25,6 +25,10 @@ pub struct BootstrapOptions {
     /// Set up a standalone node, without writing cluster.boot.
     #[arg(long)]
     pub singlenode: bool,
+    /// Do nothing if this node already has a working copy of this subcluster and server. That needs no token or
+    /// password.
+    #[arg(long)]
+    pub if_missing: bool,
     #[command(flatten)]
     pub enrollment: EnrollmentOptions,
     /// Server to check out from [default: localhost].
@@ -37,17 +41,23 @@ pub struct RegisterOptions {
     /// Name of this node [default: node_name in cluster.boot, or the short host name].
     #[arg(long, value_name = "NAME")]
     pub node_name: Option<String>,
-    /// Log in with a token from `ecconfigd token --node NAME` instead of a password. Use - to read it from standard
-    /// input [default: $ECCFG_TOKEN].
+    /// Log in with a token from `eccfg token create --node NAME` instead of a password. Use - to read it from
+    /// standard input [default: $ECCFG_TOKEN].
     #[arg(long, value_name = "TOKEN")]
     pub token: Option<String>,
     /// Replace another machine that is registered under this name.
     #[arg(long)]
     pub replace: bool,
+    /// Do nothing if this node already has a key under this name. That needs no token or password.
+    #[arg(long, conflicts_with = "replace")]
+    pub if_missing: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct JoinOptions {
+    /// Do nothing if this machine has already joined a cluster. That needs no password.
+    #[arg(long)]
+    pub if_missing: bool,
     #[command(flatten)]
     pub verification: VerificationOptions,
     /// Any member of the cluster, or the standalone server that becomes its first member.
@@ -60,8 +70,8 @@ pub struct EnrollmentOptions {
     /// Name of this node [default: node_name in cluster.boot, or the short host name].
     #[arg(long, value_name = "NAME")]
     pub node_name: Option<String>,
-    /// Log in with a token from `ecconfigd token --node NAME` instead of a password. Use - to read it from standard
-    /// input [default: $ECCFG_TOKEN].
+    /// Log in with a token from `eccfg token create --node NAME` instead of a password. Use - to read it from
+    /// standard input [default: $ECCFG_TOKEN].
     #[arg(long, value_name = "TOKEN")]
     pub token: Option<String>,
     #[command(flatten)]

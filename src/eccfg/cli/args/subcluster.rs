@@ -25,9 +25,11 @@ pub enum SubclusterCommand {
     /// Copy a subcluster.
     ///
     /// If DESTINATION exists, the latest files of SOURCE are copied over its files. Otherwise eccfg asks whether to
-    /// create it.
+    /// create it. Changes to existing files are shown before the question. Secrets are encrypted for DESTINATION,
+    /// provided that you may show them in both. To copy a single change, use `eccfg cherry-pick`.
     #[command(after_help = examples(&[
         "eccfg subcluster copy --with-history default west",
+        "eccfg subcluster copy --dry-run staging west",
         "eccfg subcluster copy staging west",
     ]))]
     Copy {
@@ -37,6 +39,9 @@ pub enum SubclusterCommand {
         /// Do not prompt before creating or overwriting DESTINATION.
         #[arg(short, long)]
         yes: bool,
+        /// Show what would change, without changing anything.
+        #[arg(short = 'n', long)]
+        dry_run: bool,
         /// Subcluster to copy.
         source: String,
         /// Subcluster to create or overwrite.
@@ -46,11 +51,18 @@ pub enum SubclusterCommand {
     #[command(after_help = examples(&[
         "eccfg subcluster create west",
         "eccfg subcluster create --no-templates postfix",
+        "eccfg subcluster create --empty imported",
     ]))]
     Create {
         /// Start without Momentum's files, for another mail server such as Postfix.
         #[arg(long)]
         no_templates: bool,
+        /// Start without any revision, so that you can push an existing git history to the branch boot.
+        #[arg(long, conflicts_with = "no_templates")]
+        empty: bool,
+        /// Do nothing if the subcluster exists.
+        #[arg(long)]
+        if_missing: bool,
         /// Name of the new subcluster.
         cluster: String,
     },

@@ -12,17 +12,20 @@ pub enum AliasTarget {
 
 /// Aliases and their targets. The first target that exists in the current context wins: `list` means `ls`, but after
 /// `subcluster` it means `clusters`.
-const ALIASES: [(&[&str], &[&str]); 26] = [
+const ALIASES: [(&[&str], &[&str]); 29] = [
     (&["update", "up"], &["pull"]),
     (&["fetch"], &["pull --dry-run"]),
     (&["st", "stat"], &["status"]),
     (&["ci", "checkin"], &["commit"]),
     (&["di"], &["diff"]),
+    (&["compare"], &["diff"]),
+    (&["cherrypick", "pick"], &["cherry-pick"]),
     (&["history", "hist"], &["log"]),
     (&["show"], &["log --patch --number 1"]),
     (&["annotate", "ann", "praise"], &["blame"]),
     (&["list", "ls", "ls-files", "ls-tree"], &["ls", "clusters"]),
-    (&["checkout", "co", "init"], &["bootstrap"]),
+    (&["co"], &["checkout"]),
+    (&["init"], &["bootstrap"]),
     // With `--`, git's checkout restores files.
     (&["checkout --", "co --"], &["restore"]),
     (&["move", "rename", "ren"], &["mv"]),
@@ -43,6 +46,11 @@ const ALIASES: [(&[&str], &[&str]); 26] = [
 ];
 
 const HINTS: [(&[&str], &str); 8] = [
+    (
+        &["promote"],
+        "hint: to apply revision 12 of staging to production, run `eccfg cherry-pick staging:12 --subcluster production`\n\
+         hint: to skip the remaining waves of a rollout, run `eccfg rollout promote`",
+    ),
     (
         &["push"],
         "note: `eccfg commit` sends changes to the server directly\n\
@@ -71,11 +79,6 @@ const HINTS: [(&[&str], &str); 8] = [
     (
         &["cleanup", "gc"],
         "note: no cleanup is needed, because eccfg recovers from an interrupted command automatically",
-    ),
-    (
-        &["users", "accounts"],
-        "hint: to list the accounts, run `ecconfigd users` on a server\n\
-         hint: to change your own password, run `eccfg passwd`",
     ),
 ];
 

@@ -21,6 +21,11 @@ const REVERT_REVISION: &str = "revert discards local changes and does not take a
     hint: to undo a revision, run `eccfg revert-revision REVISION`\n\
     hint: to restore an earlier version of a file, run `eccfg restore -r REVISION FILE`";
 
+/// The error for `eccfg checkout` with an option of `eccfg bootstrap`.
+const CHECKOUT_OF_NODE: &str = "checkout does not set up a node\n\
+    hint: to make this machine a node, run `eccfg bootstrap HOST` with the same options\n\
+    hint: to edit files here, run `eccfg login HOST`, then `eccfg checkout SUBCLUSTER`";
+
 /// Expands long options that are abbreviated or have a single hyphen (`-clustername`, `-mess=text`), and replaces
 /// command aliases. Short options, option values and everything after `--` are left unchanged.
 ///
@@ -79,6 +84,11 @@ impl ArgumentReader<'_> {
             }
             (NextArgument::Any, b"--json") if self.has_option("format") => {
                 Some(vec!["--format=json".into()])
+            }
+            (NextArgument::Any, option @ [b'-', ..])
+                if self.command.get_name() == "checkout" && is_bootstrap_option(option) =>
+            {
+                return Err(Error::usage(CHECKOUT_OF_NODE, []));
             }
             (NextArgument::Any, [b'-', b'-', name @ ..]) => self.long_option(name),
             (NextArgument::Any, [b'-', b'r' | b'c', digits @ ..])
@@ -182,12 +192,13 @@ impl ArgumentReader<'_> {
     /// Descends into the subcommand that this word names, if any, so that its options are recognized.
     fn command_word(&mut self, word: &[u8]) -> Result<Option<Vec<OsString>>, Error> {
         let Ok(word) = std::str::from_utf8(word) else { return Ok(None) };
-        if let Some(command) = self.command.find_subcommand(word) {
+        let before_files = self.has_separator.then(|| format!("{word} --"));
+        let before_files = before_files.and_then(|word| aliases::lookup(&word, self.command));
+        if let Some(command) = self.command.find_subcommand(word).filter(|_| before_files.is_none())
+        {
             self.command = command;
             return Ok(None);
         }
-        let before_files = self.has_separator.then(|| format!("{word} --"));
-        let before_files = before_files.and_then(|word| aliases::lookup(&word, self.command));
         match before_files.or_else(|| aliases::lookup(word, self.command)) {
             None => Ok(None),
             Some(AliasTarget::Hints(hints)) => {
@@ -201,6 +212,12 @@ impl ArgumentReader<'_> {
             }
         }
     }
+}
+
+fn is_bootstrap_option(argument: &[u8]) -> bool {
+    let argument = String::from_utf8_lossy(argument);
+    let name = argument.trim_start_matches('-').split('=').next().unwrap_or_default();
+    ["clustername", "singlenode", "node-name", "token", "fingerprint", "ca-file"].contains(&name)
 }
 
 fn has_short_name(option: &Arg, letter: u8) -> bool {

@@ -75,7 +75,7 @@ fn svn_and_git_commands_are_replaced_or_explained() {
         ("subcluster list", "subcluster clusters"),
         ("nodes rm mta2", "nodes remove mta2"),
         ("checkout -- a.conf", "restore -- a.conf"),
-        ("checkout cm1", "bootstrap cm1"),
+        ("co west", "checkout west"),
         ("version", "--version"),
         ("fetch", "pull --dry-run"),
         ("undelete a.conf", "restore a.conf"),
@@ -85,6 +85,7 @@ fn svn_and_git_commands_are_replaced_or_explained() {
     }
     for (typed, hints) in [
         ("push", "unknown command \"push\"\nnote: `eccfg commit` sends changes"),
+        ("checkout -clustername west cm1", CHECKOUT_OF_NODE),
         ("revert -r 12", REVERT_REVISION),
         ("revert -c12 a.conf", REVERT_REVISION),
     ] {
@@ -99,8 +100,8 @@ fn common_svn_commands_have_an_equivalent() {
     let mut eccfg = CommandLine::command();
     eccfg.build();
     for word in [
-        "update", "up", "st", "stat", "ci", "di", "annotate", "ann", "praise", "list", "checkout",
-        "co", "rm", "del", "remove", "resolved",
+        "update", "up", "st", "stat", "ci", "di", "annotate", "ann", "praise", "list", "co", "rm",
+        "del", "remove", "resolved",
     ] {
         let target = aliases::lookup(word, &eccfg);
         assert!(matches!(target, Some(AliasTarget::Command(_))), "{word}: {target:?}");

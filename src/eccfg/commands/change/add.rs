@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
-use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, LocalChange};
 
 use crate::Error;
 use crate::cli::args::AddOptions;
 use crate::cli::paths::resolve;
 use crate::cli::selection::selected_changes;
+use crate::output::changes::print_file;
 use crate::session::Session;
 
 pub fn run(session: &Session, options: &AddOptions) -> Result<(), Error> {
@@ -23,7 +23,7 @@ pub fn run(session: &Session, options: &AddOptions) -> Result<(), Error> {
     for change in &changes {
         working_copy.editor(&lock).add(change)?;
         let path = working_copy.path_of(change);
-        session.output.info(format_args!("A    {}", printable(&path)));
+        print_file(session.output, FileStatus::Added, &path);
     }
     session.output.info(match changes.is_empty() {
         true => "Nothing to add. `eccfg commit` always includes changes to tracked files.",

@@ -33,7 +33,7 @@ use crate::commit::{NewCommit, PushedCommit, commit_and_push, print_revision};
 use crate::connection::best_effort::report_status;
 use crate::login::LoginAs;
 use crate::output::diagnostics::print_diagnostics;
-use crate::session::Session;
+use crate::session::{Session, only_on_node};
 use crate::settings::settings_in;
 use crate::validate::Comparison;
 
@@ -95,9 +95,10 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     let has_committed = !revisions.is_empty();
     let is_in_rollout = print_next_steps(session);
     if has_committed && !is_in_rollout {
-        session
-            .output
-            .info("Other nodes will apply the change on their next pull (see `eccfg nodes`).");
+        let nodes = only_on_node(session, "Other nodes").unwrap_or("The nodes");
+        session.output.info(format_args!(
+            "{nodes} will apply the change on their next pull (see `eccfg nodes`)."
+        ));
     }
     if !proposals.is_empty() {
         return Err(Error::Proposed { proposals, options: options.deploy.to_arguments() });
@@ -165,7 +166,7 @@ fn validate_changes(
 }
 
 /// Prints the short form of the effective diff as a note, which keeps it out of the original's output.
-fn print_effective_changes(session: &Session, comparison: &Comparison<'_>) {
+pub fn print_effective_changes(session: &Session, comparison: &Comparison<'_>) {
     if session.output.is_quiet {
         return;
     }
@@ -236,7 +237,7 @@ fn check_all_parts(
         let checkout = &working_copy.checkouts[number];
         let base = checkout.files(Some(working_copy.head(checkout)?))?;
         let edits = store_edits(working_copy, changes)?;
-        apply_edits(checkout, &base, &checkout.files(Some(newest[number]))?, &edits)?;
+        apply_edits(session, checkout, &base, &checkout.files(Some(newest[number]))?, &edits)?;
         let subcluster = &checkout.subcluster;
         let paths: Vec<String> =
             edits.keys().map(|path| String::from_utf8_lossy(path).into()).collect();
@@ -286,7 +287,7 @@ fn commit_checkout(
     remote.may_rebase = true;
     let mut is_printed = false;
     let pushed = commit_and_push(session, remote, &new, |newest| {
-        let files = apply_edits(checkout, &base, newest, &edits)?;
+        let files = apply_edits(session, checkout, &base, newest, &edits)?;
         if !std::mem::replace(&mut is_printed, true) && files != *newest {
             print_changes(session, working_copy, changes);
         }
@@ -326,8 +327,9 @@ fn commit_both(
     let edits = [store_edits(working_copy, parts[0])?, store_edits(working_copy, parts[1])?];
     let mut is_printed = false;
     let pushed = commit_and_push_both(session, remote, checkouts, message, |newest| {
-        let edit =
-            |half: usize| apply_edits(checkouts[half], &bases[half], &newest[half], &edits[half]);
+        let edit = |half: usize| {
+            apply_edits(session, checkouts[half], &bases[half], &newest[half], &edits[half])
+        };
         let files = [edit(0)?, edit(1)?];
         let changes_both = files.iter().zip(newest).all(|(files, newest)| files != newest);
         if changes_both && !std::mem::replace(&mut is_printed, true) {
@@ -390,6 +392,7 @@ fn store_edits(working_copy: &WorkingCopy, changes: &[&LocalChange]) -> Result<F
 
 /// Applies the edits to the latest files. Fails if the same files have changed since `base`, the checked-out commit.
 fn apply_edits(
+    session: &Session,
     checkout: &Checkout,
     base: &TreeFiles,
     newest: &TreeFiles,
@@ -404,16 +407,16 @@ fn apply_edits(
     };
     let overlapping: Vec<Vec<u8>> = edits.iter().filter_map(overlapping_path).collect();
     if !overlapping.is_empty() {
-        return Err(Error::refused(
-            format!(
-                "commit aborted: the server has newer changes to the same files\n  {}",
-                printable_list(overlapping.iter().map(Vec::as_slice))
-            ),
-            [
-                "to merge them, run `eccfg pull`",
-                "if they are still rolling out or failed on this node, run `eccfg pull --now --retry`",
-            ],
-        ));
+        let retry = only_on_node(
+            session,
+            "if they are still rolling out or failed on this node, run `eccfg pull --now --retry`",
+        );
+        let hints = ["to merge them, run `eccfg pull`"].into_iter().chain(retry);
+        let message = format!(
+            "commit aborted: the server has newer changes to the same files\n  {}",
+            printable_list(overlapping.iter().map(Vec::as_slice))
+        );
+        return Err(Error::Refused { message, hints: hints.map(str::to_owned).collect() });
     }
     Ok(with_edits(newest, edits))
 }

@@ -8,6 +8,7 @@ use ecconfigd_worktree::{FileStatus, WorkingCopy};
 
 use crate::Error;
 use crate::cli::paths::{is_within, resolve_unambiguous, versioned_path};
+use crate::output::changes::print_file;
 use crate::session::Session;
 
 pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
@@ -20,7 +21,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     let paths: Vec<Vec<u8>> = paths.into_iter().collect();
     working_copy.editor(&lock).delete(&paths)?;
     for path in paths {
-        session.output.info(format_args!("D    {}", printable(&path)));
+        print_file(session.output, FileStatus::Deleted, &path);
     }
     Ok(())
 }

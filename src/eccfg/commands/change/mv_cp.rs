@@ -6,11 +6,13 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
+use ecconfigd_base::json;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, GLOBAL, WorkingCopy};
 
 use crate::Error;
 use crate::cli::paths::{is_within, resolve};
+use crate::output::changes::print_file;
 use crate::session::Session;
 
 /// A validated move or copy. The paths are relative to the root of the working copy.
@@ -96,9 +98,10 @@ pub fn mv(session: &Session, source: &Path, destination: &Path) -> Result<(), Er
     let parent = target.parent().unwrap_or(&target);
     fs::create_dir_all(parent).map_err(Error::file(parent))?;
     fs::rename(on_disk(&from), &target).map_err(Error::file(&target))?;
+    json::changed(true);
     working_copy.editor(&lock).delete(&tracked)?;
     for path in &tracked {
-        session.output.info(format_args!("D    {}", printable(path)));
+        print_file(session.output, FileStatus::Deleted, path);
     }
     // Untracked files move too, but remain untracked.
     let moved = |file: &Vec<u8>| [&to[..], &file[from.len()..]].concat();
@@ -108,7 +111,7 @@ pub fn mv(session: &Session, source: &Path, destination: &Path) -> Result<(), Er
         let is_new = matches!(change.status, FileStatus::Unknown | FileStatus::Ignored);
         if is_new && moved.contains(&path) {
             working_copy.editor(&lock).add(&change)?;
-            session.output.info(format_args!("A    {}", printable(&path)));
+            print_file(session.output, FileStatus::Added, &path);
         }
     }
     Ok(())
@@ -126,7 +129,7 @@ pub fn cp(session: &Session, source: &Path, destination: &Path) -> Result<(), Er
     for file in tracked {
         let copy = [&to[..], &file[from.len()..]].concat();
         if working_copy.editor(&lock).copy(&file, &copy)? {
-            session.output.info(format_args!("A    {}", printable(&copy)));
+            print_file(session.output, FileStatus::Added, &copy);
         }
     }
     Ok(())

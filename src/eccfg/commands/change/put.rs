@@ -18,7 +18,7 @@ use crate::agent::shell::{ShellCommand, console_command, has_succeeded};
 use crate::cli::args::PutOptions;
 use crate::cli::paths::resolve;
 use crate::commit::next_step::print_next_steps;
-use crate::commit::{NewCommit, RUNNING, commit_and_push, print_result};
+use crate::commit::{NewCommit, RUNNING, commit_and_push, print_commit, print_result};
 use crate::login::LoginAs;
 use crate::session::Session;
 
@@ -106,9 +106,7 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
         let mut remote = session.connect(&working_copy, checkout, login)?;
         match remote.save_file(&checkout.subcluster, &path, &content)? {
             SaveResult::Unchanged => session.output.info("Nothing to commit"),
-            SaveResult::Committed(commit) => {
-                session.output.info(format_args!("Committed {commit:.12}."));
-            }
+            SaveResult::Committed(commit) => print_commit(session.output, commit),
         }
         return Ok(());
     }

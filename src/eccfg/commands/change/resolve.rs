@@ -7,6 +7,7 @@ use crate::Error;
 use crate::cli::args::{AcceptedSide, ResolveOptions};
 use crate::cli::paths::shell_quoted;
 use crate::cli::selection::selected_changes;
+use crate::output::changes::record_file;
 use crate::session::Session;
 
 /// The marker that opens a conflict.
@@ -34,6 +35,7 @@ pub fn run(session: &Session, options: &ResolveOptions) -> Result<(), Error> {
         }
         let path = working_copy.path_of(&change);
         session.output.info(format_args!("Resolved conflict in {}", printable(&path)));
+        record_file("resolved", &path);
     }
     Ok(())
 }

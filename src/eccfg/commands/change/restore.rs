@@ -8,6 +8,7 @@ use crate::cli::args::RestoreOptions;
 use crate::cli::paths::{is_within, resolve_unambiguous, shell_quoted};
 use crate::cli::selection::take_revisions;
 use crate::history::{History, Revision};
+use crate::output::changes::{print_file, print_reverted};
 use crate::session::Session;
 
 pub fn run(session: &Session, options: &RestoreOptions) -> Result<(), Error> {
@@ -50,7 +51,7 @@ fn revert_changes(
     });
     for change in &changes {
         working_copy.editor(lock).revert(change)?;
-        session.output.info(format_args!("Reverted {}", printable(&working_copy.path_of(change))));
+        print_reverted(session.output, &working_copy.path_of(change));
     }
     Ok(!changes.is_empty())
 }
@@ -68,7 +69,10 @@ fn restore_version(
     let history = History::of(working_copy, checkout)?;
     let last = history.last_with(path, history.newest())?.ok_or_else(|| {
         Error::refused(
-            format!("{} not found in any revision known to this node", printable(tree_path)),
+            format!(
+                "{} not found in any revision known to this working copy",
+                printable(tree_path)
+            ),
             [],
         )
     })?;
@@ -98,7 +102,7 @@ fn restore_version(
         let status =
             if current.contains_key(file) { FileStatus::Modified } else { FileStatus::Added };
         let path = checkout.tree_path(file);
-        session.output.info(format_args!("{status}    {}", printable(&path)));
+        print_file(session.output, status, &path);
     }
     session.output.info(match files.is_empty() {
         true => format!("{} already matches revision {found}.", printable(tree_path)),

@@ -11,6 +11,7 @@ use crate::Error;
 use crate::cli::paths::{resolve, resolve_unambiguous, versioned_path};
 use crate::cli::selection::selected_changes;
 use crate::history::is_revision;
+use crate::output::changes::print_reverted;
 use crate::session::Session;
 
 pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
@@ -35,7 +36,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
         false => Vec::new(),
     };
     for path in &plaintexts {
-        session.output.info(format_args!("Reverted {}", printable(path)));
+        print_reverted(session.output, path);
     }
     if changes.is_empty() && plaintexts.is_empty() {
         session.output.info("Nothing to revert");
@@ -43,7 +44,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     for change in changes {
         working_copy.editor(&lock).revert(&change)?;
         let path = working_copy.path_of(&change);
-        session.output.info(format_args!("Reverted {}", printable(&path)));
+        print_reverted(session.output, &path);
     }
     Ok(())
 }

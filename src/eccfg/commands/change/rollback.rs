@@ -1,5 +1,6 @@
 //! `eccfg rollback` and `eccfg revert-revision`: commit a revision that undoes earlier ones, and pull it.
 
+use ecconfigd_base::json;
 use ecconfigd_base::print::{self, printable};
 use ecconfigd_client as client;
 use ecconfigd_client::{PushResult, Remote};
@@ -16,12 +17,14 @@ use crate::cli::args::UndoOptions;
 use crate::commands::rollout::{request_status, wait_for_commit};
 use crate::commit::joint::{UnpushedCommit, propose_both, push_both};
 use crate::commit::next_step::print_next_steps;
-use crate::commit::{NewCommit, create_commit, print_result, print_revision, push_commit};
+use crate::commit::{
+    NewCommit, create_commit, must_propose, print_commit, print_result, print_revision, push_commit,
+};
 use crate::history::reversal::{Extent, Reversal, related_revisions};
 use crate::login::LoginAs;
 use crate::output::diagnostics::print_diagnostics;
 use crate::output::{changes, require_confirmation};
-use crate::session::Session;
+use crate::session::{Session, only_on_node};
 use crate::validate::Comparison;
 
 /// With `is_manual`, conflicts are written to the working copy for the user to resolve.
@@ -57,7 +60,8 @@ pub fn run(
     if let Some(Part { number, reversal, .. }) =
         parts.iter().find(|part| !part.reversal.conflicts.is_empty())
     {
-        if !is_manual {
+        // Resolving by hand ends in a separate commit, which would not be scheduled.
+        if !is_manual || session.scheduled_at.get().is_some() {
             return Err(report_conflicts(session, reversal, *number != 0));
         }
         let (number, commit) = (*number, reversal.undone[0].commit.id());
@@ -77,7 +81,7 @@ pub fn run(
         let new = NewCommit { checkout, branch: BOOT, message: &message };
         commits[*number] = create_commit(session, &new, Some(before[*number]), &reversal.after)?;
     }
-    ensure_no_local_conflicts(session, &working_copy, &commits)?;
+    ensure_no_local_conflicts(session, &working_copy, &commits, "undo")?;
     // Do not block other commands while waiting for confirmation.
     drop(lock);
     if let [only] = &parts[..] {
@@ -126,14 +130,16 @@ fn push(
     if let &[own, global] = commits
         && remote.accepts_joint_push(&own.checkout.subcluster)?
     {
-        match push_both(session, &mut remote, [own, global]) {
-            Err(client::Error::NeedsApproval(_)) => {
+        match (!must_propose(session)).then(|| push_both(session, &mut remote, [own, global])) {
+            None | Some(Err(client::Error::NeedsApproval(_))) => {
                 if let Some(created) = propose_both(session, &mut remote, [own, global])? {
                     let options = options.waves.to_arguments();
                     return Err(Error::Proposed { proposals: vec![created], options });
                 }
             }
-            result => results.extend(result.map_err(|error| explain_stale_push(error.into()))?),
+            Some(result) => {
+                results.extend(result.map_err(|error| explain_stale_push(error.into()))?)
+            }
         }
     }
     let (mut revisions, mut proposals) = (Vec::new(), Vec::new());
@@ -147,7 +153,7 @@ fn push(
                 print_revision(session.output, checkout, revision);
                 revisions.push((checkout.subcluster.clone(), revision));
             }
-            Ok(_) => session.output.info(format_args!("Committed {commit:.12}.")),
+            Ok(_) => print_commit(session.output, commit),
             Err(Error::Proposed { proposals: new, .. }) => proposals.extend(new),
             Err(error) if revisions.is_empty() => return Err(explain_stale_push(error)),
             Err(error) => return Err(error),
@@ -161,7 +167,7 @@ fn push(
 }
 
 /// Pulls this node's assignment. The other nodes receive it even if this fails.
-fn pull_new_revision(session: &Session) -> Result<(), Error> {
+pub fn pull_new_revision(session: &Session) -> Result<(), Error> {
     // Not `pull --now`: the newest release may contain other commits that a freeze or a pause is holding back.
     pull(session, UpdateMode::default()).inspect_err(|error| {
         if !matches!(error, Error::Reload(_)) {
@@ -174,10 +180,11 @@ fn pull_new_revision(session: &Session) -> Result<(), Error> {
 }
 
 /// Fails if local changes would prevent checking out `commits` on this node.
-fn ensure_no_local_conflicts(
+pub fn ensure_no_local_conflicts(
     session: &Session,
     working_copy: &WorkingCopy,
     commits: &[Oid],
+    verb: &str,
 ) -> Result<(), Error> {
     let plan = working_copy.plan(commits, MergeStrategy::Abort)?;
     if plan.conflicts.is_empty() {
@@ -185,7 +192,9 @@ fn ensure_no_local_conflicts(
     }
     changes::print_conflicts(session.output, &plan.conflicts);
     Err(Error::refused(
-        "cannot undo: the result conflicts with local changes\nnote: nothing was committed",
+        format!(
+            "cannot {verb}: the result conflicts with local changes\nnote: nothing was committed"
+        ),
         ["commit the local changes, or discard them with `eccfg revert FILE`"],
     ))
 }
@@ -241,7 +250,7 @@ fn confirm(
     }
     if has_unknown {
         return Err(Error::refused(
-            "--yes cannot undo revisions that this node has not pulled\nnote: nothing was committed",
+            "--yes cannot undo revisions that you have not pulled\nnote: nothing was committed",
             [
                 "to review them, run the command again without --yes",
                 "to pull them, run `eccfg pull --now`",
@@ -295,17 +304,26 @@ pub fn reverse_on_disk(
     newest: &[Oid],
     commit: Oid,
 ) -> Result<(), Error> {
-    if !working_copy.is_at(newest)? {
-        return Err(Error::refused(
-            "--manual requires the latest revision, which this node does not have",
-            ["to update the working copy, run `eccfg pull`"],
-        ));
-    }
+    ensure_at_newest(&working_copy, newest)?;
     let updated = working_copy.updater(lock).reverse(number, commit)?;
+    json::changed(true);
     changes::print_files(session.output, &updated);
     print_conflicts(session, &updated.conflicts);
+    let reload =
+        only_on_node(session, ", and the mail server was not reloaded").unwrap_or_default();
     Err(Error::refused(
-        "the files marked C have conflicts\nnote: nothing was committed, and the mail server was not reloaded",
+        format!("the files marked C have conflicts\nnote: nothing was committed{reload}"),
         ["edit the files, then run `eccfg resolve` and `eccfg commit`"],
     ))
+}
+
+/// Fails unless the commits `newest` are checked out, as `--manual` requires.
+pub fn ensure_at_newest(working_copy: &WorkingCopy, newest: &[Oid]) -> Result<(), Error> {
+    match working_copy.is_at(newest)? {
+        true => Ok(()),
+        false => Err(Error::refused(
+            "--manual requires the latest revision, which you have not pulled",
+            ["to update the working copy, run `eccfg pull`"],
+        )),
+    }
 }

@@ -1,5 +1,6 @@
 //! `eccfg proposals saved` and `eccfg proposals restore`: the local copies of this node's proposals.
 
+use ecconfigd_base::json;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_worktree::{MergeStrategy, RestoredProposal, SavedProposal};
@@ -9,13 +10,25 @@ use crate::Error;
 use crate::agent::drift::expire_scan;
 use crate::commands::nodes::fitted_lines;
 use crate::output::changes;
-use crate::session::Session;
+use crate::session::{Session, only_on_node};
 
 pub fn list(session: &Session) -> Result<(), Error> {
     let (_lock, working_copy) = session.lock_working_copy()?;
     let all = SavedProposal::list(&working_copy.paths)?;
+    if json::is_requested() {
+        let entry = |saved: &SavedProposal| {
+            let files: Vec<_> =
+                saved.paths().map(|(path, _)| String::from_utf8_lossy(path)).collect();
+            serde_json::json!({
+                "name": saved.name, "subcluster": saved.subcluster, "time": saved.when, "message": saved.message,
+                "files": files,
+            })
+        };
+        json::print(&all.iter().map(entry).collect::<Vec<_>>());
+        return Ok(());
+    }
     if all.is_empty() {
-        session.output.info("No proposals are saved on this node.");
+        session.output.info("No proposals are saved in this working copy.");
         return Ok(());
     }
     let cells = |saved: &SavedProposal| {
@@ -40,8 +53,8 @@ pub fn restore(session: &Session, wanted: &str, is_manual: bool) -> Result<(), E
     let saved = all.iter().find(|saved| saved.name == name).ok_or_else(|| {
         Error::refused(
             format!(
-                "proposal {name:?} is not saved on this node\n\
-                 note: only the node that created a proposal has a copy, until it is approved"
+                "proposal {name:?} is not saved in this working copy\n\
+                 note: only the working copy that created a proposal has a copy, until it is approved"
             ),
             ["to list the copies, run `eccfg proposals saved`"],
         )
@@ -74,18 +87,23 @@ pub fn restore(session: &Session, wanted: &str, is_manual: bool) -> Result<(), E
         session.output.info("Nothing to restore: the working copy already has these changes");
         return Ok(());
     }
+    json::changed(true);
     expire_scan(&working_copy);
     changes::print_files(session.output, &updated);
     print_conflicts(session, &updated.conflicts);
     changes::print_invalidated_directory(session.output, &working_copy, directory.as_deref());
     if !updated.conflicts.is_empty() {
+        let note =
+            only_on_node(session, "\nnote: the mail server was not reloaded").unwrap_or_default();
         return Err(Error::refused(
-            "the files marked C have conflicts\nnote: the mail server was not reloaded",
+            format!("the files marked C have conflicts{note}"),
             ["edit the files, then run `eccfg resolve` and `eccfg commit`"],
         ));
     }
+    let effect =
+        if session.user.is_none() { ", which the next reload on this node loads" } else { "" };
     session.output.info(format_args!(
-        "Restored proposal {name} as local changes, which the next reload on this node loads.\n\
+        "Restored proposal {name} as local changes{effect}.\n\
          To propose them again, run `eccfg commit --propose`."
     ));
     Ok(())

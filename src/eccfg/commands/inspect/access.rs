@@ -30,7 +30,9 @@ pub fn explain(session: &Session, options: &ExplainOptions) -> Result<(), Error>
 
 /// The subcluster that contains the file, and the path in its repository.
 fn locate(session: &Session, options: &ExplainOptions) -> Result<(String, String), Error> {
-    let path = match options.subcluster.is_some() && options.path.is_relative() {
+    let is_elsewhere = options.subcluster.is_some()
+        || session.user.as_ref().is_some_and(|user| user.checkout.is_none());
+    let path = match is_elsewhere && options.path.is_relative() {
         true => options.path.to_string_lossy().into_owned(),
         false => String::from_utf8_lossy(&resolve(&session.working_copy()?, &options.path)?).into(),
     };

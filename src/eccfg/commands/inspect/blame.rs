@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
+use ecconfigd_base::json;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{Checkout, WorkingCopy, write_tree};
 use git2::{Blame, Oid, Repository, Signature};
@@ -48,6 +49,18 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     let text: Vec<&[u8]> = blob.content().split_inclusive(|&byte| byte == b'\n').collect();
     let (first, last) = line_range(options.lines.as_deref(), text.len())?;
     lines.resize(text.len(), (String::new(), String::new(), String::new()));
+    if json::is_requested() {
+        let numbered = (1..).zip(lines.iter().zip(&text)).take(last).skip(first - 1);
+        let entries = numbered.map(|(line, ((revision, author, _), text)): (usize, _)| {
+            let revision = revision.parse::<u64>().ok();
+            serde_json::json!({
+                "line": line, "revision": revision, "author": revision.map(|_| author),
+                "text": String::from_utf8_lossy(text.strip_suffix(b"\n").unwrap_or(text)),
+            })
+        });
+        json::print(&entries.collect::<Vec<_>>());
+        return Ok(());
+    }
     let width = |column: fn(&(String, String, String)) -> &String| {
         lines.iter().map(|line| column(line).chars().count()).max().unwrap_or_default()
     };

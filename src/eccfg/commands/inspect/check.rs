@@ -19,6 +19,9 @@ use crate::validate::{Comparison, GitClone, validate_file};
 /// The git clone that `--wc` names or that contains the current directory. On a node, a repository found through the
 /// current directory counts only if it is a clone of a subcluster.
 pub fn clone_of_caller(session: &Session) -> Option<GitClone> {
+    if session.user.as_ref().is_some_and(|user| user.checkout.is_some()) {
+        return None;
+    }
     let named = session.options.working_copy.clone();
     let is_named = named.is_some();
     let clone = GitClone::discover(&named.or_else(|| env::current_dir().ok())?)?;
@@ -120,6 +123,7 @@ fn check(
     let text = options.format.show(&report, &content, Colors::text_style(&stdout()));
     match options.format {
         ReportFormat::Human => session.output.print_styled(&text)?,
+        ReportFormat::Json => ecconfigd_base::json::print_rendered(&text),
         _ => session.output.print_bytes(text.as_bytes())?,
     }
     if report.diagnostics.is_empty() && options.format == ReportFormat::Human {

@@ -12,11 +12,11 @@ use crate::Error;
 use crate::agent::heads::fetch_newest;
 use crate::cli::args::DiffOptions;
 use crate::cli::paths::{is_within, resolve};
-use crate::cli::selection::{selected_changes, take_revisions};
+use crate::cli::selection::{selected_changes, split_subcluster, take_revisions};
 use crate::history::{History, RevisionRange};
 use crate::login::LoginAs;
 use crate::output::color::PaintedText;
-use crate::output::patch::PatchFormat;
+use crate::output::patch::{PatchFormat, changed_files, patch_or_json};
 use crate::session::Session;
 use crate::validate::Comparison;
 
@@ -185,6 +185,23 @@ impl<'w> Selection<'w> {
                     contains_path(checkout, before) || contains_path(checkout, after)
                 });
             if !is_known {
+                let own = &self.working_copy.checkouts[0].subcluster;
+                if let Some((name, revision)) = str::from_utf8(path).ok().and_then(split_subcluster)
+                    && self.paths.len() == 1
+                {
+                    let path = printable(path);
+                    let compare =
+                        format!("if {name} is a subcluster, run `eccfg diff {own}:HEAD {path}`");
+                    let message =
+                        format!("{path} not found in the working copy or the compared revisions");
+                    let show = format!(
+                        "to show that revision, run `eccfg log --patch -r {revision} --subcluster {name}`"
+                    );
+                    return Err(match revision {
+                        "HEAD" => Error::refused(message, [&compare]),
+                        _ => Error::refused(message, [&compare, &show]),
+                    });
+                }
                 return Err(Error::refused(
                     format!(
                         "{} not found in the working copy or the compared revisions",
@@ -195,6 +212,7 @@ impl<'w> Selection<'w> {
             }
         }
         let mut patch = PaintedText::default();
+        let mut files = Vec::new();
         for (checkout, before, after) in &mut differences {
             let is_selected = |file: &Vec<u8>| {
                 let file = checkout.tree_path(file);
@@ -204,13 +222,14 @@ impl<'w> Selection<'w> {
             if let DiffFormat::Patch(format) = format {
                 before.retain(|file, _| is_selected(file));
                 patch.append(format.between_files(checkout, before, after)?);
+                files.extend(changed_files(checkout.prefix, before, after));
             } else {
                 // The other files are part of the configuration, but their changes are not.
                 after.extend(before.clone().into_iter().filter(|(file, _)| !is_selected(file)));
             }
         }
         match format {
-            DiffFormat::Patch(_) => Ok(patch),
+            DiffFormat::Patch(_) => Ok(patch_or_json(patch, &files)),
             DiffFormat::Effective(view) => {
                 view.render(&Comparison::of_files(self.working_copy, differences)?)
             }

@@ -36,7 +36,12 @@ impl EffectiveView {
             nodes.retain(|node| !node.name.eq_ignore_ascii_case(&own.name));
             nodes.push(own);
         }
-        Ok(Self { nodes, selected: options.node.clone(), format: options.format })
+        Ok(Self::of_nodes(nodes, options))
+    }
+
+    /// Evaluates these nodes, and those that the directories suggest.
+    pub fn of_nodes(nodes: Vec<NodeProfile>, options: &DiffOptions) -> Self {
+        Self { nodes, selected: options.node.clone(), format: options.format }
     }
 
     /// The command's output.
@@ -47,7 +52,7 @@ impl EffectiveView {
         let diff = comparison.effective_diff(&self.nodes, self.selected.as_deref())?;
         let mut text = PaintedText::default();
         match self.format {
-            OutputFormat::Json => text.push(format!("{:#}\n", serde_json::json!(diff))),
+            OutputFormat::Json => ecconfigd_base::json::print(&diff),
             OutputFormat::Text => write(&diff, &mut text),
         }
         Ok(text)

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use ecconfigd_base::json;
 use ecconfigd_worktree::{Checkout, WorkingCopy, revisions};
 use git2::{Commit, Oid};
 
@@ -13,6 +14,22 @@ pub fn run(session: &Session) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
     let checkout = &working_copy.checkouts[0];
     let origin = checkout.origin()?;
+    let revisions = revisions(&checkout.repository, server_revision(&working_copy, checkout)?)?;
+    let commit: Commit<'_> = checkout.repository.find_commit(revisions[0])?;
+    let author = decode(&commit, commit.author().name_bytes());
+    if json::is_requested() {
+        json::print(&serde_json::json!({
+            "path": working_copy.paths.tree.to_string_lossy(),
+            "subcluster": checkout.subcluster,
+            "server": working_copy.origin()?.to_string(),
+            "url": origin.to_string(),
+            "revision": revisions.len(),
+            "commit": commit.id().to_string(),
+            "author": author,
+            "time": commit.time().seconds(),
+        }));
+        return Ok(());
+    }
     let print = |name: &str, value: &dyn Display| {
         session.output.print(format_args!("{name}: {value}"));
     };
@@ -20,12 +37,10 @@ pub fn run(session: &Session) -> Result<(), Error> {
     print("Subcluster", &checkout.subcluster);
     print("URL", &format_args!("{origin}/boot"));
     print("Repository Root", &origin);
-    let revisions = revisions(&checkout.repository, server_revision(&working_copy, checkout)?)?;
     let oldest = revisions.last().expect("the list includes at least the latest revision");
     print("Repository UUID", &oldest);
     print("Revision", &revisions.len());
-    let commit: Commit<'_> = checkout.repository.find_commit(revisions[0])?;
-    print("Last Changed Author", &decode(&commit, commit.author().name_bytes()));
+    print("Last Changed Author", &author);
     print("Last Changed Rev", &revisions.len());
     print("Last Changed Date", &format_time(commit.time()));
     print("Commit", &revisions[0]);

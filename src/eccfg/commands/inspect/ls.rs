@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_base::json;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::WorkingCopy;
 
@@ -30,7 +31,12 @@ pub fn run(session: &Session, options: &ListOptions) -> Result<(), Error> {
             [],
         ));
     }
-    names.iter().for_each(|name| session.output.print(printable(name)));
+    match json::is_requested() {
+        true => {
+            json::print(&Vec::from_iter(names.iter().map(|name| String::from_utf8_lossy(name))))
+        }
+        false => names.iter().for_each(|name| session.output.print(printable(name))),
+    }
     Ok(())
 }
 

@@ -3,12 +3,13 @@
 use std::path::PathBuf;
 
 use ecconfigd_base::print::printable;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::Error;
 use crate::cli::args::OutputFormat;
 use crate::cli::selection::{select, selected_changes};
 use crate::commands::secret::ensure_no_edited_plaintext;
+use crate::output::changes::file_json;
 use crate::session::Session;
 
 pub fn run(
@@ -24,9 +25,7 @@ pub fn run(
     }
     let changes = changes.iter().map(|change| (change.status, working_copy.path_of(change)));
     if format == OutputFormat::Json {
-        let files = changes.map(|(status, path)| {
-            json!({ "path": String::from_utf8_lossy(&path), "status": status.word() })
-        });
+        let files = changes.map(|(status, path)| file_json(status.word(), &path));
         session.output.print_json(&files.collect::<Value>());
         return Ok(());
     }

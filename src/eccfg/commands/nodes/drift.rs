@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use ecconfigd_api::NodeStatus;
+use ecconfigd_base::json;
 use ecconfigd_base::message::shorten;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
@@ -36,6 +37,7 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
         row.subcluster != GLOBAL && (row.uncommitted.is_some() || row.drift.is_some())
     });
     let mut files = ServerFiles { remote, known: HashMap::new() };
+    let mut entries = Vec::new();
     for row in &rows {
         let global = all.iter().find(|other| other.node == row.node && other.subcluster == GLOBAL);
         let mut text = String::new();
@@ -48,8 +50,15 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
                 shorten(&format!("{}: changed running options: {options}", row.node), WIDTH);
             text += &format!("{heading}\n{}", or_explanation(files.options(row, global))?);
         }
-        session.output.print_painted(&remote_patch(&text))?;
+        match json::is_requested() {
+            true => entries.push(serde_json::json!({
+                "node": row.node, "subcluster": row.subcluster, "uncommitted": row.uncommitted, "drift": row.drift,
+                "details": text,
+            })),
+            false => session.output.print_painted(&remote_patch(&text))?,
+        }
     }
+    json::print(&entries);
     warn_unresponsive_members(session, &list.silent);
     if !rows.is_empty() {
         return Err(Error::refused(format!("found drift on {} of {total} nodes", rows.len()), []));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_api::{NodeRevocation, RegisteredKey};
+use ecconfigd_base::json;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_client::{percent_encode, sanitize};
 use hyper::Method;
@@ -32,7 +33,15 @@ pub fn list_keys(session: &Session) -> Result<(), Error> {
         vec![sanitize(node.as_bytes()), date, by]
     });
     let rows = std::iter::once(heading).chain(rows).collect();
-    fitted_lines(rows, &[0, 2]).iter().for_each(|line| session.output.print(line.trim_end()));
+    if json::is_requested() {
+        let entries = nodes.iter().map(|(node, key)| {
+            let (time, by) = key.as_ref().map(|key| (key.when, &key.by)).unzip();
+            serde_json::json!({ "node": node, "registered": time, "by": by })
+        });
+        json::print(&entries.collect::<Vec<_>>());
+    } else {
+        fitted_lines(rows, &[0, 2]).iter().for_each(|line| session.output.print(line.trim_end()));
+    }
     match nodes.values().filter(|key| key.is_none()).count() {
         0 => Ok(()),
         without => Err(Error::refused(
@@ -51,6 +60,7 @@ pub fn revoke(session: &Session, node: &str) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let path = format!("/nodes/{}/key", percent_encode(node));
     let NodeRevocation { only_tokens } = remote.call(Method::DELETE, &path)?;
+    json::changed(true);
     session.output.info(match only_tokens {
         true => format!("Revoked the unused tokens for node {node}, which has no key."),
         false => format!(

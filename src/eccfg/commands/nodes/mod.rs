@@ -13,6 +13,7 @@ mod wait;
 use ecconfigd_api::{
     NodeRemoval, NodeState, NodeStatus, RolloutAction, RolloutRequest, RolloutStatus,
 };
+use ecconfigd_base::json;
 use ecconfigd_client::{NodeList, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
 
@@ -124,6 +125,7 @@ pub fn remove(session: &Session, node: &str) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let path = format!("/nodes/{}", percent_encode(node));
     let NodeRemoval { known, missed } = remote.call(Method::DELETE, &path)?;
+    json::changed(known);
     session.output.info(match known {
         true => format!("Removed node {node}."),
         false => format!("{} has no report from node {node}.", remote.address()),
@@ -149,6 +151,7 @@ pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
         return Err(Error::refused(format!("unknown node {node:?}"), [LIST_HINT]));
     };
     let command = if is_held { RolloutAction::Hold } else { RolloutAction::Unhold };
+    let was_held = listed.own.held;
     let request = RolloutRequest { command, release: None, node: Some(node.to_owned()) };
     for row in listed.rows() {
         let path = format!("/subclusters/{}/rollout", percent_encode(&row.subcluster));
@@ -157,6 +160,7 @@ pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
             break;
         }
     }
+    json::changed(was_held != is_held);
     session.output.info(match is_held {
         true => format!("Node {node} is held at its assigned release. To release it, run `eccfg nodes unhold {node}`."),
         false => format!("Node {node} is no longer held and will update at its next poll."),

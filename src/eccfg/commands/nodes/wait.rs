@@ -3,6 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ecconfigd_base::json;
 use ecconfigd_client as client;
 use ecconfigd_client::{NodeList, Remote};
 use ecconfigd_fleet::WaitState;
@@ -29,6 +30,8 @@ pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
     let subcluster = session.subcluster_or_own(options.cluster.as_deref())?;
     let revision = awaited_revision(&mut remote, &subcluster, options.revision.as_deref())?;
+    json::set("subcluster", &subcluster);
+    json::set("revision", revision);
     let target = Target { subcluster, revision };
     loop {
         let request_start = Instant::now();
@@ -62,6 +65,9 @@ pub fn awaited_revision(
     let newest = heads.first().and_then(|head| head.revision).unwrap_or_default();
     let revision = named.map(parse_revision).transpose()?.flatten().unwrap_or(newest);
     match revision > newest {
+        _ if newest == 0 => {
+            Err(Error::refused(format!("subcluster {subcluster} has no revision to wait for"), []))
+        }
         true => Err(Error::refused(
             format!("revision {revision} of {subcluster} does not exist (the latest is {newest})"),
             [],
@@ -105,6 +111,8 @@ impl Target {
             nodes.iter().copied().filter(|node| state(node) != WaitState::Runs).collect();
         let rejections = late.iter().filter(|node| state(node) == WaitState::Rejected).count();
         let total = nodes.len();
+        json::set("running", total - late.len());
+        json::set("late", Vec::from_iter(late.iter().map(|node| &node.own.node)));
         let message = match (total, rejections) {
             (1.., _) if late.is_empty() => {
                 warn_unresponsive_members(session, &list.silent);

@@ -12,6 +12,7 @@ mod wait;
 use ecconfigd_api::{
     Release, RolloutAction, RolloutPhase, RolloutRecord, RolloutRequest, RolloutStatus,
 };
+use ecconfigd_base::json;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode};
@@ -28,31 +29,28 @@ use crate::session::Session;
 
 pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
     use RolloutCommand::{Abort, History, Pause, Promote, Resume, Retry, Status, Wait};
-    let command = match (options.command.clone(), options.format) {
-        (None | Some(Status { .. }), Some(format)) => Status { format },
-        (Some(History { .. }), Some(format)) => History { format },
-        (Some(_), Some(_)) => {
-            let message = "--format applies only to the status and the history".to_owned();
-            return Err(Error::Usage { message, hints: Vec::new() });
-        }
-        (command, None) => command.unwrap_or(Status { format: OutputFormat::Text }),
-    };
+    // `--format` may come before the subcommand or after it.
+    let format = if json::is_requested() { OutputFormat::Json } else { OutputFormat::Text };
+    let command = options.command.clone().unwrap_or(Status);
     let login = match command {
-        Status { .. } | History { .. } | Wait { .. } => LoginAs::Reader,
+        Status | History | Wait { .. } => LoginAs::Reader,
         _ => LoginAs::Caller,
     };
     let (mut remote, _) = session.connect_to_any(login)?;
     let subcluster = session.subcluster_or_own(options.subcluster.as_deref())?;
     let (action, target) = match command {
-        Status { format } => {
+        Status => {
             let status = request_status(&mut remote, &subcluster)?;
             match format {
                 OutputFormat::Json => session.output.print_json(&status),
-                OutputFormat::Text => session.output.print(describe(session, &mut remote, &status)),
+                OutputFormat::Text => {
+                    session.output.print(describe(session, &mut remote, &status));
+                    super::scheduled::print_upcoming(session, &mut remote, &subcluster);
+                }
             }
             return Ok(());
         }
-        History { format } => {
+        History => {
             let records: Vec<RolloutRecord> =
                 remote.get(&format!("{}/history", path(&subcluster)))?;
             match format {
@@ -68,6 +66,8 @@ pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
         }
         Wait { timeout, revision: named } => {
             let change = AwaitedChange::resolve(&mut remote, subcluster, named.as_deref())?;
+            json::set("subcluster", &change.subcluster);
+            json::set("revision", change.revision);
             return wait::run(session, remote, &change, timeout);
         }
         Pause(target) => (RolloutAction::Pause, target),
@@ -106,6 +106,10 @@ fn control(
     let request = RolloutRequest { command: action, release, node: None };
     let mut after: RolloutStatus = remote.send(Method::POST, &path(subcluster), &request)?;
     subcluster.clone_into(&mut after.subcluster);
+    let is_repeat = matches!(action, RolloutAction::Pause | RolloutAction::Resume)
+        && before.state == after.state;
+    json::changed(!is_repeat);
+    json::set("rollout", &after);
     // The new status lists them itself, unless the release has no waves and is already stable.
     if action == RolloutAction::Retry && after.includes.is_empty() {
         included_lines(&before).iter().for_each(|line| session.output.info(line));
@@ -141,7 +145,7 @@ fn describe(session: &Session, remote: &mut Remote, status: &RolloutStatus) -> S
         Some(NodeTally::of(&list.rows, &change, |_| false))
     };
     let nodes = (status.state == RolloutPhase::Complete).then(count).flatten();
-    let local = session.subcluster_or_own(None).ok();
+    let local = crate::connection::own_subcluster(session);
     let now = u64::try_from(unix_now()).unwrap_or_default();
     status::render(status, &StatusContext { now, local: local.as_deref(), nodes }).join("\n")
 }

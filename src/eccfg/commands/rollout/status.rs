@@ -2,7 +2,7 @@
 
 use ecconfigd_api::{
     GateVerdict, IncludedRevision, NodeSample, Release, RolloutPhase, RolloutStatus, RolloutWait,
-    WaitReason, WaveStatus, WaveVerdict,
+    WaitReason, WaveStatus, WaveVerdict, WindowStatus,
 };
 use ecconfigd_base::message::shorten;
 use ecconfigd_base::time::utc;
@@ -75,6 +75,10 @@ pub fn progress(status: &RolloutStatus) -> String {
             let origin = origin.filter(|origin| **origin != status.subcluster && *origin != GLOBAL);
             let origin = origin.map(|origin| format!(" (subcluster {})", clean(origin)));
             format!("{release} stopped{wave}{}", origin.unwrap_or_default())
+        }
+        RolloutPhase::Running if reason == Some(WaitReason::Window) => {
+            let after = wave.replacen(" in ", " after ", 1);
+            format!("{release} is waiting for the maintenance window{after}")
         }
         RolloutPhase::Paused | RolloutPhase::Blocked | RolloutPhase::Frozen => {
             format!("{release} is {}{wave}", <&str>::from(status.state))
@@ -189,6 +193,7 @@ fn facts(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> {
         ("Waiting for", wait.map(waiting_for)),
         ("Until", time(wait.and_then(|wait| wait.until))),
         ("Expected end", time(status.expected_end)),
+        ("Windows", status.window.as_deref().map(|window| windows(status, window))),
         ("Started", time(status.started)),
         ("Stopped", time(stop.map(|stop| stop.time))),
         ("Stable", stable),
@@ -198,6 +203,20 @@ fn facts(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> {
     ];
     let facts = facts.into_iter().filter_map(|(name, text)| Some(wrap(&label(name), &text?)));
     facts.flatten().chain(included_lines(status)).collect()
+}
+
+fn windows(status: &RolloutStatus, window: &WindowStatus) -> String {
+    let times = format!("{} ({})", window.times.join("; "), window.time_zone);
+    // The cause already has the rest.
+    match awaits_window(status) {
+        true => clean(&times),
+        false => clean(&format!("{times}. The window {}", window.summary())),
+    }
+}
+
+/// Whether the rollout continues when a maintenance window opens.
+pub fn awaits_window(status: &RolloutStatus) -> bool {
+    status.waiting.as_ref().is_some_and(|wait| wait.reason == WaitReason::Window)
 }
 
 fn queued(status: &RolloutStatus) -> Option<String> {
@@ -259,6 +278,7 @@ pub fn waiting_for(wait: &RolloutWait) -> String {
         }
         WaitReason::Resume => "an administrator to resume the rollout".to_owned(),
         WaitReason::Freeze => "the freeze to end".to_owned(),
+        WaitReason::Window => "the maintenance window to open".to_owned(),
         WaitReason::Leader => "the cluster's leader".to_owned(),
     }
 }
@@ -284,6 +304,13 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
             let abort = status.gates.last().is_some_and(is_undecided);
             let abort = abort.then(|| format!("To stop it, {}", run("abort")));
             [format!("To continue, {}", run("resume"))].into_iter().chain(abort).collect()
+        }
+        RolloutPhase::Blocked if awaits_window(status) => vec![
+            "To repair it, install tzdata on all servers and restart ecconfigd.".to_owned(),
+            format!("To release it without waves, {}", run("promote")),
+        ],
+        RolloutPhase::Running if awaits_window(status) => {
+            vec![format!("To release it now, {}", run("promote"))]
         }
         RolloutPhase::Blocked => vec![
             "To see why no node counts, run `eccfg nodes`.".to_owned(),

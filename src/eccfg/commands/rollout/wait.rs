@@ -13,7 +13,7 @@ use ecconfigd_client::{NodeList, Remote};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 
-use super::status::{cause, clean, names, progress, waiting_for};
+use super::status::{awaits_window, cause, clean, names, progress, waiting_for};
 use super::undone::is_undone;
 use super::{gates, request_status, stop};
 use crate::Error;
@@ -270,6 +270,8 @@ struct Waiter<'a> {
     silent_since: Option<Instant>,
     /// The warning about gates that the awaited change has failed without being stopped.
     gate_warning: Option<String>,
+    /// What was last printed about the maintenance window.
+    window_note: Option<String>,
 }
 
 impl<'a> Waiter<'a> {
@@ -282,6 +284,7 @@ impl<'a> Waiter<'a> {
             undone: HashMap::new(),
             silent_since: None,
             gate_warning: None,
+            window_note: None,
         }
     }
 
@@ -328,8 +331,17 @@ impl<'a> Waiter<'a> {
         if !change.is_stable(&status) {
             let reason =
                 status.waiting.as_ref().map(|wait| format!("waiting for {}", waiting_for(wait)));
+            let window = status.window.as_ref().filter(|it| !it.is_open && awaits_window(&status));
+            let note = window.map(|it| format!("the maintenance window {}", clean(&it.summary())));
+            // A log has no progress display, and this wait can take days.
+            if let Some(text) = note.as_ref().filter(|_| note != self.window_note && !has_timed_out)
+            {
+                *display = self.session.output.progress();
+                self.session.output.info(format_args!("Waiting: {text}."));
+                self.window_note.clone_from(&note);
+            }
             if has_timed_out {
-                let reason = reason.unwrap_or_default();
+                let reason = note.or(reason).unwrap_or_default();
                 let hint = format!(
                     "to see the details, run `eccfg rollout --subcluster {}`",
                     change.subcluster
@@ -446,7 +458,7 @@ impl<'a> Waiter<'a> {
         if status.revision < Some(change.revision) {
             lines.push(format!("note: {} is held back until the stop is resolved", change.name()));
         }
-        let local = self.session.subcluster_or_own(None).ok();
+        let local = crate::connection::own_subcluster(self.session);
         let revert = stop::revert_command(status, local.as_deref())
             .map(|command| format!("to revert it, {command}"));
         let hints = revert

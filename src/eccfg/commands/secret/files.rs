@@ -25,6 +25,7 @@ use crate::cli::secret_editor::SecretEditor;
 use crate::commands::nodes::lines;
 use crate::history::History;
 use crate::login::LoginAs;
+use crate::output::changes::print_file;
 use crate::session::Session;
 
 const COMMIT_HINT: &str = "To deploy the change, run `eccfg commit`.";
@@ -70,11 +71,7 @@ pub fn ensure_no_edited_plaintext(working_copy: &WorkingCopy) -> Result<(), Erro
     ))
 }
 
-pub(super) fn encrypt(
-    recipient: &Recipient,
-    path: &[u8],
-    plaintext: &[u8],
-) -> Result<String, Error> {
+pub fn encrypt(recipient: &Recipient, path: &[u8], plaintext: &[u8]) -> Result<String, Error> {
     let failed = |error| Error::refused(format!("{} {error}", printable(path)), []);
     recipient.encrypt(plaintext).map_err(failed)
 }
@@ -142,9 +139,11 @@ fn write(
 ) -> Result<(), Error> {
     let ciphertext = encrypt(recipient, path, plaintext)?;
     let is_new = find(working_copy, path)?.is_none_or(|secret| secret.committed.is_none());
-    working_copy.editor(lock).write_secret(path, ciphertext.as_bytes(), plaintext)?;
+    // No mail server reads a checkout, so it gets no plaintext that the user has not put there.
+    let kept = (session.user.is_none() || working_copy.exists(path)).then_some(plaintext);
+    working_copy.editor(lock).write_encrypted(path, ciphertext.as_bytes(), kept)?;
     let status = if is_new { FileStatus::Added } else { FileStatus::Modified };
-    session.output.info(format_args!("{status}    {}", printable(&secret_path::encrypted(path))));
+    print_file(session.output, status, &secret_path::encrypted(path));
     Ok(())
 }
 
@@ -313,7 +312,7 @@ pub(super) fn remove(session: &Session, file: &Path) -> Result<(), Error> {
     let path = without_suffix(resolve_unambiguous(&working_copy, file)?);
     let secret = find(&working_copy, &path)?.ok_or_else(|| not_a_secret(&path))?;
     working_copy.editor(&lock).remove_secret(&path)?;
-    session.output.info(format_args!("D    {}", printable(&secret_path::encrypted(&path))));
+    print_file(session.output, FileStatus::Deleted, &secret_path::encrypted(&path));
     if secret.committed.is_some() {
         session.output.info(COMMIT_HINT);
     }

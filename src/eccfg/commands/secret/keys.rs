@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_api::{ErrorCode, SecretKeyStatus};
+use ecconfigd_base::json;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_client::{Remote, sanitize};
 use ecconfigd_secrets::Recipient;
-use ecconfigd_worktree::{BOOT, Checkout, FileVersion, LocalSecret, WorkingCopy};
+use ecconfigd_worktree::{BOOT, Checkout, FileVersion, GLOBAL, LocalSecret, WorkingCopy};
 use git2::Oid;
 
 use super::files::encrypt;
@@ -29,6 +30,12 @@ impl KeyOwner {
     fn checkout(self, working_copy: &WorkingCopy) -> &Checkout {
         let checkouts = &working_copy.checkouts;
         &checkouts[if self.global { checkouts.len() - 1 } else { 0 }]
+    }
+
+    /// Connects without needing a working copy, and returns the name of the subcluster.
+    fn connect(self, session: &Session, login: LoginAs) -> Result<(Remote, String), Error> {
+        let subcluster = session.subcluster_or_own(self.global.then_some(GLOBAL))?;
+        Ok((session.connect_to_any(login)?.0, subcluster))
     }
 
     fn argument(self) -> &'static str {
@@ -60,7 +67,7 @@ fn short(key: &SecretKeyStatus) -> String {
 }
 
 /// The recipient of a subcluster's current key, which is created if there is none.
-pub(super) fn current_recipient(remote: &mut Remote, subcluster: &str) -> Result<Recipient, Error> {
+pub fn current_recipient(remote: &mut Remote, subcluster: &str) -> Result<Recipient, Error> {
     let key = match keys_of(remote, subcluster)?.into_iter().next() {
         Some(key) => key,
         None => match remote.create_secret_key(subcluster, None) {
@@ -68,29 +75,27 @@ pub(super) fn current_recipient(remote: &mut Remote, subcluster: &str) -> Result
             Err(error) if error.code() == ErrorCode::SecretKeyChanged => {
                 keys_of(remote, subcluster)?.into_iter().next().ok_or(error)?
             }
-            created => created?,
+            created => created.inspect(|_| json::changed(true))?,
         },
     };
     recipient_of(remote, &key)
 }
 
 pub(super) fn print_recipient(session: &Session, owner: KeyOwner) -> Result<(), Error> {
-    let working_copy = session.working_copy()?;
-    let checkout = owner.checkout(&working_copy);
-    let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
-    session.output.print(current_recipient(&mut remote, &checkout.subcluster)?);
+    let (mut remote, ref subcluster) = owner.connect(session, LoginAs::Caller)?;
+    let recipient = current_recipient(&mut remote, subcluster)?;
+    json::set("recipient", recipient.to_string());
+    session.output.print(recipient);
     Ok(())
 }
 
 pub(super) fn list(session: &Session, owner: KeyOwner, format: OutputFormat) -> Result<(), Error> {
-    let working_copy = session.working_copy()?;
-    let checkout = owner.checkout(&working_copy);
-    let mut remote = session.connect(&working_copy, checkout, LoginAs::Reader)?;
-    let keys = keys_of(&mut remote, &checkout.subcluster)?;
+    let (mut remote, ref subcluster) = owner.connect(session, LoginAs::Reader)?;
+    let keys = keys_of(&mut remote, subcluster)?;
     if format == OutputFormat::Json {
         session.output.print_json(&keys);
     } else if keys.is_empty() {
-        session.output.info(format_args!("Subcluster {} has no key yet.", checkout.subcluster));
+        session.output.info(format_args!("Subcluster {subcluster} has no key yet."));
     } else {
         table(&keys).iter().for_each(|line| session.output.print(line.trim_end()));
     }
@@ -137,6 +142,8 @@ pub(super) fn rotate(session: &Session, options: &RotateKeyOptions) -> Result<()
         ));
     };
     let new = remote.create_secret_key(subcluster, Some(&old.recipient))?;
+    json::changed(true);
+    json::set("recipient", &new.recipient);
     session.output.info(format_args!("Created key {} for {subcluster}.", short(&new)));
     let recipient = recipient_of(&remote, &new)?;
     let blobs = reencrypt(session, &mut remote, checkout, &recipient)?;
@@ -192,10 +199,7 @@ pub(super) fn destroy(
     prefix: &str,
     is_confirmed: bool,
 ) -> Result<(), Error> {
-    let working_copy = session.working_copy()?;
-    let checkout = owner.checkout(&working_copy);
-    let subcluster = &checkout.subcluster;
-    let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
+    let (mut remote, ref subcluster) = owner.connect(session, LoginAs::Caller)?;
     let keys = keys_of(&mut remote, subcluster)?;
     let is_named =
         |key: &&SecretKeyStatus| prefix.len() >= SHORT && key.recipient.starts_with(prefix);
@@ -219,6 +223,7 @@ pub(super) fn destroy(
         format_args!("Destroy key {name}? Its secrets in older revisions become unreadable.");
     require_confirmation(session, is_confirmed, question)?;
     remote.destroy_secret_key(subcluster, &key.recipient)?;
+    json::changed(true);
     session.output.info(format_args!(
         "Destroyed key {name} of {subcluster}. Backups from before now still contain it."
     ));

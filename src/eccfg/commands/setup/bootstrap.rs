@@ -1,17 +1,19 @@
 //! `eccfg bootstrap`: checks out the configuration for the first time.
 
 use ecconfigd_api::{Assignment, AssignmentKind};
+use ecconfigd_base::json;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
 use ecconfigd_fleet::agent::AgentMemory;
-use ecconfigd_momentum::ClusterBoot;
+use ecconfigd_momentum::{Address, ClusterBoot};
 use ecconfigd_worktree::{
     GLOBAL, MergeStrategy, SVN, TreeValidator, UpdatePlan, Validators, WorkingCopy,
     WorkingCopyLock, WorkingCopyPaths,
 };
 
 use super::enrollment::Enrollment;
+use super::register::is_registered_as;
 use super::{cluster_boot_file, join};
 use crate::Error;
 use crate::agent::assignment::{checked_out, commits_of};
@@ -22,6 +24,7 @@ use crate::agent::secrets;
 use crate::agent::state::AgentState;
 use crate::cli::args::BootstrapOptions;
 use crate::cli::caller_files::CallerFiles;
+use crate::login::identity::NodeIdentity;
 use crate::output::changes;
 use crate::session::Session;
 
@@ -31,9 +34,20 @@ const DEFAULT_SUBCLUSTER: &str = "default";
 pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) -> Result<(), Error> {
     let paths = session.paths()?;
     let boot = session.cluster_boot()?;
-    ensure_no_working_copy(&paths)?;
     let subcluster = subcluster(options, boot.as_ref());
     let server = options.server.as_deref().unwrap_or("localhost").parse()?;
+    if options.if_missing
+        && let Some(existing) = WorkingCopy::open(&paths)?
+    {
+        ensure_is_as_requested(session, &existing, options, &subcluster, &server)?;
+        let tree = paths.tree.display();
+        session
+            .output
+            .info(format_args!("A working copy of {subcluster} already exists in {tree}."));
+        record_node(session, &subcluster);
+        return Ok(());
+    }
+    ensure_no_working_copy(&paths)?;
     let chosen = options.clustername.as_deref();
     let mut enrollment = Enrollment::begin(session, server, chosen, &options.enrollment, files)?;
     let lock = WorkingCopyLock::acquire(&paths)?;
@@ -63,6 +77,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     if had_files {
         working_copy.secrets().restrict_private_keys()?;
     }
+    json::changed(true);
     changes::print_checkout(session.output, &paths.tree, &created);
     let is_valid = check_files(session, &working_copy);
     let (current, assigned) = (
@@ -76,6 +91,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     state.memory.installed = (is_valid && !state.has_rollouts).then_some(current);
     AgentState::update(&paths.state, |record| *record = state)?;
     enrollment.register();
+    record_node(session, &subcluster);
     send_report(session, &mut enrollment.remote, &working_copy, enrollment.has_token);
     // Edits often follow a bootstrap, so the next report must scan for them again.
     AgentState::update_if_possible(&paths.state, |record| record.clean_scan = None);
@@ -84,6 +100,48 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
         true => Ok(()),
         false => join::after_bootstrap(session, &mut enrollment.remote),
     }
+}
+
+/// Fails unless an existing working copy is the one that this command would have created. Any member of its cluster
+/// counts as the same server.
+fn ensure_is_as_requested(
+    session: &Session,
+    existing: &WorkingCopy,
+    options: &BootstrapOptions,
+    subcluster: &str,
+    server: &Address,
+) -> Result<(), Error> {
+    let (own, origin) = (&existing.checkouts[0].subcluster, existing.origin()?);
+    let is_requested = |other: &Address| other.with_default_port() == server.with_default_port();
+    let node = known_name(session)?.unwrap_or_default();
+    let difference = match &options.enrollment.node_name {
+        _ if own != subcluster => format!("subcluster {own}, not {subcluster}"),
+        _ if !is_requested(&origin)
+            && !session.servers(Some(existing))?.iter().any(is_requested) =>
+        {
+            format!("server {origin}, not {server}")
+        }
+        // A standalone node has no cluster.boot, so only its key has the name.
+        Some(name) if !name.eq_ignore_ascii_case(&node) && !is_registered_as(session, name) => {
+            format!("node {node}, not {name}")
+        }
+        _ => return Ok(()),
+    };
+    Err(Error::refused(
+        format!(
+            "the working copy in {} is for {difference}\nnote: nothing was changed",
+            existing.paths.tree.display()
+        ),
+        ["to see its subcluster and server, run `eccfg info`"],
+    ))
+}
+
+/// Records the result for `--format json`.
+fn record_node(session: &Session, subcluster: &str) {
+    let identity = NodeIdentity::load(&session.layout).ok().flatten();
+    json::set("subcluster", subcluster);
+    json::set("registered", identity.is_some());
+    json::set("node", identity.map(|it| it.name).or_else(|| known_name(session).ok().flatten()));
 }
 
 /// Fetches the secrets of the first checkout, for which the node has to register first, and plans it again.

@@ -4,7 +4,7 @@ use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
 
 use ecconfigd_api::{AdmitRequest, MemberList};
-use ecconfigd_base::files;
+use ecconfigd_base::{files, json};
 use ecconfigd_client::{self as client, Remote};
 use ecconfigd_momentum::{Address, is_same_node, peers};
 use ecconfigd_tls::{self as tls, KeyId};
@@ -22,6 +22,10 @@ use crate::session::Session;
 const RESTART_HINT: &str = "This machine's ecconfigd was admitted to the cluster. To finish joining, run `systemctl restart ecconfigd`.";
 
 pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Result<(), Error> {
+    if options.if_missing && session.layout.introduction().exists() {
+        session.output.info("This machine's ecconfigd has already joined a cluster.");
+        return Ok(());
+    }
     let Some(key) = own_key(session)? else {
         return Err(Error::refused(
             format!("no server certificate found in {}", session.layout.certificates().display()),
@@ -32,7 +36,7 @@ pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Resu
     trust_server(session, &server, &options.verification, files)?;
     // A cached password may belong to another cluster.
     session.caller().discard_password();
-    let mut remote = session.connect_to(&[server], LoginAs::Caller)?;
+    let mut remote = session.connect_to(&[server], LoginAs::Password)?;
     if !is_other_server(&remote, key)? {
         return Err(Error::refused(
             "cannot join this machine's own ecconfigd",
@@ -139,6 +143,8 @@ fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error>
     for file in [file, session.layout.cluster_members()] {
         files::replace_private(&file, &introduction.to_string()).map_err(Error::file(&file))?;
     }
+    json::changed(true);
+    json::set("restart_required", true);
     session.output.info(RESTART_HINT);
     Ok(())
 }

@@ -1,9 +1,12 @@
-//! Commands that connect a node to its servers.
+//! Commands that connect a node or a user to its servers.
 
+pub mod account;
 pub mod bootstrap;
+pub mod checkout;
 mod cluster_boot_file;
 mod enrollment;
 pub mod join;
+pub mod login;
 pub mod password;
 pub mod register;
 pub mod takeover;

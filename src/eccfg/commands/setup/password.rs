@@ -4,6 +4,7 @@ use std::io::{IsTerminal, stdin};
 
 use ecconfigd_accounts::{SERVICE, read_new_password};
 use ecconfigd_api::{Done, PasswordRequest};
+use ecconfigd_base::json;
 use ecconfigd_client as client;
 use ecconfigd_client::{Credentials, PasswordSource};
 use ecconfigd_worktree::WorkingCopy;
@@ -21,9 +22,15 @@ pub fn store(session: &Session) -> Result<(), Error> {
         stdin().read_line(&mut line).map(|_| line.trim_end_matches(['\r', '\n']).to_owned())
     };
     let password = read.map_err(Error::file("standard input".as_ref()))?;
+    if password.is_empty() {
+        return Err(Error::usage(
+            "no password was given",
+            ["to read it from a file, run `eccfg store-password < FILE`"],
+        ));
+    }
     let credentials = Credentials::new(SERVICE, password);
     verify_password(session, &credentials)?;
-    session.store_if_service(&credentials).map(drop)
+    session.store_if_service(&credentials).map(json::changed)
 }
 
 /// Verifies the password now, so that a timer does not fail later. An unreachable server is not an error.
@@ -41,7 +48,7 @@ fn verify_password(session: &Session, credentials: &Credentials) -> Result<(), E
 }
 
 pub fn change(session: &Session) -> Result<(), Error> {
-    let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
+    let (mut remote, _) = session.connect_to_any(LoginAs::Password)?;
     let password =
         read_new_password(session.author()).map_err(Error::file("standard input".as_ref()))?;
     let password = password.ok_or_else(|| {
@@ -54,6 +61,15 @@ pub fn change(session: &Session) -> Result<(), Error> {
     )?;
     let login = Credentials::new(session.author(), password).with_source(PasswordSource::Typed);
     session.caller().store(&login);
+    json::changed(true);
     session.output.info("Password changed. It will reach the other servers within seconds.");
+    session.output.note(
+        "any API tokens of this account are no longer valid, including those of `eccfg login`",
+    );
+    if let Some(user) = &session.user
+        && user.login.as_ref().is_some_and(|stored| stored.account == login.name)
+    {
+        session.output.info(format_args!("To log in again, run `eccfg login {}`.", user.server));
+    }
     Ok(())
 }

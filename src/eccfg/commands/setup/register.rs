@@ -1,16 +1,27 @@
 //! `eccfg register`: creates the key that identifies this node to the servers.
 
+use ecconfigd_base::json;
 use ecconfigd_client as client;
 use ecconfigd_client::{Credentials, Remote};
 
 use crate::Error;
+use crate::agent::report::configured_name;
 use crate::cli::args::RegisterOptions;
 use crate::login::LoginAs;
+use crate::login::identity::NodeIdentity;
 use crate::login::registration::{Registration, token};
 use crate::session::Session;
 
 pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
+    if options.if_missing {
+        let name = options.node_name.clone().map_or_else(|| configured_name(session), Ok)?;
+        if is_registered_as(session, &name) {
+            json::set("node", &name);
+            session.output.info(format_args!("This node is already registered as {name}."));
+            return Ok(());
+        }
+    }
     let token = token(options.token.as_deref())?;
     let mut registration =
         Registration::prepare(session, options.node_name.as_deref(), options.replace)?;
@@ -42,6 +53,8 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
         }
         registration.submit_replacing(&mut remote)?;
     }
+    json::changed(true);
+    json::set("node", &registration.name);
     session.output.info(format_args!("This node is registered as {}.", registration.name));
     if let Some(former) = &registration.former_name {
         session.output.info(format_args!(
@@ -50,6 +63,11 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
         ));
     }
     Ok(())
+}
+
+/// Whether this node has a key under this name. The servers may have revoked it.
+pub fn is_registered_as(session: &Session, name: &str) -> bool {
+    matches!(NodeIdentity::load(&session.layout), Ok(Some(own)) if own.name.eq_ignore_ascii_case(name))
 }
 
 /// Registers a newly bootstrapped node and returns whether that succeeded. An unregistered node uses the stored

@@ -1,5 +1,6 @@
 //! `eccfg takeover`: converts a Subversion working copy in place.
 
+use ecconfigd_base::json;
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_momentum::{Address, GLOBAL, RepoSource, subversion_repositories};
@@ -60,6 +61,7 @@ pub fn run(
         NodeTakeoverOptions { undo: true, .. } => undo(session, &paths)?,
         NodeTakeoverOptions { finish: true, .. } => {
             paths.remove_saved_subversion(&complete(session)?.0)?;
+            json::changed(true);
             session.output.info("Takeover finished. It can no longer be undone.");
         }
         _ => {
@@ -130,6 +132,7 @@ fn convert(
         update_cluster_boot(session, options, server)?;
     }
     let modes = take_over(&mut working_copy, &lock, &bases)?;
+    json::changed(true);
     if !modes.changed.is_empty() {
         session.output.warn(format_args!(
             "changed the executable bit of these files to match the repository: {}\nhint: to keep the previous mode of a file, restore it with chmod and run `eccfg commit FILE`",
@@ -218,6 +221,7 @@ fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
             WorkingCopyLock::acquire(paths)?
         };
         paths.restore_subversion(&lock)?;
+        json::changed(true);
     } else if !paths.tree.join(SVN).exists() {
         return Err(Error::refused(
             format!(

@@ -15,10 +15,13 @@ use super::login_cache::LoginCache;
 use super::{MAX_PASSWORD_FILE, PASSWORD_VARIABLE, first_line};
 use crate::Error;
 use crate::cli::args::GlobalOptions;
+use crate::user::variable;
 
 /// Information about the calling user that is available without prompting.
 pub(crate) struct CallingUser {
     account: Option<String>,
+    /// Whether `account` is merely the Unix user name on the user's own machine, which often differs from the account.
+    is_guess: bool,
     /// `None` without a terminal, or with `--no-auth-cache`.
     cache: Option<LoginCache>,
     /// Whether the cached password has been discarded.
@@ -26,9 +29,11 @@ pub(crate) struct CallingUser {
 }
 
 impl CallingUser {
-    /// Must be called before dropping privileges.
-    pub(crate) fn find(layout: &Layout, options: &GlobalOptions) -> Self {
-        let may_cache = !options.no_auth_cache && io::stdin().is_terminal();
+    /// Must be called before dropping privileges. `logged_in` is the account of the stored login.
+    pub(crate) fn find(layout: &Layout, options: &GlobalOptions, logged_in: Option<&str>) -> Self {
+        // The cache belongs to the node's cluster, and must not be sent to another.
+        let may_cache =
+            !layout.is_personal() && !options.no_auth_cache && io::stdin().is_terminal();
         let cache = may_cache.then(|| LoginCache::open(layout));
         let cache = cache.and_then(|cache| {
             cache
@@ -36,8 +41,10 @@ impl CallingUser {
                 .ok()
         });
         let last = cache.as_ref().and_then(LoginCache::account);
+        let chosen = options.username.clone().or_else(|| default_account(logged_in, last));
         Self {
-            account: options.username.clone().or_else(|| default_account(last)),
+            is_guess: chosen.is_none() && layout.is_personal(),
+            account: chosen.or_else(|| user_name().filter(|name| name != ROOT)),
             cache,
             is_discarded: Cell::new(false),
         }
@@ -52,6 +59,10 @@ impl CallingUser {
         self.account.is_some()
     }
 
+    pub(crate) fn is_account(&self, name: &str) -> bool {
+        self.account.as_deref() == Some(name)
+    }
+
     /// Takes the password from the first available source: `--password`, [`PASSWORD_VARIABLE`], `--password-file`, the
     /// login cache, or a prompt.
     ///
@@ -59,7 +70,11 @@ impl CallingUser {
     /// [`Error::Usage`] if no account is given, [`Error::File`] if the password file cannot be read,
     /// [`Error::NoPassword`] if a prompt is needed but impossible.
     pub(crate) fn credentials(&self, options: &GlobalOptions) -> Result<Credentials, Error> {
-        let name = self.account.clone().map_or_else(prompt_account, Ok)?;
+        let asks_for_password = !is_password_given(options) && io::stdin().is_terminal();
+        let name = match self.account.as_deref() {
+            Some(name) if !(self.is_guess && asks_for_password) => name.to_owned(),
+            suggestion => prompt_account(suggestion)?,
+        };
         // HTTP Basic splits the name from the password at the first colon (RFC 7617).
         if name.is_empty() || name.contains(':') {
             return Err(Error::usage(
@@ -105,12 +120,18 @@ impl CallingUser {
 /// Whether the command line or the environment specifies an account or password.
 pub(crate) fn is_account_given(options: &GlobalOptions) -> bool {
     options.username.is_some()
-        || options.password.is_some()
-        || options.password_file.is_some()
-        || [ACCOUNT_VARIABLE, PASSWORD_VARIABLE].iter().any(|name| env::var_os(name).is_some())
+        || env::var_os(ACCOUNT_VARIABLE).is_some()
+        || is_password_given(options)
 }
 
-fn prompt_account() -> Result<String, Error> {
+/// Whether the command line or the environment specifies a password.
+pub(crate) fn is_password_given(options: &GlobalOptions) -> bool {
+    options.password.is_some()
+        || options.password_file.is_some()
+        || env::var_os(PASSWORD_VARIABLE).is_some()
+}
+
+fn prompt_account(suggestion: Option<&str>) -> Result<String, Error> {
     let no_account = || {
         Error::usage(
             "no username was given",
@@ -121,11 +142,13 @@ fn prompt_account() -> Result<String, Error> {
         return Err(no_account());
     }
     let mut name = String::new();
-    let prompted =
-        write!(io::stderr(), "Username: ").and_then(|()| io::stdin().lock().read_line(&mut name));
-    match name.trim() {
-        name if prompted.is_ok() && !name.is_empty() => Ok(name.to_owned()),
-        _ => Err(no_account()),
+    let shown = suggestion.map(|name| format!(" [{name}]")).unwrap_or_default();
+    let prompted = write!(io::stderr(), "Username{shown}: ")
+        .and_then(|()| io::stdin().lock().read_line(&mut name));
+    match (prompted, name.trim()) {
+        (Err(_) | Ok(0), _) => Err(no_account()),
+        (Ok(_), "") => suggestion.map(str::to_owned).ok_or_else(no_account),
+        (Ok(_), name) => Ok(name.to_owned()),
     }
 }
 
@@ -151,6 +174,10 @@ fn read_password_file(path: &Path) -> Result<String, Error> {
 }
 
 fn prompt(name: &str) -> Result<String, Error> {
+    // rpassword opens /dev/tty, which would make a script wait that was started from a terminal.
+    if !io::stdin().is_terminal() {
+        return Err(Error::NoPassword { account: name.to_owned(), has_terminal: false });
+    }
     rpassword::prompt_password(format!("Password for {name}: ")).map_err(|error| {
         Error::NoPassword {
             account: name.to_owned(),
@@ -163,17 +190,13 @@ const ACCOUNT_VARIABLE: &str = "ECCFG_USERNAME";
 /// Root does not identify an individual, so it is never the default account.
 const ROOT: &str = "root";
 
-/// The default account, from the first available source: [`ACCOUNT_VARIABLE`], `eccfg/account` in the user's
-/// configuration directory, the last login, or the Unix user name unless it is root.
-fn default_account(last: Option<&str>) -> Option<String> {
+/// The default account, from the first available source: [`ACCOUNT_VARIABLE`], the stored login, `eccfg/account` in
+/// the user's configuration directory, or the last login.
+fn default_account(logged_in: Option<&str>, last: Option<&str>) -> Option<String> {
     variable(ACCOUNT_VARIABLE)
+        .or_else(|| logged_in.map(str::to_owned))
         .or_else(configured_account)
         .or_else(|| last.map(str::to_owned))
-        .or_else(|| user_name().filter(|name| name != ROOT))
-}
-
-fn variable(name: &str) -> Option<String> {
-    env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// The first line of the user's account file (XDG Base Directory Specification).

@@ -18,7 +18,7 @@ use nix::libc::O_NOFOLLOW;
 
 use crate::Error;
 
-pub(crate) use self::caller::{CallingUser, is_account_given};
+pub(crate) use self::caller::{CallingUser, is_account_given, is_password_given};
 pub use self::process_list::hide_from_process_list;
 
 /// The environment variable that may hold the password.

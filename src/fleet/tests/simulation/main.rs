@@ -11,6 +11,7 @@
 //! | `shrink` | the smallest scenario that still fails |
 //! | `decisions` | scripted scenarios for what the rules leave open |
 //! | `gates` | scripted scenarios for the gates |
+//! | `calendar`, `windows` | the maintenance windows, and scripted scenarios for them |
 //! | `scale` | the duration of a planning step |
 //!
 //! `tests/simulation/faults` shows that the oracle finds known bugs.
@@ -20,6 +21,7 @@
     reason = "the seeds come from the environment, and `scale` reads the CPU time"
 )]
 
+mod calendar;
 mod decisions;
 mod gates;
 mod history;
@@ -31,6 +33,7 @@ mod servers;
 mod shrink;
 mod steps;
 mod traffic;
+mod windows;
 mod world;
 
 use std::ops::Range;
@@ -67,12 +70,15 @@ const SITUATIONS: &[&str] = &[
     "rollouts superseded",
     "rollouts with invalid settings",
     "stale assignments ignored",
+    "starts in a window",
     "stops by failures",
     "stops by gates",
     "trials interrupted",
     "undos",
+    "waits for a window",
     "waits for traffic",
     "waves passed with evidence",
+    "waves wait for a window",
 ];
 
 fn run(scenario: &Scenario, is_traced: bool) -> Oracle {

@@ -4,6 +4,8 @@ use std::fmt::{self, Write};
 
 use ecconfigd_api::{RolloutAction, UpdateMethod};
 
+use super::calendar::{self, WindowTimes};
+
 /// The repositories. Everything else refers to them by index.
 pub const REPOSITORIES: [&str; 4] = ["global", "east", "west", "lab"];
 pub const GLOBAL: usize = 0;
@@ -33,6 +35,8 @@ pub struct Scenario {
 pub struct Policy {
     pub waves: [&'static [&'static str]; REPOSITORIES.len()],
     pub frozen: [bool; REPOSITORIES.len()],
+    pub windows: [&'static [WindowTimes]; REPOSITORIES.len()],
+    pub zone: &'static str,
     pub bake: u32,
     pub max_failed: usize,
     pub at_once: usize,
@@ -156,6 +160,8 @@ impl Policy {
     pub const NO_ROLLOUTS: Self = Self {
         waves: [&[]; REPOSITORIES.len()],
         frozen: [false; REPOSITORIES.len()],
+        windows: [&[]; REPOSITORIES.len()],
+        zone: calendar::ZONE,
         bake: 30,
         max_failed: 0,
         at_once: 20,
@@ -164,7 +170,13 @@ impl Policy {
     };
 
     pub fn uses_rollouts(&self) -> bool {
-        self.frozen.contains(&true) || self.waves.iter().any(|waves| !waves.is_empty())
+        self.frozen.contains(&true)
+            || self.waves.iter().any(|waves| !waves.is_empty())
+            || self.has_windows()
+    }
+
+    pub fn has_windows(&self) -> bool {
+        self.windows.iter().any(|windows| !windows.is_empty())
     }
 
     /// The text of the settings file.
@@ -180,7 +192,11 @@ impl Policy {
             let freeze = if self.frozen[index] { "yes" } else { "no" };
             let on_failure = if self.reverts { "back" } else { "stop" };
             let limits = format!("bake = {bake} max_failed = {max_failed} at_once = {at_once}");
-            let rest = format!("freeze = {freeze} on_failure = {on_failure}");
+            let mut rest = format!("freeze = {freeze} on_failure = {on_failure}");
+            if !self.windows[index].is_empty() {
+                let windows = calendar::option(self.windows[index]);
+                write!(rest, " {windows} time_zone = \"{}\"", self.zone).unwrap();
+            }
             let gates = self.gates.map(Gates::options).unwrap_or_default();
             writeln!(file, "rollout \"{name}\" {{ {waves} {limits} {rest} {gates} }}").unwrap();
         }
@@ -250,7 +266,23 @@ impl Scenario {
         if seed.is_multiple_of(4) && count < 10 {
             scenario.add_gates(&mut draw.random);
         }
+        if seed % 7 == 1 && count < 10 {
+            scenario.add_windows(&mut draw.random);
+        }
         scenario
+    }
+
+    fn add_windows(&mut self, random: &mut Random) {
+        let changed = self.steps.iter_mut().filter_map(|(_, step)| match step {
+            Step::Settings(policy) => Some(policy),
+            _ => None,
+        });
+        for policy in [&mut self.policy].into_iter().chain(changed) {
+            policy.windows = REPOSITORIES.map(|_| random.pick(&calendar::WINDOWS));
+            if random.percent(8) {
+                policy.zone = calendar::MISSING_ZONE;
+            }
+        }
     }
 
     /// Enables gates, and lets some of the good changes defer mail.
@@ -316,7 +348,7 @@ impl Draw {
             max_failed: random.pick(&[0, 0, 0, 1, 2]),
             at_once: random.pick(&[1, 2, 20]).max(self.nodes / 8),
             reverts: random.percent(85),
-            gates: None,
+            ..Policy::NO_ROLLOUTS
         }
     }
 

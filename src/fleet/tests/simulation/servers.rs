@@ -7,7 +7,7 @@ use std::rc::Rc;
 use ecconfigd_api::{Assignment, NewestRelease, RolloutStatus, Timestamp};
 use ecconfigd_fleet::rollout::{
     NodeObservation, NodeTable, Planner, PlannerInput, RepositoryHead, RolloutState, RolloutStates,
-    replicated_status,
+    TimeZones, replicated_status,
 };
 use ecconfigd_git::file_history::CommittedFile;
 use ecconfigd_settings::{ActiveSettings, Settings};
@@ -54,6 +54,7 @@ pub struct Servers {
     pub view: Rc<View>,
     /// `view.heads` as the planner takes them.
     heads: BTreeMap<String, RepositoryHead>,
+    zones: TimeZones,
     pub sites: [MemberSite; SITES],
     pub leader: Option<LeaderMemory>,
     pub keys: BTreeMap<String, usize>,
@@ -108,6 +109,7 @@ impl Servers {
         let mut servers = Self {
             view: Rc::new(view),
             heads: BTreeMap::new(),
+            zones: super::calendar::zones(),
             sites: Default::default(),
             leader: Some(LeaderMemory { has_asked_all_members: true, ..LeaderMemory::default() }),
             keys: BTreeMap::new(),
@@ -148,6 +150,7 @@ impl Servers {
             states: &self.view.states,
             heads: &self.heads,
             settings: &self.view.settings,
+            zones: &self.zones,
             nodes: &leader.nodes,
             has_asked_all_members: leader.has_asked_all_members,
             has_heard_all_members: leader.has_asked_all_members

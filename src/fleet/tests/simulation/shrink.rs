@@ -71,6 +71,7 @@ fn simplifications(scenario: &Scenario) -> Vec<Scenario> {
     for repository in 0..REPOSITORIES.len() {
         add(&|scenario| scenario.policy.waves[repository] = &[]);
         add(&|scenario| scenario.policy.frozen[repository] = false);
+        add(&|scenario| scenario.policy.windows[repository] = &[]);
     }
     let Policy { waves, frozen, .. } = scenario.policy;
     add(&|scenario| scenario.policy = Policy { waves, frozen, ..Policy::NO_ROLLOUTS });

@@ -40,7 +40,8 @@ impl World {
         }
         self.oracle.trace(|| "the operators repair everything".to_owned());
         let policy = self.history.policy(self.servers.view.heads[GLOBAL]);
-        self.set_policy(Some(Policy { frozen: Policy::NO_ROLLOUTS.frozen, gates: None, ..policy }));
+        let Policy { frozen, windows, .. } = Policy::NO_ROLLOUTS;
+        self.set_policy(Some(Policy { frozen, windows, gates: None, ..policy }));
         for repository in 0..REPOSITORIES.len() {
             let head = self.history.repair(self.servers.view.heads[repository]);
             self.push(&[(repository, head)], Pace::Planned, false);

@@ -5,12 +5,12 @@ use std::rc::Rc;
 
 use ecconfigd_api::{Assignment, RolloutPhase, UpdateMethod};
 use ecconfigd_fleet::agent::{AgentOutcome, AgentRequest};
-use ecconfigd_fleet::rollout::{NodeObservation, PlannerCommand, PlannerStep};
+use ecconfigd_fleet::rollout::{NodeObservation, PlannerCommand, PlannerStep, awaits_window};
 
 use super::history::CommitGraph;
 use super::node::{Node, Pause, Surroundings};
 use super::oracle::{Ledger, Oracle};
-use super::scenario::{NodeSpec, REPOSITORIES, SUBCLUSTERS, Scenario};
+use super::scenario::{GLOBAL, NodeSpec, REPOSITORIES, SUBCLUSTERS, Scenario};
 use super::servers::{LeaderMemory, SentReport, Servers, View, timestamp};
 use super::{Millis, SECOND};
 
@@ -259,14 +259,23 @@ impl World {
     }
 
     fn show_status(&mut self) {
+        let policy = self.history.policy(self.servers.view.heads[GLOBAL]);
+        if awaits_window(&self.servers.view.states, &self.servers.view.settings) {
+            self.plan_in(TICK);
+        }
         for subcluster in SUBCLUSTERS {
-            if !self.oracle.is_rolling_out(subcluster) {
+            let is_rolling_out = self.oracle.is_rolling_out(subcluster);
+            if !is_rolling_out && !policy.has_windows() {
                 continue;
             }
             let status = self.servers.with_planner(&self.history, self.now, |planner, input| {
                 (planner.status(input, REPOSITORIES[subcluster]), input.has_asked_all_members)
             });
             let Some((status, is_complete)) = status else { return };
+            self.oracle.on_window_status((&self.history, &policy), subcluster, &status);
+            if !is_rolling_out {
+                continue;
+            }
             self.oracle.on_status(subcluster, &status, is_complete);
             if status.state != RolloutPhase::Complete {
                 self.plan_in(TICK);

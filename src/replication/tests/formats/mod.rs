@@ -75,6 +75,13 @@ fn secret_key_entries_round_trip() {
 }
 
 #[test]
+fn api_token_entries_round_trip() {
+    for line in include_str!("api-tokens-v2.jsonl").lines() {
+        assert_eq!(rewritten::<Proposal>(line), line);
+    }
+}
+
+#[test]
 fn traffic_entry_round_trips() {
     let line = include_str!("traffic-v2.jsonl").trim_end();
     assert_eq!(rewritten::<Proposal>(line), line);

@@ -147,12 +147,16 @@ impl TestSite {
                 let (subcluster, newest) = (self.store.get(of).ok()?, self.head(of)?.revision);
                 let files = NewFiles::FromRevision(1 + revision as u64 % newest);
                 let (boot, pack) =
-                    prepare::commit(&subcluster, newest, files, (attacker, "Undo"), spool).ok()?;
+                    prepare::commit(&subcluster, newest, files, (attacker, "Undo"), spool)
+                        .ok()??;
                 self.push(of, ATTACKER, ChangeSource::Push, &[boot], Some(&pack))?;
             }
             Request::Overlay { from, to } => {
                 let (source, target) = (self.store.get(from).ok()?, self.store.get(to).ok()?);
-                let prepared = prepare::overlay(&target, &source, attacker, spool).ok()??;
+                let (onto, from) =
+                    ((&*target, target.snapshot().head), (&*source, source.head().ok()?));
+                let prepared =
+                    prepare::overlay(onto, from, &Default::default(), attacker, spool).ok()??;
                 let RefUpdate { name, old, new } = prepared.change.boot()?.clone();
                 let boot = [RefCommand { name, old, new }];
                 self.push(to, ATTACKER, ChangeSource::Server, &boot, Some(&prepared.quarantine))?;
@@ -249,13 +253,19 @@ impl TestSite {
     ) -> Option<()> {
         let subcluster = self.store.get(name).unwrap();
         let force_invalid = Some("urgent");
-        let pusher =
-            Pusher { account, rights: PushRights::All, force_invalid, source, cluster: None };
+        let pusher = Pusher {
+            account,
+            token: None,
+            rights: PushRights::All,
+            force_invalid,
+            source,
+            cluster: None,
+        };
         let validation = validate_push(&self.store, &subcluster, pack, commands, pusher, &|| true);
         if validation.unwrap().has_rejection() {
             return None;
         }
-        let records = |command| proposals::records(&subcluster, pack, command, account, None);
+        let records = |command| proposals::records(&subcluster, pack, command, account, None, None);
         let records = commands.iter().flat_map(|command| records(command).unwrap());
         let updates = commands.iter().cloned().chain(records);
         let updates = updates.map(|RefCommand { name, old, new }| RefUpdate { name, old, new });
@@ -387,6 +397,7 @@ impl TestSite {
         };
         let active = active_settings(&self.store).unwrap();
         let input = PlannerInput {
+            zones: &Default::default(),
             now: self.now,
             epoch: 0,
             states: &self.states,

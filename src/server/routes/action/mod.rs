@@ -1,6 +1,6 @@
 //! The action that each request needs authorization for. `service` dispatches only requests that have one.
 //!
-//! No match on a route has a wildcard, so a new route does not compile until it has an action.
+//! No match for an action has a wildcard, so a new route does not compile until it has an action.
 
 use ecconfigd_control::Error;
 use ecconfigd_git::protocol::Service;
@@ -8,6 +8,7 @@ use ecconfigd_policy::access::Action;
 use hyper::Method;
 
 use super::subclusters::{SubclusterResource, SubclustersRoute};
+use super::tokens::TokensRoute;
 use super::{PublicRoute, Resource, Route, saved_files};
 
 #[cfg(test)]
@@ -23,6 +24,18 @@ impl PublicRoute {
 }
 
 impl Route {
+    /// The subclusters that the URL names. The caller needs [`Action::SeeSubcluster`] for each.
+    pub(crate) fn subclusters(&self) -> &[String] {
+        match self {
+            Self::Subcluster { name, .. } | Self::Subclusters(SubclustersRoute::One(name, _)) => {
+                std::slice::from_ref(name)
+            }
+            Self::Subclusters(SubclustersRoute::Status(query)) => &query.names,
+            Self::Nodes(query) => query.subcluster.as_slice(),
+            _ => &[],
+        }
+    }
+
     /// The action that every request with this method needs. A handler authorizes a second action if the body or the
     /// cluster's state calls for one.
     ///
@@ -33,8 +46,17 @@ impl Route {
         match self {
             Self::ToList => Ok(Action::ReadStatus),
             Self::List | Self::Nodes(_) | Self::NodeKeys => get(Action::ReadStatus),
+            Self::OpenApi => get(Action::ReadStatus),
             Self::Metrics => get(Action::ReadMetrics),
             Self::Password => only("PUT", method, Action::ChangePassword),
+            Self::Accounts => match *method {
+                Method::GET | Method::HEAD => Ok(Action::ReadAccounts),
+                _ => only("GET, HEAD, POST", method, Action::ManageAccounts),
+            },
+            Self::Account(_) => only("DELETE", method, Action::ManageAccounts),
+            Self::AccountRole(_) | Self::AccountPassword(_) => {
+                only("PUT", method, Action::ManageAccounts)
+            }
             Self::Node(_) => only("DELETE", method, Action::RemoveNode),
             Self::NodeKey(wanted) => match *method {
                 Method::PUT => Ok(Action::RegisterNode(wanted.own_subcluster())),
@@ -44,6 +66,19 @@ impl Route {
                 Method::GET | Method::HEAD => Ok(Action::ReadStatus),
                 _ => only("GET, HEAD, POST", method, Action::ChangeMembers),
             },
+            Self::Tokens(TokensRoute::List) => match *method {
+                Method::POST => Ok(Action::ChangeOwnTokens),
+                _ => only("GET, HEAD, POST", method, Action::ReadOwnTokens),
+            },
+            Self::Tokens(TokensRoute::One(_)) => {
+                only("GET, HEAD, DELETE", method, Action::ReadOwnTokens)
+            }
+            Self::Tokens(TokensRoute::JoinList) => {
+                only("GET, HEAD, POST", method, Action::ManageJoinTokens)
+            }
+            Self::Tokens(TokensRoute::JoinOf(_)) => {
+                only("DELETE", method, Action::ManageJoinTokens)
+            }
             Self::Member(_) => only("DELETE", method, Action::ChangeMembers),
             Self::Subclusters(SubclustersRoute::Status(_)) => {
                 only("GET, HEAD, POST", method, Action::ReadStatus)
@@ -68,10 +103,11 @@ fn of_subcluster<'a>(
             Method::PUT => Ok(Action::CreateSubcluster),
             _ => only("GET, HEAD, PUT, DELETE", method, Action::DeleteSubcluster),
         },
-        SubclusterResource::WithoutTemplates | SubclusterResource::Undelete => {
-            only("PUT", method, Action::CreateSubcluster)
-        }
+        SubclusterResource::WithoutTemplates
+        | SubclusterResource::Empty
+        | SubclusterResource::Undelete => only("PUT", method, Action::CreateSubcluster),
         SubclusterResource::Copy => only("POST", method, Action::Commit),
+        SubclusterResource::Commits => only("POST", method, Action::Commit),
         SubclusterResource::Conflict | SubclusterResource::Override => match *method {
             Method::PUT => Ok(Action::SetOverride),
             _ => only("PUT, DELETE", method, Action::ClearOverride(name)),
@@ -92,13 +128,21 @@ fn of_subcluster<'a>(
         SubclusterResource::SecretKey(_) => only("DELETE", method, Action::ChangeSecretKeys(name)),
         SubclusterResource::Recipient => get(Action::ReadSecretKeys),
         SubclusterResource::Secrets => only("POST", method, Action::ReadSecrets(name)),
+        SubclusterResource::SecretComparison => only("POST", method, Action::Commit),
         SubclusterResource::Access => get(Action::ExplainAccess),
         SubclusterResource::Eval | SubclusterResource::Files => get(Action::ReadFiles(name)),
         SubclusterResource::RolloutHistory | SubclusterResource::RolloutTraffic => {
             get(Action::ReadFiles(name))
         }
+        // The reason for a cancellation can quote files.
+        SubclusterResource::Scheduled => get(Action::ReadFiles(name)),
+        SubclusterResource::ScheduledChange(_) => match *method {
+            Method::GET | Method::HEAD => Ok(Action::ReadFiles(name)),
+            _ => only("GET, HEAD, DELETE", method, Action::Commit),
+        },
         SubclusterResource::Proposal(_) => match *method {
             Method::GET | Method::HEAD => Ok(Action::ReadFiles(name)),
+            Method::DELETE => Ok(Action::RejectProposal),
             _ => only("GET, HEAD, POST, DELETE", method, Action::ReviewProposal),
         },
     }

@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 
 use ecconfigd_accounts::Role;
 use ecconfigd_policy::access::{Actor, authorize};
+use ecconfigd_policy::tokens::TokenLimits;
 use ecconfigd_settings::{ActiveSettings, Settings};
 use strum::VariantNames;
 
@@ -43,6 +44,7 @@ const TABLE: &str = "
       x x x x x x x x x  ANY     /livez
       x x x x x x x x x  ANY     /readyz
       - - x x x x x x x  GET     /metrics
+      - - x x x x x x x  GET     /openapi.json
       - - x - - - x x x  PUT     /password
 
       - - x x x x x x x  ANY     /config
@@ -55,6 +57,20 @@ const TABLE: &str = "
       - - - x - x x x x  POST    /config/west/git-receive-pack
       - - x x - x x x x  GET     /config/west/running/mta2/a.conf
       - - - x - x x x x  PUT     /config/west/running/mta2/a.conf
+
+      - - x x - - x x x  GET     /tokens
+      - - x - - - x x x  POST    /tokens
+      - - x x - - x x x  GET     /tokens/self
+      - - x x - - x x x  DELETE  /tokens/self
+      - - - - - - x x x  GET     /join-tokens
+      - - - - - - x x x  POST    /join-tokens
+      - - - - - - x x x  DELETE  /join-tokens/mta2
+
+      - - - - - - x x x  GET     /accounts
+      - - - - - - - - x  POST    /accounts
+      - - - - - - - - x  DELETE  /accounts/netops
+      - - - - - - - - x  PUT     /accounts/netops/role
+      - - - - - - - - x  PUT     /accounts/netops/password
 
       - - x x x x x x x  GET     /members
       - - - - - - - - x  POST    /members
@@ -74,8 +90,10 @@ const TABLE: &str = "
       - - - - - - - - x  PUT     /subclusters/west
       - - - - - - x x x  DELETE  /subclusters/west
       - - - - - - - - x  PUT     /subclusters/west/without-templates
+      - - - - - - - - x  PUT     /subclusters/west/empty
       - - - - - - - - x  PUT     /subclusters/west/undelete
       - - - - - - x x x  POST    /subclusters/west/copy
+      - - - - - - x x x  POST    /subclusters/west/commits
       - - - - - - - - x  PUT     /subclusters/west/conflict
       - - - - - - - - x  DELETE  /subclusters/west/conflict
       - - - - - - - - x  PUT     /subclusters/west/override
@@ -94,6 +112,9 @@ const TABLE: &str = "
       - - x x - x x x x  GET     /subclusters/west/proposals/a
       - - - - - - x x x  POST    /subclusters/west/proposals/a
       - - - - - - x x x  DELETE  /subclusters/west/proposals/a
+      - - x x - x x x x  GET     /subclusters/west/scheduled
+      - - x x - x x x x  GET     /subclusters/west/scheduled/a
+      - - - - - - x x x  DELETE  /subclusters/west/scheduled/a
 
       - - x x x x x x x  GET     /subclusters/west/recipient
       - - x x - x x x x  GET     /subclusters/west/secret-keys
@@ -101,6 +122,7 @@ const TABLE: &str = "
       - - - - - - - x x  DELETE  /subclusters/west/secret-keys/age1a
       - - - - - x - x x  POST    /subclusters/west/secrets
       - - - - x x - - x  POST    /subclusters/global/secrets
+      - - - - - - x x x  POST    /subclusters/west/secrets/compare
 ";
 
 const METHODS: [&str; 9] =
@@ -146,25 +168,78 @@ fn every_actor_may_make_exactly_the_listed_requests() {
 }
 
 #[test]
-fn every_route_has_a_row() {
-    let mut listed = BTreeSet::new();
-    for (_, _, url) in rows() {
-        listed.extend(PublicRoute::parse(url).map(|route| ("PublicRoute", <&str>::from(route))));
-        if only_public(url).is_some() {
-            continue;
-        }
-        let route = parse(url);
-        listed.insert(("Route", (&route).into()));
-        if let Route::Subcluster { resource, .. } = &route {
-            listed.insert(("Resource", resource.into()));
-        }
-        if let Route::Subclusters(route) = &route {
-            listed.insert(("SubclustersRoute", route.into()));
-            if let SubclustersRoute::One(_, resource) = route {
-                listed.insert(("SubclusterResource", resource.into()));
-            }
+fn token_of_another_subcluster_is_denied_every_request_that_names_west() {
+    let active = ActiveSettings { settings: Settings::default(), problem: None };
+    let (role, subclusters) = (Role::Administrator, &["east".to_owned()]);
+    let limits = TokenLimits { account: "admin", name: "ci", role, subclusters };
+    let may =
+        |action| authorize(Actor::ApiToken { limits, of_account: role }, action, &active).is_ok();
+    // Removing a node is authorized by the subcluster that it is in, not by a parameter.
+    let is_removal = |method: &str, url: &str| method == "DELETE" && url.starts_with("/nodes/");
+    let rows = rows().filter(|(_, method, url)| url.contains("west") && !is_removal(method, url));
+    let routes = Vec::from_iter(rows.map(|(_, method, url)| (parse(url), method, url)));
+    for (route, method, url) in &routes {
+        let sees = route.subclusters().iter().all(|name| may(Action::SeeSubcluster(name)));
+        assert!(!(sees && may(route.action(&method.parse().unwrap()).unwrap())), "{method} {url}");
+    }
+}
+
+/// The variants of the route enums that a URL is parsed into.
+fn variants_of(url: &str) -> Vec<(&'static str, &'static str)> {
+    let mut found = Vec::from_iter(PublicRoute::parse(url).map(|it| ("PublicRoute", it.into())));
+    if only_public(url).is_some() {
+        return found;
+    }
+    let route = parse(url);
+    found.push(("Route", (&route).into()));
+    if let Route::Subcluster { resource, .. } = &route {
+        found.push(("Resource", resource.into()));
+    }
+    if let Route::Subclusters(route) = &route {
+        found.push(("SubclustersRoute", route.into()));
+        if let SubclustersRoute::One(_, resource) = route {
+            found.push(("SubclusterResource", resource.into()));
         }
     }
+    found
+}
+
+/// Whether a path of the OpenAPI document describes the URL.
+fn describes(template: &str, url: &str) -> bool {
+    let (path, query) = url.split_at(url.find('?').unwrap_or(url.len()));
+    let count = template.split('/').count();
+    let parts = path.splitn(if template.ends_with("{path}") { count } else { usize::MAX }, '/');
+    let fits = |(wanted, part): (&str, &str)| wanted.starts_with('{') || wanted == part;
+    parts.clone().count() == count
+        && template.split('/').zip(parts).all(fits)
+        // The template for files also fits URLs that have a route of their own.
+        && variants_of(&format!("{template}{query}")) == variants_of(url)
+}
+
+#[test]
+fn openapi_document_has_exactly_the_listed_requests() {
+    let document: serde_json::Value = serde_json::from_str(crate::routes::OPENAPI).unwrap();
+    let paths = document["paths"].as_object().unwrap();
+    let operations = paths.iter().flat_map(|(template, methods)| {
+        methods.as_object().unwrap().keys().map(move |method| (method.to_uppercase(), template))
+    });
+    let operations: Vec<_> = operations.collect();
+    let is_same = |(method, template): &(String, &String), listed: &str, url: &str| {
+        *method == listed.replace("ANY", "GET") && describes(template, url)
+    };
+    for (_, method, url) in rows() {
+        let is_described = operations.iter().any(|it| is_same(it, method, url));
+        assert!(is_described, "add {method} {url} to src/api/openapi/operations.rs");
+    }
+    for operation in &operations {
+        let exists = rows().any(|(_, method, url)| is_same(operation, method, url));
+        assert!(exists, "the server has no route for {operation:?}");
+    }
+}
+
+#[test]
+fn every_route_has_a_row() {
+    let listed: BTreeSet<_> = rows().flat_map(|(_, _, url)| variants_of(url)).collect();
     for (kind, variants) in [
         ("PublicRoute", PublicRoute::VARIANTS),
         ("Route", Route::VARIANTS),

@@ -39,6 +39,7 @@ pub(crate) async fn post(
     request: Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
     caller.authorize(app, Action::Commit).await?;
+    caller.authorize(app, Action::Push(GLOBAL)).await?;
     let global = app.subcluster(caller, GLOBAL.to_owned()).await?;
     let (head, body) = request.into_parts();
     let upload = Upload::receive(&head.headers, body, MAX_PUSH_BODY, app, caller).await?;

@@ -6,6 +6,7 @@ use ecconfigd_api::DeliveryTimes;
 use ecconfigd_control::node_reports::RevisionDelivery;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::response::Body;
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::Subcluster;
 use hyper::{Response, StatusCode};
 
@@ -41,9 +42,13 @@ pub(super) async fn get(
 ) -> Result<Response<Body>, Error> {
     let subcluster = app.subcluster(caller, name.clone()).await?;
     let deliveries = app.nodes.deliveries(name).await;
+    // The slowest node of `global` may be in any subcluster.
+    let hides_node = subcluster.name().as_str() == GLOBAL
+        && caller.token.as_ref().is_some_and(|token| token.limits().is_confined());
     let times = move || {
         let times = deliveries.iter().map(|delivery| times_of(&subcluster, delivery));
         let mut times: Vec<DeliveryTimes> = times.collect();
+        times.iter_mut().filter(|_| hides_node).for_each(|times| times.slowest = None);
         times.sort_by_key(|times| std::cmp::Reverse(times.revision));
         times
     };

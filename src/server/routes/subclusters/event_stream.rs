@@ -111,10 +111,9 @@ impl EventSource {
     }
 
     fn is_caller_known(&self) -> bool {
-        match &self.caller.node {
-            Some(node) => node.check(&self.app).is_ok(),
-            None => self.app.accounts.load().contains(&self.caller.account.name),
-        }
+        let Self { app, caller, .. } = self;
+        caller.check_revocation(app).is_ok()
+            && (caller.node.is_some() || app.accounts.load().contains(&caller.account.name))
     }
 
     fn event(&mut self, status: &TaggedContent) -> Bytes {

@@ -1,6 +1,7 @@
 //! `/subclusters`: subcluster status and administration.
 
 mod access;
+mod commits;
 mod deliveries;
 mod event_stream;
 mod inspect;
@@ -8,6 +9,7 @@ mod leader;
 mod proposals;
 mod rollout;
 mod route;
+mod scheduled;
 mod secrets;
 mod status;
 mod status_query;
@@ -15,7 +17,7 @@ mod status_query;
 use std::sync::Arc;
 
 use ecconfigd_api::{CopyRequest, SubclusterDeletion};
-use ecconfigd_control::subclusters::{self, Administrator};
+use ecconfigd_control::subclusters::{self, Administrator, InitialContent};
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
@@ -61,7 +63,8 @@ async fn handle_one(
     match resource {
         SubclusterResource::Status => match *request.method() {
             Method::PUT => {
-                subclusters::create(administrator(), name.clone()).await?;
+                subclusters::create(administrator(), name.clone(), InitialContent::Templates)
+                    .await?;
                 status::respond(app, StatusCode::CREATED, &name)
             }
             Method::DELETE => {
@@ -71,7 +74,11 @@ async fn handle_one(
             _ => status::get(app, &name, &request),
         },
         SubclusterResource::WithoutTemplates => {
-            subclusters::create_without_templates(administrator(), name.clone()).await?;
+            subclusters::create(administrator(), name.clone(), InitialContent::NoFiles).await?;
+            status::respond(app, StatusCode::CREATED, &name)
+        }
+        SubclusterResource::Empty => {
+            subclusters::create(administrator(), name.clone(), InitialContent::NoHistory).await?;
             status::respond(app, StatusCode::CREATED, &name)
         }
         SubclusterResource::Undelete => {
@@ -86,6 +93,7 @@ async fn handle_one(
             subclusters::copy(administrator(), name, to.clone(), history).await?;
             status::respond(app, if history { StatusCode::CREATED } else { StatusCode::OK }, &to)
         }
+        SubclusterResource::Commits => commits::post(app, caller, name, request).await,
         SubclusterResource::Conflict => {
             match *request.method() {
                 Method::PUT => subclusters::enter_conflict(administrator(), name.clone()).await?,
@@ -120,11 +128,17 @@ async fn handle_one(
             Method::DELETE => proposals::reject(administrator(), name, proposal).await,
             _ => proposals::get(app, caller, name, proposal).await,
         },
+        SubclusterResource::Scheduled => scheduled::list(app, caller, name).await,
+        SubclusterResource::ScheduledChange(change) => match *request.method() {
+            Method::DELETE => scheduled::cancel(administrator(), name, change).await,
+            _ => scheduled::get(app, caller, name, change).await,
+        },
         SubclusterResource::SecretKeys => secrets::keys(app, caller, name, request).await,
         SubclusterResource::SecretKey(recipient) => {
             secrets::destroy_key(app, caller, name, recipient).await
         }
         SubclusterResource::Recipient => secrets::recipient(app, caller, name).await,
+        SubclusterResource::SecretComparison => secrets::compare(app, caller, name, request).await,
         SubclusterResource::Secrets => secrets::read(app, caller, name, request).await,
         SubclusterResource::Override => match *request.method() {
             Method::PUT => {

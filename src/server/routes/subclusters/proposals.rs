@@ -23,7 +23,8 @@ pub(super) async fn list(
 ) -> Result<Response<Body>, Error> {
     let worker = app.clone();
     let read = move || approval::list(&worker, &subcluster);
-    Ok(json::respond(StatusCode::OK, &app.pools.reads.run_for(caller, read).await??))
+    let proposals = app.pools.reads.run_for(caller, read).await??;
+    Ok(json::respond(StatusCode::OK, &proposals))
 }
 
 /// Responds with one proposal and its patch.

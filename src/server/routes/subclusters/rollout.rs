@@ -89,13 +89,7 @@ fn restrict(status: &mut RolloutStatus, may_read: &dyn Fn(&str) -> bool) {
         status.waiting.iter_mut().for_each(|wait| wait.nodes.names.clear());
     }
     if let Some(stop) = &mut status.stop {
-        if stop.aborted_by.is_none() && !may_read(&stop.subcluster) {
-            let reason = format!("failed in subcluster {}", stop.subcluster);
-            stop.nodes.iter_mut().for_each(|it| (it.reason, it.failure) = (reason.clone(), None));
-            for verdict in stop.gates.iter_mut() {
-                (verdict.nodes, verdict.results) = Default::default();
-            }
-        }
+        rollouts::restrict_stop(stop, may_read);
         status.reason = Some(stop.reason());
     }
     status.subclusters.iter_mut().for_each(|other| restrict(other, may_read));

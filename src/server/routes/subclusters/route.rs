@@ -20,10 +20,14 @@ pub(crate) enum SubclusterResource {
     Status,
     /// `/subclusters/NAME/without-templates`. Not a parameter, which an older server would ignore.
     WithoutTemplates,
+    /// `/subclusters/NAME/empty`
+    Empty,
     /// `/subclusters/NAME/undelete`
     Undelete,
     /// `/subclusters/NAME/copy`
     Copy,
+    /// `/subclusters/NAME/commits`
+    Commits,
     /// `/subclusters/NAME/conflict`
     Conflict,
     /// `/subclusters/NAME/access`
@@ -48,6 +52,10 @@ pub(crate) enum SubclusterResource {
     Proposals,
     /// `/subclusters/NAME/proposals/PROPOSAL`
     Proposal(String),
+    /// `/subclusters/NAME/scheduled`
+    Scheduled,
+    /// `/subclusters/NAME/scheduled/CHANGE`
+    ScheduledChange(String),
     /// `/subclusters/NAME/override`
     Override,
     /// `/subclusters/NAME/secret-keys`
@@ -58,6 +66,8 @@ pub(crate) enum SubclusterResource {
     Recipient,
     /// `/subclusters/NAME/secrets`
     Secrets,
+    /// `/subclusters/NAME/secrets/compare`
+    SecretComparison,
 }
 
 impl SubclustersRoute {
@@ -89,8 +99,10 @@ impl SubclusterResource {
     fn parse(word: &str) -> Option<Self> {
         match word {
             "without-templates" => Some(Self::WithoutTemplates),
+            "empty" => Some(Self::Empty),
             "undelete" => Some(Self::Undelete),
             "copy" => Some(Self::Copy),
+            "commits" => Some(Self::Commits),
             "conflict" => Some(Self::Conflict),
             "access" => Some(Self::Access),
             "eval" => Some(Self::Eval),
@@ -103,11 +115,14 @@ impl SubclusterResource {
             "rollout/traffic" => Some(Self::RolloutTraffic),
             "override" => Some(Self::Override),
             "proposals" => Some(Self::Proposals),
+            "scheduled" => Some(Self::Scheduled),
             "secret-keys" => Some(Self::SecretKeys),
             "recipient" => Some(Self::Recipient),
             "secrets" => Some(Self::Secrets),
+            "secrets/compare" => Some(Self::SecretComparison),
             _ => match word.split_once('/')? {
                 ("proposals", name) => Some(Self::Proposal(name.to_owned())),
+                ("scheduled", name) => Some(Self::ScheduledChange(name.to_owned())),
                 ("secret-keys", recipient) => Some(Self::SecretKey(recipient.to_owned())),
                 _ => None,
             },

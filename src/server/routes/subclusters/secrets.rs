@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use data_encoding::BASE64;
-use ecconfigd_api::{Done, SecretKeyRequest, SecretsResponse};
+use ecconfigd_api::{Done, SecretComparison, SecretKeyRequest, SecretsResponse};
+use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_control::{App, Caller, Error, secrets};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::{Body, text};
@@ -62,4 +63,16 @@ pub(super) async fn read(
     let mut response = json::respond(StatusCode::OK, &SecretsResponse { plaintexts });
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     Ok(response)
+}
+
+/// Responds with the secrets that another revision has too.
+pub(super) async fn compare(
+    app: &Arc<App>,
+    caller: &Caller,
+    name: String,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    let wanted = json::read(app, caller, request).await?;
+    let same = secrets::compare(Administrator::new(app, caller), name, wanted).await?;
+    Ok(json::respond(StatusCode::OK, &SecretComparison { same: same.into_iter().collect() }))
 }

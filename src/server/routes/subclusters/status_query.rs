@@ -10,6 +10,7 @@ use ecconfigd_control::limits::{MAX_LONG_POLL, MAX_QUERY_SUBCLUSTERS};
 use ecconfigd_control::{App, Caller, Error, node_identity};
 use ecconfigd_http::response::{Body, JSON};
 use ecconfigd_http::{CountedStream, RequestBody};
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use headers::HeaderMapExt;
 use hyper::{Method, Request, Response};
@@ -25,7 +26,7 @@ const MACHINE: &str = "ecconfigd-machine";
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct StatusQuery {
     /// The subclusters to report on; empty for all.
-    pub(super) names: Vec<String>,
+    pub(crate) names: Vec<String>,
     /// How long to wait for a change.
     wait: Duration,
     /// The polling node's report. Boxed, so that its memory is freed during the long poll.
@@ -73,7 +74,12 @@ impl StatusQuery {
         caller: &Caller,
         request: Box<Request<RequestBody>>,
     ) -> Result<Response<Body>, Error> {
-        let (names, headers) = (self.names, request.headers());
+        let (mut names, headers) = (self.names, request.headers());
+        if names.is_empty() && caller.token.as_ref().is_some_and(|it| it.limits().is_confined()) {
+            let visible = app.store.names().into_iter().filter(|name| caller.sees(name.as_str()));
+            // Naming `global` keeps the list from being empty, which would mean all.
+            names = visible.map(|name| name.to_string()).chain([GLOBAL.to_owned()]).collect();
+        }
         let node = self.node;
         let status = status_list(app, &names, node.as_ref())?;
         let is_known = status.is_known(headers.typed_get().as_ref());

@@ -94,6 +94,11 @@ impl Request<'_> {
 
     /// Only a query about other nodes contacts a server.
     fn nodes(&self, session: &Session, working_copy: &WorkingCopy) -> Result<QueriedNodes, Error> {
+        if session.user.is_some() {
+            let known = reported(session, working_copy).unwrap_or_default();
+            let selected = self.options.node.clone();
+            return Ok(QueriedNodes { known, selected, warnings: Vec::new() });
+        }
         let own = own_profile(session)?;
         let selected = self.options.node.clone().or((!self.is_for_all).then(|| own.name.clone()));
         let is_own = |name: &str| name.eq_ignore_ascii_case(&own.name);

@@ -58,7 +58,7 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
         let paths = printable_list(paths.iter().map(Vec::as_slice));
         return Err(Error::refused(
             match options.has_filters() || paths.is_empty() {
-                true => "no matching revisions found on this node".to_owned(),
+                true => "no matching revisions found in this working copy".to_owned(),
                 false => format!("no revision contains {paths}"),
             },
             [],
@@ -81,7 +81,9 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     }
     let newest = newest.filter(|_| options.revision.is_none());
     session.start_paging()?;
-    let newer = newest.and_then(|newest| unpulled_revisions_note(newest, checkout, &history));
+    let place = if session.user.is_some() { "checkout" } else { "node" };
+    let newer =
+        newest.and_then(|newest| unpulled_revisions_note(place, newest, checkout, &history));
     newer.into_iter().for_each(|note| session.output.note(note));
     print(&text, &history, &selected)
 }
@@ -112,6 +114,7 @@ fn print(
 
 /// A note about unpulled revisions, if the server is ahead of this node.
 fn unpulled_revisions_note(
+    place: &str,
     server_latest: u64,
     checkout: &Checkout,
     history: &History<'_>,
@@ -121,7 +124,7 @@ fn unpulled_revisions_note(
     let count = server_latest.checked_sub(local_latest).filter(|count| *count > 0)?;
     let revisions = if count == 1 { "newer revision" } else { "newer revisions" };
     Some(format!(
-        "this node has {} up to revision {local_latest}, and the server has {count} {revisions}\n\
+        "this {place} has {} up to revision {local_latest}, and the server has {count} {revisions}\n\
          hint: to see the changes, run `eccfg diff --server`\n\
          hint: to apply them, run `eccfg pull`",
         checkout.subcluster

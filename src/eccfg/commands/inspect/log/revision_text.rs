@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ecconfigd_base::print::printable;
 use ecconfigd_git::commit_signature::CommitSignature;
+use ecconfigd_git::merge::revision::origin_of;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::signatures;
 use ecconfigd_settings::Settings;
@@ -54,7 +55,9 @@ impl RevisionText<'_> {
             let date = time.split(' ').next().unwrap_or_default();
             text.paint(Highlight::Revision, format!("r{number} {id:.7}"));
             let subject = lines.next().map(|line| line.to_string()).unwrap_or_default();
-            text.push(format!(" {date} {author}: {subject}\n"));
+            let origin = origin_of(&message).filter(|_| origin_of(&subject).is_none());
+            let origin = origin.map(|it| format!(" (from {})", printable(it.as_bytes())));
+            text.push(format!(" {date} {author}: {subject}{}\n", origin.unwrap_or_default()));
             if self.options.verbose {
                 text.push(self.changed_files(&commit)?);
             }

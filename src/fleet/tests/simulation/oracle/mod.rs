@@ -9,6 +9,7 @@ mod gates;
 mod nodes;
 mod releases;
 mod waves;
+mod windows;
 
 use std::collections::BTreeMap;
 
@@ -42,6 +43,7 @@ pub enum Rule {
     CheckFirst,
     RememberFailures,
     GatesDecide,
+    WindowsHold,
 }
 
 #[derive(Debug)]

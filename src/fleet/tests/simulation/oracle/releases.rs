@@ -213,6 +213,8 @@ impl Oracle {
                     self.trace(|| format!("{name}: wave {wave} of {release}"));
                     self.check_candidate(&step, index, release);
                     self.check_wave(history, index, wave);
+                    let policy = history.policy(view.heads[GLOBAL]);
+                    self.require_window((history, &policy), index, release.id());
                 }
                 RolloutEvent::Stable(release, outcome) => {
                     self.trace(|| format!("{name}: {release} is stable ({outcome:?})"));
@@ -417,6 +419,9 @@ impl Oracle {
         let rule = if is_valid { Rule::Assignment } else { Rule::FailClosed };
         let may_start = !is_frozen || is_urgent || step.is(RolloutAction::Promote, index);
         self.require(rule, may_start, || format!("{name} rolls out {release} during a freeze"));
+        if !is_urgent && !step.is(RolloutAction::Promote, index) {
+            self.require_window((history, &policy), index, candidate);
+        }
         if supersedes {
             self.count("rollouts superseded");
         }
@@ -425,6 +430,7 @@ impl Oracle {
         }
         let mut watch = Watch::new(candidate, policy, step.view.index, self.now);
         watch.needs_waves = (!is_urgent && (has_waves || is_custom)).then_some(rule);
+        watch.is_urgent = is_urgent;
         if is_custom {
             watch.policy.bake = CUSTOM_PLAN.1;
         }
@@ -437,6 +443,13 @@ impl Oracle {
         let (candidate, needs_waves, history) = (watch.candidate, watch.needs_waves, step.history);
         if std::mem::replace(&mut watch.is_released, true) {
             return;
+        }
+        // A release without waves that was paused from the start is released when it is resumed.
+        let is_requested = watch.is_urgent && watch.view == step.view.index
+            || step.is(RolloutAction::Promote, index);
+        if !is_requested {
+            let policy = history.policy(step.view.heads[GLOBAL]);
+            self.require_window((history, &policy), index, candidate);
         }
         let details = || {
             format!("{} skipped its waves in {}", history.numbered(candidate), REPOSITORIES[index])
@@ -529,7 +542,8 @@ impl Oracle {
             if view.assignment(history, index, "unknown").kind == AssignmentKind::Released {
                 self.check_released(step, index);
             } else if status.waiting.as_ref().is_some_and(|wait| {
-                matches!(wait.reason, WaitReason::Subclusters | WaitReason::Freeze)
+                use WaitReason::{Freeze, Subclusters, Window};
+                matches!(wait.reason, Subclusters | Freeze | Window)
             }) {
                 self.check_last_wave(history, index);
             }

@@ -21,6 +21,8 @@ pub(super) struct Watch {
     pub(super) started: Millis,
     /// The rule that forbids skipping the waves.
     pub(super) needs_waves: Option<Rule>,
+    /// Whether it was committed with `--now`.
+    pub(super) is_urgent: bool,
     pub(super) is_released: bool,
     has_passed: bool,
     /// The mail servers that certainly count, and when they loaded the candidate.
@@ -40,6 +42,7 @@ impl Watch {
             view,
             started,
             needs_waves: None,
+            is_urgent: false,
             is_released: false,
             has_passed: false,
             witnesses: Vec::new(),
@@ -111,6 +114,7 @@ impl Oracle {
             WaitReason::Subclusters => wait.subclusters.iter().any(|other| other != name),
             WaitReason::Resume => self.ledger.subclusters[index].paused.is_some(),
             WaitReason::Freeze => status.queued.is_some(),
+            WaitReason::Window => has_deadline || status.state == RolloutPhase::Blocked,
             WaitReason::Leader => !is_informed,
         };
         self.require(Rule::Progress, is_explained, || {

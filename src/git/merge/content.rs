@@ -1,10 +1,9 @@
 //! Merges the content and the mode of one file.
 
-use git2::{FileFavor, MergeFileOptions, Oid, Repository};
+use git2::{Error, FileFavor, MergeFileOptions, Oid, Repository};
 
 use super::MergeStrategy;
 use super::adjacent::merge_adjacent;
-use crate::Error;
 use crate::tree_files::{FILE, FileVersion, index_entry};
 
 /// The length of git's conflict markers, in characters.
@@ -101,6 +100,9 @@ fn merge_lines(
 
 /// Merges one file's content, or returns `None` if the changes conflict or it is not a text file. `versions` are the
 /// ancestor, local and upstream versions. The result has the local mode.
+///
+/// # Errors
+/// If the repository cannot be read or written.
 pub fn merge_file(
     repository: &Repository,
     versions: [FileVersion; 3],

@@ -1,20 +1,23 @@
-//! Merges local changes with a new revision.
+//! The three-way merge of nodes and servers: of local changes with a new revision, and of one [`revision`] with others.
 
 mod adjacent;
 mod conflict;
 mod content;
 mod renames;
+pub mod revision;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 
-use git2::{ObjectType, Oid, Repository};
+use git2::{Error, ObjectType, Oid, Repository};
 
 pub use self::conflict::{ConflictSide, MergeConflict, index_conflicts, take_side};
 pub use self::content::merge_file;
 use self::content::{MARKER_SIZE, merge_versions};
 use crate::tree_files::{FileVersion, TreeFiles, blocking_file, parent_directories, read_tree};
-use crate::{Error, disk};
 
+/// The result of [`merge`].
 #[derive(Debug)]
 pub struct MergeResult {
     /// The files to put into the tree.
@@ -33,6 +36,9 @@ impl MergeResult {
 /// Performs a three-way merge of `trees`: ancestor, local and upstream. Behaves like git's `ort` strategy, except that
 /// directory renames are not followed and changes to adjacent lines are merged. `strategy` decides how to handle
 /// conflicts.
+///
+/// # Errors
+/// If the repository cannot be read or written.
 pub fn merge(
     repository: &Repository,
     trees: [Oid; 3],
@@ -51,7 +57,7 @@ pub fn merge(
     }
     let local = repository.find_tree(trees[LOCAL])?;
     for path in file_directory_conflicts(&files) {
-        let entry = local.get_path(&disk::join("".as_ref(), &path));
+        let entry = local.get_path(OsStr::from_bytes(&path).as_ref());
         let is_local = entry.is_ok_and(|entry| entry.kind() == Some(ObjectType::Blob));
         if strategy == if is_local { MergeStrategy::Theirs } else { MergeStrategy::Mine } {
             files.remove(&path);
@@ -120,23 +126,23 @@ pub enum MergeStrategy {
 }
 
 /// The index of the common ancestor in [`MergeSides::versions`].
-pub const BASE: usize = 0;
+const BASE: usize = 0;
 /// The index of the local side.
-pub const LOCAL: usize = 1;
+const LOCAL: usize = 1;
 /// The index of the new revision.
-pub const UPSTREAM: usize = 2;
+const UPSTREAM: usize = 2;
 
 /// The versions of one path.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct MergeSides {
+struct MergeSides {
     /// Indexed by [`BASE`], [`LOCAL`] and [`UPSTREAM`].
-    pub versions: [Option<FileVersion>; 3],
+    versions: [Option<FileVersion>; 3],
     /// Whether this is a conflict regardless of the versions.
-    pub is_conflict: bool,
+    is_conflict: bool,
 }
 
 /// The versions of all paths in the ancestor, local and upstream trees.
-pub fn read_sides(
+fn read_sides(
     repository: &Repository,
     trees: [Oid; 3],
 ) -> Result<BTreeMap<Vec<u8>, MergeSides>, git2::Error> {

@@ -20,7 +20,7 @@ pub struct MergeConflict {
 }
 
 impl MergeConflict {
-    pub(crate) fn at(path: &[u8], sides: MergeSides) -> Self {
+    pub(super) fn at(path: &[u8], sides: MergeSides) -> Self {
         let [base, local, upstream] =
             sides.versions.map(|version| version.map(|version| (path.to_vec(), version)));
         Self { base, local, upstream, is_directory_on_one_side: false }
@@ -60,6 +60,10 @@ impl MergeConflict {
     }
 }
 
+/// The conflicts that an index records.
+///
+/// # Errors
+/// If the index cannot be read.
 pub fn index_conflicts(index: &Index) -> Result<Vec<MergeConflict>, git2::Error> {
     let side = |entry: Option<IndexEntry>| {
         entry.map(|entry| (entry.path, FileVersion { id: entry.id, mode: entry.mode }))

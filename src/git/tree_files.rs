@@ -70,6 +70,9 @@ pub fn read_tree(repository: &Repository, tree: Option<Oid>) -> Result<TreeFiles
 }
 
 /// Reads the files in a tree, prepending `prefix` to their paths.
+///
+/// # Errors
+/// If a tree cannot be read.
 pub fn read_directory(
     repository: &Repository,
     tree: Oid,

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use git2::{Delta, DiffFindOptions, ObjectType, Oid, Repository};
+use git2::{Delta, DiffFindOptions, Error, ObjectType, Oid, Repository};
 
 use super::content::{MARKER_SIZE, merge_versions};
 use super::{BASE, LOCAL, MergeSides, MergeStrategy, UPSTREAM};
-use crate::Error;
 use crate::tree_files::FileVersion;
 
 type AllSides = BTreeMap<Vec<u8>, MergeSides>;

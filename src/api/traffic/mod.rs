@@ -1,5 +1,7 @@
 //! A node's mail traffic, and the verdict of a rollout's gates on it.
 
+mod report;
+
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
@@ -7,6 +9,7 @@ use crate::is_default;
 
 /// Numbers of messages within some period. `None` means that the number is unknown, which is not the same as zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct TrafficCounts {
     /// Accepted for delivery.
@@ -28,6 +31,7 @@ pub struct TrafficCounts {
 
 /// The traffic between two readings of the counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct TrafficInterval {
     /// When the interval began, in seconds before the report was sent. No clocks have to agree.
@@ -44,6 +48,7 @@ pub struct TrafficInterval {
 
 /// The part of a node's report that describes its traffic. Versions before 6.3 do not send it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct TrafficReport {
     /// Oldest first, without overlaps, and at most [`Self::MAX_INTERVALS`]. No interval spans a reload. Periods with a
@@ -70,6 +75,7 @@ impl TrafficReport {
 
 /// What a gate measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum GateMetric {
@@ -92,6 +98,7 @@ pub enum GateMetric {
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, IntoStaticStr,
 )]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum GateVerdict {
@@ -105,6 +112,7 @@ pub enum GateVerdict {
 
 /// The traffic of a group of nodes within one window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct GateFigures {
     /// The number of nodes that have supplied counts.
@@ -119,6 +127,7 @@ pub struct GateFigures {
 
 /// The result of one gate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GateResult {
     /// What was measured.
     pub metric: GateMetric,
@@ -137,6 +146,7 @@ pub struct GateResult {
 
 /// One point of a rollout's time series: an element of `GET /subclusters/NAME/rollout/traffic`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct TrafficPoint {
     /// The end of the period, in Unix seconds.

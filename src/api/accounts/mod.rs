@@ -1,0 +1,13 @@
+//! Accounts, their tokens, and what they may do.
+
+mod access;
+mod management;
+mod tokens;
+
+pub use self::access::{AccessExplanation, AccessVerdict, DecidingRule};
+pub use self::management::{AccountRoleRequest, AccountStatus, AccountUpdate, NewAccountRequest};
+pub use self::tokens::{
+    CreatedJoinToken, CreatedToken, JoinTokenRequest, JoinTokenStatus, MAX_JOIN_TOKEN_DAYS,
+    MAX_TOKEN_DAYS, MAX_TOKEN_NAME, OWN_TOKEN, TokenRequest, TokenRevocation, TokenStatus,
+    is_api_token,
+};

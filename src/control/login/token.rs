@@ -1,0 +1,178 @@
+//! Authentication with an API token. The token is looked up on every request, so revoking it also takes effect on open
+//! connections.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ecconfigd_accounts::Role;
+use ecconfigd_base::time::unix_now;
+use ecconfigd_policy::access::Actor;
+use ecconfigd_policy::tokens::TokenLimits;
+use ecconfigd_replication::ApiTokenLog;
+use ecconfigd_state::{ApiToken, ApiTokenChange};
+use parking_lot::Mutex;
+use sha2::{Digest, Sha256};
+use tokio::time::{sleep, timeout};
+
+use super::throttle::Decision;
+use crate::{App, Caller, Error, join_token};
+
+/// The number of leading digits of a token's hash that are its ID.
+const ID_LENGTH: usize = 16;
+/// A token's use is written to the log at most once in this many seconds.
+const USE_PRECISION: i64 = 10 * 60;
+/// How long an unknown token waits for this member to catch up. Other logins from its address wait meanwhile.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The API token that a request authenticated with.
+#[derive(Clone, Debug)]
+pub struct AuthenticatedToken {
+    stored: Arc<ApiToken>,
+    /// The role of the token's account when the request began.
+    of_account: Role,
+}
+
+impl AuthenticatedToken {
+    /// The token's public ID.
+    pub fn id(&self) -> &str {
+        id_of(&self.stored.hash)
+    }
+
+    /// When the token expires, in Unix seconds.
+    pub(crate) fn expires(&self) -> i64 {
+        self.stored.expires
+    }
+
+    /// The token's account, name and limits.
+    pub fn limits(&self) -> TokenLimits<'_> {
+        limits_of(&self.stored)
+    }
+
+    pub(crate) fn actor(&self) -> Actor<'_> {
+        Actor::ApiToken { limits: self.limits(), of_account: self.of_account }
+    }
+
+    /// Checks that the token is still valid, and still has the role that the request started with.
+    ///
+    /// # Errors
+    /// [`Error::InvalidToken`].
+    pub fn check(&self, app: &App) -> Result<(), Error> {
+        let (token, of_account) = valid(app, self.id()).ok_or(Error::InvalidToken)?;
+        let role = |of_account| limits_of(&token).effective_role(of_account);
+        (role(of_account) == role(self.of_account)).then_some(()).ok_or(Error::InvalidToken)
+    }
+}
+
+pub(crate) fn limits_of(token: &ApiToken) -> TokenLimits<'_> {
+    let ApiToken { account, name, role, subclusters, .. } = token;
+    TokenLimits { account, name, role: *role, subclusters }
+}
+
+/// The ID of the token with this hex SHA-256.
+pub(crate) fn id_of(hash: &str) -> &str {
+    hash.get(..ID_LENGTH).unwrap_or(hash)
+}
+
+/// The token with this ID and the current role of its account, if the token is valid.
+pub(crate) fn valid(app: &App, id: &str) -> Option<(ApiToken, Role)> {
+    let (state, accounts) = (app.log.state(), app.accounts.load());
+    let token = state.api_tokens.get(id)?;
+    let (account, hash) = accounts.with_stamp(&token.account)?;
+    token.is_valid(hash, unix_now()).then(|| (token.clone(), account.role))
+}
+
+/// The caller that the token with this ID stands for now. This does not count as a use.
+///
+/// # Errors
+/// [`Error::InvalidToken`] if it is no longer valid.
+pub fn caller_of(app: &App, id: &str, client: IpAddr) -> Result<Caller, Error> {
+    let (token, of_account) = valid(app, id).ok_or(Error::InvalidToken)?;
+    let account = ecconfigd_accounts::Account { name: token.account.clone(), role: of_account };
+    let mut caller = super::caller_of(app, account, client)?;
+    caller.account.role = limits_of(&token).effective_role(of_account);
+    caller.token = Some(AuthenticatedToken { stored: token.into(), of_account });
+    Ok(caller)
+}
+
+/// Authenticates an API token. `bytes` returns the memory that the request holds while it waits.
+///
+/// # Errors
+/// [`Error::InvalidToken`], which counts as a failed login, and [`Error::TooManyLogins`] or [`Error::Busy`] if the
+/// token cannot be checked now.
+pub async fn log_in(
+    app: &Arc<App>,
+    secret: &str,
+    client: IpAddr,
+    bytes: impl FnOnce() -> usize,
+) -> Result<Caller, Error> {
+    let hash = join_token::hash(secret);
+    let id = id_of(&hash);
+    // Only hashes are compared, so the timing reveals nothing about the secret.
+    let is_valid = || valid(app, id).is_some_and(|(token, _)| token.hash == hash);
+    if !is_valid() {
+        let (throttle, tag) = (&app.logins.throttle, Sha256::digest(secret).into());
+        if throttle.was_rejected(client, &tag) {
+            return Err(Error::InvalidToken);
+        }
+        let _share = app.quotas.requests.take(client, bytes())?;
+        // Spawned, so that a canceled request still ends its delay.
+        tokio::spawn(delay(app.clone(), client)).await.map_err(|_| Error::Panicked)??;
+        if !is_valid() {
+            super::reject_login(app, "an API token", client, tag);
+            return Err(Error::InvalidToken);
+        }
+    }
+    let caller = caller_of(app, id, client)?;
+    app.logins.last.note(&caller.account.name, client);
+    record_use(app, id);
+    Ok(caller)
+}
+
+/// Throttles an unknown token like a password, and then waits for this member to catch up, because another member may
+/// have created the token or its account a moment ago.
+async fn delay(app: Arc<App>, client: IpAddr) -> Result<(), Error> {
+    let throttle = &app.logins.throttle;
+    let mut permit = throttle.acquire(client).await?;
+    match throttle.decide(client, "", false) {
+        Decision::Check => {}
+        Decision::Reject => return Err(Error::TooManyLogins),
+        Decision::Delay(delay) => {
+            drop(permit);
+            sleep(delay).await;
+            throttle.delayed(client);
+            permit = throttle.acquire(client).await?;
+        }
+    }
+    let _ = timeout(CATCH_UP_TIMEOUT, app.log.catch_up()).await;
+    let worker = app.clone();
+    app.pools.hashes.run(client, move || drop(worker.accounts.fresh())).await?;
+    drop(permit);
+    Ok(())
+}
+
+/// When this member last tried to record the use of each token. Without a quorum, the log's own time does not advance.
+#[derive(Default)]
+pub(super) struct RecordedUses(Mutex<HashMap<String, i64>>);
+
+fn record_use(app: &Arc<App>, id: &str) {
+    let when = unix_now();
+    let is_recent = |time: i64| when - time < USE_PRECISION;
+    if app.log.state().api_tokens.get(id).and_then(|token| token.last_used).is_some_and(is_recent) {
+        return;
+    }
+    let mut recorded = app.logins.token_uses.0.lock();
+    if recorded.get(id).copied().is_some_and(is_recent) {
+        return;
+    }
+    recorded.retain(|_, time| is_recent(*time));
+    recorded.insert(id.to_owned(), when);
+    let (app, change) = (app.clone(), ApiTokenChange::RecordUse { id: id.to_owned(), when });
+    // Not supervised: the task is scoped to one request.
+    tokio::spawn(async move {
+        if let Err(error) = ApiTokenLog::of(&app.log).change(change).await {
+            tracing::debug!("cannot record the use of an API token: {error}");
+        }
+    });
+}

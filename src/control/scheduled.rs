@@ -1,0 +1,398 @@
+//! Scheduled changes: proposals that the leader deploys at a set time, as their authors.
+//! [`ecconfigd_policy::schedule`] decides whether it does.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ecconfigd_api::{ErrorCode, Problem, ProposalStatus};
+use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_base::message::Message;
+use ecconfigd_base::time::{unix_now, utc};
+use ecconfigd_git::protocol::RefCommand;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::PolicyRejection;
+use ecconfigd_policy::access::{self, Action};
+use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_policy::schedule::{
+    CANCELLED_RETENTION, CancelReason, Schedule, ScheduleCredential, ScheduleDecision,
+    ScheduleFacts, check_time,
+};
+use ecconfigd_repository::proposals::{OpenProposal, ProposalHalf, Review, ScheduleEntry};
+use ecconfigd_repository::{
+    self as repository, Author, ClusterFacts, Operation, RefTransaction, RefUpdate, Subcluster,
+    SubclusterChange, active_settings,
+};
+use tokio::task;
+use tokio::time::sleep;
+
+use crate::changes::ChangeListener;
+use crate::login::token;
+use crate::push::{Push, PushOptions};
+use crate::subclusters::Administrator;
+use crate::{App, Caller, Error, approval};
+
+/// The first version that deploys scheduled changes.
+const FIRST_VERSION: (u32, u32) = (6, 4);
+/// Maximum number of pending changes per subcluster, and of cancelled ones that are listed.
+const MAX_CHANGES: usize = 100;
+/// How many times a deployment or a cancellation is attempted at once when it races with other changes.
+const MAX_ATTEMPTS: usize = 6;
+/// The longest sleep, in seconds, so that a step of the system clock is noticed.
+const MAX_SLEEP: i64 = 10;
+/// The backoff after a failure that may be temporary.
+const BACKOFF: Duration = Duration::from_secs(2);
+/// The author of what the server does on its own.
+const SERVER: &str = "ecconfigd";
+
+/// The pending changes of a subcluster, the next one first, followed by the most recently cancelled ones. Blocks.
+///
+/// # Errors
+/// If the subcluster does not exist, or a repository or the settings cannot be read.
+pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
+    let (snapshot, accounts) = (app.store.get(subcluster)?.snapshot(), app.accounts.fresh());
+    let is_listed =
+        |entry: &ScheduleEntry| snapshot.joint_with(&entry.name).is_none_or(|it| it == GLOBAL);
+    let mut entries: Vec<_> = snapshot.schedules().filter(is_listed).collect();
+    entries.sort_by_key(|it| (it.cancelled.as_ref().map(|end| -end.time), it.schedule.at));
+    let pending = entries.iter().filter(|entry| entry.cancelled.is_none()).count();
+    let mut all = Vec::new();
+    for entry in entries.iter().take(pending + MAX_CHANGES) {
+        match OpenProposal::find_scheduled(&app.store, subcluster, &entry.name) {
+            // It was deployed a moment ago.
+            Err(repository::Error::NotFound(_)) => {}
+            found => {
+                let review = found?.review()?;
+                all.push(with_author_problem(
+                    app,
+                    &review,
+                    approval::status_of(app, &accounts, &review)?,
+                ));
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// Like [`approval::show`], for a pending or cancelled change. Blocks.
+///
+/// # Errors
+/// If the change does not exist, or a repository or the settings cannot be read.
+pub fn show(
+    app: &App,
+    caller: &Caller,
+    (subcluster, name): (&str, &str),
+    is_masked: bool,
+) -> Result<ProposalStatus, Error> {
+    let review = OpenProposal::find_scheduled(&app.store, subcluster, name)?.review()?;
+    Ok(with_author_problem(app, &review, approval::show_review(app, caller, &review, is_masked)?))
+}
+
+/// Reports a revoked token or a new password while there is still time to schedule the change again.
+fn with_author_problem(app: &App, review: &Review, status: ProposalStatus) -> ProposalStatus {
+    let pending = review.scheduled.as_ref().filter(|entry| entry.cancelled.is_none());
+    let has_lapsed = pending.is_some_and(|entry| author_of(app, review, &entry.schedule).is_none());
+    let problem = has_lapsed.then(|| CancelReason::Unauthorized.to_string());
+    ProposalStatus { problem: status.problem.or(problem), ..status }
+}
+
+/// Cancels a pending change, whoever scheduled it. Blocks.
+///
+/// # Errors
+/// If the change does not exist or has already been deployed or cancelled, the caller may not push to one of its
+/// subclusters, or the cancellation cannot be committed.
+pub fn cancel(
+    Administrator { app, caller }: &Administrator,
+    (subcluster, name): (&str, &str),
+) -> Result<(), Error> {
+    retry_if_stale(|| {
+        let OpenProposal { halves } = OpenProposal::find_scheduled(&app.store, subcluster, name)?;
+        for half in &halves {
+            app.authorize(caller.actor(), Action::Push(half.name()))?;
+        }
+        if halves[0].snapshot.proposal(name).is_none() {
+            let message = format!("scheduled change {name} was already cancelled");
+            return Err(repository::Error::BadRef(message).into());
+        }
+        let reason = CancelReason::Requested(caller.label());
+        record_cancellation(app, &halves, &reason, caller.submitter())
+    })
+}
+
+/// Rejects deleting a subcluster with a pending change, which would otherwise vanish without a notification, and
+/// return with the subcluster. In CONFLICT nothing can be cancelled, so that is no obstacle.
+pub(crate) fn require_none_pending(subcluster: &Subcluster) -> Result<(), Error> {
+    let (name, snapshot) = (subcluster.name(), subcluster.snapshot());
+    let pending = snapshot.schedules().find(|entry| entry.cancelled.is_none());
+    let Some(entry) = pending.filter(|_| subcluster.check_not_in_conflict().is_ok()) else {
+        return Ok(());
+    };
+    let (change, at) = (entry.name, utc(entry.schedule.at));
+    let text = format!(
+        "cannot delete subcluster {name}: change {change} is scheduled for {at}\n\
+         hint: to cancel it, run `eccfg scheduled cancel {change} --subcluster {name}`"
+    );
+    Err(Problem::new(ErrorCode::Rejected, text).into())
+}
+
+/// The schedule for a push with the option `at`. The push itself is validated and authorized like a proposal. Blocks.
+pub(crate) fn admit(
+    Push { app, subcluster, caller }: &Push<'_>,
+    commands: &[RefCommand],
+    at: i64,
+    options: &PushOptions,
+) -> Result<Schedule, repository::Error> {
+    let reject = |reason: &dyn std::fmt::Display| {
+        repository::Error::BadRef(format!("cannot schedule a change for {}: {reason}", utc(at)))
+    };
+    options.check_commands(commands).map_err(repository::Error::BadRef)?;
+    check_time(at, unix_now()).map_err(|error| reject(&error))?;
+    if let Some(expires) = caller.token.as_ref().map(|it| it.expires()).filter(|it| *it <= at) {
+        return Err(reject(&format_args!(
+            "the token expires earlier, at {}\nhint: log in again, or use a token that is valid for longer",
+            utc(expires)
+        )));
+    }
+    // As the leader, that member would let the time pass.
+    if let Some(member) = app.member_before(FIRST_VERSION) {
+        return Err(reject(&format_args!(
+            "server {member} runs an older version\nhint: upgrade all servers first"
+        )));
+    }
+    let (name, snapshot) = (subcluster.name().as_str(), subcluster.snapshot());
+    if snapshot.schedules().filter(|entry| entry.cancelled.is_none()).count() >= MAX_CHANGES {
+        return Err(reject(&format_args!(
+            "{name} already has {MAX_CHANGES} scheduled changes\n\
+             hint: to list them, run `eccfg scheduled`"
+        )));
+    }
+    let settings = &active_settings(&app.store)?.settings;
+    if let Some(plan) = &options.plan {
+        plan.validate(settings, name).map_err(|error| reject(&error))?;
+    }
+    // No approver has to look at it, so this is as good as a push to `boot`.
+    let commit = commands[0].new;
+    // An ordinary proposal of this name does not count, because it can be deleted before this push is applied.
+    let earlier = snapshot.schedule(commands[0].name.trim_start_matches(PROPOSALS));
+    let is_retry = earlier
+        .is_some_and(|it| it.cancelled.is_none() && (it.commit, it.schedule.at) == (commit, at));
+    if settings.cluster.requires_signatures
+        && !is_retry
+        && repository::is_stored(&app.store, commit)
+    {
+        let rejection = PolicyRejection::ReusedSignature { commit };
+        return Err(repository::Error::BadRef(rejection.to_string()));
+    }
+    let credential =
+        credential_of(app, caller).ok_or_else(|| reject(&"the account has just been changed"))?;
+    Ok(Schedule { at, options: options.for_rollout(), credential })
+}
+
+fn credential_of(app: &App, caller: &Caller) -> Option<ScheduleCredential> {
+    if let Some(token) = &caller.token {
+        return Some(ScheduleCredential::Token(token.id().to_owned()));
+    }
+    let (accounts, name) = (app.accounts.fresh(), &caller.account.name);
+    Some(ScheduleCredential::password(name, accounts.with_stamp(name)?.1))
+}
+
+/// The author of a change with the rights that it has now, unless its credential is no longer valid.
+fn author_of(app: &App, review: &Review, schedule: &Schedule) -> Option<Caller> {
+    let [name] = &review.facts.proposed_by[..] else { return None };
+    let (accounts, client) = (app.accounts.fresh(), Ipv4Addr::LOCALHOST.into());
+    let caller = match &schedule.credential {
+        ScheduleCredential::Token(id) => token::caller_of(app, id, client).ok()?,
+        ScheduleCredential::Password(_) => {
+            Caller { account: accounts.with_stamp(name)?.0, client, node: None, token: None }
+        }
+    };
+    let is_same =
+        caller.account.name == *name && credential_of(app, &caller)? == schedule.credential;
+    is_same.then_some(caller)
+}
+
+/// Deploys, cancels and expires changes while this member is responsible for them. It is idle while there are none.
+pub(crate) async fn run(app: Arc<App>) {
+    let mut logged = BTreeSet::new();
+    loop {
+        let mut changes = ChangeListener::new(&app, &[]);
+        let next = agenda(&app).first().map(|(time, ..)| time - unix_now());
+        // A new or partitioned leader may not have the latest cancellations, accounts and rules.
+        if let Some(next @ ..=0) = next
+            && is_responsible(&app, -next).await
+            && app.log.catch_up().await.is_ok()
+        {
+            let worker = app.clone();
+            let failures = task::spawn_blocking(move || process_due(&worker)).await;
+            let failures = failures.unwrap_or_else(|error| BTreeSet::from([error.to_string()]));
+            failures.difference(&logged).for_each(|failure| tracing::warn!("{failure}"));
+            if !failures.is_empty() {
+                sleep(BACKOFF).await;
+            }
+            logged = failures;
+        }
+        let seconds = next.unwrap_or_default().clamp(1, MAX_SLEEP).unsigned_abs();
+        tokio::select! {
+            () = changes.changed() => {}
+            () = sleep(Duration::from_secs(seconds)), if next.is_some() => {}
+        }
+    }
+}
+
+/// Whether this member processes a change that is `overdue` seconds late. That is the leader's task, but one that runs an
+/// older version ignores it, and may have been down when the change was admitted. Only one member can succeed.
+async fn is_responsible(app: &Arc<App>, overdue: i64) -> bool {
+    let worker = app.clone();
+    let has_older_member = move || worker.member_before(FIRST_VERSION).is_some();
+    app.log.is_leader()
+        || overdue > MAX_SLEEP && task::spawn_blocking(has_older_member).await.unwrap_or(false)
+}
+
+/// When each change is due or expires, with its subcluster and name, in order.
+fn agenda(app: &App) -> Vec<(i64, String, String)> {
+    let mut all = Vec::new();
+    for name in app.store.names() {
+        let Some(Ok(subcluster)) = app.store.get_if_open(name.as_str()) else { continue };
+        all.extend(subcluster.snapshot().schedules().map(|entry| {
+            let expires = entry.cancelled.map(|it| it.time.saturating_add(CANCELLED_RETENTION));
+            (expires.unwrap_or(entry.schedule.at), name.to_string(), entry.name)
+        }));
+    }
+    all.sort_unstable();
+    all
+}
+
+/// Returns a message for each change that has to be retried. Blocks.
+fn process_due(app: &Arc<App>) -> BTreeSet<String> {
+    let due = agenda(app).into_iter().take_while(|(time, ..)| *time <= unix_now());
+    let failure = |(_, subcluster, name): (i64, String, String)| {
+        let cause = retry_if_stale(|| process(app, &subcluster, &name)).err()?.chain();
+        Some(format!(
+            "cannot process scheduled change {name} for {subcluster}, will retry: {cause}"
+        ))
+    };
+    due.filter_map(failure).collect()
+}
+
+fn retry_if_stale(attempt: impl Fn() -> Result<(), Error>) -> Result<(), Error> {
+    for _ in 0..MAX_ATTEMPTS {
+        match attempt() {
+            Err(error) if error.problem().code == ErrorCode::Stale => {}
+            result => return result,
+        }
+    }
+    Err(Error::Busy)
+}
+
+fn process(app: &Arc<App>, subcluster: &str, name: &str) -> Result<(), Error> {
+    let snapshot = app.store.get(subcluster)?.snapshot();
+    let Some(entry) = snapshot.schedule(name) else { return Ok(()) };
+    if snapshot.proposal(name).is_none() {
+        let is_kept = entry.cancelled.is_some_and(|it| unix_now() - it.time < CANCELLED_RETENTION);
+        return match is_kept {
+            true => Ok(()),
+            false => propose(app, vec![(subcluster, snapshot.expiry(name))], &server()),
+        };
+    }
+    let review = match OpenProposal::find(&app.store, subcluster, name) {
+        Err(repository::Error::NotFound(_)) => return Ok(()),
+        found => found?.review()?,
+    };
+    let Some(ScheduleEntry { schedule, .. }) = &review.scheduled else { return Ok(()) };
+    let status = approval::status_of(app, &app.accounts.fresh(), &review)?;
+    let active = active_settings(&app.store)?;
+    let author = author_of(app, &review, schedule).filter(|author| {
+        let pushes = review.halves.iter().map(|half| Action::Push(half.name()));
+        let mut actions = pushes.chain([Action::Commit]);
+        actions.all(|action| access::authorize(author.actor(), action, &active).is_ok())
+    });
+    let facts = ScheduleFacts {
+        at: schedule.at,
+        is_authorized: author.is_some(),
+        conflict: review.problem.as_ref().map(|problem| Message::new(problem).one_line()),
+        files: status.files,
+        approvals: status.approved_by.len(),
+        required: status.required,
+    };
+    let reason = match (facts.decide(unix_now()), author) {
+        (ScheduleDecision::Cancel(reason), _) => reason,
+        (ScheduleDecision::Deploy, Some(author)) => {
+            match deploy(&Administrator::new(app, &author), &review, schedule, &status) {
+                Err(error) if is_final(&error) => CancelReason::Rejected(error.chain()),
+                result => return result,
+            }
+        }
+        _ => return Ok(()),
+    };
+    record_cancellation(app, &review.halves, &reason, server())
+}
+
+fn deploy(
+    author: &Administrator,
+    review: &Review,
+    schedule: &Schedule,
+    status: &ProposalStatus,
+) -> Result<(), Error> {
+    let options = PushOptions::read(&schedule.options).map_err(Error::BadRequest)?;
+    let options = PushOptions { deploys: Some(schedule.clone()), ..options };
+    approval::commit(author, review, &status.approved_by, &options)?;
+    let (name, target, at) = (&status.name, status.target(), utc(schedule.at));
+    let what = format!("deployed change {name} to {target}, as scheduled for {at}");
+    author.app.log.audit(author.caller.audit_record(what));
+    Ok(())
+}
+
+/// Whether the change itself was rejected. Anything else, such as a lost quorum, is retried during the grace period.
+fn is_final(error: &Error) -> bool {
+    use repository::Error::{BadPack, BadRef, Secret};
+    match error {
+        Error::Problem(problem) => problem.code != ErrorCode::Stale,
+        Error::BadRequest(_) | Error::Repository(BadPack(_) | BadRef(_)) => true,
+        Error::Repository(Secret(_)) => !error.status().is_server_error(),
+        _ => false,
+    }
+}
+
+fn record_cancellation(
+    app: &App,
+    halves: &[ProposalHalf],
+    reason: &CancelReason,
+    author: Author,
+) -> Result<(), Error> {
+    let (text, own) = (reason.to_string(), halves[0].name());
+    let changes = halves.iter().map(|half| {
+        // The reason can quote files of the subcluster, and every node can read `global`.
+        let text = if half.name() == own { &text } else { "see the other half" };
+        (half.name(), half.snapshot.cancellation(&half.proposal, author.when, text))
+    });
+    propose(app, changes.collect(), &author)?;
+    let (name, by) = (&halves[0].proposal.name, halves[0].proposal.proposed_by.join(" and "));
+    let target = Vec::from_iter(halves.iter().map(ProposalHalf::name)).join(" and ");
+    if !matches!(reason, CancelReason::Requested(_)) {
+        tracing::warn!(
+            subcluster = own,
+            "scheduled change {name} for {target} was not deployed: {reason}; to see it, run `eccfg scheduled {name}`"
+        );
+    }
+    let what = format!("cancelled scheduled change {name} for {target} by {by}: {reason}");
+    app.log.audit(AuditRecord::now(&author.who, author.from, what));
+    Ok(())
+}
+
+/// Updates the records of several subclusters in one log entry.
+fn propose(app: &App, changes: Vec<(&str, Vec<RefCommand>)>, author: &Author) -> Result<(), Error> {
+    let entry = |(subcluster, commands): (&str, Vec<RefCommand>)| {
+        let update = |RefCommand { name, old, new }| RefUpdate { name, old, new };
+        let updates = commands.into_iter().map(update).collect();
+        let change = Operation::Move(RefTransaction { updates, ..Default::default() });
+        SubclusterChange { subcluster: subcluster.to_owned(), change, author: author.clone() }
+    };
+    let entries: Vec<_> = changes.into_iter().map(entry).collect();
+    app.log.propose_all(&Vec::from_iter(entries.iter().map(|entry| (entry, None))))?;
+    Ok(())
+}
+
+fn server() -> Author {
+    Author { who: SERVER.to_owned(), from: Ipv4Addr::LOCALHOST.to_string(), when: unix_now() }
+}

@@ -1,0 +1,88 @@
+//! Reverts one revision, or applies one of another subcluster. Both only compute the changes, which the caller then
+//! previews or commits as [`NewFiles::Merged`](prepare::NewFiles::Merged) with
+//! [`Push::commit_draft`](crate::push::Push::commit_draft).
+
+use std::collections::BTreeSet;
+
+use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::access::Action;
+use ecconfigd_repository::Subcluster;
+use ecconfigd_repository::prepare::{self, MergedRevision, PickedSecrets};
+
+use super::Administrator;
+use crate::error::Error;
+use crate::secrets;
+
+/// What the result of a cherry-pick is needed for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PickPurpose {
+    /// Nothing is written: no key is created, no audit record is added, and new secrets are only listed.
+    Preview,
+    /// New secrets are encrypted for the target.
+    Commit,
+}
+
+/// The changes that undo one revision.
+///
+/// # Errors
+/// If the subcluster or the revision does not exist, or the caller may not read it.
+pub async fn revert_revision(
+    administrator: Administrator,
+    name: String,
+    revision: u64,
+) -> Result<MergedRevision, Error> {
+    administrator.caller.authorize(&administrator.app, Action::ReadFiles(&name)).await?;
+    let revert = move |Administrator { app, .. }: &Administrator| {
+        Ok(prepare::revert_revision(&*app.store.get(&name)?, revision)?)
+    };
+    administrator.run(revert).await
+}
+
+/// The changes that apply one revision of `source` to `target`.
+///
+/// # Errors
+/// If a subcluster or the revision does not exist, only one of them is `global`, or the caller may not read the files
+/// or the changed secrets.
+pub async fn cherry_pick(
+    administrator: Administrator,
+    (source, revision): (String, u64),
+    target: String,
+    purpose: PickPurpose,
+) -> Result<MergedRevision, Error> {
+    if (source == GLOBAL) != (target == GLOBAL) {
+        let text = "cannot cherry-pick between global and another subcluster";
+        return Err(Error::BadRequest(text.into()));
+    }
+    for name in [&source, &target] {
+        administrator.caller.authorize(&administrator.app, Action::ReadFiles(name)).await?;
+    }
+    let pick = move |administrator: &Administrator| {
+        let store = &administrator.app.store;
+        let (source, target) = (store.get(&source)?, store.get(&target)?);
+        let subclusters = [&*source, &*target];
+        let secrets = CallerSecrets { administrator, subclusters, purpose };
+        prepare::cherry_pick(subclusters, revision, &secrets)
+    };
+    administrator.run(pick).await
+}
+
+/// The secrets of a source and a target, as far as the caller may read them.
+struct CallerSecrets<'a> {
+    administrator: &'a Administrator,
+    subclusters: [&'a Subcluster; 2],
+    purpose: PickPurpose,
+}
+
+impl PickedSecrets for CallerSecrets<'_> {
+    type Error = Error;
+
+    fn same(&self, sides: [(&Subcluster, Id); 2]) -> Result<BTreeSet<String>, Error> {
+        secrets::same(self.administrator, sides)
+    }
+
+    fn reencrypt(&self, commit: Id, names: &[String]) -> Result<Option<Vec<String>>, Error> {
+        let reencrypt = || secrets::reencrypt(self.administrator, self.subclusters, commit, names);
+        (self.purpose == PickPurpose::Commit).then(reencrypt).transpose()
+    }
+}

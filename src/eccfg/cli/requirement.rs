@@ -1,0 +1,84 @@
+//! What each command needs in order to run.
+
+use super::args::{
+    EccfgCommand, GlobalOptions, LoginOptions, LogoutOptions, ProposalsCommand, PullOptions,
+    PutOptions, SecretCommand,
+};
+use super::selection::SubclusterPair;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Requirement {
+    /// Sets up or maintains a node. Holds the command as the user typed it.
+    Node(&'static str),
+    /// Belongs to the user even on a node.
+    User,
+    WorkingCopy,
+    /// Reads committed files only, so a temporary checkout can stand in for the working copy.
+    History,
+    Server,
+}
+
+impl EccfgCommand {
+    /// Makes `--server` and `--subcluster` agree with the command's own arguments of the same meaning.
+    pub fn share_options(&mut self, global: &mut GlobalOptions) {
+        let subcluster = match self {
+            Self::Login(LoginOptions { url, .. }) | Self::Logout(LogoutOptions { url, .. }) => {
+                global.server_url = url.take().or(global.server_url.take());
+                return;
+            }
+            Self::Bootstrap(options) if !options.singlenode => &mut options.clustername,
+            Self::Nodes { command: None, options } => &mut options.wanted,
+            Self::Drift { wanted, .. } => wanted,
+            _ => return,
+        };
+        *subcluster = subcluster.take().or(global.subcluster.take());
+    }
+
+    pub fn requirement(&self) -> Requirement {
+        use Requirement::{History, Node, Server, User, WorkingCopy};
+        use SecretCommand::{DestroyKey, Keys, Recipient};
+        match self {
+            Self::Bootstrap(_) => Node("bootstrap"),
+            Self::Takeover(_) => Node("takeover"),
+            Self::Register(_) => Node("register"),
+            Self::Join(_) => Node("join"),
+            Self::Watch => Node("watch"),
+            Self::Helper { .. } => Node("helper"),
+            Self::Trust(_) => Node("trust"),
+            Self::StorePassword => Node("store-password"),
+            Self::Pull(PullOptions { auto: true, .. }) => Node("pull --auto"),
+            Self::Put(PutOptions { source, destination: None, .. })
+                if source.as_os_str() == "running" =>
+            {
+                Node("put running")
+            }
+            Self::Login(_) | Self::Logout(_) | Self::Checkout(_) => User,
+            Self::Log(_) | Self::Blame(_) | Self::Ls(_) | Self::Cat { .. } => History,
+            // It creates a temporary checkout itself, as the caller.
+            Self::CherryPick(_) => Server,
+            Self::Diff(options) if SubclusterPair::parse(options).is_some() => Server,
+            Self::Secret(Recipient(_) | Keys { .. } | DestroyKey { .. }) => Server,
+            Self::Secret(_)
+            | Self::Pull(_)
+            | Self::Proposals {
+                command: Some(ProposalsCommand::Saved | ProposalsCommand::Restore { .. }),
+                ..
+            }
+            | Self::Delete { .. }
+            | Self::Revert { .. }
+            | Self::Restore(_)
+            | Self::Mv { .. }
+            | Self::Cp { .. }
+            | Self::Add(_)
+            | Self::Resolve(_)
+            | Self::Status { .. }
+            | Self::Info { .. }
+            | Self::Diff { .. }
+            | Self::Check(_)
+            | Self::Eval(_)
+            | Self::Files(_) => WorkingCopy,
+            _ if self.commits() => WorkingCopy,
+            _ => Server,
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! `eccfg diff SUBCLUSTER SUBCLUSTER`: compares the committed files of two subclusters.
+
+use std::collections::BTreeSet;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use ecconfigd_base::json;
+use ecconfigd_base::print::{self, printable, printable_truncated_list};
+use ecconfigd_client as client;
+use ecconfigd_client::Remote;
+use ecconfigd_momentum::is_same_node;
+use ecconfigd_validation::evaluate::NodeProfile;
+use ecconfigd_worktree::{GLOBAL, TreeFiles};
+
+use super::{
+    FetchedRevision, FileChanges, ScratchRepository, common_secrets, ensure_same_kind,
+    keep_secrets, repository_path, same_secrets,
+};
+use crate::Error;
+use crate::cli::args::DiffOptions;
+use crate::cli::paths::{is_within, resolve};
+use crate::cli::selection::SubclusterPair;
+use crate::commands::inspect::effective_diff::EffectiveView;
+use crate::login::LoginAs;
+use crate::output::changes::file_json;
+use crate::output::patch::PatchFormat;
+use crate::session::Session;
+use crate::validate::nodes::profiles;
+use crate::validate::{Comparison, Part};
+
+const MAX_LISTED: usize = 10;
+
+/// The two subclusters on the command line, unless both names are paths in the working copy.
+pub fn subclusters<'a>(session: &Session, options: &'a DiffOptions) -> Option<SubclusterPair<'a>> {
+    let pair = SubclusterPair::parse(options)?;
+    let Ok(working_copy) = session.working_copy() else { return Some(pair) };
+    let is_path = |argument: &Path| {
+        resolve(&working_copy, argument).is_ok_and(|path| {
+            let is_deleted = || {
+                let changes = working_copy.changes().unwrap_or_default();
+                changes.iter().any(|change| is_within(&working_copy.path_of(change), &path))
+            };
+            working_copy.exists(&path) || is_deleted()
+        })
+    };
+    (!options.files.iter().take(2).all(|argument| is_path(argument))).then_some(pair)
+}
+
+pub fn run(
+    session: &Session,
+    options: &DiffOptions,
+    pair: &SubclusterPair<'_>,
+) -> Result<(), Error> {
+    let [from, to] = pair.sides;
+    ensure_same_kind(from.0, to.0)?;
+    // A node's key gives access only to its own subcluster.
+    let (mut remote, heads) = session.connect_to_any(LoginAs::Caller)?;
+    let (remote, mut scratch) = (&mut remote, ScratchRepository::new()?);
+    let from = scratch.fetch(session, remote, &heads, from)?;
+    let to = scratch.fetch(session, remote, &heads, to)?;
+    let (mut before, mut after) = (scratch.files(from)?, scratch.files(to)?);
+    let paths =
+        Vec::from_iter(pair.paths.iter().map(|it| repository_path(it.as_os_str().as_bytes())));
+    for path in &paths {
+        if !before.keys().chain(after.keys()).any(|file| is_within(file, path)) {
+            let (path, one, other) = (printable(path), from.subcluster, to.subcluster);
+            return Err(Error::refused(format!("{path} not found in {one} or {other}"), []));
+        }
+    }
+    let mut nodes = profiles(remote.nodes(Some(to.subcluster))?.rows);
+    nodes.extend(profiles(remote.nodes(Some(from.subcluster))?.rows));
+    let mut omitted = Vec::new();
+    if paths.is_empty() && options.node.is_none() && from.subcluster != to.subcluster {
+        omitted = unshared_node_directories(&nodes, [&before, &after]);
+        for files in [&mut before, &mut after] {
+            files.retain(|file, _| !omitted.iter().any(|directory| is_within(file, directory)));
+        }
+    }
+    if !paths.is_empty() {
+        // The other files are part of the configuration, but their differences are not.
+        let is_selected = |file: &[u8]| paths.iter().any(|path| is_within(file, path));
+        after.retain(|file, _| is_selected(file));
+        after.extend(before.clone().into_iter().filter(|(file, _)| !is_selected(file)));
+    }
+    let uncompared = match_secrets(remote, [from, to], &before, &mut after)?;
+    let text = if options.effective {
+        let global = scratch.fetch(session, remote, &heads, (GLOBAL, "HEAD"))?;
+        let (repository, files) = (scratch.repository(), scratch.files(global)?);
+        let base = Some(global.commit);
+        let global =
+            Part { repository, prefix: "global/", base, before: files.clone(), after: files };
+        let parts = match to.subcluster {
+            GLOBAL => vec![Part { before, after, ..global }],
+            _ => vec![
+                Part { repository, prefix: "", base: Some(from.commit), before, after },
+                global,
+            ],
+        };
+        // Each subcluster has other nodes, so by default none of them is evaluated in particular.
+        nodes.retain(|node| options.node.as_ref().is_some_and(|it| is_same_node(it, &node.name)));
+        EffectiveView::of_nodes(nodes, options).render(&Comparison::new(to.subcluster, &parts))?
+    } else {
+        let changes = FileChanges { checkout: &scratch.checkout, before: &before, after: &after };
+        let patch = changes.patch(match options {
+            DiffOptions { stat: true, .. } => PatchFormat::Counts,
+            DiffOptions { name_status: true, .. } => PatchFormat::Names,
+            _ => PatchFormat::Lines,
+        })?;
+        if json::is_requested() {
+            let [from, to] = [from, to].map(
+                |it| serde_json::json!({ "subcluster": it.subcluster, "revision": it.number }),
+            );
+            let files = changes.list().into_iter().map(|(it, path)| file_json(it.word(), &path));
+            json::print(&serde_json::json!({
+                "from": from,
+                "to": to,
+                "files": Vec::from_iter(files),
+                "patch": String::from_utf8_lossy(&patch),
+                "omitted_directories": Vec::from_iter(omitted.iter().map(|it| String::from_utf8_lossy(it))),
+                "uncompared_secrets": uncompared,
+            }));
+            return Ok(());
+        }
+        patch
+    };
+    session.start_paging()?;
+    let [old, new] = [from, to].map(|it| format!("{}:{}", it.subcluster, it.number));
+    session.output.note(match text.is_empty() && !json::is_requested() {
+        true => format!("no differences between {old} and {new}"),
+        false => format!("showing the changes from {old} to {new}"),
+    });
+    if !omitted.is_empty() {
+        session.output.note(format_args!(
+            "skipped the directories of nodes that only one side has: {}\n\
+             hint: to include them, run `eccfg diff {old} {new} .`",
+            printable_truncated_list(&omitted, MAX_LISTED)
+        ));
+    }
+    session.output.print_painted(&text)
+}
+
+/// The top-level directories that are named after a node and exist on only one side.
+fn unshared_node_directories(nodes: &[NodeProfile], sides: [&TreeFiles; 2]) -> Vec<Vec<u8>> {
+    let [one, other] = sides.map(|files| {
+        let paths = files.keys().filter_map(|path| str::from_utf8(path).ok());
+        paths.filter_map(|path| Some(path.split_once('/')?.0)).collect::<BTreeSet<&str>>()
+    });
+    let is_node =
+        |name: &str| nodes.iter().any(|node| is_same_node(&node.name, &name.to_ascii_lowercase()));
+    let names =
+        one.symmetric_difference(&other).filter(|name| **name != "default" && is_node(name));
+    names.map(|name| name.as_bytes().to_vec()).collect()
+}
+
+/// Makes secrets with the same plaintext equal. If the server refuses to compare them, warns, makes all of them equal
+/// and returns their names.
+fn match_secrets(
+    remote: &mut Remote,
+    sides: [FetchedRevision<'_>; 2],
+    before: &TreeFiles,
+    after: &mut TreeFiles,
+) -> Result<Vec<String>, Error> {
+    let mut different = after.clone();
+    different.retain(|path, version| before.get(path).is_some_and(|old| old.id != version.id));
+    let names = common_secrets(before, &different);
+    if names.is_empty() {
+        return Ok(Vec::new());
+    }
+    match same_secrets(remote, sides.map(|side| (side.subcluster, side.commit))) {
+        Ok(same) => {
+            keep_secrets(before, after, same.iter().map(String::as_str));
+            Ok(Vec::new())
+        }
+        Err(error @ Error::Remote(client::Error::Connection(_))) => Err(error),
+        Err(error) => {
+            keep_secrets(before, after, names.iter().copied());
+            let listed = Vec::from_iter(names.iter().map(|name| name.as_bytes().to_vec()));
+            // Printed even with `--quiet`, because the result is incomplete.
+            print::warning(format_args!(
+                "these secrets were not compared: {}\n  {}",
+                printable_truncated_list(&listed, MAX_LISTED),
+                error.to_string().lines().next().unwrap_or_default()
+            ));
+            Ok(names.into_iter().map(str::to_owned).collect())
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! Commands that work across subclusters. They fetch what they need into a temporary repository, so a working copy
+//! never gets the history of another subcluster.
+
+pub mod cherry_pick;
+pub mod compare;
+pub mod copy_preview;
+
+use std::collections::BTreeSet;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+
+use ecconfigd_api::{ErrorCode, SecretComparison, SecretComparisonRequest};
+use ecconfigd_base::print::printable;
+use ecconfigd_base::{json, secret_path};
+use ecconfigd_client::{Remote, SubclusterHead, TransferProgress, percent_encode};
+use ecconfigd_git::merge::revision::secret_name;
+use ecconfigd_worktree::{Checkout, FileStatus, GLOBAL, TreeFiles, read_tree};
+use git2::{Oid, Repository};
+use hyper::Method;
+use tempfile::TempDir;
+
+use super::subcluster::unknown_subcluster;
+use crate::Error;
+use crate::history::History;
+use crate::history::reversal::changed_files;
+use crate::output::changes::file_json;
+use crate::output::color::PaintedText;
+use crate::output::patch::PatchFormat;
+use crate::session::Session;
+
+/// A revision of a subcluster.
+#[derive(Clone, Copy)]
+struct FetchedRevision<'a> {
+    subcluster: &'a str,
+    number: u64,
+    commit: Oid,
+}
+
+/// A repository for the revisions of several subclusters, which is removed when it is dropped.
+struct ScratchRepository {
+    checkout: Checkout,
+    /// The commits that the server need not send again.
+    known: Vec<Oid>,
+    _directory: TempDir,
+}
+
+impl ScratchRepository {
+    fn new() -> Result<Self, Error> {
+        let private = Permissions::from_mode(0o700);
+        let directory = tempfile::Builder::new().prefix("eccfg-").permissions(private).tempdir();
+        let directory = directory.map_err(Error::file(&std::env::temp_dir()))?;
+        let checkout = Checkout::without_tree(directory.path(), "")?;
+        Ok(Self { checkout, known: Vec::new(), _directory: directory })
+    }
+
+    fn repository(&self) -> &Repository {
+        &self.checkout.repository
+    }
+
+    /// Makes a commit of a working copy available, with its history.
+    fn borrow_commit(&mut self, checkout: &Checkout, commit: Oid) -> Result<(), Error> {
+        let objects = checkout.repository.path().join("objects");
+        self.repository().odb()?.add_disk_alternate(&objects.to_string_lossy())?;
+        self.known.push(commit);
+        Ok(())
+    }
+
+    /// Fetches a subcluster, and finds a revision as [`History::find`] does.
+    fn fetch<'a>(
+        &mut self,
+        session: &Session,
+        remote: &mut Remote,
+        heads: &[SubclusterHead],
+        (subcluster, revision): (&'a str, &str),
+    ) -> Result<FetchedRevision<'a>, Error> {
+        let head = heads.iter().find(|head| head.name == subcluster);
+        let head = head.ok_or_else(|| unknown_subcluster(subcluster))?;
+        let Some(newest) = head.commit.map(Oid::from) else {
+            let reason = head.error.as_deref().unwrap_or("it has no revisions");
+            let reason = printable(reason.as_bytes());
+            return Err(Error::refused(
+                format!("cannot read subcluster {subcluster}: {reason}"),
+                [],
+            ));
+        };
+        let mut display = session.output.progress();
+        let progress = &mut |progress: TransferProgress<'_>| display.update(progress);
+        let known = Vec::from_iter(self.known.iter().copied().filter(|&known| known != newest));
+        remote.fetch(subcluster, self.repository(), newest, &known, progress)?;
+        self.known.push(newest);
+        match History::at_head(self.repository(), newest)?.find(revision) {
+            Ok(found) => Ok(FetchedRevision {
+                subcluster,
+                number: found.number as u64,
+                commit: found.commit.id(),
+            }),
+            Err(Error::NoSuchRevision { newest, .. }) => Err(Error::refused(
+                format!(
+                    "{subcluster} has no revision {revision}\nnote: its latest revision is {newest}"
+                ),
+                [&format!(
+                    "to list its revisions, run `eccfg log --oneline --subcluster {subcluster}`"
+                )],
+            )),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn files(&self, revision: FetchedRevision<'_>) -> Result<TreeFiles, Error> {
+        let tree = self.repository().find_commit(revision.commit)?.tree_id();
+        Ok(read_tree(self.repository(), Some(tree))?)
+    }
+}
+
+/// `global` has the same paths as a subcluster, but nodes put its files elsewhere.
+fn ensure_same_kind(one: &str, other: &str) -> Result<(), Error> {
+    match (one == GLOBAL) == (other == GLOBAL) {
+        true => Ok(()),
+        false => Err(Error::usage(
+            "cannot combine global with another subcluster\nnote: all subclusters already share the files of global",
+            [],
+        )),
+    }
+}
+
+/// A path from the command line, relative to the root of a subcluster.
+fn repository_path(argument: &[u8]) -> Vec<u8> {
+    let parts = argument.split(|&byte| byte == b'/').filter(|part| !matches!(*part, b"" | b"."));
+    parts.collect::<Vec<_>>().join(&b'/')
+}
+
+/// Asks the server which secrets have the same plaintext in two commits.
+fn same_secrets(remote: &mut Remote, sides: [(&str, Oid); 2]) -> Result<BTreeSet<String>, Error> {
+    let [(name, commit), (other, other_commit)] = sides.map(|(name, commit)| (name, commit.into()));
+    let request = SecretComparisonRequest { commit, other: other.to_owned(), other_commit };
+    let path = format!("/subclusters/{}/secrets/compare", percent_encode(name));
+    let response = remote.send::<SecretComparison>(Method::POST, &path, &request);
+    response.map(|it| it.same.into_iter().collect()).map_err(|error| match error.code() {
+        ErrorCode::NoSuchRoute => {
+            Error::refused("comparing secrets requires a server of version 6.4 or later", [])
+        }
+        _ => error.into(),
+    })
+}
+
+/// The secrets that are in both sets of files.
+fn common_secrets<'f>(one: &'f TreeFiles, other: &TreeFiles) -> Vec<&'f str> {
+    one.keys()
+        .filter(|path| other.contains_key(*path))
+        .filter_map(|path| secret_name(path))
+        .collect()
+}
+
+/// Gives these secrets the same blob as in `before`, so that they do not count as changed.
+fn keep_secrets<'n>(
+    before: &TreeFiles,
+    after: &mut TreeFiles,
+    names: impl Iterator<Item = &'n str>,
+) {
+    for path in names.map(|name| secret_path::encrypted(name.as_bytes())) {
+        if let Some((new, old)) = after.get_mut(&path).zip(before.get(&path)) {
+            new.id = old.id;
+        }
+    }
+}
+
+/// The files before and after a change.
+struct FileChanges<'a> {
+    checkout: &'a Checkout,
+    before: &'a TreeFiles,
+    after: &'a TreeFiles,
+}
+
+impl FileChanges<'_> {
+    fn list(&self) -> Vec<(FileStatus, Vec<u8>)> {
+        let changed = changed_files(self.before, self.after).into_iter();
+        changed.map(|(status, path)| (status, self.checkout.tree_path(path))).collect()
+    }
+
+    /// The patch, with one line in place of each ciphertext.
+    fn patch(&self, format: PatchFormat) -> Result<PaintedText, Error> {
+        let [mut before, mut after] = [self.before.clone(), self.after.clone()];
+        let sides = [(&mut before, self.after, "old"), (&mut after, self.before, "new")];
+        for (files, others, age) in sides {
+            for (path, version) in files.iter_mut() {
+                if let Some(name) = secret_name(path)
+                    && others.get(path).is_none_or(|other| other.id != version.id)
+                {
+                    let text = format!("({age} secret {name}, not shown)\n");
+                    version.id = self.checkout.repository.blob(text.as_bytes())?;
+                }
+            }
+        }
+        format.between_files(self.checkout, &before, &after)
+    }
+
+    /// Prints the patch and then the list of files, which stays in sight. With `is_optional`, `--quiet` omits both.
+    fn preview(&self, session: &Session, target: &str, is_optional: bool) -> Result<(), Error> {
+        let list = self.list();
+        list.iter().for_each(|(status, path)| json::push("files", file_json(status.word(), path)));
+        if is_optional && session.output.is_quiet {
+            return Ok(());
+        }
+        session.output.print_painted(&self.patch(PatchFormat::MaskedLines)?)?;
+        session
+            .output
+            .print(format_args!("Files to change in {target} (A added, D deleted, M modified):"));
+        for (status, path) in list {
+            session.output.print(format_args!("    {status}    {}", printable(&path)));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,153 @@
+//! `eccfg login` stores a token for a server, and `eccfg logout` revokes it.
+
+use std::slice;
+
+use ecconfigd_api::{ErrorCode, MAX_TOKEN_NAME, OWN_TOKEN, TokenRequest};
+use ecconfigd_base::json;
+use ecconfigd_base::time::format_utc;
+use ecconfigd_client::{self as client, Remote, sanitize};
+use nix::unistd::{User, gethostname, getuid};
+
+use crate::Error;
+use crate::cli::args::{LoginOptions, LogoutOptions, VerificationOptions};
+use crate::cli::caller_files::CallerFiles;
+use crate::connection::trust::trust_server;
+use crate::login::{LoginAs, api_token};
+use crate::session::Session;
+use crate::user::stored_login::StoredLogin;
+use crate::user::{FINGERPRINT_VARIABLE, UserContext, is_node, variable};
+
+pub fn log_in(session: &Session, options: &LoginOptions, files: CallerFiles) -> Result<(), Error> {
+    let Some(user) = &session.user else {
+        return Err(Error::usage("no server was given", ["run `eccfg login HOST`"]));
+    };
+    let (server, Some(directory)) = (&user.server, &user.directory) else {
+        return Err(Error::refused(
+            "cannot store a login: HOME is not set, or belongs to another user",
+            ["to work without one, set ECCFG_SERVER, ECCFG_TOKEN and ECCFG_FINGERPRINT"],
+        ));
+    };
+    let VerificationOptions { fingerprint, ca_file } = &options.verification;
+    let inherited = || variable(FINGERPRINT_VARIABLE).filter(|_| ca_file.is_none());
+    let fingerprint = fingerprint.clone().or_else(inherited);
+    directory.create_for(server)?;
+    trust_server(session, server, &VerificationOptions { fingerprint, ca_file: None }, files)?;
+    let connected = session.connect_to(slice::from_ref(server), LoginAs::Password);
+    // The usual hints about a missing password lead to this command.
+    let mut remote = connected.map_err(|error| match error {
+        Error::WithHints { error, .. } => with_own_hints(*error),
+        error @ Error::NoPassword { .. } => with_own_hints(error),
+        error => error,
+    })?;
+    let (account, name) = (session.author(), token_name());
+    let tokens = remote.tokens().list().map_err(|error| explain_old_server(error, &remote))?;
+    let old = tokens.iter().find(|old| old.account == account && old.name == name);
+    let is_replacement = old.map(|old| remote.tokens().revoke(&old.id)).transpose()?.is_some();
+    let created = remote.tokens().create(&TokenRequest { name, ..TokenRequest::default() })?;
+    session.learn_members(&mut remote);
+    // Loaded again, because a token is deleted when the server's key changes.
+    let previous = StoredLogin::load(&session.layout)?;
+    StoredLogin { account: account.to_owned(), token: created.token }.save(&session.layout)?;
+    directory.set_default_server(Some(server))?;
+    // It may belong to another account, or have the previous name of this machine.
+    if let Some(previous) = previous.filter(|old| old.account != account || !is_replacement) {
+        remote.log_in(&api_token::stored_credentials(user, &previous));
+        if let Err(error) = remote.tokens().revoke(OWN_TOKEN) {
+            tracing::debug!("cannot revoke the previous token: {error}");
+        }
+    }
+    let status = created.status;
+    json::changed(true);
+    json::set("server", server.to_string());
+    json::set("account", account);
+    json::set("name", &status.name);
+    json::set("expires", status.expires);
+    session.output.info(format_args!(
+        "Logged in to {server} as {account}. The token {} expires on {}.",
+        sanitize(status.name.as_bytes()),
+        format_utc("%F", status.expires),
+    ));
+    if user.checkout.is_none() {
+        session.output.info("To get files to edit, run `eccfg checkout SUBCLUSTER`.");
+        if is_node(&user.machine) {
+            session
+                .output
+                .info("On this node, the login applies only in a checkout or with --server.");
+        }
+    }
+    Ok(())
+}
+
+fn with_own_hints(error: Error) -> Error {
+    Error::WithHints { hints: error.hints(), error: Box::new(error) }
+}
+
+fn explain_old_server(error: client::Error, remote: &Remote) -> Error {
+    match error.code() {
+        ErrorCode::NoSuchRoute => Error::refused(
+            format!(
+                "cannot log in: {} has no API tokens, which need version 6.4 or later\n\
+                 note: its key is trusted now, so other commands work with your password",
+                remote.address()
+            ),
+            [
+                "upgrade all servers, then log in again",
+                &format!(
+                    "to work without a login, run `eccfg checkout --server {} SUBCLUSTER`",
+                    remote.address()
+                ),
+            ],
+        ),
+        _ => error.into(),
+    }
+}
+
+/// `USER@HOST`, so that the users of one machine do not replace each other's tokens.
+fn token_name() -> String {
+    let user = User::from_uid(getuid()).ok().flatten();
+    let user = user.map_or_else(|| getuid().to_string(), |user| user.name);
+    let name = format!("{user}@{}", gethostname().unwrap_or_default().to_string_lossy());
+    let is_allowed = |letter: &char| letter.is_ascii_alphanumeric() || "._-@".contains(*letter);
+    name.chars().filter(is_allowed).take(MAX_TOKEN_NAME).collect()
+}
+
+pub fn log_out(session: &Session, options: &LogoutOptions) -> Result<(), Error> {
+    let stored = session.user.as_ref().and_then(|user| Some((user, user.login.as_ref()?)));
+    let Some((user, login)) = stored else {
+        session.output.info("Not logged in.");
+        return Ok(());
+    };
+    let server = &user.server;
+    let outcome = match revoke(session, user, login) {
+        Ok(()) => "was revoked",
+        Err(Error::Remote(error)) if error.code() == ErrorCode::Unauthenticated => {
+            "was no longer valid"
+        }
+        Err(error) if options.force => {
+            session.output.warn(format_args!("cannot revoke the token: {error}"));
+            "stays valid until it expires or is revoked (see `eccfg token list`)"
+        }
+        Err(error) => {
+            let force = format!(
+                "to delete the token without revoking it, run `eccfg logout --force {server}`"
+            );
+            let hints = error.hints().into_iter().take(1).chain([force]).collect();
+            return Err(Error::WithHints { error: Box::new(error), hints });
+        }
+    };
+    StoredLogin::remove(&session.layout)?;
+    if let Some(directory) = &user.directory
+        && directory.default_server().as_ref() == Some(server)
+    {
+        directory.set_default_server(None)?;
+    }
+    json::changed(true);
+    session.output.info(format_args!("Logged out of {server}. The token {outcome}."));
+    Ok(())
+}
+
+fn revoke(session: &Session, user: &UserContext, login: &StoredLogin) -> Result<(), Error> {
+    session.log_in_as(api_token::stored_credentials(user, login));
+    let revoke = |remote: &mut Remote| Ok(remote.tokens().revoke(OWN_TOKEN)?);
+    session.with_failover(&session.servers(None)?, LoginAs::Caller, revoke).map(drop)
+}

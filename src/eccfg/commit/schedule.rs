@@ -1,0 +1,102 @@
+//! `--at`: sends a commit as a proposal that the server deploys at a set time.
+
+use ecconfigd_api::ProposalStatus;
+use ecconfigd_base::json;
+use ecconfigd_base::time::format_utc;
+use ecconfigd_client as client;
+use ecconfigd_client::{Remote, percent_encode};
+use ecconfigd_git::protocol::AT;
+use hyper::Method;
+
+use crate::Error;
+use crate::cli::time::due_time;
+use crate::connection::best_effort::try_proposal;
+use crate::error::CreatedProposal;
+use crate::session::Session;
+
+/// The URL path of a subcluster's scheduled changes.
+pub fn scheduled_path(subcluster: &str) -> String {
+    format!("/subclusters/{}/scheduled", percent_encode(subcluster))
+}
+
+/// With `--at`, adds the push option for the next proposal.
+///
+/// # Errors
+/// If the server would ignore the option, or the request fails.
+pub(super) fn prepare(
+    session: &Session,
+    remote: &mut Remote,
+    subcluster: &str,
+) -> Result<(), Error> {
+    let Some(at) = session.scheduled_at.get() else { return Ok(()) };
+    match remote.get::<Vec<ProposalStatus>>(&scheduled_path(subcluster)) {
+        Err(error) if error.code() == ecconfigd_api::ErrorCode::NoSuchRoute => {
+            return Err(too_old());
+        }
+        result => result?,
+    };
+    remote.push_options.push(format!("{AT}={}", format_utc("%FT%TZ", at)));
+    Ok(())
+}
+
+/// The approvals that a new proposal has and requires, if they are known.
+///
+/// # Errors
+/// With `--at`, unless the server has stored that time.
+pub(super) fn approvals(
+    session: &Session,
+    remote: &mut Remote,
+    (subcluster, name): (&str, &str),
+) -> Result<Option<(usize, usize)>, Error> {
+    let count = |status: ProposalStatus| (status.approved_by.len(), status.required);
+    let Some(at) = session.scheduled_at.get() else {
+        return Ok(try_proposal(session, subcluster, name).map(count));
+    };
+    let path = format!("/subclusters/{}/proposals/{name}", percent_encode(subcluster));
+    let status: ProposalStatus = match remote.get(&format!("{path}?consistent")) {
+        // It was due at once.
+        Err(client::Error::NotFound(_)) => return Ok(None),
+        status => status?,
+    };
+    match &status.schedule {
+        Some(schedule) if schedule.at == at => Ok(Some(count(status))),
+        Some(_) => Err(Error::refused(
+            format!("change {name} is already scheduled for another time"),
+            [&format!("to cancel it, run `eccfg scheduled cancel {name}`")],
+        )),
+        // The push failed over to an older server, where an approval would deploy it early.
+        None => {
+            remote.call::<ecconfigd_api::Done>(Method::DELETE, &path)?;
+            Err(too_old())
+        }
+    }
+}
+
+fn too_old() -> Error {
+    Error::refused(
+        "cannot schedule the change: the server is older than version 6.4\nnote: nothing was committed",
+        ["upgrade all servers first"],
+    )
+}
+
+/// Reports the proposals of a command with `--at`. They are a success, unless they still need approval.
+pub fn report(session: &Session, result: Result<(), Error>) -> Result<(), Error> {
+    let Some(at) = session.scheduled_at.get() else { return result };
+    let Err(Error::Proposed { mut proposals, .. }) = result else { return result };
+    json::changed(true);
+    for CreatedProposal { subcluster, name, .. } in &proposals {
+        json::push("scheduled", serde_json::json!({ "name": name, "at": at }));
+        session.output.info(format_args!(
+            "Scheduled change {name} to {subcluster} for {}.\n\
+             To cancel it, run `eccfg scheduled cancel {name}`.",
+            due_time(at)
+        ));
+    }
+    proposals.retain(|it| it.approvals.is_some_and(|(given, required)| given < required));
+    if proposals.is_empty() {
+        return Ok(());
+    }
+    session.output.warn("the change will be cancelled unless it is approved before that time");
+    // The server has stored the options.
+    Err(Error::Proposed { proposals, options: String::new() })
+}

@@ -1,0 +1,279 @@
+//! Applies the changes of one revision to other files: reversed in its own subcluster, or forward in another one.
+
+use std::collections::BTreeSet;
+
+use ecconfigd_base::secret_path;
+use git2::{Error, Oid, Repository};
+
+use super::{MergeResult, MergeStrategy, merge};
+use crate::tree_files::{Difference, TreeFiles, blocking_file, difference, read_tree, write_tree};
+
+/// Begins the line of a commit message that names the origin of a cherry-pick.
+const TRAILER: &str = "Cherry-picked-from: ";
+
+/// The trees of a commit's first parent and of the commit. The tree before the first commit is empty.
+///
+/// # Errors
+/// If the repository cannot be read or written.
+pub fn trees_of(repository: &Repository, commit: Oid) -> Result<[Oid; 2], Error> {
+    let commit = repository.find_commit(commit)?;
+    let before = match commit.parent_ids().next() {
+        Some(parent) => repository.find_commit(parent)?.tree_id(),
+        None => write_tree(repository, &TreeFiles::new())?,
+    };
+    Ok([before, commit.tree_id()])
+}
+
+/// The files of the commit `newest` without the changes of the earlier `commit`.
+///
+/// # Errors
+/// If the repository cannot be read or written.
+pub fn revert(repository: &Repository, commit: Oid, newest: Oid) -> Result<MergeResult, Error> {
+    let [before, after] = trees_of(repository, commit)?;
+    let newest = repository.find_commit(newest)?.tree_id();
+    merge(repository, [after, newest, before], MergeStrategy::Abort)
+}
+
+/// The path of a secret without its suffix, as the server names it. `None` for any other file.
+pub fn secret_name(path: &[u8]) -> Option<&str> {
+    str::from_utf8(secret_path::decrypted(path)?).ok()
+}
+
+/// A commit in one of the two subclusters of a [`CherryPick`].
+#[derive(Clone, Copy, Debug)]
+pub enum PickSide {
+    /// In the subcluster that has the revision.
+    Source(Oid),
+    /// In the subcluster that gets it.
+    Target(Oid),
+}
+
+/// The changes of one revision, to be merged into another subcluster.
+#[derive(Debug)]
+pub struct CherryPick {
+    /// The target's files.
+    pub onto: TreeFiles,
+    /// A secret whose plaintext the target has at the same path is represented by the target's blob.
+    changes: Difference,
+}
+
+impl CherryPick {
+    /// Reads the changes of `commit` to the paths that `is_selected` accepts. `repository` must also contain the
+    /// target's commit `onto`. If a secret has changed, `same_secrets` is called for the [names](secret_name) of those
+    /// that have the same plaintext in two commits.
+    ///
+    /// # Errors
+    /// If the repository cannot be read. The inner error is that of `same_secrets`.
+    pub fn new<E>(
+        repository: &Repository,
+        [commit, onto]: [Oid; 2],
+        is_selected: impl Fn(&[u8]) -> bool,
+        same_secrets: impl FnMut([PickSide; 2]) -> Result<BTreeSet<String>, E>,
+    ) -> Result<Result<Self, E>, Error> {
+        let mut changes = difference(repository, trees_of(repository, commit)?)?;
+        changes.retain(|path, _| is_selected(path));
+        let files = read_tree(repository, Some(repository.find_commit(onto)?.tree_id()))?;
+        let parent = repository.find_commit(commit)?.parent_ids().next().unwrap_or(commit);
+        Ok(Self { onto: files, changes }.match_secrets([parent, commit, onto], same_secrets))
+    }
+
+    /// Makes the blobs of secrets equal where their plaintexts are.
+    fn match_secrets<E>(
+        mut self,
+        [parent, commit, onto]: [Oid; 3],
+        mut same_secrets: impl FnMut([PickSide; 2]) -> Result<BTreeSet<String>, E>,
+    ) -> Result<Self, E> {
+        let Self { onto: files, changes } = &mut self;
+        let is_in = |names: &BTreeSet<String>, path: &[u8]| {
+            secret_name(path).is_some_and(|name| names.contains(name))
+        };
+        let commits = [parent, commit].map(PickSide::Source);
+        if changes.keys().any(|path| secret_name(path).is_some()) {
+            // A new key changes every ciphertext, but no secret.
+            let same = same_secrets(commits)?;
+            changes.retain(|path, sides| match sides {
+                [Some(old), Some(new)] if is_in(&same, path) => old.mode != new.mode,
+                _ => true,
+            });
+        }
+        if changes.keys().any(|path| secret_name(path).is_some() && files.contains_key(path)) {
+            for (side, commit) in commits.into_iter().enumerate() {
+                let same = same_secrets([commit, PickSide::Target(onto)])?;
+                for (path, sides) in changes.iter_mut().filter(|(path, _)| is_in(&same, path)) {
+                    if let Some((version, own)) = sides[side].as_mut().zip(files.get(path)) {
+                        version.id = own.id;
+                    }
+                }
+            }
+        }
+        Ok(self)
+    }
+
+    /// Whether the revision changes none of the selected files.
+    pub fn is_empty(&self) -> bool {
+        self.changes.is_empty()
+    }
+
+    /// The blobs that [`Self::trees`] needs besides the target's.
+    pub fn blobs(&self) -> impl Iterator<Item = Oid> {
+        self.changes.values().flatten().flatten().map(|version| version.id)
+    }
+
+    /// The names of the secrets that are still encrypted for the source.
+    pub fn foreign_secrets(&self) -> Vec<String> {
+        let foreign = self.changes.iter().filter(|(path, [_, after])| {
+            after.is_some_and(|after| self.onto.get(*path).is_none_or(|own| own.id != after.id))
+        });
+        foreign.filter_map(|(path, _)| secret_name(path)).map(str::to_owned).collect()
+    }
+
+    /// Replaces one of the [`Self::foreign_secrets`] with a blob that is encrypted for the target.
+    pub fn set_secret(&mut self, name: &str, blob: Oid) {
+        let Some([_, Some(after)]) = self.changes.get_mut(&secret_path::encrypted(name.as_bytes()))
+        else {
+            return;
+        };
+        let foreign = std::mem::replace(&mut after.id, blob);
+        // A renamed secret must still look renamed, so that the result is the one that was previewed.
+        let before = self.changes.values_mut().filter_map(|[before, _]| before.as_mut());
+        before.filter(|version| version.id == foreign).for_each(|version| version.id = blob);
+    }
+
+    /// Writes the ancestor and the new side of the merge. Both have the target's version of every file that the
+    /// revision does not change. Otherwise a file of a source node would pass for renamed to the similar file of a
+    /// target node, which would then get the change.
+    ///
+    /// # Errors
+    /// If the repository lacks a blob or cannot be written.
+    pub fn trees(&self, repository: &Repository) -> Result<[Oid; 2], Error> {
+        let mut unchanged = self.onto.clone();
+        unchanged.retain(|path, _| !self.changes.contains_key(path));
+        // A file that is in the way then counts as added by the target, which makes it a conflict.
+        for path in self.changes.keys() {
+            while let Some(other) = blocking_file(&unchanged, path).map(<[u8]>::to_vec) {
+                unchanged.remove(&other);
+            }
+        }
+        let tree = |side: usize| {
+            let mut files = unchanged.clone();
+            let changed = self.changes.iter();
+            files.extend(changed.filter_map(|(path, sides)| Some((path.clone(), sides[side]?))));
+            write_tree(repository, &files)
+        };
+        Ok([tree(0)?, tree(1)?])
+    }
+
+    /// The target's files with the changes.
+    ///
+    /// # Errors
+    /// If the repository cannot be read or written.
+    pub fn merge(&self, repository: &Repository) -> Result<MergeResult, Error> {
+        let [before, after] = self.trees(repository)?;
+        let trees = [before, write_tree(repository, &self.onto)?, after];
+        merge(repository, trees, MergeStrategy::Abort)
+    }
+}
+
+/// The text that records a revision as the origin of a commit.
+pub fn origin_trailer(subcluster: &str, revision: u64) -> String {
+    format!("{TRAILER}{subcluster}:{revision}")
+}
+
+/// Appends the origin to a commit message.
+pub fn with_origin(message: &str, subcluster: &str, revision: u64, commit: Oid) -> String {
+    format!("{}\n\n{} ({commit})\n", message.trim_end(), origin_trailer(subcluster, revision))
+}
+
+/// The last origin in a commit message, such as `staging:12`. Like the rest of the message, it is the author's claim.
+pub fn origin_of(message: &str) -> Option<&str> {
+    let (_, rest) = message.rsplit_once(TRAILER)?;
+    rest.split(|c: char| c.is_whitespace() || c == ')').next().filter(|it| it.contains(':'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tree_files::{FILE, FileVersion};
+
+    type Files<'a> = &'a [(&'a str, &'a str)];
+
+    /// Applies the change from `before` to `after`. A secret's content is `KEY:PLAINTEXT`. Returns `PATH=CONTENT` for
+    /// each file, or `C PATH` for each conflict.
+    fn pick(before: Files<'_>, after: Files<'_>, onto: Files<'_>) -> Vec<String> {
+        let directory = tempfile::tempdir().unwrap();
+        let repository = &Repository::init_bare(&directory).unwrap();
+        let commit = |files: Files<'_>, parent: Option<Oid>| {
+            let file = |(path, text): &(&str, &str)| {
+                let id = repository.blob(text.as_bytes()).unwrap();
+                (path.as_bytes().to_vec(), FileVersion { id, mode: FILE })
+            };
+            let tree = write_tree(repository, &files.iter().map(file).collect()).unwrap();
+            let tree = repository.find_tree(tree).unwrap();
+            let who = git2::Signature::now("admin", "admin@localhost").unwrap();
+            let parent = parent.map(|id| repository.find_commit(id).unwrap());
+            repository.commit(None, &who, &who, "", &tree, &Vec::from_iter(&parent)).unwrap()
+        };
+        let text = |id| String::from_utf8(repository.find_blob(id).unwrap().content().into());
+        let plaintext = |id| text(id).unwrap().split(':').next_back().unwrap().to_owned();
+        let same = |sides: [PickSide; 2]| {
+            let [one, other] = sides.map(|(PickSide::Source(id) | PickSide::Target(id))| {
+                read_tree(repository, Some(repository.find_commit(id).unwrap().tree_id())).unwrap()
+            });
+            let same = one.iter().filter(|(path, version)| {
+                other.get(*path).is_some_and(|it| plaintext(it.id) == plaintext(version.id))
+            });
+            Ok::<_, Error>(same.filter_map(|(path, _)| secret_name(path)).map(Into::into).collect())
+        };
+        let commits = [commit(after, Some(commit(before, None))), commit(onto, None)];
+        let mut pick = CherryPick::new(repository, commits, |_| true, same).unwrap().unwrap();
+        for name in pick.foreign_secrets() {
+            let foreign = pick.changes[&secret_path::encrypted(name.as_bytes())][1].unwrap().id;
+            let own = format!("new:{}", plaintext(foreign));
+            pick.set_secret(&name, repository.blob(own.as_bytes()).unwrap());
+        }
+        let MergeResult { files, conflicts } = pick.merge(repository).unwrap();
+        let name = |path: &[u8]| String::from_utf8_lossy(path).into_owned();
+        match conflicts.is_empty() {
+            true => {
+                files.iter().map(|(p, v)| format!("{}={}", name(p), text(v.id).unwrap())).collect()
+            }
+            false => conflicts.iter().map(|it| format!("C {}", name(it.path()))).collect(),
+        }
+    }
+
+    #[test]
+    fn change_to_a_source_node_never_reaches_a_target_node() {
+        let (old, new) = ("1\n2\n3\n", "1\n2\n4\n");
+        assert_eq!(pick(&[("stg/a", old)], &[("stg/a", new)], &[("mta/a", old)]), ["C stg/a"]);
+        assert_eq!(pick(&[("a", old)], &[("a", new)], &[("a", "0\n2\n3\n")]), ["a=0\n2\n4\n"]);
+        assert_eq!(pick(&[], &[("a", new)], &[("a/b", old)]), ["C a"]);
+    }
+
+    #[test]
+    fn secrets_are_merged_by_their_plaintexts() {
+        for (before, after, onto, expected) in [
+            ("s:1", "s:2", "t:1", "k.age=new:2"),
+            ("s:1", "s:2", "t:2", "k.age=t:2"),
+            ("s:1", "s:2", "t:3", "C k.age"),
+            ("s:1", "rotated:1", "t:3", "k.age=t:3"),
+        ] {
+            let [before, after, onto] = [before, after, onto].map(|text| [("k.age", text)]);
+            assert_eq!(pick(&before, &after, &onto), [expected]);
+        }
+        let (old, renamed) = (&[("k.age", "s:1")], &[("l.age", "s:1")]);
+        assert_eq!(pick(old, renamed, &[("k.age", "t:3")]), ["l.age=t:3"]);
+        assert_eq!(pick(old, renamed, &[("k.age", "t:1")]), ["l.age=new:1"]);
+        assert_eq!(pick(old, &[], &[("k.age", "t:3")]), ["C k.age"]);
+        assert_eq!(pick(old, &[], &[("k.age", "t:1")]), [""; 0]);
+    }
+
+    #[test]
+    fn last_origin_counts() {
+        let once = with_origin("Why\n", "test", 3, Oid::ZERO_SHA1);
+        assert_eq!(
+            origin_of(&with_origin(&once, "staging", 12, Oid::ZERO_SHA1)),
+            Some("staging:12")
+        );
+        assert_eq!(origin_of("Why"), None);
+    }
+}

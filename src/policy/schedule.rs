@@ -1,0 +1,203 @@
+//! Decides when a scheduled change is deployed, and when it is cancelled instead.
+//!
+//! A scheduled change is a proposal with a [`Schedule`]. It needs only the approvals that the rules require, and no
+//! approval deploys it. Times are in Unix seconds.
+
+use crate::proposal::hash;
+
+/// How late a change may still be deployed, in seconds. Covers a restart or an election, but not an outage after which
+/// nobody expects the change any more.
+pub const GRACE_PERIOD: i64 = 15 * 60;
+/// How far ahead a change can be scheduled, in days.
+const MAX_DAYS: i64 = 90;
+const DAY: i64 = 24 * 60 * 60;
+/// How long a cancelled change is kept, in seconds.
+pub const CANCELLED_RETENTION: i64 = 30 * DAY;
+
+/// When and how a proposal is deployed. It cannot be changed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Schedule {
+    /// When the change is due.
+    pub at: i64,
+    /// The push options for its rollout, sorted.
+    pub options: Vec<String>,
+    /// What its author logged in with, which must still be valid at that time.
+    pub credential: ScheduleCredential,
+}
+
+/// Identifies a credential without revealing it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ScheduleCredential {
+    /// See [`Self::password`].
+    Password(String),
+    /// The ID of an API token.
+    Token(String),
+}
+
+impl ScheduleCredential {
+    /// `stamp` is a secret that is replaced whenever the account is created, demoted or given a new password.
+    pub fn password(account: &str, stamp: &str) -> Self {
+        Self::Password(format!("{:.32}", hash(["schedule", account, stamp])))
+    }
+}
+
+/// Why a change cannot be scheduled for a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the message of each variant documents it")]
+pub enum ScheduleTimeError {
+    #[error("that time is in the past")]
+    Past,
+    #[error("that time is more than {MAX_DAYS} days away")]
+    TooFar,
+}
+
+/// Checks the time of a new schedule.
+///
+/// # Errors
+/// If the time has passed, or is so far away that it is probably a typing error.
+pub fn check_time(at: i64, now: i64) -> Result<(), ScheduleTimeError> {
+    match at.saturating_sub(now) {
+        ..=0 => Err(ScheduleTimeError::Past),
+        ahead if ahead > MAX_DAYS * DAY => Err(ScheduleTimeError::TooFar),
+        _ => Ok(()),
+    }
+}
+
+/// The current state of a scheduled change.
+#[derive(Clone, Debug)]
+pub struct ScheduleFacts {
+    /// When the change is due.
+    pub at: i64,
+    /// Whether the author's credential is still valid, and may still commit to the subclusters.
+    pub is_authorized: bool,
+    /// Why the change cannot be merged, on one line.
+    pub conflict: Option<String>,
+    /// The number of files that it would change.
+    pub files: usize,
+    /// The number of approvals that count.
+    pub approvals: usize,
+    /// The number of approvals that the rules require now.
+    pub required: usize,
+}
+
+/// What to do with a scheduled change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ScheduleDecision {
+    /// It is not due yet.
+    Wait,
+    /// Push it as its author. That can still be rejected, like any push.
+    Deploy,
+    /// It must never be deployed.
+    Cancel(CancelReason),
+}
+
+/// Why a scheduled change is cancelled.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the message of each variant documents it")]
+pub enum CancelReason {
+    #[error("the servers could not deploy it within {} minutes of its time", GRACE_PERIOD / 60)]
+    Missed,
+    #[error("the password or token that scheduled it is no longer valid for this change")]
+    Unauthorized,
+    #[error("{0}")]
+    Conflict(String),
+    #[error("its changes are already deployed")]
+    Empty,
+    #[error("it has {given} of {required} required approvals")]
+    Unapproved { given: usize, required: usize },
+    #[error("it was rejected: {0}")]
+    Rejected(String),
+    #[error("requested by {0}")]
+    Requested(String),
+}
+
+impl ScheduleFacts {
+    /// Nothing is cancelled early, because a conflict can be reverted and an approval can still arrive.
+    pub fn decide(&self, now: i64) -> ScheduleDecision {
+        let (given, required) = (self.approvals, self.required);
+        ScheduleDecision::Cancel(match &self.conflict {
+            _ if now < self.at => return ScheduleDecision::Wait,
+            _ if now.saturating_sub(self.at) > GRACE_PERIOD => CancelReason::Missed,
+            _ if !self.is_authorized => CancelReason::Unauthorized,
+            Some(conflict) => CancelReason::Conflict(conflict.clone()),
+            None if self.files == 0 => CancelReason::Empty,
+            None if given < required => CancelReason::Unapproved { given, required },
+            None => return ScheduleDecision::Deploy,
+        })
+    }
+}
+
+/// The time until `at`, such as `in 5 h 12 min`.
+pub fn countdown(at: i64, now: i64) -> String {
+    let seconds = at.saturating_sub(now);
+    let minutes = seconds.saturating_add(30) / 60;
+    match (minutes / (24 * 60), minutes / 60 % 24, minutes % 60) {
+        _ if seconds <= 0 => "due now".to_owned(),
+        _ if seconds < 60 => format!("in {seconds} s"),
+        (0, 0, minutes) => format!("in {minutes} min"),
+        (0, hours, minutes) => format!("in {hours} h {minutes} min"),
+        (days, hours, _) => format!("in {days} d {hours} h"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ScheduleDecision::{Cancel, Deploy, Wait};
+    use super::*;
+
+    const AT: i64 = 1_000_000;
+
+    fn ready() -> ScheduleFacts {
+        ScheduleFacts {
+            at: AT,
+            is_authorized: true,
+            conflict: None,
+            files: 1,
+            approvals: 1,
+            required: 1,
+        }
+    }
+
+    #[test]
+    fn change_is_deployed_only_within_its_grace_period() {
+        assert_eq!(ready().decide(AT - 1), Wait);
+        assert_eq!(ready().decide(AT), Deploy);
+        assert_eq!(ready().decide(AT + GRACE_PERIOD), Deploy);
+        assert_eq!(ready().decide(AT + GRACE_PERIOD + 1), Cancel(CancelReason::Missed));
+    }
+
+    #[test]
+    fn obstacles_cancel_a_change_only_when_it_is_due() {
+        for (facts, reason) in [
+            (ScheduleFacts { is_authorized: false, ..ready() }, CancelReason::Unauthorized),
+            (
+                ScheduleFacts { conflict: Some("a".into()), ..ready() },
+                CancelReason::Conflict("a".into()),
+            ),
+            (ScheduleFacts { files: 0, ..ready() }, CancelReason::Empty),
+            (
+                ScheduleFacts { required: 2, ..ready() },
+                CancelReason::Unapproved { given: 1, required: 2 },
+            ),
+        ] {
+            assert_eq!((facts.decide(AT - 1), facts.decide(AT)), (Wait, Cancel(reason)));
+        }
+    }
+
+    #[test]
+    fn time_must_be_in_the_near_future() {
+        assert_eq!(check_time(AT, AT), Err(ScheduleTimeError::Past));
+        assert_eq!(check_time(i64::MIN, AT), Err(ScheduleTimeError::Past));
+        assert_eq!(check_time(AT + 90 * DAY, AT), Ok(()));
+        assert_eq!(check_time(AT + 90 * DAY + 1, AT), Err(ScheduleTimeError::TooFar));
+    }
+
+    #[test]
+    fn countdown_has_at_most_two_units() {
+        let all = [0, 59, 60, 3599, 18_720, 2 * DAY + 7200].map(|ahead| countdown(AT + ahead, AT));
+        assert_eq!(
+            all,
+            ["due now", "in 59 s", "in 1 min", "in 1 h 0 min", "in 5 h 12 min", "in 2 d 2 h"]
+        );
+    }
+}

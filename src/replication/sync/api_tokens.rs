@@ -1,0 +1,77 @@
+//! Changes to the API tokens, and the confirmation that a revocation has reached the other members.
+
+use std::time::Duration;
+
+use ecconfigd_repository::Error;
+use ecconfigd_state::{ApiTokenChange, Command};
+
+use crate::Log;
+use crate::member::Member;
+use crate::proposal::submit::submit;
+use crate::transport::{CATCH_UP, LinkPurpose};
+
+/// The first version that can read [`Command::ChangeApiTokens`].
+const FIRST_VERSION: (u32, u32) = (6, 4);
+/// How long a member has to confirm that it is up to date.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The log's operations on API tokens.
+#[derive(Clone, Copy)]
+pub struct ApiTokenLog<'a>(&'a Log);
+
+impl<'a> ApiTokenLog<'a> {
+    /// The API tokens of this log.
+    pub fn of(log: &'a Log) -> Self {
+        Self(log)
+    }
+
+    /// Submits a change, and returns when this member has applied it.
+    ///
+    /// # Errors
+    /// If the change is rejected, there is no quorum, or the first token would stop an older member.
+    pub async fn change(self, change: ApiTokenChange) -> Result<(), Error> {
+        let member: &Member = &self.0.member;
+        if self.0.state().api_tokens.is_empty() {
+            self.require_upgraded().await?;
+        }
+        member.until_stopped(submit(member, Command::ChangeApiTokens(change))).await
+    }
+
+    async fn require_upgraded(self) -> Result<(), Error> {
+        for member in self.0.members().statuses().await {
+            let problem = match member.own {
+                Some(own) if own.is_before(FIRST_VERSION) => {
+                    format!("runs version {}", own.version)
+                }
+                Some(_) => continue,
+                None => "is unreachable".to_owned(),
+            };
+            return Err(Error::Unreplicated(format!(
+                "cannot create the first API token: server {} {problem}\n\
+                 note: all members must be up and run version 6.4 or later\n\
+                 hint: to see the members, run `ecconfigd members` on a server",
+                member.name,
+            )));
+        }
+        Ok(())
+    }
+
+    /// Makes all other members apply the committed changes. Returns the names of those that did not confirm it.
+    pub async fn propagate(self) -> Vec<String> {
+        let local = &self.0.member;
+        let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
+        let requests = Vec::from_iter(others.map(|(_, (member, _))| {
+            let link = local.machine.peers.link(&member, LinkPurpose::Control);
+            let call = async move { link.call(CATCH_UP, Vec::new(), CONFIRMATION_TIMEOUT).await };
+            (member.name, tokio::spawn(call))
+        }));
+        let mut missed = Vec::new();
+        for (name, request) in requests {
+            if !matches!(request.await, Ok(Ok(_))) {
+                missed.push(name);
+            }
+        }
+        missed.sort();
+        missed
+    }
+}

@@ -1,0 +1,50 @@
+//! `/subclusters/NAME/scheduled…`: changes that are deployed at a set time.
+
+use std::sync::Arc;
+
+use ecconfigd_api::Done;
+use ecconfigd_control::subclusters::Administrator;
+use ecconfigd_control::{App, Caller, Error, scheduled};
+use ecconfigd_http::response::Body;
+use ecconfigd_policy::access::Action;
+use hyper::{Response, StatusCode};
+
+use crate::request::json;
+
+/// Lists the pending and the recently cancelled changes of a subcluster.
+pub(super) async fn list(
+    app: &Arc<App>,
+    caller: &Caller,
+    subcluster: String,
+) -> Result<Response<Body>, Error> {
+    let worker = app.clone();
+    let read = move || scheduled::list(&worker, &subcluster);
+    Ok(json::respond(StatusCode::OK, &app.pools.reads.run_for(caller, read).await??))
+}
+
+/// Responds with one change and its patch.
+pub(super) async fn get(
+    app: &Arc<App>,
+    caller: &Caller,
+    subcluster: String,
+    name: String,
+) -> Result<Response<Body>, Error> {
+    let (worker, reader) = (app.clone(), caller.clone());
+    let read = move || scheduled::show(&worker, &reader, (&subcluster, &name), false);
+    let status = app.pools.reads.run_for(caller, read).await??;
+    // The URL of a joint change may name `global`, which every node can read.
+    caller.authorize(app, Action::ReadFiles(&status.subcluster)).await?;
+    Ok(json::respond(StatusCode::OK, &status))
+}
+
+/// `DELETE`: cancels a change.
+pub(super) async fn cancel(
+    administrator: Administrator,
+    subcluster: String,
+    name: String,
+) -> Result<Response<Body>, Error> {
+    // The change may have been scheduled through another member a moment ago.
+    administrator.app.log.catch_up().await?;
+    administrator.run(move |it| scheduled::cancel(it, (&subcluster, &name))).await?;
+    Ok(json::respond(StatusCode::OK, &Done {}))
+}

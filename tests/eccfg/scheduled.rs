@@ -1,0 +1,220 @@
+//! `commit --at` keeps a change off `boot` until its time, and then authorizes and validates it again.
+
+use ecconfigd_base::time::{format_utc, unix_now};
+use serde_json::{Value, json};
+
+use crate::fixture::{Server, checked_json, eventually, fails, succeeds};
+use crate::machine::Machine;
+
+const SECOND: &str = "-u second -p secret";
+
+/// A server with these settings and a second administrator, and a node.
+fn site(settings: &str) -> (Server, Machine) {
+    let server = Server::start();
+    set_second_password(&server, &["--create", "--role", "administrator"], "secret\n");
+    let server = server.restart();
+    server.git().clone_of("global").push_file("ecconfigd.conf", format!("{settings}\n"));
+    let node = Machine::of(&server);
+    (server, node)
+}
+
+fn set_second_password(server: &Server, options: &[&str], password: &str) {
+    succeeds(server.ecconfigd(&[&["passwd", "--force"], options, &["second"]].concat(), password));
+}
+
+#[track_caller]
+fn name_in(printed: &str) -> String {
+    printed.split_once("Scheduled change ").expect(printed).1[..7].to_owned()
+}
+
+/// Schedules a new file for tomorrow, and returns the name of the change.
+#[track_caller]
+fn schedule(node: &Machine, options: &str, file: &str) -> String {
+    node.write(file, "scheduled\n");
+    name_in(&node.ok(&format!("commit --add-all --at +24h -m {file} {options}")))
+}
+
+/// Stops the server, and restarts it when each pending change is overdue by `late(name)` seconds.
+fn restart_when_due(mut server: Server, late: impl Fn(&str) -> i64) -> Server {
+    server.stop();
+    for subcluster in ["default", "global"] {
+        let listed = server.bare(subcluster, &["branch", "--list", "approvals/*/due/*"]);
+        for old in listed.split_whitespace() {
+            let mut parts: Vec<String> = old.split('/').map(str::to_owned).collect();
+            parts[3] = (unix_now() - late(&parts[1])).to_string();
+            server.bare(subcluster, &["branch", "--move", old, &parts.join("/")]);
+        }
+    }
+    server.start_again(Default::default())
+}
+
+fn list(server: &Server) -> Vec<Value> {
+    let listed = server.curl("/subclusters/default/scheduled").send().text();
+    checked_json("eccfg proposals", &listed).as_array().unwrap().clone()
+}
+
+fn wait_until_none_is_pending(server: &Server) {
+    let is_cancelled = |change: &Value| change["schedule"]["cancelled"].is_object();
+    eventually("no change is pending", || list(server).iter().all(is_cancelled));
+}
+
+#[track_caller]
+fn assert_cancelled(server: &Server, name: &str, reason: &str) {
+    let change = list(server).into_iter().find(|change| change["name"] == name).expect(reason);
+    let actual = change["schedule"]["cancelled"]["reason"].as_str().unwrap();
+    assert!(actual.contains(reason), "{actual}");
+}
+
+#[test]
+fn due_changes_are_deployed_or_cancelled_with_a_reason() {
+    let receiver = "mail { to = ( \"postmaster@example.com\" ) server = \"127.0.0.1:1\" \
+                    events = ( schedule_cancelled ) }";
+    let (server, node) = site(receiver);
+    node.write("global/joint.txt", "scheduled\n");
+    let joint = schedule(&node, "--now", "joint.txt");
+    node.assert_clean();
+    let (conflict, missed) =
+        (schedule(&node, "", "conflict.txt"), schedule(&node, "", "missed.txt"));
+    let (unwanted, locked) =
+        (schedule(&node, "", "unwanted.txt"), schedule(&node, "", "locked.txt"));
+    let reset = schedule(&node, SECOND, "reset.txt");
+    let request = json!({ "name": "ci", "subclusters": ["default"] });
+    let token = server.curl("/tokens").json("POST", request).json();
+    let url = format!("https://ci:{}@{}/config", token["token"].as_str().unwrap(), server.address);
+    let clone = server.git().at(url).clone_of("default");
+    clone.write("token.txt", "scheduled\n");
+    clone.commit("By a token");
+
+    // git gets a hint that works, and cannot touch a schedule.
+    let at = format!("at={}", format_utc("%FT%TZ", unix_now() + 3600));
+    let printed = fails(clone.git(&["push", "-o", &at]));
+    let hinted = printed.split_once("run `git ").unwrap().1.split('`').next().unwrap();
+    let pushed = clone.git(&Vec::from_iter(hinted.split(' ')));
+    let revoked = name_in(&String::from_utf8_lossy(&pushed.stderr));
+    clone.write("token.txt", "altered\n");
+    clone.commit("Altered");
+    let branch = format!("refs/heads/proposals/{revoked}");
+    for (option, refspec, expected) in [
+        ("now", format!("HEAD:{branch}"), "cannot be updated or deleted"),
+        ("now", format!(":{branch}"), "cannot be updated or deleted"),
+        (&at, format!("HEAD:{branch}"), "one new branch"),
+        ("now", format!("HEAD:refs/heads/approvals/{revoked}/due/1/token/a"), "is reserved"),
+        ("at=02:00", format!("HEAD:{branch}2"), "with an offset"),
+        ("at=2001-01-01T00:00:00Z", format!("HEAD:{branch}2"), "in the past"),
+    ] {
+        let printed = fails(clone.git(&["push", "-o", option, "origin", &refspec]));
+        assert!(printed.contains(expected), "{printed}");
+    }
+    assert!(node.fails(2, "commit --at '2001-01-01 02:00'").contains("in the past"));
+    assert!(node.ok(&format!("scheduled cancel {unwanted}")).starts_with("Cancelled"));
+    assert!(node.ok("rollout").contains("is scheduled for"));
+    assert_eq!(node.ok("proposals"), "No proposals are awaiting approval.\n");
+    assert_eq!(server.revision("default"), 1);
+
+    node.commit_file("conflict.txt", "other\n");
+    assert!(node.ok("scheduled").contains(&format!("{conflict} will be cancelled")));
+    let rules = format!("{receiver}\nwriters \"locked.txt\" {{ accounts = ( second ) }}\n");
+    server.git().clone_of("global").push_file("ecconfigd.conf", rules);
+    assert_eq!(
+        server
+            .curl(&format!("/tokens/{}", token["id"].as_str().unwrap()))
+            .args(["-X", "DELETE"])
+            .send()
+            .status,
+        200
+    );
+    set_second_password(&server, &[], "other\n");
+    let server = restart_when_due(server, |name| if name == missed { 3600 } else { 1 });
+    wait_until_none_is_pending(&server);
+    assert_cancelled(&server, &conflict, "conflict.txt has changed");
+    assert_cancelled(&server, &missed, "within 15 minutes");
+    assert_cancelled(&server, &unwanted, "requested by admin");
+    assert_cancelled(&server, &locked, "admin is not allowed to change locked.txt");
+    assert_cancelled(&server, &reset, "no longer valid");
+    assert_cancelled(&server, &revoked, "no longer valid");
+    assert_eq!(server.revision("default"), 3);
+    for subcluster in ["default", "global"] {
+        assert_eq!(server.bare(subcluster, &["show", "boot:joint.txt"]), "scheduled\n");
+    }
+    server.wait_for_log("admin skipped the waves");
+    server.wait_for_log(&format!("admin deployed change {joint} to default and global"));
+    server.wait_for_log(&format!("cancelled scheduled change {missed} for default"));
+    eventually("the notification is queued", || {
+        server.curl("/console/notifications").send().text().contains("conflict.txt has changed")
+    });
+    let shown = server.curl(&format!("/subclusters/default/scheduled/{missed}")).send().json();
+    assert!(shown["patch"].as_str().unwrap().contains("+scheduled"));
+    node.ok(&format!("proposals restore {missed}"));
+    assert_eq!(node.read("missed.txt"), "scheduled\n");
+}
+
+#[test]
+fn pending_change_neither_vanishes_nor_returns_silently() {
+    let mut server = Server::start();
+    let node = Machine::of(&server);
+    node.commit_file("new.txt", "new\n");
+    node.ok("subcluster create west");
+    let name = name_in(&node.ok("cherry-pick --yes --at +1h --subcluster west default:2"));
+    let backup = server.root.join("backup.tar");
+    succeeds(server.ecconfigd(&["backup", backup.to_str().unwrap()], ""));
+    let printed = node.fails(1, "subcluster delete --yes west");
+    node.ok(printed.split_once("run `eccfg ").expect(&printed).1.split('`').next().unwrap());
+    node.ok("subcluster delete --yes west");
+
+    server.stop();
+    std::fs::rename(server.state(""), server.root.join("var/old")).unwrap();
+    let restored = server.ecconfigd(&["restore", backup.to_str().unwrap()], "");
+    let printed = String::from_utf8_lossy(&restored.stderr);
+    assert!(printed.contains(&format!("change {name} to west is scheduled again")), "{printed}");
+}
+
+#[test]
+#[ignore = "long: run by .ci/extended"]
+fn signed_change_waits_for_its_time_and_needs_its_approvals_by_then() {
+    let directory = tempfile::tempdir().unwrap();
+    let (key, public) = crate::signatures::key(directory.path(), "key", "ed25519");
+    let (server, node) = site(&format!(
+        "approval {{ paths = ( \"relay/*\" ) }}\nsignatures = required\n\
+         signer \"postmaster\" {{ keys = ( \"{public}\" ) }}"
+    ));
+    let commit = |options: &str| format!("commit --add-all -m Relay --signing-key {key} {options}");
+    node.write("relay/unapproved.txt", "new\n");
+    assert!(node.fails(1, "commit --add-all -m Unsigned --at +1h").contains("must be signed"));
+    let at = format!("--at {}", format_utc("%FT%TZ", unix_now() + 20));
+    let unapproved = name_in(&node.fails(11, &commit(&at)));
+    node.write("relay/approved.txt", "new\n");
+    let approved = name_in(&node.fails(11, &commit(&at)));
+    assert!(
+        node.fails(1, &format!("{SECOND} approve --now {approved}")).contains("only the author")
+    );
+    let printed = node.ok(&format!("{SECOND} approve {approved}"));
+    assert!(
+        printed.contains("Scheduled for: ") && printed.contains("It stays scheduled"),
+        "{printed}"
+    );
+    assert_eq!(server.revision("default"), 1);
+
+    // A password is not enough to schedule a commit that was signed for something else.
+    node.write("draft.txt", "new\n");
+    node.fails(11, &commit("--propose"));
+    let draft = server.curl("/subclusters/default/proposals").send().json();
+    let draft = draft.as_array().unwrap().iter().find(|it| it["schedule"].is_null()).unwrap();
+    let refspec = format!("{}:refs/heads/proposals/stolen", draft["commit"].as_str().unwrap());
+    let option = format!("at={}", format_utc("%FT%TZ", unix_now() + 3600));
+    let stolen = server.git().clone_of("default").git(&["push", "-o", &option, "origin", &refspec]);
+    assert!(fails(stolen).contains("was already pushed"));
+    node.write("free.txt", "new\n");
+    node.ok(&commit(""));
+
+    std::thread::sleep(std::time::Duration::from_secs(10));
+    wait_until_none_is_pending(&server);
+    assert_cancelled(&server, &unapproved, "0 of 1 required approvals");
+    assert_eq!(server.bare("default", &["ls-tree", "--name-only", "boot:relay"]), "approved.txt\n");
+
+    let undo = format!("revert-revision --yes --signing-key {key} --at +1h 2");
+    name_in(&node.ok(&undo));
+    assert_eq!(server.revision("default"), 3);
+    let server = restart_when_due(server, |_| 1);
+    wait_until_none_is_pending(&server);
+    assert!(!server.bare("default", &["ls-tree", "boot"]).contains("free.txt"));
+}

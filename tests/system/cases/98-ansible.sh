@@ -1,0 +1,87 @@
+#!/usr/bin/env bash
+# Runs the role in examples/ansible twice, for two servers and a node, which gets the .rpm. Then runs the units in
+# examples/mirror.
+. "${BASH_SOURCE[0]%/*}/../lib/case.sh"
+. lib/package.sh
+. lib/layer.sh
+. lib/members.sh
+
+ansible=${ROOTFS%/*}/ansible-core-2.14
+if [ ! -x "$ansible/bin/ansible-playbook" ]; then
+    python3 -m venv "$ansible"
+    "$ansible/bin/pip" install --quiet --disable-pip-version-check 'ansible-core==2.14.*'
+fi
+layer=$(layer_with ansible true python3 python3-apt xz-utils openssl git dnf rpm)
+hosts_boot "$layer" cm1 cm2 mta1
+
+# Ansible takes the node for a Red Hat host, and Debian's dnf finds the package's requirements there.
+imitate_red_hat() {
+    printf '%s\n' 'Name: base' 'Version: 1' 'Release: 1' 'Summary: Base' 'License: MIT' \
+        'Provides: /bin/sh chkconfig glibc = 2.34 shadow-utils systemd util-linux system-release(releasever) = 9' \
+        '%description' '%files' >"$host_root/root/base.spec"
+    echo 'Red Hat Enterprise Linux release 9.0 (Plow)' >"$host_root/etc/redhat-release"
+    printf '%s\n' 'ID=rhel' 'NAME="Red Hat Enterprise Linux"' 'VERSION_ID=9.0' >"$host_root/usr/lib/os-release"
+    sh_in_host 'rm /etc/debian_version && cd && rpmbuild --quiet -bb base.spec && rpm --install rpmbuild/RPMS/*/*.rpm'
+}
+at mta1 imitate_red_hat
+
+# Takes the place of ssh, whose last arguments are the host and the command. Here, a host is the PID of its init.
+cat >"$WORK/ssh" <<'END'
+#!/bin/bash
+printf '%s\n' "${@: -1}" >>"$WORK/commands"
+exec nsenter --target "${@: -2:1}" --all -- env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root sh -c "${@: -1}"
+END
+chmod +x "$WORK/ssh"
+# shellcheck disable=SC2154 # lib/hosts.sh sets it
+cat >"$WORK/inventory" <<END
+[ecconfigd_servers]
+cm1 ansible_host=${hosts_init[cm1]}
+cm2 ansible_host=${hosts_init[cm2]}
+[ecconfigd_nodes]
+mta1 ansible_host=${hosts_init[mta1]} ecconfigd_subcluster=west
+[all:vars]
+ansible_user=root
+ansible_python_interpreter=/usr/bin/python3
+ecconfigd_deb=$(package)
+ecconfigd_rpm=$(ls "$PACKAGES"/*.rpm)
+ecconfigd_admin_password=$secret
+END
+
+play() { # LOG
+    HOME=$WORK LC_ALL=C.UTF-8 ANSIBLE_SSH_EXECUTABLE=$WORK/ssh ANSIBLE_PIPELINING=1 ANSIBLE_SSH_TRANSFER_METHOD=piped \
+        "$ansible/bin/ansible-playbook" --verbose --inventory "$WORK/inventory" ../../examples/ansible/site.yml \
+        </dev/null 2>&1 | cut -c 1-2000 | tee "$WORK/$1"
+}
+# The revisions, the tokens, and the processes that a restart would replace.
+state() {
+    at cm1 sh_in_host "cat /var/ecconfigd/repo/*/refs/heads/boot && $ecconfigd token list"
+    at cm1 unit MainPID
+    at cm2 unit MainPID
+    at mta1 unit MainPID eccfg-watch.service
+}
+
+check "the first run succeeds" play first
+check_equal 3 "$(grep -c ' changed=[1-9].* failed=0 ' "$WORK/first")" "it reports changes on each host"
+check "both servers are voters" at cm2 members_are 2 2
+check "the node has the .rpm" at mta1 in_host rpm --query ecconfigd
+check_output '^mta1 ' "it has a key" at mta1 in_host /opt/msys/ecelerity/bin/eccfg nodes keys
+check_output '^mta1 +west ' "it reports for its subcluster" at mta1 in_host /opt/msys/ecelerity/bin/eccfg nodes
+check "the node watches for changes" at mta1 is_active eccfg-watch.service
+before=$(state)
+check "the second run succeeds" play second
+check_equal 3 "$(grep -c ' changed=0 .* failed=0 ' "$WORK/second")" "it reports no change on any host"
+check_equal "$before" "$(state)" "it has changed nothing"
+check_code 1 "no password or token is in Ansible's output or on its command lines" \
+    grep -E "$secret|\"token\\\\?\":" "$WORK"/{first,second,commands}
+check_code 1 "the password is not in the journal" at cm1 sh_in_host "journalctl | grep $secret"
+
+check "the mirror is set up" at cm1 sh_in_host "set -e
+    for name in default global west; do git init --quiet --bare /srv/mirror/\$name.git; done
+    chown -R ecuser /srv/mirror
+    mkdir /etc/ecconfigd-mirror
+    echo MIRROR_URL=/srv/mirror >/etc/ecconfigd-mirror/environment
+    cp /usr/share/ecconfigd/examples/mirror/ecconfigd-mirror.* /etc/systemd/system
+    systemctl enable --now ecconfigd-mirror.timer"
+check "its service succeeds" at cm1 in_host systemctl start ecconfigd-mirror.service
+check "the mirror has the newest revision" at cm1 in_host \
+    cmp /var/ecconfigd/repo/global/refs/heads/boot /srv/mirror/global.git/refs/heads/boot
