@@ -40,6 +40,7 @@ pub const LONG_POLL: Duration = Duration::from_secs(290);
 /// A simulated node.
 pub struct Node {
     name: String,
+    subcluster: String,
     peer: Peer,
     connection: Option<Connection>,
     etag: String,
@@ -76,7 +77,16 @@ impl Node {
         let name = format!("mta{number}");
         let peer = if has_key { peer.with_key(&name).await? } else { peer.clone() };
         let (etag, memory) = ("\"\"".to_owned(), AgentMemory::default());
-        Ok(Self { name, peer, connection: None, etag, assignment: None, memory, files: None })
+        Ok(Self {
+            name,
+            subcluster: SUBCLUSTER.to_owned(),
+            peer,
+            connection: None,
+            etag,
+            assignment: None,
+            memory,
+            files: None,
+        })
     }
 
     /// Acts on the last assignment, reports, and waits for the next one. Returns whether that has another revision of
@@ -89,7 +99,8 @@ impl Node {
         };
         let (name, report, wait) = (&self.name, self.report().to_query(), wait.as_secs());
         let path = format!(
-            "/subclusters?name={SUBCLUSTER}&name=global&rollouts={name}&wait={wait}&{report}"
+            "/subclusters?name={}&name=global&rollouts={name}&wait={wait}&{report}",
+            self.subcluster
         );
         let request = connection.request(&path).method("POST").header(IF_NONE_MATCH, &self.etag);
         let request = request.header(USER_AGENT, format!("eccfg/{VERSION}"));
@@ -111,7 +122,7 @@ impl Node {
         let Some(assignment) = self.assignment.take() else { return };
         let (memory, current) = (&mut self.memory, assignment.release.id());
         let files = self.files.get_or_insert_with(|| {
-            *memory = AgentMemory::bootstrapped(current, Some((SUBCLUSTER, &assignment)));
+            *memory = AgentMemory::bootstrapped(current, Some((&self.subcluster, &assignment)));
             Files { current, known: Vec::new() }
         });
         for release in [assignment.release, assignment.stable] {
@@ -120,7 +131,8 @@ impl Node {
             }
         }
         let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
-        let Ok(mut run) = AgentRun::start(memory, files, (SUBCLUSTER, assignment), request) else {
+        let Ok(mut run) = AgentRun::start(memory, files, (&self.subcluster, assignment), request)
+        else {
             return;
         };
         loop {
@@ -176,11 +188,21 @@ impl Node {
     }
 }
 
-/// Creates `count` nodes and runs commands from standard input until it ends or the command is `follow`.
-pub async fn run(peer: Peer, count: usize, has_keys: bool) -> Result<Value, Failure> {
+/// Creates `count` nodes and runs commands from standard input until it ends or the command is `follow`. The
+/// nodes are spread evenly over `subclusters` subclusters: `default`, `subcluster1` and so on.
+pub async fn run(
+    peer: Peer,
+    count: usize,
+    has_keys: bool,
+    subclusters: usize,
+) -> Result<Value, Failure> {
     let mut nodes = Vec::new();
     for number in 0..count {
-        nodes.push(Node::new(&peer, number, has_keys).await?);
+        let mut node = Node::new(&peer, number, has_keys).await?;
+        if let index @ 1.. = number % subclusters.max(1) {
+            node.subcluster = format!("subcluster{index}");
+        }
+        nodes.push(node);
     }
     while let Some(command) = spawn_blocking(|| io::stdin().lines().next()).await? {
         match &*command? {

@@ -70,6 +70,9 @@ enum Workload {
         /// Register a key for each node instead of using the account's password.
         #[arg(long)]
         keys: bool,
+        /// Spread the nodes over this many subclusters.
+        #[arg(long, default_value_t = 1, conflicts_with = "keys")]
+        subclusters: usize,
     },
 }
 
@@ -95,7 +98,9 @@ fn main() -> Result<(), Failure> {
                 notify::ecconfigd(peer, &clone, args.count, changes).await
             }
             Workload::NotifyEtcd { changes } => notify::etcd(peer, args.count, changes).await,
-            Workload::Fleet { keys } => fleet::run(peer, args.count, keys).await,
+            Workload::Fleet { keys, subclusters } => {
+                fleet::run(peer, args.count, keys, subclusters).await
+            }
             Workload::Watchers { clone } => watchers::run(peer, &clone, args.count).await,
             Workload::Wait => wait::until_stdin_closes(peer, args.count).await,
         }

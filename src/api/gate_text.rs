@@ -49,6 +49,20 @@ impl fmt::Display for GateResult {
     }
 }
 
+impl GateFigures {
+    /// The figures for a cell of a table, such as `2.1 % of 22,310` or `1,204 in 60 s`.
+    pub fn summary_of(&self, metric: GateMetric) -> String {
+        match metric {
+            _ if self.nodes == 0 => "no data".to_owned(),
+            GateMetric::Received | GateMetric::Delivered => {
+                format!("{} in {} s", grouped(self.events), self.seconds)
+            }
+            _ if self.messages == 0 => share(self),
+            _ => format!("{} of {}", share(self), grouped(self.messages)),
+        }
+    }
+}
+
 const NO_OTHERS: &str = "no other nodes to compare with";
 
 /// Without messages there is no share, and `0.0 %` would look like a good result.
@@ -60,7 +74,7 @@ fn percent(figures: &GateFigures) -> Option<f64> {
     (figures.messages > 0).then(|| 100.0 * figures.events as f64 / figures.messages as f64)
 }
 
-fn counted(count: u64, noun: &str) -> String {
+pub(crate) fn counted(count: u64, noun: &str) -> String {
     format!("{} {noun}{}", grouped(count), if count == 1 { "" } else { "s" })
 }
 

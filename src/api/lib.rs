@@ -64,8 +64,8 @@ pub use push::{
 pub use report::{NodeReport, ReloadResult, ReportedSubcluster, Timestamp};
 pub use rollout::{
     FailedNode, IncludedRevision, NodeSample, RolloutAction, RolloutOutcome, RolloutPhase,
-    RolloutRecord, RolloutRequest, RolloutStatus, RolloutStop, RolloutWait, WaitReason, WaveState,
-    WaveStatus, WaveVerdict, WindowStatus,
+    RolloutRecord, RolloutRequest, RolloutStatus, RolloutStop, RolloutWait, StoppedRange,
+    WaitReason, WaveState, WaveStatus, WaveVerdict, WindowStatus,
 };
 pub use secrets::{
     SecretComparison, SecretComparisonRequest, SecretKeyRequest, SecretKeyStatus, SecretsRequest,

@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 
+use crate::gate_text::counted;
 use crate::{GateResult, GateVerdict, NodeFailure, Release, ReleaseId, is_default};
 
 /// The response to `GET` and `POST /subclusters/NAME/rollout`.
@@ -214,6 +216,17 @@ impl NodeSample {
     /// Maximum length of `names`.
     pub const MAX_NAMES: usize = 20;
 
+    /// Lists the nodes, such as `mta1, mta2 and 30 more`. Without names, only counts them. `clean` makes a name
+    /// safe to show.
+    pub fn describe(&self, clean: fn(&str) -> String) -> String {
+        let listed = Vec::from_iter(self.names.iter().take(Self::MAX_NAMES).map(|it| clean(it)));
+        match self.count.saturating_sub(listed.len()) {
+            _ if listed.is_empty() => counted(self.count as u64, "node"),
+            0 => listed.join(", "),
+            more => format!("{} and {more} more", listed.join(", ")),
+        }
+    }
+
     /// Counts a node, and lists it if it sorts among the first.
     pub fn add(&mut self, node: &str) {
         self.count += 1;
@@ -323,6 +336,9 @@ pub struct RolloutRecord {
     pub started: u64,
     /// When it ended.
     pub ended: u64,
+    /// When each of its waves started. Empty if it had none, or if a version before 6.4 recorded it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub wave_starts: Vec<u64>,
     /// How it ended.
     pub outcome: RolloutOutcome,
     /// Why it stopped or who promoted it, on one line.
@@ -396,6 +412,51 @@ pub enum RolloutAction {
     Unhold,
 }
 
+impl RolloutAction {
+    /// Whether the action can be taken on a rollout in this phase.
+    pub fn applies_to(self, phase: RolloutPhase) -> bool {
+        use RolloutPhase::{Blocked, Frozen, Paused, Running, Stopped};
+        match self {
+            Self::Pause => matches!(phase, Running | Blocked | Frozen),
+            Self::Resume => phase == Paused,
+            // A stopped release has to be retried first, so that no single command gives it to all nodes.
+            Self::Abort | Self::Promote => {
+                matches!(phase, Running | Blocked | Frozen | Paused)
+            }
+            Self::Retry => phase == Stopped,
+            Self::Hold | Self::Unhold => false,
+        }
+    }
+}
+
+impl RolloutWait {
+    /// Completes the phrase "waiting for". `clean` makes a name safe to show.
+    pub fn describe(&self, clean: fn(&str) -> String) -> String {
+        let nodes = self.nodes.describe(clean);
+        match self.reason {
+            WaitReason::Updates => format!("{nodes} to install and confirm the release"),
+            WaitReason::Bake => "the bake time to end".to_owned(),
+            WaitReason::Traffic => "the gates to reach a verdict".to_owned(),
+            WaitReason::Health => format!("a healthy report from {nodes}"),
+            WaitReason::MissingNodes => format!("{nodes} to report to the new leader"),
+            WaitReason::MailServer if self.nodes.count == 0 => {
+                "a mail server to confirm the release".to_owned()
+            }
+            WaitReason::MailServer => format!("a mail server to confirm the release ({nodes})"),
+            WaitReason::Subclusters => {
+                format!(
+                    "the global revision to complete in {}",
+                    clean(&self.subclusters.join(", "))
+                )
+            }
+            WaitReason::Resume => "an administrator to resume the rollout".to_owned(),
+            WaitReason::Freeze => "the freeze to end".to_owned(),
+            WaitReason::Window => "the maintenance window to open".to_owned(),
+            WaitReason::Leader => "the cluster's leader".to_owned(),
+        }
+    }
+}
+
 impl RolloutStatus {
     /// The release that a request for this action must name. `retry` starts the newest release.
     pub fn target(&self, action: RolloutAction) -> Option<ReleaseId> {
@@ -446,7 +507,46 @@ impl WaveVerdict {
     }
 }
 
+/// The stopped revisions of one repository, of which there is at least one.
+#[derive(Clone, Copy, Debug)]
+pub struct StoppedRange {
+    /// The revision before the oldest.
+    pub base: u64,
+    /// The newest stopped revision.
+    pub newest: u64,
+}
+
+impl StoppedRange {
+    fn new(base: u64, newest: u64) -> Option<Self> {
+        (newest > base).then_some(Self { base, newest })
+    }
+
+    /// Whether reverting `newest` undoes the stopped change. Otherwise it takes a rollback to `base`.
+    pub fn is_single(self) -> bool {
+        self.newest - self.base == 1
+    }
+}
+
 impl RolloutStop {
+    /// The stopped revisions of `subcluster`, unless that is `global`.
+    pub fn own_range(&self) -> Option<StoppedRange> {
+        StoppedRange::new(self.base.own.revision, self.release.own.revision)
+            .filter(|_| self.subcluster != GLOBAL)
+    }
+
+    /// The stopped revisions of `global`. Given [`RolloutStatus::includes`], this leaves out the changes to the
+    /// settings at both ends, which must not be undone.
+    pub fn global_range(&self, includes: &[IncludedRevision]) -> Option<StoppedRange> {
+        let range = StoppedRange::new(self.base.global.revision, self.release.global.revision)?;
+        if includes.is_empty() {
+            return Some(range);
+        }
+        let included = includes.iter().filter(|included| included.subcluster == GLOBAL);
+        let numbers = included.map(|included| included.revision);
+        let numbers = numbers.filter(|number| range.base < *number && *number <= range.newest);
+        StoppedRange::new(numbers.clone().min()? - 1, numbers.max()?)
+    }
+
     /// The cause on one line.
     pub fn reason(&self) -> String {
         if let Some(account) = &self.aborted_by {

@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `state`, `login` | sessions, CSRF tokens and authentication |
 //! | `visit`, `parameters` | the request as a page sees it, and page URLs |
-//! | `html` | all markup: templates that escape their input |
+//! | `html` | the design system, and all markup: templates that escape their input |
+//! | `error_page` | the page for a failed request |
 //! | `placeholders` | keeps keys and passwords out of the editor |
 //! | `pages` | the content of each page. To add a page, write a function and list it in `pages::PAGES` |
 //!
@@ -13,6 +14,7 @@
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
+mod error_page;
 mod html;
 mod login;
 mod pages;
@@ -31,7 +33,7 @@ use ecconfigd_policy::access::{Action, Actor};
 use hyper::header::{ACCEPT, AUTHORIZATION};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 
-use self::html::{Page, Preformatted, see_other};
+use self::html::{Page, Preformatted, Sidebar, see_other};
 use self::login::Visitor;
 use self::parameters::{Parameters, url};
 use self::state::ConsoleState;
@@ -86,6 +88,7 @@ pub async fn handle(
     match &*name {
         "style.css" => return asset("text/css", include_str!("html/style.css")),
         "live.js" => return asset("text/javascript", include_str!("html/live.js")),
+        "editor.js" => return asset("text/javascript", include_str!("html/editor.js")),
         "login" => return login::handle(console, client, request).await,
         _ => {}
     }
@@ -96,7 +99,9 @@ pub async fn handle(
         }
         // Do not redirect: the browser only preserves the submitted text while it stays at this URL.
         Err(Error::Unauthorized)
-            if name == "edit" && request.method() == Method::POST && is_from_browser(&request) =>
+            if matches!(&*name, "edit" | "create")
+                && request.method() == Method::POST
+                && is_from_browser(&request) =>
         {
             return Ok(Page::of_error(&Error::Forbidden(SESSION_EXPIRED.into())).respond(None));
         }
@@ -110,8 +115,11 @@ pub async fn handle(
         visitor => visitor?,
     };
     admitted(&visitor.caller);
+    let previous = error_page::previous_page(&request);
     match handle_visitor(console, &name, visitor.clone(), request).await {
-        Err(error) if !error.is_unexpected() => Ok(Page::of_error(&error).respond(Some(&visitor))),
+        Err(error) if !error.is_unexpected() => {
+            Ok(error_page::with_way_back(&error, previous).respond(Some(Sidebar::plain(&visitor))))
+        }
         result => result,
     }
 }
@@ -133,17 +141,14 @@ async fn handle_visitor(
     if name == "events" {
         return (console.events)(app, &visitor.caller, request.headers());
     }
-    let (_, action, page, needs) = pages::find(name).ok_or(Error::NoRoute)?;
+    let (_, section, action, page, needs) = pages::find(name).ok_or(Error::NoRoute)?;
     visitor.caller.authorize(app, action).await?;
-    let mut visit = Visit::new(app, visitor, &request);
+    let mut visit = Visit { section, ..Visit::new(app, visitor, &request) };
     let _share = app.quotas.requests.take_for(&visit.visitor.caller, request_bytes(&request))?;
     drop(request);
     visit.fetch_from_members(needs).await;
     let caller = visit.visitor.caller.clone();
-    app.pools
-        .views
-        .run_for(&caller, move || Ok(page(&visit)?.respond(Some(&visit.visitor))))
-        .await?
+    app.pools.views.run_for(&caller, move || Ok(visit.respond(&page(&visit)?))).await?
 }
 
 async fn change(
@@ -163,21 +168,25 @@ async fn change(
         Err(error) if !typed.is_empty() && !error.is_unexpected() => {
             let mut page = Page::of_error(&error);
             page.section("Your text", Preformatted { text: typed.into() });
-            Ok(page.respond(Some(&visitor)))
+            Ok(page.respond(Some(Sidebar::plain(&visitor))))
         }
         result => result,
     }
 }
 
-async fn act(console: &Console, name: &str, visit: Visit) -> Result<Response<Body>, Error> {
+async fn act(console: &Console, name: &str, mut visit: Visit) -> Result<Response<Body>, Error> {
     let visitor = &visit.visitor;
     visitor.check_token(visit.parameters.get("token"))?;
     if name == "logout" {
         return Ok(visitor.log_out(console));
     }
     let (_, action, submit) = pages::find_form(name).ok_or(Error::NoRoute)?;
+    visit.section = pages::find(name).and_then(|page| page.1);
     let caller = visitor.caller.clone();
     caller.authorize(&console.app, action).await?;
+    // Checked before a worker is taken, because the response to a wrong password is delayed.
+    visit.is_password_confirmed =
+        visitor.has_password(&console.app, visit.parameters.get("password")).await?;
     console.app.pools.pushes.run_for(&caller, move || submit(&visit)).await?
 }
 

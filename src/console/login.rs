@@ -1,9 +1,10 @@
 //! Console authentication, by HTTP Basic or by the session cookie from the login form. The same throttling covers both.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Instant;
 
-use ecconfigd_control::{Caller, Error, login};
+use ecconfigd_control::{App, Caller, Error, login};
 use ecconfigd_http::response::Body;
 use ecconfigd_http::{RequestBody, request_bytes};
 use headers::authorization::Basic;
@@ -12,7 +13,7 @@ use hyper::header::{AUTHORIZATION, HeaderValue, SET_COOKIE};
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use subtle::ConstantTimeEq;
 
-use crate::html::{HtmlForm, Page, see_other};
+use crate::html::{ButtonStyle, HtmlForm, Page, see_other};
 use crate::parameters::{Parameters, url};
 use crate::{Console, is_page};
 
@@ -81,6 +82,21 @@ impl Visitor {
         }
     }
 
+    /// Whether this is the visitor's password. A wrong one counts as a failed login, unless it is empty.
+    ///
+    /// # Errors
+    /// If the password cannot be checked now.
+    pub(crate) async fn has_password(&self, app: &Arc<App>, password: &str) -> Result<bool, Error> {
+        if password.is_empty() {
+            return Ok(false);
+        }
+        let Caller { account, client, .. } = &self.caller;
+        match login::log_in(app, (&account.name, password), *client, || 0).await {
+            Err(Error::Unauthorized) => Ok(false),
+            result => result.map(|_| true),
+        }
+    }
+
     pub(crate) fn log_out(&self, console: &Console) -> Response<Body> {
         self.cookie.iter().for_each(|cookie| console.state.end(cookie));
         with_cookie(see_other(&url("login", &[])), "; Max-Age=0")
@@ -137,15 +153,19 @@ fn next_page(wanted: &str) -> String {
 
 fn page(form: &Parameters, failure: Option<(StatusCode, String)>) -> Response<Body> {
     let mut page = Page::new("Log in");
+    page.subtitle = "Use the same account as for eccfg.".into();
     if let Some((status, message)) = failure {
         page.fail(status, &message);
     }
     let fields = HtmlForm::post("login", "").hidden("next", form.get("next"));
-    page.add(
+    page.section(
+        "",
         fields
             .field("text", "account", "Account", form.get("account"))
+            .full_width()
             .field("password", "password", "Password", "")
-            .button("login", "Log in"),
+            .full_width()
+            .button(ButtonStyle::Primary, "login", "Log in"),
     );
     page.respond(None)
 }

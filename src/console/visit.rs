@@ -1,5 +1,6 @@
 //! The request as a page sees it. Parameter `s` is the subcluster, `r` the revision, and `path` a path within it.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -7,13 +8,14 @@ use ecconfigd_api::{MemberStatus, RolloutPhase, RolloutStatus};
 use ecconfigd_control::fleet::{self, FleetRow};
 use ecconfigd_control::node_reports::{AllReports, RevisionDelivery};
 use ecconfigd_control::{App, Error, rollouts};
-use ecconfigd_policy::access::Action;
+use ecconfigd_http::response::Body;
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::Subcluster;
-use hyper::Request;
 use hyper::header::HOST;
+use hyper::{Request, Response};
 use tokio::runtime::Handle;
 
-use crate::html::{HtmlForm, Paragraph, Phrase};
+use crate::html::{HtmlForm, NavigationSection, Page, Paragraph, Phrase, Sidebar};
 use crate::login::Visitor;
 use crate::parameters::{Parameters, url};
 
@@ -30,6 +32,9 @@ pub(crate) struct Visit {
     pub(crate) app: Arc<App>,
     pub(crate) visitor: Visitor,
     pub(crate) parameters: Parameters,
+    /// Whether the submitted form contains the visitor's password.
+    pub(crate) is_password_confirmed: bool,
+    pub(crate) section: Option<NavigationSection>,
     /// The host name and port that the browser used to reach this server.
     pub(crate) host: String,
     pub(crate) reports: Option<Arc<AllReports>>,
@@ -56,6 +61,8 @@ impl Visit {
             app: app.clone(),
             visitor,
             parameters,
+            is_password_confirmed: false,
+            section: None,
             host,
             reports: None,
             members: Vec::new(),
@@ -77,6 +84,30 @@ impl Visit {
         self.reports = reports;
         self.members = members.unwrap_or_default();
         self.deliveries = deliveries.unwrap_or_default();
+    }
+
+    /// Renders a page with the navigation. Blocks.
+    pub(crate) fn respond(&self, page: &Page) -> Response<Body> {
+        page.respond(Some(self.sidebar()))
+    }
+
+    /// Reads only what is in memory, because every page pays for it.
+    fn sidebar(&self) -> Sidebar<'_> {
+        let (snapshots, global) =
+            (self.app.store.snapshots(), rollouts::state_of(&self.app, GLOBAL));
+        let states = snapshots.iter().filter_map(|(_, it)| it.overrides.rollout.as_deref());
+        let stops = states.filter(|it| it.started().is_none()).filter_map(|it| it.stop(&global));
+        // A stop that applies to several subclusters counts once.
+        let stops = BTreeSet::from_iter(stops.map(|stop| (&stop.subcluster, stop.time)));
+        let proposals = snapshots.iter().map(|(_, snapshot)| {
+            snapshot.proposals().filter(|it| snapshot.schedule(&it.name).is_none()).count()
+        });
+        Sidebar {
+            visitor: &self.visitor,
+            current: self.section,
+            stopped_rollouts: stops.len(),
+            proposals: proposals.sum(),
+        }
     }
 
     pub(crate) fn fleet(&self) -> Vec<FleetRow<'_>> {
@@ -115,11 +146,6 @@ impl Visit {
             newest,
             path,
         })
-    }
-
-    /// Whether to offer the visitor the forms that make changes.
-    pub(crate) fn may_commit(&self) -> bool {
-        self.visitor.caller.may(&self.app, Action::Commit)
     }
 
     /// A form that changes something at this location.

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use ecconfigd_accounts::{Accounts, Role};
 use ecconfigd_api::{
-    ApprovalRequest, LapsedApproval, PatchWarning, ProposalStatus, ScheduleStatus,
+    ApprovalRequest, LapsedApproval, PatchWarning, PreviewedSubcluster, ProposalStatus,
+    ScheduleStatus,
 };
 use ecconfigd_base::time::utc;
 use ecconfigd_git::protocol::{Id, RefCommand};
@@ -15,7 +16,8 @@ use ecconfigd_policy::approval::{self, ChangeProposal};
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, Reviewed};
 use ecconfigd_repository::proposals::{OpenProposal, ProposalHalf, Review};
 use ecconfigd_repository::{
-    self as repository, Applied, Operation, RefTransaction, RefUpdate, active_settings, prepare,
+    self as repository, Applied, Findings, Operation, RefTransaction, RefUpdate, active_settings,
+    prepare,
 };
 use parking_lot::Mutex;
 
@@ -78,6 +80,15 @@ pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
     Ok(all)
 }
 
+/// One proposal without its patch. Unlike [`show`], this does not count as a review. Blocks.
+///
+/// # Errors
+/// If the proposal does not exist, or a repository or the settings cannot be read.
+pub fn status(app: &App, (subcluster, name): (&str, &str)) -> Result<ProposalStatus, Error> {
+    let review = OpenProposal::find(&app.store, subcluster, name)?.review()?;
+    status_of(app, &app.accounts.fresh(), &review)
+}
+
 /// A proposal with its patch and its effective changes. `is_masked` hides passwords and private keys in the patch.
 /// Blocks.
 ///
@@ -93,7 +104,58 @@ pub fn show(
     show_review(app, caller, &review, is_masked)
 }
 
+/// A proposal with everything that helps to review it.
+pub struct ProposalDetails {
+    /// The status with the masked patch, but without the short form of the effective diff.
+    pub status: ProposalStatus,
+    /// The problems that the proposal introduces.
+    pub findings: Findings,
+    /// The effective diff of each subcluster that the proposal affects.
+    pub effective: Vec<PreviewedSubcluster>,
+    /// Why the policy would reject an approval by the caller's account, for example because it is an author.
+    pub rejection: Option<String>,
+}
+
+/// Like [`show`], in more detail, for a proposal or for a pending or cancelled scheduled change. Blocks.
+///
+/// # Errors
+/// Same as [`show`].
+pub fn details(
+    app: &App,
+    caller: &Caller,
+    (subcluster, name): (&str, &str),
+) -> Result<ProposalDetails, Error> {
+    let found = match OpenProposal::find_scheduled(&app.store, subcluster, name) {
+        Err(repository::Error::NotFound(_)) => OpenProposal::find(&app.store, subcluster, name),
+        found => found,
+    };
+    let review = found?.review()?;
+    let (facts, token) = (&review.facts, caller.token.as_ref().map(|token| token.limits()));
+    let reviewed = Reviewed::Digest(&facts.digest);
+    let rejection = facts.authorize_approval(&caller.account.name, facts.commits[0], reviewed);
+    let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
+    let status = status_with_patch(app, caller, &review, true)?;
+    Ok(ProposalDetails {
+        status: scheduled::with_author_problem(app, &review, status),
+        findings: repository::check_proposal(&app.store, &review, token)?,
+        effective: repository::compare_proposal(&app.store, &review, &is_visible),
+        rejection: rejection.err().map(|rejection| rejection.to_string()),
+    })
+}
+
 pub(crate) fn show_review(
+    app: &App,
+    caller: &Caller,
+    review: &Review,
+    is_masked: bool,
+) -> Result<ProposalStatus, Error> {
+    let status = status_with_patch(app, caller, review, is_masked)?;
+    let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
+    let effective_changes = repository::summarize_proposal(&app.store, review, &is_visible);
+    Ok(ProposalStatus { effective_changes, ..status })
+}
+
+fn status_with_patch(
     app: &App,
     caller: &Caller,
     review: &Review,
@@ -111,9 +173,7 @@ pub(crate) fn show_review(
     if caller.is_administrator() && caller.token.is_none() {
         app.reviews.record(&caller.account.name, review);
     }
-    let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
     Ok(ProposalStatus {
-        effective_changes: repository::summarize_proposal(&app.store, review, &is_visible),
         patch: Some(patch.text),
         patch_is_whole: Some(patch.is_whole),
         warnings: patch.warnings,

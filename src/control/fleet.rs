@@ -48,7 +48,7 @@ impl FleetAssignments {
         let half = |release: Release| -> NumberedCommit {
             if is_global { release.global } else { release.own }
         };
-        let (assignment, stop) = (rollout.assignment(&report.node, false), rollout.stop());
+        let (assignment, stop) = (rollout.bare_assignment(&report.node), rollout.stop());
         let failed = stop.filter(|stop| stop.subcluster == own).map(|stop| &stop.nodes);
         let failed = failed.into_iter().flatten().find(|failed| failed.node == report.node);
         Some(NodeAssignment {

@@ -90,7 +90,11 @@ pub fn show(
 }
 
 /// Reports a revoked token or a new password while there is still time to schedule the change again.
-fn with_author_problem(app: &App, review: &Review, status: ProposalStatus) -> ProposalStatus {
+pub(crate) fn with_author_problem(
+    app: &App,
+    review: &Review,
+    status: ProposalStatus,
+) -> ProposalStatus {
     let pending = review.scheduled.as_ref().filter(|entry| entry.cancelled.is_none());
     let has_lapsed = pending.is_some_and(|entry| author_of(app, review, &entry.schedule).is_none());
     let problem = has_lapsed.then(|| CancelReason::Unauthorized.to_string());

@@ -44,7 +44,8 @@ pub use browse::{BrowsedPath, MAX_TEXT, RevisionInfo, SearchHit};
 pub use changes::{Applied, server_author};
 pub use checks::{
     ClusterFacts, Findings, InspectionRequest, MAX_ANALYSIS_BYTES, MAX_FINDINGS, MAX_SITE_BYTES,
-    SubclusterReport, check_applied, check_new, known_nodes, preview_commit, summarize_proposal,
+    SubclusterReport, check_applied, check_new, check_proposal, compare_proposal,
+    compare_revisions, known_nodes, preview_commit, scope_names, summarize_proposal,
     summarize_revisions,
 };
 pub use ecconfigd_state::{

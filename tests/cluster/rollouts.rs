@@ -250,5 +250,5 @@ fn verdict_of_gates_and_time_series_survive_the_leader() {
     assert_eq!(machines.curl(leader, &format!("{ROLLOUT}/traffic?started=x")).send().status, 400);
     let history = get(&machines, leader, &format!("{ROLLOUT}/history"));
     assert_eq!(checked_json("eccfg rollout history", &history)[0]["gates"], shown["gates"][0]);
-    assert!(get(&machines, leader, "/console/revision?s=default").contains(figures));
+    assert!(get(&machines, leader, "/console/rollout?s=default").contains(figures));
 }

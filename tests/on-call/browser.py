@@ -24,7 +24,10 @@ class Browser(webdriver.Chrome):
         super().__init__(options, webdriver.ChromeService(shutil.which("chromedriver")))
         cleanup(self.quit)
         self.server = server
-        size = {"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": False}
+        self.emulate(width, dark)
+
+    def emulate(self, width, dark, height=900):
+        size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
         self.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
         scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
         self.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [scheme]})
@@ -68,7 +71,8 @@ class Browser(webdriver.Chrome):
 
     def findings(self):
         """Returns axe-core violations, Content Security Policy violations and horizontal overflow."""
-        self.execute_script(Path(os.environ["AXE"]).read_text())
+        if not self.value("'axe' in window"):
+            self.execute_script(Path(os.environ["AXE"]).read_text())
         found = self.value("axe.run({preload: false}).then(it => it.violations.map(it => [it.id, it.nodes[0].html]))")
         found += [entry["message"] for entry in self.get_log("browser") if entry["source"] != "network"]
         return found + ["too wide"] * self.value("document.documentElement.scrollWidth > innerWidth")

@@ -1,75 +1,152 @@
 """Every console page, for each role and screen size, and with hostile input."""
 
+import re
+from itertools import product
 from unittest import TestCase
 from urllib.parse import quote
 
-import incident
 from browser import Browser
-from servers import Server, until
+from demo import Demo
+from servers import PROJECT, Server, until
 
-FILE = f"s=default&path={incident.FILE}"
-# Each page, with a text that it must contain.
+FILE = "s=default&path=default/delivery.conf"
+# Each page of the demo, with a text that it must contain. The test fills in the names in braces.
 PAGES = {
-    "": "stopped in wave 1 of 3",
-    "revision?s=default&r=3": "did you mean",
-    "compare?s=default&from=1&r=3": "default/relay.conf (new)",
-    "files?s=default&path=default": "ecelerity.conf",
-    f"files?{FILE}&r=2": "mx.example.com",
-    f"history?{FILE}": "Add the gateway",
-    f"blame?{FILE}": "r3 hostmaster (via admin)",
-    "search?s=default&q=RELAY.example": "default/relay.conf:3",
-    "nodes?state=failed": "unknown gateway",
-    "node?name=mta1": "default r3 by hostmaster",
-    "node?name=mta2": "+  Max_Outbound_Connections = 2\n",
-    "members": "standalone",
-    "notifications": "None.",
-    "help": "--fingerprint SHA256:",
+    "": "rollout has stopped",
+    "rollouts": "Accept submissions on port 587",
+    "rollout?s=default": "Address already in use",
+    "rollout?s=default&r=3": "All waves passed",
+    "rollout?s=eu": "Warm up the newsletter binding",
+    "proposals": "Raise the connection limit",
+    "proposal?s=staging&name={proposal}": "What changes for the mail server",
+    "history": "Result",
+    f"history?{FILE}": "Retry example.net after 10 minutes",
+    "revision?s=default&r=4": "netops",
     "revision?s=default&r=9": "has no revision 9",
+    "compare?s=default&from=1&r=3": "default/delivery.conf",
+    "files": "Choose a subcluster",
+    "files?s=default&path=default": "ecelerity.conf",
+    f"files?{FILE}&r=2": "Retry_Interval = 1200",
+    f"blame?{FILE}": "postmaster",
+    "search?s=default&q=NEWS.example": "default/delivery.conf:9",
+    "explore": "Options set for the global scope",
+    "explore?s=default&domain=example.net&option=max_outbound_connections": "Search order",
+    "nodes": "stg03",
+    "nodes?state=failed": "Address already in use",
+    "node?name=mta01": "Accept submissions on port 587",
+    "node?name=mta04": "Max_Outbound_Connections = 2\n",
+    "members": "tandalone",
+    "notifications": "webhook",
+    "help": "--fingerprint SHA256:",
+    "account": "token",
 }
 ADMIN_PAGES = {
+    "promote?s=eu": "to all nodes?",
+    "proposal?s=staging&name={proposal}&confirm=discard": "Reject this proposal?",
+    "revert?s=default&r=4": "Revert r4",
+    "rollback?s=default&r=2": "This undoes 2 revisions",
+    "cherry-pick?s=default&r=3&to=staging": "Target subcluster",
+    f"edit?{FILE}": "Preview",
+    "create?s=default": "New file",
+    f"rename?{FILE}&to=default/limits.conf": "New path",
+    f"delete?{FILE}": "Delete file",
+    "remove-node?name=mta05": "Remove node mta05?",
+    "revoke-token?id={token}": "Revoke token admin/ci?",
     "accounts": "postmaster",
-    "audit": "registered node mta1",
-    f"edit?{FILE}": "Content",
-    "rollback?s=default&r=1": "This undoes 2 revisions",
+    "audit": "registered node mta01",
 }
+SCREENS = list(product([1280, 360], [False, True]))
 HOSTILE = [
     "<script id=x>alert(1)</script>", '"><img id=x src=x onerror=alert(1)>', "' id=x onfocus='alert(1)", '" id="x',
     "</textarea></title></pre><svg id=x onload=alert(1)>", "javascript:alert(1)&s=x#%00{{7*7}}",
 ]
 
 
-class Pages(TestCase):
+def registered_pages():
+    table = re.search(r"(?s)const PAGES.*?\n\];", (PROJECT / "src/console/pages/mod.rs").read_text())[0]
+    return set(re.findall(r'\(\s*"([a-z-]*)",', table))
+
+
+class Matrix(TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.server = Server(cls.addClassCleanup)
-        incident.set_up(cls.server)
+        cls.server = Demo(cls.addClassCleanup)
+        cls.server.eccfg(cls.server.root / "mta02", "--no-auth-cache", "token", "create", "ci")
+        cls.names = {"proposal": cls.server.proposal(), "token": cls.server.get("/tokens")[0]["id"]}
 
-    def visit(self, browser, pages):
+    def visit(self, browser, page, text):
+        browser.open("/console/" + page.format(**self.names))
+        self.assertEqual(browser.title, browser.value("document.querySelector('h1').textContent") + " – ecconfigd")
+        self.assertIn(text, browser.text)
+
+    def check_screens(self, browser):
+        for width, dark in SCREENS:
+            browser.emulate(width, dark)
+            with self.subTest(width=width, dark=dark):
+                self.assertEqual(browser.findings(), [])
+
+    def check_pages(self, account, pages):
+        browser = Browser(self.addCleanup, self.server)
+        self.check_screens(browser.open("/"))
+        browser.log_in(account)
         for page, text in pages.items():
-            self.assertIn(text, browser.open(f"/console/{page}").text, page)
-            self.assertEqual(browser.title, browser.value("document.querySelector('h1').textContent") + " – ecconfigd")
-            yield page
+            with self.subTest(page=page):
+                browser.emulate(*SCREENS[0])
+                self.visit(browser, page, text)
+                self.check_screens(browser)
 
-    def test_all_pages_are_accessible_on_desktop_and_on_a_phone_in_dark_mode(self):
-        for screen in [{}, {"width": 360, "dark": True}]:
-            browser = Browser(self.addCleanup, self.server, **screen)
-            self.assertEqual(browser.open("/").findings(), [])
-            for page in self.visit(browser.log_in("admin"), PAGES | ADMIN_PAGES):
-                with self.subTest(page, **screen):
-                    self.assertEqual(browser.findings(), [])
+    def test_the_tables_have_every_page(self):
+        self.assertEqual({page.split("?")[0] for page in PAGES | ADMIN_PAGES}, registered_pages())
+
+    def test_all_pages_are_accessible_to_an_administrator_on_every_screen(self):
+        self.check_pages("admin", PAGES | ADMIN_PAGES)
+
+    def test_all_pages_are_accessible_to_a_reader_on_every_screen(self):
+        self.check_pages("oncall", PAGES | {"accounts": "only administrators may"})
 
     def test_reader_without_javascript_sees_all_pages_but_no_buttons(self):
-        browser = Browser(self.addCleanup, self.server, scripts=False).log_in("postmaster")
+        browser = Browser(self.addCleanup, self.server, scripts=False).log_in("oncall")
         self.assertNotIn("Live", browser.text)
-        for page in self.visit(browser, PAGES | dict.fromkeys(ADMIN_PAGES, "only administrators may")):
-            self.assertEqual(browser.all("main [method=post], [action*=rollback], [href*='/edit']"), [], page)
+        # A reader has tokens too, and can open a proposal.
+        forbidden = {page.split("?")[0] for page in ADMIN_PAGES} - {"revoke-token", "proposal"}
+        offers = [f"[{key}^='/console/{name}?'], [{key}='/console/{name}']" for name in forbidden for key in ("href", "action")]
+        offers += ["main [method=post]:not([action^='/console/account'])", "[href*='confirm=']"]
+        for page, text in (PAGES | ADMIN_PAGES).items():
+            with self.subTest(page=page):
+                if page.split("?")[0] in forbidden:
+                    self.assertEqual(self.server.request(f"/console/{page}", "oncall").status, 403)
+                self.visit(browser, page, text if page in PAGES else "")
+                self.assertEqual([it.get_attribute("outerHTML") for it in browser.all(", ".join(offers))], [])
 
-    def test_two_links_lead_to_the_failed_node_the_change_and_its_author(self):
-        browser = Browser(self.addCleanup, self.server).log_in("postmaster").press("mta1").press("default r3")
-        self.assertIn("hostmaster (via admin)", browser.text)
-        self.assertEqual([mark.text for mark in browser.all("mark")][:2], ["mx.", "relay."])
+    def test_diff_is_side_by_side_and_marks_the_changed_words(self):
+        browser = Browser(self.addCleanup, self.server).log_in("oncall", "/console/revision?s=default&r=3")
+        self.assertEqual([mark.text for mark in browser.all("mark")][:2], ["1200", "600"])
         removed, added = browser.all(".pair del, .pair ins")[:2]
         self.assertEqual(removed.rect["y"], added.rect["y"])
+
+
+class Pages(TestCase):
+    def test_user_input_is_escaped(self):
+        server = Server(self.addCleanup)
+        browser = Browser(self.addCleanup, server).log_in("admin")
+        server.configure("validation { errors = off }")
+        showing = {"", "revision", "compare", "files", "history", "blame", "search", "node", "edit", "rename", "delete",
+                   "revert", "rollback", "nodes"}
+        for text in HOSTILE:
+            commit = server.commit("default", {f"{text}.conf": text}, text, f"a{text}z")
+            self.assertEqual([server.report(text, commit), server.report("mta1", commit, error=text, edited=text)], [400, 200])
+            value = quote(text)
+            stored = f"s=default&path={value}.conf&q={value}&name=mta1"
+            special = {"nodes": "", "rollback": "s=default&r=1"}
+            reflected = "&".join(f"{key}={value}" for key in
+                                 ["path", "name", "q", "to", "id", "state", "node", "binding", "domain", "option", "next"])
+            for page in sorted(registered_pages() | {"login"}):
+                for query in [special.get(page, stored), f"s=default&{reflected}"]:
+                    with self.subTest(page=page, query=query):
+                        browser.open(f"/console/{page}?{query}")
+                        self.assertEqual(browser.all("#x, [href^=javascript], [action^=javascript]"), [])
+                        if page in showing and reflected not in query:
+                            self.assertIn(text, browser.text)
 
     def test_overview_refreshes_and_reports_a_lost_connection(self):
         server = Server(self.addCleanup)
@@ -79,21 +156,6 @@ class Pages(TestCase):
         until("the page shows the changes", lambda: "Just committed" in browser.text and "out of memory" in browser.text)
         server.kill()
         until("the page reports the lost connection", lambda: "the server is not responding" in browser.text)
-
-    def test_user_input_is_escaped(self):
-        server = Server(self.addCleanup)
-        browser = Browser(self.addCleanup, server).log_in("admin")
-        server.configure("validation { errors = off }")
-        for text in HOSTILE:
-            commit = server.commit("default", {f"{text}.conf": text}, text, f"a{text}z")
-            self.assertEqual([server.report(text, commit), server.report("mta1", commit, error=text, edited=text)], [400, 200])
-            query = f"?s=default&path={quote(text)}.conf&q={quote(text)}&name=mta1"
-            for page in ["", "revision", "compare", "files", "history", "blame", "search", "node", "edit", "nodes?x=",
-                         "rollback?r=1&s=default&x=", f"node?name={quote(text)}&x="]:
-                browser.open(f"/console/{page}{query * (not page.endswith('='))}")
-                self.assertIn(text, browser.text, page)
-                self.assertEqual(browser.all("#x, [href^=javascript]"), [], (page, text))
-            self.assertEqual(browser.open(f"/console/login?next={quote(text)}").all("#x"), [])
 
     def test_large_content_is_paginated_and_binary_files_are_summarized(self):
         server = Server(self.addCleanup)

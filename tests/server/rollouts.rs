@@ -175,8 +175,8 @@ fn node_that_rejects_a_global_revision_is_failed_in_its_own_subcluster() {
     assert_eq!(nodes[1]["rejected"], candidate["global"]["revision"]);
     let metrics = server.curl("/metrics").send().text();
     assert!(metrics.contains("ecconfigd_rollouts{subcluster=\"default\",state=\"stopped\"} 1\n"));
-    let page = server.curl("/console/revision?s=default").send().text();
-    assert!(page.contains("stopped in wave 1 of 2") && page.contains("Retry rollout"), "{page}");
+    let page = server.curl("/console/rollout?s=default").send().text();
+    assert!(page.contains("1 node failed in wave 1") && page.contains("Retry rollout"), "{page}");
 }
 
 #[test]

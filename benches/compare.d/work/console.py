@@ -20,21 +20,30 @@ def measure(bench):
     server.process.stop()
     for number in range(1, scale.subclusters):
         shutil.copytree(directory / "history", server.repository.with_name(f"subcluster{number}"))
-    histories.git(wide := server.repository.with_name("wide"), replace(flat, files=scale.wide, revisions=1))
     server.start()
     bench.add(server)
-    with start_nodes(bench, server) as nodes:
+    with start_nodes(bench, server, "--subclusters", scale.subclusters) as nodes:
         send_command(nodes, "connect")
         send_command(nodes, "poll")
+    size, count = f"{scale.fleet:,} nodes in {scale.subclusters} subclusters", 10 * scale.rounds
+    overview = _get(server, "/")
+    if f"All {scale.fleet} nodes are healthy".encode() not in overview:
+        raise RuntimeError(f"the overview does not show {size}")
+    lines = [
+        Line(f"overview of {size}, CPU", "ms", _cpu(server, "/", count), at_most=10),
+        Line("size of the same overview", "kB", len(overview) / 1e3, at_most=100),
+        Line("/metrics at the same size, CPU", "ms", _cpu(server, "/metrics", count)),
+    ]
+    server.process.stop()
+    histories.git(wide := server.repository.with_name("wide"), replace(flat, files=scale.wide, revisions=1))
+    server.start()
     file, wide_directory = _first_file(server.repository), _first_file(wide).rpartition("/")[0]
     pages = [
-        (f"overview, {scale.fleet:,} nodes, {scale.subclusters} subclusters", "/", 10),
-        ("/metrics at the same size", "/metrics", None),
-        (f"history of a file in {scale.long_history:,} revisions", f"/console/history?s=default&path={file}", None),
-        ("blame of the same file", f"/console/blame?s=default&path={file}", None),
-        (f"directory of {scale.wide:,} files", f"/console/files?s=wide&path={wide_directory}", None),
+        (f"history of a file in {scale.long_history:,} revisions", f"/console/history?s=default&path={file}"),
+        ("blame of the same file", f"/console/blame?s=default&path={file}"),
+        (f"directory of {scale.wide:,} files", f"/console/files?s=wide&path={wide_directory}"),
     ]
-    lines = [Line(f"{what}, CPU", "ms", _cpu(server, path, 10 * scale.rounds), at_most=goal) for what, path, goal in pages]
+    lines += [Line(f"{what}, CPU", "ms", _cpu(server, path, count)) for what, path in pages]
     bench.stop(server)
     return lines
 
@@ -47,6 +56,10 @@ def _first_file(repository):
 def _cpu(server, path, count):
     server.process.wait_until_idle()
     before = server.process.cpu()
-    subprocess.check_output(["curl", "--silent", "--fail", "--cacert", server.certificates / "server.crt", "--user",
-                             server.account, *[f"https://localhost:{server.port}{path}"] * count])
+    _get(server, path, count)
     return server.process.cpu_since(before, count)
+
+
+def _get(server, path, count=1):
+    return subprocess.check_output(["curl", "--silent", "--fail", "--cacert", server.certificates / "server.crt", "--user",
+                                    server.account, *[f"https://localhost:{server.port}{path}"] * count])

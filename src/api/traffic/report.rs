@@ -6,7 +6,7 @@ use ecconfigd_momentum::masking::mask;
 
 use crate::failure::shorten_to_bytes;
 use crate::query::{encode, parameter};
-use crate::{TrafficCounts, TrafficInterval, TrafficReport};
+use crate::{GateMetric, TrafficCounts, TrafficInterval, TrafficReport};
 
 /// Maximum length of `error`, in bytes.
 const MAX_ERROR: usize = 200;
@@ -16,6 +16,21 @@ const MAX_COUNT: u64 = u32::MAX as u64;
 const RECENT: u32 = 300;
 
 impl TrafficCounts {
+    /// The messages that a metric counts, and the rest of those that they are a share of. `None` if either is unknown.
+    pub fn split(&self, metric: GateMetric) -> Option<(u64, u64)> {
+        // A site may lack the counter for the other outcome of a delivery attempt.
+        let attempts =
+            |other: Option<u64>| Some(self.delivered?.saturating_add(other.unwrap_or(0)));
+        match metric {
+            GateMetric::Rejected => self.rejected.zip(self.received),
+            GateMetric::Deferred => self.deferred.zip(attempts(self.failed)),
+            GateMetric::Failed => self.failed.zip(attempts(self.deferred)),
+            GateMetric::Received => self.received.zip(Some(0)),
+            GateMetric::Delivered => self.delivered.zip(Some(0)),
+            GateMetric::Unknown => None,
+        }
+    }
+
     /// Adds two periods. A number that is unknown in either is unknown in the sum.
     pub fn plus(self, other: Self) -> Self {
         let add = |one: Option<u64>, other: Option<u64>| Some(one?.saturating_add(other?));

@@ -8,13 +8,13 @@ use ecconfigd_momentum::config::{Diagnostic, Kind, parse};
 use ecconfigd_momentum::masking::mask;
 use ecconfigd_validation::{Format, analyze};
 
-use super::Phrase;
-use super::blocks::shown;
+use super::text::shown;
+use super::{Phrase, Tone};
 
 /// Larger files get no highlighting or diagnostics, because parsing needs many times the file's size in memory.
 const MAX_PARSED: usize = 256 << 10;
 /// Maximum number of bytes shown per line.
-const MAX_LINE: usize = 2_000;
+pub(super) const MAX_LINE: usize = 2_000;
 /// Maximum number of diagnostics shown per line.
 const MAX_NOTES: usize = 3;
 
@@ -34,12 +34,12 @@ pub(crate) struct SourceFile<'a> {
     ext = "html",
     source = r#"<span class="number">{{ number }}</span><code>
 {%- for (is_marked, span) in spans %}{% if *is_marked %}<mark>{{ span|safe }}</mark>{% else %}{{ span|safe }}{% endif %}{% endfor -%}
-{%- for note in notes %}<em>{{ note }}</em>{% endfor %}</code>"#
+{%- for (tone, note) in notes %}<em class="{{ tone }}">{{ note }}</em>{% endfor %}</code>"#
 )]
 pub(crate) struct SourceLine {
     number: usize,
     spans: Vec<(bool, Phrase)>,
-    notes: Vec<String>,
+    notes: Vec<(Tone, String)>,
 }
 
 /// A sequence of lines, each with an optional heading.
@@ -55,7 +55,20 @@ pub(crate) struct SourceLines {
     pub(crate) lines: Vec<(Option<Phrase>, SourceLine)>,
 }
 
+impl SourceLine {
+    pub(super) fn numbered(self, number: usize) -> Self {
+        Self { number, ..self }
+    }
+}
+
 impl<'a> SourceFile<'a> {
+    /// Some lines of a file that are already masked. They get no diagnostics.
+    pub(super) fn excerpt(path: &str, text: &'a str) -> Self {
+        let has_colors = has_colors(Format::of(path).filter(|_| text.len() <= MAX_PARSED));
+        let tokens = if has_colors { tokens(text) } else { Vec::new() };
+        Self { starts: line_starts(text), tokens, diagnostics: Vec::new(), text: text.into() }
+    }
+
     /// `path` starts with the subcluster's name.
     pub(crate) fn new(path: &str, text: &'a str) -> Self {
         Self::with_masked(path, text, mask(text))
@@ -64,8 +77,6 @@ impl<'a> SourceFile<'a> {
     /// Validates `original`, and shows `text`, which is its masked version.
     pub(super) fn with_masked(path: &str, original: &str, text: Cow<'a, str>) -> Self {
         let format = Format::of(path).filter(|_| original.len() <= MAX_PARSED);
-        let has_colors =
-            matches!(format, Some(Format::Configuration | Format::MsgcServer | Format::Settings));
         let diagnostics = format.map(|it| analyze(it, original.as_bytes()).into_own_diagnostics());
         let starts = line_starts(original);
         let with_line = |found: Diagnostic| {
@@ -76,7 +87,7 @@ impl<'a> SourceFile<'a> {
         };
         Self {
             starts: line_starts(&text),
-            tokens: if has_colors { tokens(&text) } else { Vec::new() },
+            tokens: if has_colors(format) { tokens(&text) } else { Vec::new() },
             diagnostics: diagnostics.into_iter().flatten().filter_map(with_line).collect(),
             text,
         }
@@ -86,9 +97,12 @@ impl<'a> SourceFile<'a> {
         self.starts.len()
     }
 
-    /// The indexes of the lines that have diagnostics.
-    pub(crate) fn noted_lines(&self) -> impl Iterator<Item = usize> {
-        self.diagnostics.iter().map(|(index, _)| *index)
+    /// Renders a line, numbered from 1, with these notes instead of its own. A line that does not exist is empty.
+    pub(crate) fn annotated(&self, number: usize, notes: Vec<(Tone, String)>) -> SourceLine {
+        let index = number.checked_sub(1).filter(|index| *index < self.count_lines());
+        let spans = index.map(|index| self.line(index, 0..0).spans).unwrap_or_default();
+        let notes = notes.into_iter().map(|(tone, text)| (tone, shown(&text))).collect();
+        SourceLine { number, spans, notes }
     }
 
     pub(super) fn text_of(&self, index: usize) -> &str {
@@ -111,14 +125,19 @@ impl<'a> SourceFile<'a> {
             at = end;
         }
         let own = self.diagnostics.iter().filter(|(line, _)| *line == index).map(|(_, it)| it);
-        let rest = (text.len() < full_line.len())
-            .then(|| format!("{} more bytes omitted", full_line.len() - text.len()));
+        let rest = (text.len() < full_line.len()).then(|| {
+            (Tone::Neutral, format!("{} more bytes omitted", full_line.len() - text.len()))
+        });
         SourceLine {
             number: index + 1,
             spans,
             notes: own.take(MAX_NOTES).map(note).chain(rest).collect(),
         }
     }
+}
+
+fn has_colors(format: Option<Format>) -> bool {
+    matches!(format, Some(Format::Configuration | Format::MsgcServer | Format::Settings))
 }
 
 fn line_starts(text: &str) -> Vec<usize> {
@@ -139,7 +158,11 @@ fn tokens(text: &str) -> Vec<(usize, &'static str)> {
     tokens.collect()
 }
 
-fn note(Diagnostic { severity, message, help, .. }: &Diagnostic) -> String {
+fn note(Diagnostic { severity, message, help, .. }: &Diagnostic) -> (Tone, String) {
     let help = help.as_ref().map(|help| format!("; {help}"));
-    shown(&format!("{}: {message}{}", <&str>::from(severity), help.unwrap_or_default()))
+    let severity = <&str>::from(severity);
+    (
+        Tone::of_severity(severity),
+        shown(&format!("{severity}: {message}{}", help.unwrap_or_default())),
+    )
 }

@@ -34,8 +34,8 @@ struct RowIndexes {
 {%- else %}<div class="line">{{ line|safe }}</div>{% endif %}{% endif %}</div>{% endif %}
 {% endfor %}</div>"#
 )]
-struct DiffTable {
-    rows: Vec<(bool, Option<SourceLine>, Option<SourceLine>)>,
+pub(super) struct DiffTable {
+    pub(super) rows: Vec<(bool, Option<SourceLine>, Option<SourceLine>)>,
 }
 
 impl<'a> DiffRows<'a> {
@@ -104,7 +104,7 @@ impl<'a> DiffRows<'a> {
 }
 
 /// The byte ranges of two lines that remain after removing their common leading and trailing words.
-fn differing(old: &str, new: &str) -> [Range<usize>; 2] {
+pub(super) fn differing(old: &str, new: &str) -> [Range<usize>; 2] {
     fn words(line: &str) -> impl DoubleEndedIterator<Item = &str> {
         line.split_inclusive(|c: char| !c.is_alphanumeric())
     }

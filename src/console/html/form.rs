@@ -1,33 +1,82 @@
 //! Forms. The `do` parameter identifies the button that was pressed.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 
 use askama::Template;
 
+use super::Phrase;
 use crate::parameters::url;
+
+/// How prominent a button is, and whether it warns.
+#[derive(Clone, Copy)]
+pub(crate) enum ButtonStyle {
+    Plain,
+    /// The expected next step. A page or card has at most one.
+    Primary,
+    /// Leads to the confirmation of a destructive action.
+    Risky,
+    /// Carries out a destructive action.
+    Destructive,
+}
+
+/// Writes the CSS class.
+impl Display for ButtonStyle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Plain => "plain",
+            Self::Primary => "primary",
+            Self::Risky => "risky",
+            Self::Destructive => "destructive",
+        })
+    }
+}
 
 /// Browsers drop a newline right after `<textarea>`, so the template adds one to preserve a file's leading newline.
 #[derive(Template)]
 #[template(
     ext = "html",
     source = r#"<form method="{{ method }}" action="{{ action }}">
-{% for field in fields %}{% if field.kind == "hidden" %}<input type="hidden" name="{{ field.name }}" value="{{ field.value }}">
-{% else %}<label class="{{ field.name }}">{{ field.label }}
+{%- for field in fields %}{% if field.kind == "hidden" %}<input type="hidden" name="{{ field.name }}" value="{{ field.value }}">
+{%- else if let Some(block) = field.block %}{{ block|safe }}
+{%- else if field.kind == "username" %}<input hidden autocomplete="username" value="{{ field.value }}">
+{%- else if field.kind == "checkbox" %}<label class="check"><input type="checkbox" name="{{ field.name }}"{% if !field.value.is_empty() %} checked{% endif %}>{{ field.label }}</label>
+{%- else %}<label{% if field.is_full_width %} class="full"{% else if field.is_growing %} class="growing"{% endif %}>{{ field.label }}
 {% if field.kind == "area" %}<textarea name="{{ field.name }}" rows="20" spellcheck="false">
 {{ field.value }}</textarea>
 {% else if field.kind == "select" %}<select name="{{ field.name }}">
-{%- for choice in field.choices %}<option{% if field.is_chosen(choice) %} selected{% endif %}>{{ choice }}</option>{% endfor %}</select>
+{%- for (value, label) in field.choices %}<option value="{{ value }}"{% if field.is_chosen(value) %} selected{% endif %}>{{ label }}</option>{% endfor %}</select>
 {% else %}<input type="{{ field.kind }}" name="{{ field.name }}" value="{{ field.value }}"
+{%- if !field.choices.is_empty() %} list="{{ field.name }}-choices"{% endif %}
 {%- if field.name == "account" %} autocomplete="username" autocapitalize="none" autofocus{% endif %}
 {%- if field.kind == "password" %} autocomplete="current-password"{% endif %}>
+{%- if !field.choices.is_empty() %}<datalist id="{{ field.name }}-choices">
+{%- for (value, _) in field.choices %}<option value="{{ value }}"></option>{% endfor %}</datalist>{% endif %}
 {% endif %}</label>{% endif %}{% endfor %}
-{% for (value, label) in buttons %}<button name="do" value="{{ value }}">{{ label }}</button> {% endfor %}</form>"#
+{%- for (style, value, label) in buttons %}<button class="{{ style }}"{% if !value.is_empty() %} name="do" value="{{ value }}"{% endif %}>{{ label }}</button>{% endfor %}</form>"#
 )]
 pub(crate) struct HtmlForm {
     method: &'static str,
     action: String,
     fields: Vec<Field>,
-    buttons: Vec<(&'static str, &'static str)>,
+    buttons: Vec<(ButtonStyle, &'static str, String)>,
+}
+
+/// Forms and links that look like buttons, side by side.
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"{% if !buttons.is_empty() %}<div class="actions">{% for button in buttons %}{{ button|safe }}{% endfor %}</div>{% endif %}"#
+)]
+pub(crate) struct ButtonRow {
+    pub(crate) buttons: Vec<super::Phrase>,
+}
+
+impl ButtonRow {
+    /// A confirmation form, and a link to `back` that cancels it.
+    pub(crate) fn confirm(form: HtmlForm, back: String) -> Self {
+        let cancel = super::Phrase::button(ButtonStyle::Plain, "Cancel", back);
+        Self { buttons: vec![super::Phrase::of(form), cancel] }
+    }
 }
 
 struct Field {
@@ -35,7 +84,12 @@ struct Field {
     name: &'static str,
     label: &'static str,
     value: String,
-    choices: Vec<String>,
+    /// The value and label of each option or suggestion.
+    choices: Vec<(String, String)>,
+    is_full_width: bool,
+    is_growing: bool,
+    /// Replaces the input element.
+    block: Option<Phrase>,
 }
 
 impl Field {
@@ -55,7 +109,8 @@ impl HtmlForm {
         Self { method: "post", ..Self::get(page) }.hidden("token", token)
     }
 
-    /// Adds a field. `kind` is the `type` of an `input` element, or `area` for a `textarea`.
+    /// Adds a field. `kind` is the `type` of an `input` element, or `area` for a `textarea`. A checkbox is checked
+    /// unless `value` is empty.
     pub(crate) fn field(
         mut self,
         kind: &'static str,
@@ -63,12 +118,16 @@ impl HtmlForm {
         label: &'static str,
         value: impl Display,
     ) -> Self {
+        let (value, choices) = (value.to_string(), Vec::new());
         self.fields.push(Field {
             kind,
             name,
             label,
-            value: value.to_string(),
-            choices: Vec::new(),
+            value,
+            choices,
+            is_full_width: false,
+            is_growing: false,
+            block: None,
         });
         self
     }
@@ -77,20 +136,59 @@ impl HtmlForm {
         self.field("hidden", name, "", value)
     }
 
+    /// Asks for the password of `account`. Password managers would otherwise fill the account into another field.
+    pub(crate) fn password_of(self, account: &str) -> Self {
+        self.field("username", "", "", account).field("password", "password", "Your password", "")
+    }
+
+    /// Adds a drop-down list of values and their labels.
     pub(crate) fn select(
-        mut self,
+        self,
         name: &'static str,
         label: &'static str,
         value: &str,
-        choices: impl IntoIterator<Item = impl Display>,
+        choices: impl IntoIterator<Item = (impl Display, impl Display)>,
     ) -> Self {
-        let choices = choices.into_iter().map(|choice| choice.to_string()).collect();
-        self.fields.push(Field { kind: "select", name, label, value: value.to_owned(), choices });
+        let choices = choices.into_iter().map(|(it, label)| (it.to_string(), label.to_string()));
+        self.field("select", name, label, value).with_last(|it| it.choices = choices.collect())
+    }
+
+    /// Suggests values for the last field.
+    pub(crate) fn suggesting(self, values: impl IntoIterator<Item = impl Display>) -> Self {
+        let choices = values.into_iter().map(|value| (value.to_string(), String::new()));
+        self.with_last(|field| field.choices = choices.collect())
+    }
+
+    /// Gives the last field a row of its own.
+    pub(crate) fn full_width(self) -> Self {
+        self.with_last(|field| field.is_full_width = true)
+    }
+
+    /// Lets the last field fill the rest of its row.
+    pub(crate) fn growing(self) -> Self {
+        self.with_last(|field| field.is_growing = true)
+    }
+
+    /// Adds a component that has its own fields.
+    pub(crate) fn block(self, block: impl Template) -> Self {
+        self.field("", "", "", "").with_last(|field| field.block = Some(Phrase::of(block)))
+    }
+
+    fn with_last(mut self, change: impl FnOnce(&mut Field)) -> Self {
+        if let Some(field) = self.fields.last_mut() {
+            change(field);
+        }
         self
     }
 
-    pub(crate) fn button(mut self, value: &'static str, label: &'static str) -> Self {
-        self.buttons.push((value, label));
+    /// Adds a button. The Enter key in a field activates the first one.
+    pub(crate) fn button(
+        mut self,
+        style: ButtonStyle,
+        value: &'static str,
+        label: impl Display,
+    ) -> Self {
+        self.buttons.push((style, value, label.to_string()));
         self
     }
 }

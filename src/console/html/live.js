@@ -35,6 +35,10 @@ async function refresh() {
     reason = "updates are paused while text is selected or a form is in use";
     if (fresh.innerHTML !== shown && isInUse()) throw new Error(reason);
     if (fresh.innerHTML !== shown) show(fresh);
+    for (const link of page.querySelectorAll("#navigation a")) {
+      document.querySelector(`#navigation .${link.className}`)?.replaceChildren(...link.childNodes);
+    }
+    document.title = page.title;
     since = new Date();
     stale.textContent = "";
   } catch {

@@ -7,17 +7,25 @@ use ecconfigd_http::response::{Body, full, new_response, redirect};
 use hyper::header::{CONTENT_SECURITY_POLICY, HeaderValue, REFERRER_POLICY};
 use hyper::{Response, StatusCode};
 
-use super::{Heading, Paragraph};
-use crate::login::Visitor;
+use super::text::shown;
+use super::{Card, Notice, Phrase, Sidebar, Tone, append};
 
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// A page under construction.
+#[derive(Default)]
 pub(crate) struct Page {
     title: String,
+    /// Shown beside the title.
+    pub(crate) badge: Phrase,
+    /// Shown below the title.
+    pub(crate) subtitle: Phrase,
+    /// The steps after the navigation's section. The last one is this page, and is not a link.
+    pub(crate) breadcrumbs: Vec<Phrase>,
     status: StatusCode,
     is_live: bool,
+    actions: String,
     blocks: String,
 }
 
@@ -28,32 +36,38 @@ pub(crate) struct Page {
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
 <title>{{ page.title }} – ecconfigd</title><link rel="icon" href="data:,"><link rel="stylesheet" href="/console/style.css">
 {% if page.is_live %}<script src="/console/live.js" defer></script>{% endif %}</head>
-<body><header><a class="skip" href="#main">Skip to the content</a><strong>ecconfigd</strong>
-{% if let Some(visitor) = visitor %}<nav aria-label="Console"><a href="/">Overview</a> <a href="/console/nodes">Nodes</a>
-<a href="/console/members">Members</a> <a href="/console/notifications">Notifications</a>
-{% if visitor.caller.is_administrator() %}<a href="/console/accounts">Accounts</a> <a href="/console/audit">Audit</a>{% endif %}
-<a href="/console/help">Help</a></nav>
+{% if let Some(sidebar) = sidebar -%}
+<body><aside class="sidebar"><div><a class="skip" href="#main">Skip to the content</a>
+<a class="brand" href="/">ecconfigd</a>{{ sidebar|safe }}</div></aside>
+<div class="content"><header class="top"><nav aria-label="Breadcrumbs"><ol>
+{%- if let Some(section) = sidebar.current %}<li>
+{%- if page.breadcrumbs.is_empty() %}{{ section.label() }}{% else %}<a href="{{ section.path() }}">{{ section.label() }}</a>{% endif %}</li>{% endif %}
+{%- for step in page.breadcrumbs %}<li>{{ step|safe }}</li>{% endfor %}</ol></nav>
 {% if page.is_live %}<label id="live" hidden><input type="checkbox" checked> Live</label>{% endif %}
-<span>{{ visitor.caller.account.name }}</span>
-{% if visitor.cookie.is_some() %}<form method="post" action="/console/logout">
-<input type="hidden" name="token" value="{{ visitor.token }}"><button>Log out</button></form>{% endif %}
-{% endif %}<p id="stale" role="status"></p></header>
-<main id="main" tabindex="-1"><h1>{{ page.title }}</h1>
-{{ page.blocks|safe }}</main></body></html>
+<a href="/console/account">{{ sidebar.visitor.caller.account.name }}</a>
+{% if sidebar.visitor.cookie.is_some() %}<form method="post" action="/console/logout">
+<input type="hidden" name="token" value="{{ sidebar.visitor.token }}"><button>Log out</button></form>{% endif %}
+<p id="stale" class="notice warning" role="status"></p></header>
+{% else %}<body class="anonymous"><div class="content"><header><p class="brand">ecconfigd</p>
+<p class="muted">Configuration server for mail clusters</p></header>{% endif -%}
+<main id="main" tabindex="-1"><div class="title"><div><h1>{{ page.title }}</h1> {{ page.badge|safe }}
+{%- if !page.subtitle.is_empty() %}<p>{{ page.subtitle|safe }}</p>{% endif %}</div>
+{%- if !page.actions.is_empty() %}<div class="actions">{{ page.actions|safe }}</div>{% endif %}</div>
+{{ page.blocks|safe }}</main></div></body></html>
 "##
 )]
 struct Frame<'a> {
     page: &'a Page,
-    visitor: Option<&'a Visitor>,
+    sidebar: Option<Sidebar<'a>>,
 }
 
 impl Page {
-    pub(crate) fn new(title: impl Into<String>) -> Self {
-        Self { title: title.into(), status: StatusCode::OK, is_live: false, blocks: String::new() }
+    pub(crate) fn new(title: impl AsRef<str>) -> Self {
+        Self { title: shown(title.as_ref()), ..Self::default() }
     }
 
     /// A page that refreshes itself.
-    pub(crate) fn live(title: impl Into<String>) -> Self {
+    pub(crate) fn live(title: impl AsRef<str>) -> Self {
         Self { is_live: true, ..Self::new(title) }
     }
 
@@ -63,21 +77,25 @@ impl Page {
         page
     }
 
+    /// Adds a button or a form beside the title.
+    pub(crate) fn action(&mut self, block: impl Template) {
+        append(&mut self.actions, &block);
+    }
+
     pub(crate) fn add(&mut self, block: impl Template) {
-        block.render_into(&mut self.blocks).expect("writing to a string cannot fail");
+        append(&mut self.blocks, &block);
         self.blocks.push('\n');
     }
 
-    /// Adds a block below a heading.
-    pub(crate) fn section(&mut self, heading: &str, block: impl Template) {
-        self.add(Heading { phrase: heading.into() });
-        self.add(block);
+    /// Adds a card with one block.
+    pub(crate) fn section(&mut self, heading: impl Into<Phrase>, block: impl Template) {
+        self.add(Card::new(heading).with(block));
     }
 
     /// Sets an error status and shows the [`Message`], with its notes and hints on lines of their own.
     pub(crate) fn fail(&mut self, status: StatusCode, message: &str) {
         self.status = status;
-        self.add(Paragraph::marked("alert", &Message::new(message).to_string()));
+        self.add(Notice::new(Tone::Bad, Message::new(message).to_string()));
     }
 
     /// The size of the markup so far.
@@ -85,8 +103,9 @@ impl Page {
         self.blocks.len()
     }
 
-    pub(crate) fn respond(&self, visitor: Option<&Visitor>) -> Response<Body> {
-        let html = Frame { page: self, visitor }.to_string();
+    /// `sidebar` is `None` for a visitor who has not logged in.
+    pub(crate) fn respond(&self, sidebar: Option<Sidebar<'_>>) -> Response<Body> {
+        let html = Frame { page: self, sidebar }.to_string();
         let mut response = new_response(self.status, "text/html; charset=utf-8", full(html));
         response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
         response.headers_mut().insert(REFERRER_POLICY, HeaderValue::from_static("same-origin"));

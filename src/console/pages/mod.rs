@@ -1,59 +1,97 @@
 //! The content of each page. All page functions block.
 
-mod actions;
-mod changes;
-mod cluster;
-mod edit;
+mod administration;
+mod draft;
+mod explore;
 mod files;
-mod node;
+mod history;
 mod nodes;
 mod overview;
 mod phrases;
+mod preview;
 mod proposal;
-mod revision;
+mod proposals;
+mod rollouts;
+mod undo;
 
 use ecconfigd_control::Error;
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
 use hyper::Response;
 
-use crate::html::Page;
+use self::administration::{account, accounts, audit, help, members, notifications, tokens};
+use crate::html::{NavigationSection as In, Page};
 use crate::visit::{Need, Visit};
 
 type PageFunction = fn(&Visit) -> Result<Page, Error>;
 type FormFunction = fn(&Visit) -> Result<Response<Body>, Error>;
 
-/// A page's name, the action that it needs authorization for, its content, and the data that it needs from the other
-/// members.
-type PageEntry = (&'static str, Action<'static>, PageFunction, &'static [Need]);
+/// A page's name, its place in the navigation, the action that it needs authorization for, its content, and the data
+/// that it needs from the other members.
+type PageEntry = (&'static str, Option<In>, Action<'static>, PageFunction, &'static [Need]);
 /// A form's name, the action that it needs authorization for, and its handler.
 type FormEntry = (&'static str, Action<'static>, FormFunction);
 
 const PAGES: &[PageEntry] = &[
-    ("", Action::UseConsole, overview::page, &[Need::Members, Need::Nodes]),
-    ("revision", Action::UseConsole, revision::page, &[Need::Deliveries, Need::Nodes]),
-    ("proposal", Action::UseConsole, proposal::page, &[]),
-    ("compare", Action::UseConsole, changes::compare, &[]),
-    ("files", Action::UseConsole, files::page, &[]),
-    ("search", Action::UseConsole, files::search, &[]),
-    ("history", Action::UseConsole, files::history, &[]),
-    ("blame", Action::UseConsole, files::blame, &[]),
-    ("edit", Action::Commit, edit::page, &[]),
-    ("rollback", Action::Commit, actions::confirm_rollback, &[]),
-    ("nodes", Action::UseConsole, nodes::page, &[Need::Nodes]),
-    ("node", Action::UseConsole, node::page, &[Need::Nodes]),
-    ("members", Action::UseConsole, cluster::members, &[Need::Members]),
-    ("accounts", Action::ReadAccounts, cluster::accounts, &[]),
-    ("audit", Action::ReadAudit, cluster::audit, &[]),
-    ("notifications", Action::UseConsole, cluster::notifications, &[]),
-    ("help", Action::UseConsole, cluster::help, &[]),
+    ("", Some(In::Overview), Action::UseConsole, overview::page, &[Need::Members, Need::Nodes]),
+    ("rollouts", Some(In::Rollouts), Action::UseConsole, rollouts::list, &[]),
+    ("rollout", Some(In::Rollouts), Action::UseConsole, rollouts::page, &[]),
+    ("promote", Some(In::Rollouts), Action::StopRollout, rollouts::confirm_promotion, &[]),
+    (
+        "revision",
+        Some(In::History),
+        Action::UseConsole,
+        history::revision::page,
+        &[Need::Deliveries, Need::Nodes],
+    ),
+    ("proposals", Some(In::Proposals), Action::UseConsole, proposals::page, &[]),
+    ("explore", Some(In::Explore), Action::UseConsole, explore::page, &[Need::Nodes]),
+    ("proposal", Some(In::Proposals), Action::UseConsole, proposal::page, &[]),
+    ("compare", Some(In::History), Action::UseConsole, history::changes::compare, &[]),
+    ("files", Some(In::Files), Action::UseConsole, files::page, &[]),
+    ("search", Some(In::Files), Action::UseConsole, files::search, &[]),
+    ("history", Some(In::History), Action::UseConsole, history::page, &[]),
+    ("blame", Some(In::Files), Action::UseConsole, files::blame, &[]),
+    ("edit", Some(In::Files), Action::Commit, files::edit::page, &[]),
+    ("rollback", Some(In::History), Action::Commit, history::revert::rollback_page, &[]),
+    ("revert", Some(In::History), Action::Commit, history::revert::page, &[]),
+    ("cherry-pick", Some(In::History), Action::Commit, history::cherry_pick::page, &[]),
+    ("create", Some(In::Files), Action::Commit, files::edit::create_page, &[]),
+    ("rename", Some(In::Files), Action::Commit, files::manage::rename_page, &[]),
+    ("delete", Some(In::Files), Action::Commit, files::manage::delete_page, &[]),
+    ("nodes", Some(In::Nodes), Action::UseConsole, nodes::list::page, &[Need::Nodes]),
+    ("node", Some(In::Nodes), Action::UseConsole, nodes::detail::page, &[Need::Nodes]),
+    (
+        "remove-node",
+        Some(In::Nodes),
+        Action::RemoveNode,
+        nodes::actions::confirm_removal,
+        &[Need::Nodes],
+    ),
+    ("account", None, Action::ReadOwnTokens, account::page, &[]),
+    ("revoke-token", None, Action::ChangeOwnTokens, tokens::confirm_revocation, &[]),
+    ("members", Some(In::Servers), Action::UseConsole, members::page, &[Need::Members]),
+    ("accounts", Some(In::Accounts), Action::ReadAccounts, accounts::page, &[]),
+    ("audit", Some(In::Audit), Action::ReadAudit, audit::page, &[]),
+    ("notifications", Some(In::Notifications), Action::UseConsole, notifications::page, &[]),
+    ("help", Some(In::Help), Action::UseConsole, help::page, &[]),
 ];
 
 const FORMS: &[FormEntry] = &[
-    ("edit", Action::Commit, edit::submit),
-    ("rollback", Action::Commit, actions::rollback),
+    // `rollouts::execute` authorizes the hold for the node's subcluster.
+    ("node", Action::StopRollout, nodes::actions::change_hold),
+    ("remove-node", Action::RemoveNode, nodes::actions::remove),
+    ("account", Action::ChangeOwnTokens, account::create_token),
+    ("revoke-token", Action::ChangeOwnTokens, tokens::revoke),
+    ("edit", Action::Commit, files::edit::submit),
+    ("rollback", Action::Commit, history::revert::submit_rollback),
+    ("revert", Action::Commit, history::revert::submit),
+    ("cherry-pick", Action::Commit, history::cherry_pick::submit),
+    ("create", Action::Commit, files::edit::submit_creation),
+    ("rename", Action::Commit, files::manage::submit_rename),
+    ("delete", Action::Commit, files::manage::submit_deletion),
     ("proposal", Action::ReviewProposal, proposal::submit),
-    ("rollout", Action::StopRollout, actions::rollout),
+    ("rollout", Action::StopRollout, rollouts::submit),
 ];
 
 pub(crate) fn find(name: &str) -> Option<PageEntry> {
@@ -74,7 +112,12 @@ mod tests {
     /// Whether an anonymous client, a node, a reader, a service account and an administrator have access.
     const TABLE: &[&str] = &[
         "- - x x x  GET /",
+        "- - x x x  GET /rollouts",
+        "- - x x x  GET /rollout",
+        "- - - - x  GET /promote",
         "- - x x x  GET /revision",
+        "- - x x x  GET /proposals",
+        "- - x x x  GET /explore",
         "- - x x x  GET /proposal",
         "- - x x x  GET /compare",
         "- - x x x  GET /files",
@@ -83,15 +126,32 @@ mod tests {
         "- - x x x  GET /blame",
         "- - - - x  GET /edit",
         "- - - - x  GET /rollback",
+        "- - - - x  GET /revert",
+        "- - - - x  GET /cherry-pick",
+        "- - - - x  GET /create",
+        "- - - - x  GET /rename",
+        "- - - - x  GET /delete",
         "- - x x x  GET /nodes",
         "- - x x x  GET /node",
+        "- - - - x  GET /remove-node",
+        "- - x x x  GET /account",
+        "- - x - x  GET /revoke-token",
         "- - x x x  GET /members",
         "- - - - x  GET /accounts",
         "- - - - x  GET /audit",
         "- - x x x  GET /notifications",
         "- - x x x  GET /help",
+        "- - - - x  POST /node",
+        "- - - - x  POST /remove-node",
+        "- - x - x  POST /account",
+        "- - x - x  POST /revoke-token",
         "- - - - x  POST /edit",
         "- - - - x  POST /rollback",
+        "- - - - x  POST /revert",
+        "- - - - x  POST /cherry-pick",
+        "- - - - x  POST /create",
+        "- - - - x  POST /rename",
+        "- - - - x  POST /delete",
         "- - - - x  POST /proposal",
         "- - - - x  POST /rollout",
     ];
@@ -111,7 +171,7 @@ mod tests {
             let marks = actors.map(|actor| if is_allowed(actor) { "x" } else { "-" });
             format!("{}  {method} /{name}", marks.join(" "))
         };
-        let pages = PAGES.iter().map(|page| row("GET", page.0, page.1));
+        let pages = PAGES.iter().map(|page| row("GET", page.0, page.2));
         let forms = FORMS.iter().map(|form| row("POST", form.0, form.1));
         assert_eq!(Vec::from_iter(pages.chain(forms)), TABLE);
     }

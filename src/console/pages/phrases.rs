@@ -1,11 +1,11 @@
 //! Phrases that several pages share.
 
-use ecconfigd_api::{NodeState, RolloutPhase, RolloutStatus};
-use ecconfigd_base::time::{unix_now, utc};
+use ecconfigd_api::NodeState;
+use ecconfigd_base::time::{format_utc, unix_now, utc};
 use ecconfigd_control::fleet::FleetRow;
-use ecconfigd_repository::RevisionInfo;
 
-use crate::html::{HtmlTable, Page, Paragraph, Phrase};
+pub(super) use super::rollouts::{outcome, rollout_badge};
+use crate::html::{Notice, Page, Phrase, Tone};
 use crate::parameters::url;
 use crate::visit::Visit;
 
@@ -16,12 +16,26 @@ pub(super) fn revision_link(subcluster: &str, number: u64) -> Phrase {
     )
 }
 
-pub(super) fn node_link(name: &str) -> Phrase {
-    Phrase::link(name, url("node", &[("name", &name)]))
+pub(super) fn node_tone(state: NodeState) -> Tone {
+    match state {
+        NodeState::Failed => Tone::Bad,
+        NodeState::Offline | NodeState::Unconfirmed | NodeState::Drift | NodeState::Restart => {
+            Tone::Warning
+        }
+        NodeState::Behind => Tone::Active,
+        NodeState::Pending => Tone::Pending,
+        NodeState::Held | NodeState::Unknown => Tone::Neutral,
+        NodeState::Ok => Tone::Good,
+    }
 }
 
-pub(super) fn state(row: &FleetRow<'_>) -> Phrase {
-    Phrase::marked(row.state().word(), row.state().word())
+/// A node's state, with the same word as in `eccfg nodes`.
+pub(super) fn node_badge(state: NodeState) -> Phrase {
+    Phrase::badge(node_tone(state), state.word())
+}
+
+pub(super) fn node_link(name: &str) -> Phrase {
+    Phrase::link(name, url("node", &[("name", &name)]))
 }
 
 /// The number of the revision that a node runs.
@@ -38,67 +52,24 @@ pub(super) fn runs(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
     )
 }
 
-/// The revision that caused a node's failure, and its author.
-pub(super) fn culprit(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
-    let Some((name, facts)) = row.culprit(&visit.app).filter(|_| row.state() == NodeState::Failed)
-    else {
-        return Phrase::default();
-    };
-    let text = format!(
-        "{name} r{} by {}: {}",
-        facts.number,
-        visit.app.author(name, &facts),
-        facts.subject()
-    );
-    Phrase::link(text, url("revision", &[("s", &name), ("r", &facts.number)]))
-}
-
 /// Formats a Unix timestamp relative to now.
 pub(super) fn ago(time: i64) -> Phrase {
-    Phrase::from(match unix_now().saturating_sub(time) {
+    let text = match unix_now().saturating_sub(time) {
         -60..60 => "just now".to_owned(),
         seconds @ 60..7200 => format!("{} min ago", seconds / 60),
         seconds @ 7200..172_800 => format!("{} h ago", seconds / 3600),
-        _ => utc(time),
-    })
-}
-
-/// The state of a rollout, with its revision if that is not the newest one.
-pub(super) fn rollout(status: &RolloutStatus) -> Phrase {
-    let class = match status.state {
-        RolloutPhase::None | RolloutPhase::Complete => return "complete".into(),
-        RolloutPhase::Stopped | RolloutPhase::Blocked => "failed",
-        _ => "pending",
+        seconds @ 172_800..2_592_000 => format!("{} days ago", seconds / 86_400),
+        _ => format_utc("%F", time),
     };
-    let is_older = |revision: &u64| status.queued.is_some_and(|it| it.own.revision != *revision);
-    let revision = status.revision.filter(is_older).map(|number| format!("r{number} "));
-    let wave = status.wave.zip(status.waves).map(|(wave, all)| format!(" in wave {wave} of {all}"));
-    let (revision, state) = (revision.unwrap_or_default(), <&str>::from(status.state));
-    Phrase::marked(class, &format!("{revision}{state}{}", wave.unwrap_or_default()))
-}
-
-/// A table of revisions, each given with the name of its subcluster.
-pub(super) fn revisions<'a>(
-    visit: &Visit,
-    all: impl IntoIterator<Item = (&'a str, RevisionInfo)>,
-) -> HtmlTable {
-    let row = |(name, facts): (&str, RevisionInfo)| {
-        [
-            revision_link(name, facts.number),
-            facts.subject().into(),
-            visit.app.author(name, &facts).into(),
-            ago(facts.time),
-        ]
-    };
-    HtmlTable::new(["Revision", "Message", "Author", "When"], all.into_iter().map(row))
+    Phrase::time(&text, &utc(time))
 }
 
 /// Warns that the list of nodes may be incomplete.
 pub(super) fn warn_of_unreachable_members(visit: &Visit, page: &mut Page) {
     for member in visit.reports.iter().flat_map(|reports| &reports.silent) {
-        page.add(Paragraph::marked(
-            "failed",
-            &format!("Member {member} did not respond, so nodes that only poll it may be missing."),
+        page.add(Notice::new(
+            Tone::Bad,
+            format!("Member {member} did not respond, so nodes that only poll it may be missing."),
         ));
     }
 }

@@ -1,87 +1,227 @@
-//! One proposal: its changes, what the diff cannot show, and the buttons to approve or reject it.
+//! One proposal or scheduled change: what it would do, and the buttons to approve, reject or cancel it.
 
-use ecconfigd_api::{ApprovalRequest, ProposalStatus};
+use ecconfigd_api::{ApprovalRequest, ErrorCode, PatchWarning, Problem, ProposalStatus};
+use ecconfigd_base::message::Message;
+use ecconfigd_base::time::utc;
+use ecconfigd_control::Error;
+use ecconfigd_control::approval::{self, ProposalDetails};
 use ecconfigd_control::subclusters::Administrator;
-use ecconfigd_control::{Error, approval};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::masking::mask;
 use ecconfigd_policy::access::Action;
+use ecconfigd_repository::proposals::OpenProposal;
+use ecconfigd_validation::counted;
 use hyper::Response;
 use tokio::runtime::Handle;
 
-use crate::html::{FactList, HtmlForm, Page, Paragraph, Phrase, Preformatted, see_other};
+use super::preview;
+use super::proposals::{approvals, badge, due, is_cancelled, may_discard, subject};
+use crate::html::{
+    ButtonRow, ButtonStyle, Card, FactList, HtmlForm, Notice, Page, Paragraph, Phrase,
+    Preformatted, Tone, see_other,
+};
 use crate::parameters::url;
 use crate::visit::Visit;
+
+/// The codes of the warnings that do not mean that the page hides content. No reviewer can read a secret anywhere.
+const NOTHING_HIDDEN: [&str; 9] =
+    ["attributes", "control", "encoding", "mode", "name", "nul", "scheduled", "secret", "symlink"];
 
 /// The URL of a proposal's page.
 pub(super) fn url_of(subcluster: &str, name: &str) -> String {
     url("proposal", &[("s", &subcluster), ("name", &name)])
 }
 
+/// The URL of the page that asks whether to reject a proposal, or to cancel a scheduled change.
+pub(super) fn discard_url(status: &ProposalStatus) -> String {
+    format!("{}&confirm=discard", url_of(&status.subcluster, &status.name))
+}
+
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
+    let (app, caller) = (&visit.app, &visit.visitor.caller);
     let wanted = (visit.parameters.get("s"), visit.parameters.get("name"));
-    let status = approval::show(&visit.app, &visit.visitor.caller, wanted, true)?;
-    let ProposalStatus { subcluster, name, .. } = &status;
-    let digest = status.digest.as_deref().unwrap_or_default();
-    let mut page = Page::new(format!("Proposal {name} for {}", status.target()));
-    page.add(Preformatted { text: (&*mask(&status.message)).into() });
-    let count = format!("{} of {}", status.approved_by.len(), status.required);
+    app.authorize(caller.actor(), Action::ReadFiles(wanted.0))?;
+    let details = approval::details(app, caller, wanted)?;
+    let ProposalDetails { status, findings, effective, .. } = &details;
+    let mut page = Page::new(subject(status));
+    page.badge = badge(status);
+    page.breadcrumbs = vec![status.target().into(), (&status.name).into()];
+    let facts = [
+        status.target().into(),
+        status.proposed_by.join(", ").into(),
+        counted(status.files, "file").into(),
+        match status.required {
+            0 => Phrase::default(),
+            _ => format!("{} approvals", approvals(status)).into(),
+        },
+    ];
+    page.subtitle = Phrase::join(" · ", facts);
+    let is_confirming = visit.parameters.get("confirm") == "discard" && may_discard(visit, status);
+    if is_confirming {
+        page.add(confirmation(visit, status));
+    }
+    add_state(visit, &mut page, status);
+    if let Some((_, body)) = mask(&status.message).split_once('\n') {
+        page.section("Description", Preformatted { text: body.trim().into() });
+    }
+    preview::add_diagnostics(&mut page, &findings.diagnostics, &findings.text);
+    preview::add_effective(&mut page, effective, None);
+    preview::add_patch(&mut page, &status.subcluster, status.patch.as_deref().unwrap_or_default());
+    // The buttons come last, so that they cannot be reached without passing the diff and the warnings.
+    preview::add_patch_warnings(&mut page, &status.warnings);
+    let card = Card::new("Review").with(facts_of(status));
+    page.add(match is_confirming || is_cancelled(status) {
+        true => card,
+        false => with_decision(card, visit, &details),
+    });
+    Ok(page)
+}
+
+fn add_state(visit: &Visit, page: &mut Page, status: &ProposalStatus) {
+    if let Some(end) = status.schedule.as_ref().and_then(|it| it.cancelled.as_ref()) {
+        let text = format!("This change will not be deployed: {}", mask(&end.reason));
+        page.add(Notice::new(Tone::Neutral, text));
+    } else if let Some(problem) = &status.problem {
+        page.add(Notice::new(Tone::Bad, Message::new(problem).to_string()));
+    } else if status.approved_by.contains(&visit.visitor.caller.account.name) {
+        page.add(Notice::new(Tone::Good, "You have approved this change."));
+    }
+}
+
+fn facts_of(status: &ProposalStatus) -> FactList {
+    let typed = |text: Option<String>| text.map(Phrase::typed).unwrap_or_default();
     let lapsed = status.lapsed.iter().map(|it| format!("{} ({})", it.account, it.reason));
-    let global = status.global_commit.map(|commit| commit.to_string()).unwrap_or_default();
-    page.add(FactList::new([
+    let schedule = status.schedule.as_ref();
+    let time = schedule.map(|it| Phrase::from(utc(it.at)) + ", " + due(it.at));
+    FactList::new([
         ("Proposed by", status.proposed_by.join(", ").into()),
-        ("Commit", Phrase::marked("typed", &status.commit.to_string())),
-        ("Commit in global", Phrase::marked("typed", &global)),
-        ("Digest", Phrase::marked("typed", digest)),
-        ("Approvals", count.into()),
+        (
+            "Approvals",
+            if status.required > 0 { approvals(status) } else { "not required".into() }.into(),
+        ),
         ("Approved by", status.approved_by.join(", ").into()),
         ("Lapsed approvals", Vec::from_iter(lapsed).join(", ").into()),
-    ]));
-    if let Some(problem) = &status.problem {
-        page.add(Paragraph::marked("alert", problem));
-    }
-    let patch = status.patch.as_deref().unwrap_or_default();
-    page.section("Changes", Preformatted { text: patch.into() });
-    if !status.effective_changes.is_empty() {
-        let text = status.effective_changes.join("\n");
-        page.section("Effective changes include", Preformatted { text: text.as_str().into() });
-    }
-    let mut warnings: Vec<_> = status.warnings.iter().map(|it| it.message.clone()).collect();
-    if status.warnings.iter().any(|warning| warning.code == "masked") {
-        warnings.push(format!("To see masked values, run: eccfg proposals {subcluster}/{name}"));
-    }
-    // Next to the buttons, so that they cannot be reached without passing the warnings.
-    if !warnings.is_empty() {
-        page.section("Warnings", Paragraph::marked("alert", &warnings.join("\n")));
-    }
-    if visit.visitor.caller.may(&visit.app, Action::ReviewProposal) {
-        let form = HtmlForm::post("proposal", &visit.visitor.token).hidden("s", subcluster);
-        let mut form =
-            form.hidden("name", name).hidden("commit", status.commit).hidden("digest", digest);
-        if status.problem.is_none()
-            && !status.proposed_by.contains(&visit.visitor.caller.account.name)
-        {
-            form = form.button("approve", "Approve");
+        ("Scheduled for", time.unwrap_or_default()),
+        ("Rollout options", schedule.map(|it| it.options.join(", ")).unwrap_or_default().into()),
+        ("Commit", Phrase::typed(status.commit)),
+        ("Commit in global", typed(status.global_commit.map(|commit| commit.to_string()))),
+        ("Digest", typed(status.digest.clone())),
+    ])
+}
+
+/// Adds the buttons, or the reason why the visitor cannot approve.
+fn with_decision(card: Card, visit: &Visit, details: &ProposalDetails) -> Card {
+    let (status, caller) = (&details.status, &visit.visitor.caller);
+    let missing = status.required.saturating_sub(status.approved_by.len());
+    let is_scheduled = status.schedule.is_some();
+    let is_settled = status.problem.is_some()
+        || missing == 0 && is_scheduled
+        || missing > 0 && status.approved_by.contains(&caller.account.name);
+    let invalid = (details.findings.has_errors && missing <= 1 && !is_scheduled).then(|| {
+        "this change cannot be committed, because validation found errors\n\
+         hint: ask its author to fix them and propose the change again"
+            .to_owned()
+    });
+    let obstacle = match caller.may(&visit.app, Action::ReviewProposal) {
+        true => details
+            .rejection
+            .clone()
+            .or(invalid)
+            .or_else(|| hidden_content((&status.subcluster, &status.name), &status.warnings)),
+        false => Some("Only administrators can approve or reject a change.".to_owned()),
+    };
+    let mut buttons = Vec::new();
+    let card = match obstacle {
+        _ if is_settled => card,
+        Some(reason) => card.with(Notice::new(Tone::Neutral, Message::new(&reason).to_string())),
+        None => {
+            let (label, effect) = match missing {
+                2.. => {
+                    ("Approve", format!("It then needs {}.", counted(missing - 1, "more approval")))
+                }
+                _ if is_scheduled => ("Approve", "It is then deployed at its time.".to_owned()),
+                _ => ("Approve and commit", "It then starts to reach the nodes.".to_owned()),
+            };
+            buttons.push(Phrase::of(form(visit, status).button(
+                ButtonStyle::Primary,
+                "approve",
+                label,
+            )));
+            card.with(Paragraph::of(format!("You approve exactly the diff above. {effect}")))
         }
-        page.add(form.button("reject", "Reject"));
+    };
+    if may_discard(visit, status) {
+        let label = if is_scheduled { "Cancel change" } else { "Reject" };
+        buttons.push(Phrase::button(ButtonStyle::Risky, label, discard_url(status)));
     }
-    Ok(page)
+    card.with(ButtonRow { buttons })
+}
+
+fn confirmation(visit: &Visit, status: &ProposalStatus) -> Card {
+    let (question, label) = match status.schedule {
+        Some(_) => ("Cancel this scheduled change?", "Cancel change"),
+        None => ("Reject this proposal?", "Reject proposal"),
+    };
+    let buttons = vec![
+        Phrase::of(form(visit, status).button(ButtonStyle::Destructive, "reject", label)),
+        Phrase::button(ButtonStyle::Plain, "Keep it", url_of(&status.subcluster, &status.name)),
+    ];
+    let text = "The change below will not be deployed, and its approvals are discarded. This cannot be undone.";
+    let card = Card::new(question).toned(Tone::Bad).with(Paragraph::of(text));
+    card.with(ButtonRow { buttons })
+}
+
+fn form(visit: &Visit, status: &ProposalStatus) -> HtmlForm {
+    HtmlForm::post("proposal", &visit.visitor.token)
+        .hidden("s", &status.subcluster)
+        .hidden("name", &status.name)
+        .hidden("commit", status.commit)
+        .hidden("digest", status.digest.as_deref().unwrap_or_default())
+}
+
+/// Why a patch with these warnings cannot be approved in the console.
+fn hidden_content((subcluster, name): (&str, &str), warnings: &[PatchWarning]) -> Option<String> {
+    warnings.iter().any(|warning| !NOTHING_HIDDEN.contains(&warning.code.as_str())).then(|| {
+        format!(
+            "this change cannot be approved here, because the console masks or omits part of it\n\
+             hint: to review and approve it, run `eccfg approve {subcluster}/{name}`"
+        )
+    })
 }
 
 pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let Visit { app, parameters, .. } = visit;
     let administrator = Administrator::new(app, &visit.visitor.caller);
-    let (subcluster, name) = (parameters.get("s"), parameters.get("name"));
+    let wanted @ (subcluster, name) = (parameters.get("s"), parameters.get("name"));
     // Other administrators may have approved the proposal, or changed the rules, through another member.
     Handle::current().block_on(app.log.catch_up())?;
+    let review = OpenProposal::find(&app.store, subcluster, name)?.review()?;
+    let commit = Id::from_hex(parameters.get("commit").as_bytes()).ok_or(Error::BadUrl)?;
+    let digest = parameters.get("digest");
+    if review.facts.commits[0] != commit || review.facts.digest.to_string() != digest {
+        let text = format!(
+            "proposal {name} has changed since you opened it\n\
+             note: nothing was changed\n\
+             hint: go back, reload the page and review it again"
+        );
+        return Err(Problem::new(ErrorCode::Stale, text).into());
+    }
     match parameters.get("do") {
-        "reject" => approval::reject(&administrator, (subcluster, name)).map(|()| see_other("/")),
+        "reject" => {
+            approval::reject(&administrator, wanted)?;
+            Ok(see_other(&match review.scheduled {
+                Some(_) => url_of(subcluster, name),
+                None => url("proposals", &[("done", &"rejected")]),
+            }))
+        }
         "approve" => {
-            let commit = Id::from_hex(parameters.get("commit").as_bytes()).ok_or(Error::BadUrl)?;
-            let digest = Some(parameters.get("digest").to_owned());
-            let request = ApprovalRequest { commit, digest, options: Vec::new() };
-            let accepted = approval::approve_now(&administrator, (subcluster, name), &request)?;
+            if let Some(reason) = hidden_content(wanted, &review.patch(true)?.warnings) {
+                return Err(Error::BadRequest(reason));
+            }
+            let request =
+                ApprovalRequest { commit, digest: Some(digest.to_owned()), options: Vec::new() };
+            let accepted = approval::approve_now(&administrator, wanted, &request)?;
             let status =
                 Handle::current().block_on(accepted.with_notice(app, &administrator.caller));
             Ok(see_other(&match status.revision {

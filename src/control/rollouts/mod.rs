@@ -40,7 +40,9 @@ pub(crate) use self::requests::PlannerLink;
 pub(crate) use self::series::store_series;
 pub use self::series::traffic;
 pub(crate) use self::view::time_zones;
-pub use self::view::{SubclusterRollout, assignment, history, local_status, state_of};
+pub use self::view::{
+    SubclusterRollout, assignment, history, local_status, local_statuses, state_of,
+};
 
 /// After this time without a response from the leader, the status has no nodes and deadlines.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -86,18 +88,18 @@ pub async fn execute(
 ) -> Result<(), Error> {
     let missing = |what| Error::BadRequest(format!("{} requires {what}", <&str>::from(action)));
     let node = node.map(|node| node.to_ascii_lowercase()).ok_or_else(|| missing("a node name"));
-    let control = |done: &str| {
+    let control = || {
         let release = release.ok_or_else(|| missing("the release that the status shows"))?;
+        let record = describe_action(action, subcluster);
         let (subcluster, by) = (subcluster.to_owned(), caller.label());
-        let record = format!("{done} the rollout of {subcluster}");
         Ok::<_, Error>((record, PlannerCommand::Control { subcluster, action, release, by }))
     };
     let (record, command) = match action {
-        RolloutAction::Pause => control("paused")?,
-        RolloutAction::Resume => control("resumed")?,
-        RolloutAction::Abort => control("aborted")?,
-        RolloutAction::Promote => control("promoted")?,
-        RolloutAction::Retry => control("retried")?,
+        RolloutAction::Pause
+        | RolloutAction::Resume
+        | RolloutAction::Abort
+        | RolloutAction::Promote
+        | RolloutAction::Retry => control()?,
         RolloutAction::Hold => {
             let node = node?;
             let subcluster = own_subcluster(app, subcluster, &node).await?;
@@ -137,22 +139,49 @@ pub async fn execute(
     Ok(())
 }
 
+/// What the audit log records for a command other than `hold` and `unhold`.
+pub fn describe_action(action: RolloutAction, subcluster: &str) -> String {
+    let done = match action {
+        RolloutAction::Pause => "paused",
+        RolloutAction::Resume => "resumed",
+        RolloutAction::Abort => "aborted",
+        RolloutAction::Promote => "promoted",
+        RolloutAction::Retry => "retried",
+        RolloutAction::Hold | RolloutAction::Unhold => "changed",
+    };
+    format!("{done} the rollout of {subcluster}")
+}
+
+/// Whether to offer a command on a rollout to a caller who has logged in with a password. [`execute`] decides.
+pub fn may_execute(app: &App, caller: &Caller, subcluster: &str, action: RolloutAction) -> bool {
+    let names = directed_by_action(app, subcluster, action);
+    caller.may(app, Action::StopRollout)
+        && names.iter().all(|name| caller.may(app, Action::DirectRollout(name)))
+}
+
 /// The subclusters that the sender of a command must control.
 fn directed_by(app: &App, command: &PlannerCommand) -> Vec<String> {
     match command {
-        PlannerCommand::Control { action: RolloutAction::Pause | RolloutAction::Abort, .. } => {
-            Vec::new()
+        PlannerCommand::Control { subcluster, action, .. } => {
+            directed_by_action(app, subcluster, *action)
         }
+        PlannerCommand::Hold { subcluster, .. } | PlannerCommand::Announce { subcluster, .. } => {
+            vec![subcluster.clone()]
+        }
+        PlannerCommand::Unhold { node } => held_in(app, node),
+    }
+}
+
+fn directed_by_action(app: &App, subcluster: &str, action: RolloutAction) -> Vec<String> {
+    match action {
+        RolloutAction::Pause | RolloutAction::Abort => Vec::new(),
         // Without a stop of its own, a retry lifts the stop of `global` for all subclusters.
-        PlannerCommand::Control { action: RolloutAction::Retry, subcluster, .. }
+        RolloutAction::Retry
             if state_of(app, subcluster).stop(&RolloutState::default()).is_none() =>
         {
-            vec![subcluster.clone(), GLOBAL.to_owned()]
+            vec![subcluster.to_owned(), GLOBAL.to_owned()]
         }
-        PlannerCommand::Control { subcluster, .. }
-        | PlannerCommand::Hold { subcluster, .. }
-        | PlannerCommand::Announce { subcluster, .. } => vec![subcluster.clone()],
-        PlannerCommand::Unhold { node } => held_in(app, node),
+        _ => vec![subcluster.to_owned()],
     }
 }
 

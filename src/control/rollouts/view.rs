@@ -65,14 +65,19 @@ impl SubclusterRollout {
     /// The release that a node of this subcluster should run.
     pub fn assignment(&self, node: &str, wants_newest: bool) -> Assignment {
         let newest = || NewestRelease { release: self.newest, is_stopped: self.stop().is_some() };
-        // A subcluster that was deleted before rollouts began has no stable release until the planner's next step.
-        let global = self.global.proven_global().unwrap_or(self.newest.global);
         Assignment {
             epoch: self.epoch,
             newest: wants_newest.then(newest),
             settings: Some(self.settings.clone()),
-            ..self.state.assignment(node, Release { global, ..self.newest })
+            ..self.bare_assignment(node)
         }
+    }
+
+    /// The assignment without the parts that only the node itself needs. Does not allocate.
+    pub(crate) fn bare_assignment(&self, node: &str) -> Assignment {
+        // A subcluster that was deleted before rollouts began has no stable release until the planner's next step.
+        let global = self.global.proven_global().unwrap_or(self.newest.global);
+        self.state.assignment(node, Release { global, ..self.newest })
     }
 
     /// The stop that holds back the newest release.
@@ -103,18 +108,35 @@ pub fn history(app: &App, subcluster: &str) -> Vec<RolloutRecord> {
 
 /// The status without the nodes and deadlines that only the leader knows.
 pub fn local_status(app: &App, subcluster: &str) -> RolloutStatus {
-    let (snapshots, settings) = (snapshots(app), &app.settings().settings);
-    let pair = |name: &str| Some((snapshots.get(name)?, snapshots.get(GLOBAL)?));
     // Only the status of `global` depends on other subclusters.
-    let is_needed =
-        |name: &&String| subcluster == GLOBAL || [subcluster, GLOBAL].contains(&&***name);
-    let states = snapshots.keys().filter(is_needed).filter_map(|name| {
+    let is_needed = |name: &str| subcluster == GLOBAL || [subcluster, GLOBAL].contains(&name);
+    status_reader(snapshots(app), &app.settings().settings, is_needed)(subcluster)
+}
+
+/// The [`local_status`] of every readable subcluster, by name. Reads each state only once.
+pub fn local_statuses(app: &App) -> BTreeMap<String, RolloutStatus> {
+    let (snapshots, active) = (snapshots(app), app.settings());
+    let names = Vec::from_iter(snapshots.keys().cloned());
+    let status = status_reader(snapshots, &active.settings, |_| true);
+    names.into_iter().map(|name| (name.clone(), status(&name))).collect()
+}
+
+/// Copies the needed states, and returns a function that derives a subcluster's status from them.
+fn status_reader(
+    snapshots: BTreeMap<String, Arc<Snapshot>>,
+    settings: &Settings,
+    is_needed: impl Fn(&str) -> bool,
+) -> impl Fn(&str) -> RolloutStatus {
+    let pair = |name: &str| Some((snapshots.get(name)?, snapshots.get(GLOBAL)?));
+    let states = snapshots.keys().filter(|name| is_needed(name)).filter_map(|name| {
         let (own, global) = pair(name)?;
         Some((name.clone(), Arc::unwrap_or_clone(state(name, own, global, settings)?)))
     });
     let states: RolloutStates = states.collect();
-    let newest = |name: &str| pair(name).and_then(|(own, global)| newest(own, global));
-    replicated_status(&states, newest, settings, subcluster)
+    move |subcluster| {
+        let newest = |name: &str| newest(snapshots.get(name)?, snapshots.get(GLOBAL)?);
+        replicated_status(&states, newest, settings, subcluster)
+    }
 }
 
 /// The time zones of the settings that this server can read. Blocks.

@@ -23,48 +23,42 @@ pub enum PickPurpose {
     Commit,
 }
 
-/// The changes that undo one revision.
+/// The changes that undo one revision. Blocks.
 ///
 /// # Errors
 /// If the subcluster or the revision does not exist, or the caller may not read it.
-pub async fn revert_revision(
-    administrator: Administrator,
-    name: String,
+pub fn revert_revision(
+    Administrator { app, caller }: &Administrator,
+    name: &str,
     revision: u64,
 ) -> Result<MergedRevision, Error> {
-    administrator.caller.authorize(&administrator.app, Action::ReadFiles(&name)).await?;
-    let revert = move |Administrator { app, .. }: &Administrator| {
-        Ok(prepare::revert_revision(&*app.store.get(&name)?, revision)?)
-    };
-    administrator.run(revert).await
+    app.authorize(caller.actor(), Action::ReadFiles(name))?;
+    Ok(prepare::revert_revision(&*app.store.get(name)?, revision)?)
 }
 
-/// The changes that apply one revision of `source` to `target`.
+/// The changes that apply one revision of `source` to `target`. Blocks.
 ///
 /// # Errors
 /// If a subcluster or the revision does not exist, only one of them is `global`, or the caller may not read the files
 /// or the changed secrets.
-pub async fn cherry_pick(
-    administrator: Administrator,
-    (source, revision): (String, u64),
-    target: String,
+pub fn cherry_pick(
+    administrator: &Administrator,
+    (source, revision): (&str, u64),
+    target: &str,
     purpose: PickPurpose,
 ) -> Result<MergedRevision, Error> {
     if (source == GLOBAL) != (target == GLOBAL) {
         let text = "cannot cherry-pick between global and another subcluster";
         return Err(Error::BadRequest(text.into()));
     }
-    for name in [&source, &target] {
-        administrator.caller.authorize(&administrator.app, Action::ReadFiles(name)).await?;
+    let Administrator { app, caller } = administrator;
+    for name in [source, target] {
+        app.authorize(caller.actor(), Action::ReadFiles(name))?;
     }
-    let pick = move |administrator: &Administrator| {
-        let store = &administrator.app.store;
-        let (source, target) = (store.get(&source)?, store.get(&target)?);
-        let subclusters = [&*source, &*target];
-        let secrets = CallerSecrets { administrator, subclusters, purpose };
-        prepare::cherry_pick(subclusters, revision, &secrets)
-    };
-    administrator.run(pick).await
+    let (source, target) = (app.store.get(source)?, app.store.get(target)?);
+    let subclusters = [&*source, &*target];
+    let secrets = CallerSecrets { administrator, subclusters, purpose };
+    prepare::cherry_pick(subclusters, revision, &secrets)
 }
 
 /// The secrets of a source and a target, as far as the caller may read them.

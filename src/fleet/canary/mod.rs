@@ -72,11 +72,11 @@ pub fn analyze(
     let is_blind = updated.iter().all(|node| node.report.error.is_some());
     let window = Window::new(if is_blind { &[] } else { updated }, others, horizon);
 
-    let rejected = window.tracks(|counts| Some(share(counts.rejected?, counts.received?)));
-    let deferred = window.tracks(|counts| attempts(counts, counts.deferred, counts.failed));
-    let failed = window.tracks(|counts| attempts(counts, counts.failed, counts.deferred));
-    let received = window.tracks(|counts| Some(share(counts.received?, 0)));
-    let delivered = window.tracks(|counts| Some(share(counts.delivered?, 0)));
+    let rejected = window.tracks(|counts| sample(counts, GateMetric::Rejected));
+    let deferred = window.tracks(|counts| sample(counts, GateMetric::Deferred));
+    let failed = window.tracks(|counts| sample(counts, GateMetric::Failed));
+    let received = window.tracks(|counts| sample(counts, GateMetric::Received));
+    let delivered = window.tracks(|counts| sample(counts, GateMetric::Delivered));
 
     let mut results = vec![
         result(GateMetric::Rejected, &rejected),
@@ -133,9 +133,8 @@ pub fn overall_verdict(results: &[GateResult]) -> GateVerdict {
     verdicts.max().unwrap_or(GateVerdict::Inconclusive)
 }
 
-/// The share of `events` among the delivery attempts. A site may lack the counter for the `other` outcome.
-fn attempts(counts: &TrafficCounts, events: Option<u64>, other: Option<u64>) -> Option<Sample> {
-    Some(share(events?, counts.delivered?.saturating_add(other.unwrap_or(0))))
+fn sample(counts: &TrafficCounts, metric: GateMetric) -> Option<Sample> {
+    counts.split(metric).map(|(events, rest)| share(events, rest))
 }
 
 fn share(events: u64, rest: u64) -> Sample {

@@ -135,7 +135,7 @@ fn control(
         GLOBAL => participants(&draft.states),
         _ => vec![subcluster.to_owned()],
     };
-    names.retain(|name| applies(action, status(name).state));
+    names.retain(|name| action.applies_to(status(name).state));
     if subcluster == GLOBAL {
         // Only `global` was named, so the command must not release a subcluster's own stopped or unproven changes.
         let track = |name: &str| draft.states.get(name)?.track.as_ref();
@@ -179,20 +179,6 @@ fn control(
         }
     }
     Ok(())
-}
-
-fn applies(action: RolloutAction, phase: RolloutPhase) -> bool {
-    use RolloutPhase::{Blocked, Frozen, Paused, Running, Stopped};
-    match action {
-        RolloutAction::Pause => matches!(phase, Running | Blocked | Frozen),
-        RolloutAction::Resume => phase == Paused,
-        // A stopped release has to be retried first, so that no single command gives it to all nodes.
-        RolloutAction::Abort | RolloutAction::Promote => {
-            matches!(phase, Running | Blocked | Frozen | Paused)
-        }
-        RolloutAction::Retry => phase == Stopped,
-        RolloutAction::Hold | RolloutAction::Unhold => false,
-    }
 }
 
 fn track<'a>(draft: &'a mut Draft<'_>, name: &str) -> Option<&'a mut Track> {

@@ -210,16 +210,19 @@ impl RolloutState {
     /// The assignment of `node`, whose name is case-insensitive. `newest` applies if there are no rollouts. The caller
     /// adds the epoch, the settings and the newest release.
     pub fn assignment(&self, node: &str, newest: Release) -> Assignment {
-        let node = node.to_ascii_lowercase();
+        // Lists call this for every node, and reported names are already in lower case.
+        let lowered =
+            node.bytes().any(|it| it.is_ascii_uppercase()).then(|| node.to_ascii_lowercase());
+        let node = lowered.as_deref().unwrap_or(node);
         let stable = self.stable().unwrap_or(newest);
         let candidate = self.rollout().and_then(|rollout| {
             let kind = match rollout.stage {
                 Stage::Released { .. } => AssignmentKind::Released,
-                _ => rollout.wave_of(&node, bucket_of(&node)).map(|_| AssignmentKind::Wave)?,
+                _ => rollout.wave_of(node, bucket_of(node)).map(|_| AssignmentKind::Wave)?,
             };
             Some((rollout.candidate.release(), kind))
         });
-        let (release, kind) = match (self.held.get(&node), candidate) {
+        let (release, kind) = match (self.held.get(node), candidate) {
             (Some(pinned), _) => (*pinned, AssignmentKind::Held),
             (None, Some(candidate)) => candidate,
             (None, None) if self.is_managed() => (stable, AssignmentKind::Stable),
@@ -330,6 +333,11 @@ impl RolloutState {
         &self.history
     }
 
+    /// When each wave of the rollout in progress started, in Unix seconds.
+    pub fn wave_starts(&self) -> Vec<u64> {
+        self.rollout().map(Rollout::wave_starts).unwrap_or_default()
+    }
+
     /// The commits that nodes of version 5 must revert.
     pub fn withdrawn(&self) -> &[Id] {
         &self.withdrawn
@@ -376,7 +384,15 @@ impl RolloutState {
         let gates = rollout.verdicts.iter().rev().max_by_key(|wave| wave.verdict).cloned();
         let (release, started, ended) =
             (rollout.candidate.release(), rollout.started.seconds(), now.seconds());
-        self.add_record(RolloutRecord { release, started, ended, outcome, reason, gates });
+        self.add_record(RolloutRecord {
+            release,
+            started,
+            ended,
+            wave_starts: rollout.wave_starts(),
+            outcome,
+            reason,
+            gates,
+        });
     }
 
     pub(crate) fn record_undo(&mut self, release: Release, now: Timestamp) {
@@ -385,6 +401,7 @@ impl RolloutState {
             release,
             started,
             ended,
+            wave_starts: Vec::new(),
             outcome,
             reason: None,
             gates: None,
@@ -472,6 +489,10 @@ impl StableRevision {
 }
 
 impl Rollout {
+    fn wave_starts(&self) -> Vec<u64> {
+        self.waves.iter().map(|wave| wave.started.seconds()).collect()
+    }
+
     /// The index of the wave that has reached a node.
     pub(crate) fn wave_of(&self, node: &str, bucket: u64) -> Option<usize> {
         (0..self.waves.len()).find(|wave| self.has_reached(*wave, node, bucket))

@@ -1,7 +1,9 @@
 //! The effective diff, for previews, and its short form, for proposals and notifications. It is never computed during
 //! a push.
 
+use std::collections::VecDeque;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::{CommitPreview, EffectiveDiff, PreviewedSubcluster};
@@ -9,6 +11,7 @@ use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::inspect_change;
 use git2::Repository;
+use parking_lot::Mutex;
 
 use super::site_files::{RevisionTree, SiteFiles, with_global};
 use crate::browse::{changed_files, commit_of};
@@ -18,10 +21,18 @@ use crate::{Error, Quarantine, Store, Subcluster};
 /// Maximum number of subclusters for which a change to `global` is evaluated.
 const MAX_SUBCLUSTERS: usize = 8;
 /// How long a summary waits for the others. They are computed one at a time, to limit memory use.
-const MAX_WAIT: Duration = Duration::from_secs(3);
+pub(super) const MAX_WAIT: Duration = Duration::from_secs(3);
+
+/// Maximum number of entries in [`RecentComparisons`].
+const MAX_RECENT: usize = 8;
 
 const BUSY: &str = "the effective changes were not computed because the server is busy";
 const FAILED: &str = "the effective changes could not be computed";
+
+/// The last results of [`compare_revisions`], which a live page requests every few seconds. The key has the name and
+/// commit of everything that was read.
+pub(super) type RecentComparisons =
+    Mutex<VecDeque<(Vec<(String, Id)>, Arc<Vec<PreviewedSubcluster>>)>>;
 
 /// A change to one repository: the files at `paths` are taken from `source` and applied to `base`.
 struct RepositoryChange<'a> {
@@ -33,6 +44,29 @@ struct RepositoryChange<'a> {
     paths: Vec<String>,
 }
 
+impl<'a> RepositoryChange<'a> {
+    fn of_proposal(review: &'a Review) -> Vec<Self> {
+        let halves = review.halves.iter().zip(&review.entries).map(|(half, entries)| Self {
+            subcluster: &half.subcluster,
+            quarantined: None,
+            base: half.head().into(),
+            source: half.proposal.commit,
+            paths: entries.iter().map(|it| String::from_utf8_lossy(&it.path).into()).collect(),
+        });
+        halves.collect()
+    }
+
+    fn between(subcluster: &'a Subcluster, [from, to]: [u64; 2]) -> Result<Self, Error> {
+        Ok(Self {
+            subcluster,
+            quarantined: None,
+            base: if from == 0 { Id::ZERO } else { commit_of(subcluster, from)?.into() },
+            source: commit_of(subcluster, to)?.into(),
+            paths: changed_files(subcluster, from, to)?,
+        })
+    }
+}
+
 /// What a proposal would change if it were approved now. A change to `global` is evaluated only for the subclusters
 /// that `is_visible` accepts. Blocks.
 pub fn summarize_proposal(
@@ -40,15 +74,16 @@ pub fn summarize_proposal(
     review: &Review,
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Vec<String> {
-    let halves =
-        review.halves.iter().zip(&review.entries).map(|(half, entries)| RepositoryChange {
-            subcluster: &half.subcluster,
-            quarantined: None,
-            base: half.head().into(),
-            source: half.proposal.commit,
-            paths: entries.iter().map(|it| String::from_utf8_lossy(&it.path).into()).collect(),
-        });
-    summarize(store, &Vec::from_iter(halves), is_visible)
+    summarize(store, &RepositoryChange::of_proposal(review), is_visible)
+}
+
+/// Like [`summarize_proposal`], but complete. Blocks.
+pub fn compare_proposal(
+    store: &Store,
+    review: &Review,
+    is_visible: &dyn Fn(&str) -> bool,
+) -> Vec<PreviewedSubcluster> {
+    compare_all(store, &RepositoryChange::of_proposal(review), is_visible)
 }
 
 /// What changes between two revisions, combined with the latest revisions of the other repositories. Blocks.
@@ -61,14 +96,38 @@ pub fn summarize_revisions(
     [from, to]: [u64; 2],
 ) -> Result<Vec<String>, Error> {
     let subcluster = store.get(name)?;
-    let change = RepositoryChange {
-        subcluster: &subcluster,
-        quarantined: None,
-        base: if from == 0 { Id::ZERO } else { commit_of(&subcluster, from)?.into() },
-        source: commit_of(&subcluster, to)?.into(),
-        paths: changed_files(&subcluster, from, to)?,
+    Ok(summarize(store, &[RepositoryChange::between(&subcluster, [from, to])?], &|_| true))
+}
+
+/// Like [`summarize_revisions`], but complete. Blocks.
+///
+/// # Errors
+/// Same as [`summarize_revisions`].
+pub fn compare_revisions(
+    store: &Store,
+    name: &str,
+    revisions: [u64; 2],
+) -> Result<Arc<Vec<PreviewedSubcluster>>, Error> {
+    let subcluster = store.get(name)?;
+    let changes = [RepositoryChange::between(&subcluster, revisions)?];
+    let key = || {
+        let others = store.snapshots().into_iter().map(|(other, it)| (other.to_string(), it.head));
+        let others = others.filter(|(other, _)| (other == GLOBAL) != (name == GLOBAL));
+        let heads = others.map(|(other, head)| (other, head.map_or(Id::ZERO, |it| it.commit)));
+        let compared = [changes[0].base, changes[0].source].map(|id| (name.to_owned(), id));
+        Vec::from_iter(heads.chain(compared))
     };
-    Ok(summarize(store, &[change], &|_| true))
+    let (recent, before) = (&store.checks.comparisons, key());
+    if let Some((_, known)) = recent.lock().iter().find(|(key, _)| *key == before) {
+        return Ok(known.clone());
+    }
+    let all = Arc::new(compare_all(store, &changes, &|_| true));
+    if all.iter().take(MAX_SUBCLUSTERS).all(|it| it.error.is_none()) && key() == before {
+        let mut recent = recent.lock();
+        recent.push_front((before, all.clone()));
+        recent.truncate(MAX_RECENT);
+    }
+    Ok(all)
 }
 
 /// What an update of `boot` would change. Its commit must have passed the content checks. A change to `global` is
@@ -94,19 +153,27 @@ pub fn preview_commit(
         source: boot.new,
         paths: entries.iter().map(|it| String::from_utf8_lossy(&it.path).into()).collect(),
     }];
+    let effective = compare_all(store, &changes, is_visible);
+    Ok(CommitPreview { patch: text, patch_is_whole: is_whole, warnings, effective })
+}
+
+fn compare_all(
+    store: &Store,
+    changes: &[RepositoryChange<'_>],
+    is_visible: &dyn Fn(&str) -> bool,
+) -> Vec<PreviewedSubcluster> {
     let guard = store.checks.summary_lock.try_lock_for(MAX_WAIT);
-    let names = affected(store, &changes, is_visible).into_iter().enumerate();
+    let names = affected(store, changes, is_visible).into_iter().enumerate();
     let effective = names.map(|(index, name)| {
         let diff = match index {
             _ if guard.is_none() => Err(BUSY.to_owned()),
             MAX_SUBCLUSTERS.. => Err(format!("only {MAX_SUBCLUSTERS} subclusters are compared")),
-            _ => try_compare(store, &name, &changes).ok_or_else(|| FAILED.to_owned()),
+            _ => try_compare(store, &name, changes).ok_or_else(|| FAILED.to_owned()),
         };
         let error = diff.as_ref().err().cloned();
         PreviewedSubcluster { subcluster: name, diff: diff.ok(), error }
     });
-    let effective = effective.collect();
-    Ok(CommitPreview { patch: text, patch_is_whole: is_whole, warnings, effective })
+    effective.collect()
 }
 
 fn change_of<'a>(

@@ -1,13 +1,15 @@
 //! Effective values and the files that nodes read, at any revision.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{Inspection, ValueOrigin};
+use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::evaluate::NodeProfile;
-use ecconfigd_validation::{InspectionError, SiteQuery, inspect, origins_to_blame};
+use ecconfigd_validation::{InspectionError, Site, SiteQuery, inspect, origins_to_blame};
 
-use super::site_files::{RevisionTree, SiteFiles};
+use super::site_files::{RevisionTree, SiteFiles, with_global};
 use crate::{Error, Store, Subcluster, browse};
 
 /// After this time, the authors of further values are not looked up.
@@ -90,6 +92,26 @@ impl InspectionRequest {
         let files = SiteFiles::list(own, global, &store.checks.analyses)?;
         Ok(inspect(&files, nodes, self.node.as_deref(), &self.query))
     }
+}
+
+/// The names of the bindings and of the domains that have a stanza in a subcluster's latest revision. Blocks.
+///
+/// # Errors
+/// If the subcluster does not exist, or a repository cannot be read.
+pub fn scope_names(store: &Store, name: &str) -> Result<[BTreeSet<String>; 2], Error> {
+    let subcluster = store.get(name)?;
+    let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);
+    subcluster.read(|repository| {
+        with_global(store, |global| {
+            let own = RevisionTree::of(repository, head)?;
+            let files = SiteFiles::list(Some(own), global, &store.checks.analyses)?;
+            let site = Site::read_configuration(&files)?;
+            Ok(["binding", "domain"].map(|kind| {
+                let stanzas = site.configuration().stanzas().filter(|stanza| stanza.is(kind));
+                stanzas.filter_map(|stanza| Some(stanza.argument()?.to_owned())).collect()
+            }))
+        })
+    })
 }
 
 fn add_author(

@@ -7,6 +7,7 @@
 //! | `known_nodes` | the nodes that have reported, with their search paths |
 //! | `inspect` | effective values and the files that nodes read |
 //! | `live_change` | validates a change to the live configuration |
+//! | `proposal` | validates a proposal for its reviewers |
 //! | `whole_subcluster` | validation outside a push: new subclusters, manual ref updates, `ecconfigd check` |
 //! | `rules` | finds the rules in the settings that match nothing |
 //! | `effective` | the effective changes of a proposal or a commit |
@@ -19,16 +20,20 @@ mod findings;
 mod inspect;
 mod known_nodes;
 mod live_change;
+mod proposal;
 mod rules;
 mod site_cache;
 mod site_files;
 mod whole_subcluster;
 
-pub use effective::{preview_commit, summarize_proposal, summarize_revisions};
+pub use effective::{
+    compare_proposal, compare_revisions, preview_commit, summarize_proposal, summarize_revisions,
+};
 pub use findings::{Findings, MAX_FINDINGS};
-pub use inspect::InspectionRequest;
+pub use inspect::{InspectionRequest, scope_names};
 pub use known_nodes::known_nodes;
 pub(super) use live_change::{LiveChange, OtherHalf};
+pub use proposal::check_proposal;
 pub use rules::ClusterFacts;
 pub use site_cache::MAX_SITE_BYTES;
 pub use whole_subcluster::{SubclusterReport, check_applied, check_new};
@@ -52,6 +57,7 @@ pub(crate) struct CheckCaches {
     sites: SiteCache,
     /// Held while a change is summarized, which any reader can request and which builds two sites.
     summary_lock: Mutex<()>,
+    comparisons: effective::RecentComparisons,
     pub(crate) settings: SettingsCache,
 }
 

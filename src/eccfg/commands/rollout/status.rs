@@ -262,25 +262,7 @@ pub fn included_lines(status: &RolloutStatus) -> Vec<String> {
 
 /// Completes the phrase "waiting for".
 pub fn waiting_for(wait: &RolloutWait) -> String {
-    let nodes = names(&wait.nodes);
-    match wait.reason {
-        WaitReason::Updates => format!("{nodes} to install and confirm the release"),
-        WaitReason::Bake => "the bake time to end".to_owned(),
-        WaitReason::Traffic => "the gates to reach a verdict".to_owned(),
-        WaitReason::Health => format!("a healthy report from {nodes}"),
-        WaitReason::MissingNodes => format!("{nodes} to report to the new leader"),
-        WaitReason::MailServer if wait.nodes.count == 0 => {
-            "a mail server to confirm the release".to_owned()
-        }
-        WaitReason::MailServer => format!("a mail server to confirm the release ({nodes})"),
-        WaitReason::Subclusters => {
-            format!("the global revision to complete in {}", clean(&wait.subclusters.join(", ")))
-        }
-        WaitReason::Resume => "an administrator to resume the rollout".to_owned(),
-        WaitReason::Freeze => "the freeze to end".to_owned(),
-        WaitReason::Window => "the maintenance window to open".to_owned(),
-        WaitReason::Leader => "the cluster's leader".to_owned(),
-    }
+    wait.describe(clean)
 }
 
 /// The commands that move on a rollout that does not advance by itself.
@@ -326,13 +308,7 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
 
 /// Lists nodes, such as `mta1, mta2 and 30 more`. Without names, only counts them.
 pub fn names(nodes: &NodeSample) -> String {
-    let listed: Vec<String> =
-        nodes.names.iter().take(NodeSample::MAX_NAMES).map(|name| clean(name)).collect();
-    match nodes.count.saturating_sub(listed.len()) {
-        _ if listed.is_empty() => counted(nodes.count, "node"),
-        0 => listed.join(", "),
-        more => format!("{} and {more} more", listed.join(", ")),
-    }
+    nodes.describe(clean)
 }
 
 fn moment(time: u64, now: u64) -> String {

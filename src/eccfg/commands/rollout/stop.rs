@@ -1,6 +1,6 @@
 //! Explains a stopped rollout: why it stopped, and the commands that end the stop.
 
-use ecconfigd_api::{FailedNode, NodeFailure, RolloutStatus, RolloutStop};
+use ecconfigd_api::{FailedNode, NodeFailure, RolloutStatus, RolloutStop, StoppedRange};
 use ecconfigd_base::print::printable;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::counted;
@@ -34,45 +34,10 @@ fn failed_node(FailedNode { node, reason, failure }: &FailedNode) -> Vec<String>
     [format!("  {}: {}", clean(node), failure.summary())].into_iter().chain(output).collect()
 }
 
-/// The stopped revisions of one repository.
-#[derive(Clone, Copy)]
-struct StoppedRange {
-    /// The revision before the oldest.
-    base: u64,
-    newest: u64,
-}
-
-impl StoppedRange {
-    fn new(base: u64, newest: u64) -> Option<Self> {
-        (newest > base).then_some(Self { base, newest })
-    }
-
-    fn is_single(self) -> bool {
-        self.newest - self.base == 1
-    }
-}
-
-fn own_range(stop: &RolloutStop) -> Option<StoppedRange> {
-    StoppedRange::new(stop.base.own.revision, stop.release.own.revision)
-        .filter(|_| stop.subcluster != GLOBAL)
-}
-
-/// Leaves out the changes to the settings at both ends, which must not be undone.
-fn global_range(status: &RolloutStatus, stop: &RolloutStop) -> Option<StoppedRange> {
-    let range = StoppedRange::new(stop.base.global.revision, stop.release.global.revision)?;
-    if status.includes.is_empty() {
-        return Some(range);
-    }
-    let included = status.includes.iter().filter(|included| included.subcluster == GLOBAL);
-    let numbers = included.map(|included| included.revision);
-    let numbers = numbers.filter(|number| range.base < *number && *number <= range.newest);
-    StoppedRange::new(numbers.clone().min()? - 1, numbers.max()?)
-}
-
 /// How to undo the stopped change, starting with "run". `local` is the subcluster of this node's working copy.
 pub fn revert_command(status: &RolloutStatus, local: Option<&str>) -> Option<String> {
     let stop = status.stop.as_ref()?;
-    let (own, global) = (own_range(stop), global_range(status, stop));
+    let (own, global) = (stop.own_range(), stop.global_range(&status.includes));
     // `revert-revision` is preferred, because it keeps the commits that are queued behind the stop.
     let is_single = own.into_iter().chain(global).all(StoppedRange::is_single);
     let command = if is_single { "eccfg revert-revision" } else { "eccfg rollback" };
@@ -106,6 +71,6 @@ fn location(status: &RolloutStatus, local: Option<&str>) -> String {
     let stop = status
         .stop
         .as_ref()
-        .filter(|stop| own_range(stop).is_some() && Some(&*stop.subcluster) != local);
+        .filter(|stop| stop.own_range().is_some() && Some(&*stop.subcluster) != local);
     stop.map(|stop| format!(" on a node of {}", clean(&stop.subcluster))).unwrap_or_default()
 }

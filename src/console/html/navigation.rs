@@ -1,0 +1,108 @@
+//! The navigation beside every page.
+
+use askama::Template;
+
+use crate::login::Visitor;
+
+/// The entry of the navigation that a page belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NavigationSection {
+    Overview,
+    Rollouts,
+    Proposals,
+    Nodes,
+    History,
+    Files,
+    Explore,
+    Servers,
+    Notifications,
+    Accounts,
+    Audit,
+    Help,
+}
+
+impl NavigationSection {
+    const CONFIGURATION: [Self; 7] = [
+        Self::Overview,
+        Self::Rollouts,
+        Self::Proposals,
+        Self::Nodes,
+        Self::History,
+        Self::Files,
+        Self::Explore,
+    ];
+    const ADMINISTRATION: [Self; 5] =
+        [Self::Servers, Self::Notifications, Self::Accounts, Self::Audit, Self::Help];
+
+    /// The label, the path of the section's first page, and the name of its icon.
+    fn parts(self) -> (&'static str, &'static str, &'static str) {
+        match self {
+            Self::Overview => ("Overview", "/", "overview"),
+            Self::Rollouts => ("Rollouts", "/console/rollouts", "rollouts"),
+            Self::Proposals => ("Proposals", "/console/proposals", "proposals"),
+            Self::Nodes => ("Nodes", "/console/nodes", "nodes"),
+            Self::History => ("History", "/console/history", "history"),
+            Self::Files => ("Files", "/console/files", "files"),
+            Self::Explore => ("Explore", "/console/explore", "explore"),
+            Self::Servers => ("Servers", "/console/members", "servers"),
+            Self::Notifications => ("Notifications", "/console/notifications", "notifications"),
+            Self::Accounts => ("Accounts", "/console/accounts", "accounts"),
+            Self::Audit => ("Audit log", "/console/audit", "audit"),
+            Self::Help => ("Help", "/console/help", "help"),
+        }
+    }
+
+    pub(super) fn label(self) -> &'static str {
+        self.parts().0
+    }
+
+    pub(super) fn path(self) -> &'static str {
+        self.parts().1
+    }
+}
+
+/// The navigation as one visitor sees it.
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"<nav id="navigation" aria-label="Console">
+{%- for section in self.sections() %}{% if let NavigationSection::Servers = section %}<p>Administration</p>{% endif -%}
+<a class="to-{{ section.parts().2 }}" href="{{ section.path() }}"{% if self.is_current(section) %} aria-current="true"{% endif %}>{{ section.label() }}
+{%- if let Some((class, count, meaning)) = self.count(section) %} <span class="{{ class }}" title="{{ count }} {{ meaning }}">{{ count }}</span>{% endif %}</a>
+{% endfor %}</nav>"#
+)]
+pub(crate) struct Sidebar<'a> {
+    pub(crate) visitor: &'a Visitor,
+    pub(crate) current: Option<NavigationSection>,
+    pub(crate) stopped_rollouts: usize,
+    pub(crate) proposals: usize,
+}
+
+impl<'a> Sidebar<'a> {
+    /// The navigation without a current section and without counts.
+    pub(crate) fn plain(visitor: &'a Visitor) -> Self {
+        Self { visitor, current: None, stopped_rollouts: 0, proposals: 0 }
+    }
+
+    fn sections(&self) -> Vec<NavigationSection> {
+        let is_offered = |section: &NavigationSection| {
+            !matches!(section, NavigationSection::Accounts | NavigationSection::Audit)
+                || self.visitor.caller.is_administrator()
+        };
+        let all = NavigationSection::CONFIGURATION.into_iter();
+        all.chain(NavigationSection::ADMINISTRATION).filter(is_offered).collect()
+    }
+
+    fn is_current(&self, section: &NavigationSection) -> bool {
+        self.current == Some(*section)
+    }
+
+    fn count(&self, section: &NavigationSection) -> Option<(&'static str, usize, &'static str)> {
+        let count = match section {
+            NavigationSection::Rollouts => ("count bad", self.stopped_rollouts, "stopped"),
+            NavigationSection::Proposals => ("count", self.proposals, "awaiting approval"),
+            _ => return None,
+        };
+        (count.1 > 0).then_some(count)
+    }
+}

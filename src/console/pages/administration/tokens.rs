@@ -1,0 +1,115 @@
+//! Showing and revoking API tokens.
+
+use ecconfigd_api::TokenStatus;
+use ecconfigd_base::time::{duration, unix_now, utc};
+use ecconfigd_control::{Error, tokens};
+use ecconfigd_http::response::Body;
+use ecconfigd_policy::access::Action;
+use hyper::Response;
+use tokio::runtime::Handle;
+
+use crate::html::{
+    ButtonRow, ButtonStyle, Card, FactList, HtmlForm, HtmlTable, Notice, Page, Paragraph, Phrase,
+    Tone, see_other,
+};
+use crate::pages::phrases::ago;
+use crate::parameters::url;
+use crate::visit::Visit;
+
+const LABELS: [&str; 5] = ["Role", "Subclusters", "Created", "Last used", "Expires"];
+
+/// The values for [`LABELS`].
+fn values(token: &TokenStatus) -> [Phrase; 5] {
+    // Rounded, so that a new token for 90 days does not show 89.
+    let remaining = (token.expires - unix_now()).max(0).cast_unsigned().next_multiple_of(60);
+    [
+        token.role.as_str().into(),
+        if token.subclusters.is_empty() {
+            "All".into()
+        } else {
+            token.subclusters.join(", ").into()
+        },
+        ago(token.created),
+        token.last_used.map_or(Phrase::muted("never"), ago),
+        Phrase::time(&format!("in {}", duration(remaining)), &utc(token.expires)),
+    ]
+}
+
+pub(super) fn facts(token: &TokenStatus) -> FactList {
+    FactList::new(LABELS.into_iter().zip(values(token)))
+}
+
+fn is_own(visit: &Visit, account: &str) -> bool {
+    account == visit.visitor.caller.account.name
+}
+
+/// The page that lists a token.
+fn list_of(visit: &Visit, token: &TokenStatus) -> &'static str {
+    if is_own(visit, &token.account) { "account" } else { "accounts" }
+}
+
+pub(super) fn table(visit: &Visit, all: &[TokenStatus]) -> HtmlTable {
+    let row = |token: &TokenStatus| {
+        let name = Phrase::muted(format_args!("{}/", token.account)) + Phrase::strong(&token.name);
+        let href = url("revoke-token", &[("id", &token.id)]);
+        let action = match is_own(visit, &token.account) {
+            true => Action::ChangeOwnTokens,
+            false => Action::RevokeAnyToken,
+        };
+        let revoke = (visit.visitor.caller.may(&visit.app, action))
+            .then(|| Phrase::button(ButtonStyle::Risky, "Revoke…", href));
+        let [role, subclusters, created, used, expires] = values(token);
+        [name, role, subclusters, created, used, expires, revoke.unwrap_or_default()]
+    };
+    let [role, subclusters, created, used, expires] = LABELS;
+    HtmlTable::new(
+        ["Token", role, subclusters, created, used, expires, "Action"],
+        all.iter().map(row),
+    )
+}
+
+/// Confirms the revocation of the token in the `revoked` parameter, if it has indeed been revoked.
+pub(super) fn add_revocation_notice(visit: &Visit, page: &mut Page) {
+    let (state, wanted) = (visit.app.log.state(), visit.parameters.get("revoked"));
+    let sees_all = visit.visitor.caller.may(&visit.app, Action::ReadAllTokens);
+    let found =
+        state.api_tokens.iter().find(|(id, token)| *id == wanted && token.revoked.is_some());
+    if let Some((_, token)) = found.filter(|(_, token)| sees_all || is_own(visit, &token.account)) {
+        let text = format!("Revoked token {}/{}.", token.account, token.name);
+        page.add(Notice::new(Tone::Good, text));
+    }
+}
+
+pub(crate) fn confirm_revocation(visit: &Visit) -> Result<Page, Error> {
+    let found = tokens::find(&visit.app, &visit.visitor.caller, visit.parameters.get("id"));
+    let token = Handle::current().block_on(found)?;
+    let back = url(list_of(visit, &token), &[]);
+    let mut page = Page::new(format!("Revoke token {}/{}?", token.account, token.name));
+    page.breadcrumbs = vec![Phrase::link(&token.account, back.clone()), "Revoke token".into()];
+    let form = HtmlForm::post("revoke-token", &visit.visitor.token).hidden("id", &token.id);
+    let form = form.button(ButtonStyle::Destructive, "", "Revoke token");
+    let effect = "Everything that uses this token loses access immediately. This cannot be undone.";
+    page.add(
+        Card::new("")
+            .with(facts(&token))
+            .with(Paragraph::of(effect))
+            .with(ButtonRow::confirm(form, back)),
+    );
+    Ok(page)
+}
+
+pub(crate) fn revoke(visit: &Visit) -> Result<Response<Body>, Error> {
+    let revocation = tokens::revoke(&visit.app, &visit.visitor.caller, visit.parameters.get("id"));
+    let revocation = Handle::current().block_on(revocation)?;
+    let (token, missed) = (&revocation.status, revocation.missed.join(", "));
+    if missed.is_empty() {
+        return Ok(see_other(&url(list_of(visit, token), &[("revoked", &token.id)])));
+    }
+    let mut page = Page::new(format!("Revoked token {}/{}", token.account, token.name));
+    let warning = format!(
+        "These servers did not respond, and accept the token for reading until they reconnect: {missed}."
+    );
+    page.add(Notice::new(Tone::Warning, warning));
+    page.action(Phrase::button(ButtonStyle::Plain, "Done", url(list_of(visit, token), &[])));
+    Ok(visit.respond(&page))
+}

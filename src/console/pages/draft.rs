@@ -1,0 +1,146 @@
+//! Previews and commits the changes that administrators make. They follow the same rules as a push.
+
+use ecconfigd_api::{CommitOutcome, CommitResponse, ErrorCode, Problem};
+use ecconfigd_control::Error;
+use ecconfigd_control::push::{DraftCommit, Push};
+use ecconfigd_http::response::Body;
+use ecconfigd_policy::access::Action;
+use ecconfigd_repository::{self as repository, NewFiles, Subcluster};
+use hyper::Response;
+
+use super::{preview, proposal};
+use crate::html::{ButtonStyle, Card, HtmlForm, Notice, Page, Phrase, Tone, see_other};
+use crate::parameters::url;
+use crate::visit::Visit;
+
+/// New files on top of one revision.
+pub(super) struct ConsoleDraft<'a> {
+    pub(super) visit: &'a Visit,
+    pub(super) subcluster: &'a Subcluster,
+    /// The revision that must still be the newest.
+    pub(super) parent: u64,
+    pub(super) files: NewFiles<'a>,
+}
+
+/// The form that confirms a preview.
+pub(super) struct ConfirmationForm {
+    /// Has the hidden fields that identify the change.
+    pub(super) form: HtmlForm,
+    /// The commit message, unless the visitor has typed another.
+    pub(super) message: String,
+    pub(super) style: ButtonStyle,
+    pub(super) label: String,
+}
+
+impl ConsoleDraft<'_> {
+    fn run(&self, message: &str, dry_run: bool) -> Result<CommitResponse, Error> {
+        let (app, caller) = (&*self.visit.app, &self.visit.visitor.caller);
+        app.authorize(caller.actor(), Action::Push(self.subcluster.name().as_str()))?;
+        let draft = DraftCommit { dry_run, ..DraftCommit::new(self.parent, self.files, message) };
+        match (Push { app, subcluster: self.subcluster, caller }).commit_draft(&draft) {
+            Err(Error::Problem(problem)) if problem.code == ErrorCode::Stale => Err(outdated()),
+            accepted => Ok(accepted?.response),
+        }
+    }
+
+    /// What committing would do. Changes nothing.
+    pub(super) fn dry_run(&self, message: &str) -> Result<CommitResponse, Error> {
+        self.run(if message.trim().is_empty() { "Preview" } else { message }, true)
+    }
+
+    /// Commits, and redirects to the new revision. A change that needs approval redirects to its proposal.
+    pub(super) fn commit(&self, message: &str) -> Result<Response<Body>, Error> {
+        let (name, response) = (self.subcluster.name().as_str(), self.run(message, false)?);
+        match (response.outcome, response.proposal, response.revision) {
+            (_, Some(proposal), _) => Ok(see_other(&proposal::url_of(name, &proposal))),
+            (CommitOutcome::Committed, _, Some(revision)) => {
+                Ok(see_other(&url("revision", &[("s", &name), ("r", &revision)])))
+            }
+            _ => Err(repository::Error::BadRef("no changes to commit".into()).into()),
+        }
+    }
+
+    /// Adds the confirmation, if the change can be committed, and below it the preview.
+    pub(super) fn add_preview(&self, page: &mut Page, mut confirmation: ConfirmationForm) {
+        let response = match self.dry_run(&confirmation.message) {
+            Ok(response) => response,
+            Err(error) => return add_failure(page, &error),
+        };
+        if response.proposal.is_none() && preview::can_commit(&response) {
+            confirmation.label = preview::commit_label(&response, &confirmation.label);
+            if response.needs_approval {
+                confirmation.style = ButtonStyle::Primary;
+            }
+            page.add(confirmation.card(self.visit, self.parent));
+        }
+        add_dry_run(page, self.subcluster.name().as_str(), &response);
+    }
+}
+
+impl ConfirmationForm {
+    /// The form names `parent`, so that it never acts on a revision that the preview did not include.
+    pub(super) fn card(self, visit: &Visit, parent: u64) -> Card {
+        let typed = Some(visit.parameters.get("message")).filter(|typed| !typed.is_empty());
+        // A link must not choose the message.
+        let typed =
+            typed.filter(|_| visit.visitor.check_token(visit.parameters.get("token")).is_ok());
+        let form = self.form.hidden("newest", parent);
+        let form = form.field("text", "message", "Commit message", typed.unwrap_or(&self.message));
+        Card::new("").with(form.growing().button(self.style, "commit", self.label))
+    }
+}
+
+/// Adds the result of a dry run.
+pub(super) fn add_dry_run(page: &mut Page, subcluster: &str, response: &CommitResponse) {
+    let Some(name) = &response.proposal else {
+        return preview::add_dry_run(page, subcluster, response);
+    };
+    let link = Phrase::link(format_args!("proposal {name}"), proposal::url_of(subcluster, name));
+    page.add(Notice::new(
+        Tone::Pending,
+        Phrase::from("This change is awaiting approval as ") + link + ".",
+    ));
+}
+
+/// Shows why a change was not committed.
+pub(super) fn add_failure(page: &mut Page, error: &Error) {
+    // Do not report this as rejected, because the outcome may be unknown. The error message explains that.
+    if error.status().is_server_error() {
+        tracing::error!("cannot commit a change from the console: {}", error.chain());
+        return page.fail(error.status(), &error.public());
+    }
+    page.fail(error.status(), &format!("Change rejected: {}", error.public()));
+}
+
+/// Builds a preview page, which starts with the error of the previous attempt if there was one.
+type PreviewFunction = fn(&Visit, Option<&Error>) -> Result<Page, Error>;
+
+/// Returns the result of a confirmation. After a failure, shows a current preview.
+pub(super) fn or_preview(
+    visit: &Visit,
+    result: Result<Response<Body>, Error>,
+    preview: PreviewFunction,
+) -> Result<Response<Body>, Error> {
+    result.or_else(|error| match preview(visit, Some(&error)) {
+        Ok(page) => Ok(visit.respond(&page)),
+        Err(_) => Err(error),
+    })
+}
+
+/// Checks that the submitted preview was based on revision `newest`, and returns it.
+pub(super) fn previewed(visit: &Visit, newest: u64) -> Result<u64, Error> {
+    visit.parameters.number("newest")?.filter(|shown| *shown == newest).ok_or_else(outdated)
+}
+
+/// Whether to offer the visitor changes to a subcluster.
+pub(super) fn may_change(visit: &Visit, subcluster: &str) -> bool {
+    let may = |action| visit.visitor.caller.may(&visit.app, action);
+    may(Action::Commit) && may(Action::Push(subcluster))
+}
+
+fn outdated() -> Error {
+    let text = "a newer revision has just been committed\n\
+                note: nothing was changed\n\
+                hint: review the change again before you confirm it";
+    Problem::new(ErrorCode::Stale, text).into()
+}

@@ -1,0 +1,247 @@
+//! The effective values of options in a scope, and the statements that they come from.
+
+use std::collections::BTreeSet;
+
+use ecconfigd_api::{
+    EffectiveValue, Evaluation, EvaluationNote, Inspection, InspectionResult, ValueOrigin,
+};
+use ecconfigd_control::Error;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::access::Action;
+use ecconfigd_repository::{InspectionRequest, known_nodes, scope_names};
+use ecconfigd_validation::evaluate::{NodeProfile, OptionQuery};
+use ecconfigd_validation::options::{self, ValueType};
+use ecconfigd_validation::{InspectionError, SiteQuery, counted};
+use hyper::StatusCode;
+use tokio::runtime::Handle;
+
+use super::preview::source_link;
+use crate::html::{
+    ButtonStyle, Card, EmptyState, FactList, HtmlForm, HtmlTable, Notice, Page, Paragraph, Phrase,
+    Tone,
+};
+use crate::parameters::url;
+use crate::visit::Visit;
+
+/// Values per page, in the list of all options.
+const VALUES: usize = 200;
+/// Cards per page, if the nodes differ in one option.
+const CARDS: usize = 20;
+/// Maximum number of suggestions for nodes, bindings and domains.
+const MAX_SUGGESTIONS: usize = 1_000;
+/// Maximum number of nodes that are named for a value.
+const MAX_NAMED_NODES: usize = 3;
+/// Maximum number of notes in one place.
+const MAX_NOTES: usize = 20;
+
+/// The result of a query, with the subcluster that it is about.
+struct Exploration<'a> {
+    visit: &'a Visit,
+    subcluster: &'a str,
+    inspection: &'a Inspection,
+}
+
+pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
+    let (app, caller) = (&visit.app, &visit.visitor.caller);
+    let mut page = Page::new("Explore");
+    page.subtitle =
+        "The value that the mail server uses for an option, and where it comes from.".into();
+    let all = app.store.names();
+    let mut names = Vec::from_iter(all.iter().map(|name| name.as_str()));
+    names.retain(|name| *name != GLOBAL && caller.may(app, Action::ReadFiles(name)));
+    let first = names.iter().find(|name| **name == "default").or(names.first()).copied();
+    let wanted = Some(visit.parameters.get("s")).filter(|name| !matches!(*name, "" | GLOBAL));
+    let Some(name) = wanted.or(first) else {
+        let next =
+            Phrase::from("To create one, run ") + Phrase::typed("eccfg subcluster create NAME");
+        page.add(EmptyState::new("There are no subclusters", next));
+        return Ok(page);
+    };
+    app.authorize(caller.actor(), Action::ReadFiles(name))?;
+    // A large configuration needs as much memory as a large file.
+    let _permit = Handle::current().block_on(app.pools.large_reads.acquire_for(caller))?;
+    let nodes = known_nodes(visit.reports.iter().flat_map(|it| it.most_trusted_first()), name);
+    page.section("", form(visit, name, &names, &nodes)?);
+    match evaluate(visit, name, &nodes)? {
+        Ok(inspection) => {
+            Exploration { visit, subcluster: name, inspection: &inspection }.add_to(&mut page)
+        }
+        Err(error) => page.fail(StatusCode::BAD_REQUEST, &error.to_string()),
+    }
+    Ok(page)
+}
+
+fn form(
+    visit: &Visit,
+    name: &str,
+    subclusters: &[&str],
+    nodes: &[NodeProfile],
+) -> Result<HtmlForm, Error> {
+    let text =
+        |form: HtmlForm, name, label| form.field("text", name, label, visit.parameters.get(name));
+    let [bindings, domains] = scope_names(&visit.app.store, name)?;
+    let options = options::all().iter().filter(|spec| spec.value_type != ValueType::Stanza);
+    let choices = subclusters.iter().map(|name| (name, name));
+    let mut form = HtmlForm::get("explore").select("s", "Subcluster", name, choices);
+    form = text(form, "node", "Node")
+        .suggesting(nodes.iter().map(|it| &it.name).take(MAX_SUGGESTIONS));
+    form = text(form, "binding", "Binding").suggesting(bindings.iter().take(MAX_SUGGESTIONS));
+    form = text(form, "domain", "Domain").suggesting(domains.iter().take(MAX_SUGGESTIONS));
+    form =
+        text(form, "option", "Option").suggesting(BTreeSet::from_iter(options.map(|it| it.name)));
+    Ok(form.button(ButtonStyle::Primary, "", "Show"))
+}
+
+/// The inner error means that the query is at fault.
+fn evaluate(
+    visit: &Visit,
+    name: &str,
+    nodes: &[NodeProfile],
+) -> Result<Result<Inspection, InspectionError>, Error> {
+    let given = |name| Some(visit.parameters.get(name).trim()).filter(|text| !text.is_empty());
+    let scopes = ["binding", "domain"].into_iter().filter_map(|it| Some([it, given(it)?]));
+    let query = match OptionQuery::parse(&Vec::from_iter(scopes.flatten().chain(given("option")))) {
+        Ok(query) => SiteQuery::Values(Box::new(query)),
+        Err(error) => return Ok(Err(error.into())),
+    };
+    let node = given("node").map(str::to_owned);
+    let request = InspectionRequest { query, node, revision: None, global_revision: None };
+    Ok(request.run(&visit.app.store, name, nodes)?)
+}
+
+impl Exploration<'_> {
+    fn add_to(&self, page: &mut Page) {
+        let InspectionResult::Values(found) = &self.inspection.result else { return };
+        let silent = self.visit.reports.iter().flat_map(|reports| &reports.silent);
+        let silent =
+            silent.map(|it| format!("Server {it} did not respond, so nodes may be missing."));
+        for warning in self.inspection.warnings.iter().cloned().chain(silent) {
+            page.add(Notice::new(Tone::Warning, warning));
+        }
+        let size = if found.option.is_some() { CARDS } else { VALUES };
+        let (shown, links) = self.visit.paged(found.values.len(), size);
+        match found.option {
+            Some(_) => found.values[shown].iter().for_each(|it| page.add(self.card(found, it))),
+            None => page.section(
+                format!("Options set for {}", scope(found)),
+                self.table(&found.values[shown]),
+            ),
+        }
+        page.add(links);
+        found.notes.iter().take(MAX_NOTES).for_each(|it| page.add(note(it)));
+        let Inspection { revision, global_revision, .. } = self.inspection;
+        let [own, global] = [revision, global_revision].map(|it| it.unwrap_or_default());
+        page.add(Paragraph::muted(format!(
+            "Evaluated for {} r{own} and global r{global}. A node may still run an earlier release.",
+            self.subcluster
+        )));
+    }
+
+    fn table(&self, values: &[EffectiveValue]) -> HtmlTable {
+        let row = |value: &EffectiveValue| {
+            let [node, binding, domain] =
+                ["node", "binding", "domain"].map(|it| self.visit.parameters.get(it));
+            let href = url(
+                "explore",
+                &[
+                    ("s", &self.subcluster),
+                    ("node", &node),
+                    ("binding", &binding),
+                    ("domain", &domain),
+                    ("option", &value.option),
+                ],
+            );
+            let origin = value.origin.as_ref();
+            let notes =
+                value.notes.iter().take(MAX_NOTES).map(|it| Phrase::marked("detail", &it.text));
+            [
+                Phrase::link(&value.option, href),
+                Phrase::typed(value.value.as_deref().unwrap_or("not set"))
+                    + Phrase::join("", notes),
+                node_names(&value.nodes).into(),
+                origin.map(|it| Phrase::from(&it.stanza)).unwrap_or_default(),
+                origin.map_or_else(|| Phrase::muted("default"), |it| self.source(it)),
+            ]
+        };
+        HtmlTable::new(["Option", "Value", "Only on", "Set in", "Source"], values.iter().map(row))
+            .or_empty("No option is set in this scope", "Enter an option to see its default.")
+    }
+
+    fn card(&self, found: &Evaluation, value: &EffectiveValue) -> Card {
+        let shown = value.value.as_ref().map_or(" is not set".to_owned(), |it| format!(" = {it}"));
+        let mut card = Card::new(format!("{}{shown}", value.option));
+        if value.origin.is_none() && value.value.is_some() {
+            card = card.action(Phrase::badge(Tone::Neutral, "Default"));
+        }
+        if value.needs_restart {
+            card = card.action(Phrase::badge(Tone::Warning, "A change needs a restart"));
+        }
+        let origin = value.origin.as_ref();
+        let nodes = match (&value.nodes[..], self.visit.parameters.get("node").trim()) {
+            ([], "") => "all nodes".to_owned(),
+            ([], node) => node.to_owned(),
+            (nodes, _) => node_names(nodes),
+        };
+        card = card.with(FactList::new([
+            ("Scope", scope(found).into()),
+            ("Nodes", nodes.into()),
+            ("Source", origin.map(|it| self.source(it)).unwrap_or_default()),
+            ("Set in", origin.map(|it| Phrase::from(&it.stanza)).unwrap_or_default()),
+            ("Last changed", origin.and_then(|it| self.last_change(it)).unwrap_or_default()),
+            ("Limit", value.sharing.as_ref().map(|it| Phrase::from(&it.text)).unwrap_or_default()),
+            ("Search order", value.chain.join(" → ").into()),
+        ]));
+        let earlier = value.overrides.iter().map(|it| (it, "earlier in the same stanza"));
+        let hidden = value.hides.iter().map(|it| (it, "later in the search order"));
+        let rows = earlier.chain(hidden).map(|(origin, reason)| {
+            [
+                Phrase::typed(&origin.value),
+                (&origin.stanza).into(),
+                self.source(origin),
+                Phrase::muted(reason),
+            ]
+        });
+        card = card.with(HtmlTable::new(["Overrides", "Set in", "Source", "Reason"], rows));
+        value.notes.iter().take(MAX_NOTES).fold(card, |card, it| card.with(note(it)))
+    }
+
+    fn source(&self, origin: &ValueOrigin) -> Phrase {
+        let Inspection { revision, global_revision, .. } = *self.inspection;
+        let revision = if is_in_global(origin) { global_revision } else { revision };
+        source_link(self.subcluster, revision, &origin.file, origin.line as usize)
+    }
+
+    fn last_change(&self, origin: &ValueOrigin) -> Option<Phrase> {
+        let name = if is_in_global(origin) { GLOBAL } else { self.subcluster };
+        let link = super::phrases::revision_link(name, origin.revision?);
+        Some(link + " by " + origin.author.as_ref()?)
+    }
+}
+
+fn is_in_global(origin: &ValueOrigin) -> bool {
+    origin.file.starts_with("global/")
+}
+
+fn scope(found: &Evaluation) -> &str {
+    if found.scope.is_empty() { "the global scope" } else { &found.scope }
+}
+
+fn note(note: &EvaluationNote) -> Paragraph {
+    let nodes = if note.nodes.is_empty() {
+        String::new()
+    } else {
+        format!(" (on {})", node_names(&note.nodes))
+    };
+    Paragraph::muted(format!("Note: {}{nodes}", note.text))
+}
+
+/// An empty name stands for the nodes that have no directory of their own.
+fn node_names(nodes: &[String]) -> String {
+    let named = nodes.iter().take(MAX_NAMED_NODES);
+    let named =
+        Vec::from_iter(named.map(|it| if it.is_empty() { "other nodes" } else { it })).join(", ");
+    match nodes.len().saturating_sub(MAX_NAMED_NODES) {
+        0 => named,
+        rest => format!("{named} and {}", counted(rest, "more node")),
+    }
+}

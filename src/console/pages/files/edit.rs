@@ -1,0 +1,256 @@
+//! The editor for small files, existing or new. After any error, the form is shown again with the submitted text.
+
+use std::collections::BTreeMap;
+
+use ecconfigd_api::{CommitDiagnostic, ContentEncoding, FileOperation};
+use ecconfigd_control::Error;
+use ecconfigd_http::response::Body;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_momentum::masking::mask;
+use ecconfigd_policy::access::Action;
+use ecconfigd_repository::{self as repository, BrowsedPath, NewFiles, browse};
+use hyper::Response;
+
+use super::{check_changeable, is_secret, page_at};
+use crate::html::{
+    ButtonStyle, Card, DiffRows, Page, Paragraph, SourceFile, SourceLines, TextEditor, Tone,
+};
+use crate::pages::draft::{ConsoleDraft, add_dry_run, add_failure};
+use crate::pages::history::changes::ROWS;
+use crate::pages::preview::{can_commit, commit_label, source_link};
+use crate::placeholders;
+use crate::visit::{BrowsedLocation, Visit};
+
+/// Maximum size of an editable file, in bytes.
+const MAX_FILE: usize = 128 << 10;
+
+/// Whether the file survives a round trip through a browser, which requires UTF-8 and consistent line endings.
+pub(super) fn is_editable(file: &BrowsedPath) -> bool {
+    let BrowsedPath::Text(text) = file else { return false };
+    text.len() <= MAX_FILE
+        && !text.contains(char::REPLACEMENT_CHARACTER)
+        && !text.contains(placeholders::PREFIX)
+        && with_line_ends_of(text, text) == *text
+}
+
+fn with_line_ends_of(original: &str, typed: &str) -> String {
+    let text = typed.replace('\r', "");
+    if original.contains('\r') { text.replace('\n', "\r\n") } else { text }
+}
+
+/// A file in the editor, and the page that shows it.
+struct EditSession<'a> {
+    visit: &'a Visit,
+    /// The file that was opened or, for a new file, the directory.
+    at: BrowsedLocation<'a>,
+    path: String,
+    /// The content when the editor was opened. Missing for a new file.
+    original: BrowsedPath,
+    page: Page,
+    /// The lines that have diagnostics, from 1.
+    marks: BTreeMap<usize, Tone>,
+    /// The label of the commit button, if a preview has shown that the change will be accepted.
+    confirmation: Option<String>,
+}
+
+pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
+    let session = EditSession::existing(visit)?;
+    let text = placeholders::insert(session.original.text());
+    Ok(session.into_page(&text))
+}
+
+pub(crate) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
+    Ok(EditSession::existing(visit)?.submit())
+}
+
+pub(crate) fn create_page(visit: &Visit) -> Result<Page, Error> {
+    let at = visit.location()?;
+    let path = format!("{}/", at.path);
+    Ok(EditSession::new_file(visit, at, &path).into_page(""))
+}
+
+pub(crate) fn submit_creation(visit: &Visit) -> Result<Response<Body>, Error> {
+    Ok(EditSession::new_file(visit, visit.location()?, visit.parameters.get("name")).submit())
+}
+
+impl<'a> EditSession<'a> {
+    fn existing(visit: &'a Visit) -> Result<Self, Error> {
+        let at = visit.location()?;
+        check_changeable(at.path)?;
+        let original = browse::content(&at.subcluster, at.revision, at.path)?;
+        if !is_editable(&original) {
+            let text = "only small UTF-8 files can be edited here\nhint: use git or eccfg instead";
+            return Err(Error::BadRequest(text.into()));
+        }
+        let (page, path) =
+            (page_at(&at, format!("Edit {}", at.path), Some("Edit")), at.path.into());
+        Ok(Self { visit, at, path, original, page, marks: BTreeMap::new(), confirmation: None })
+    }
+
+    fn new_file(visit: &'a Visit, at: BrowsedLocation<'a>, path: &str) -> Self {
+        let page = page_at(&at, format!("New file in {}", at.name), Some("New file"));
+        let (path, original) = (path.trim().trim_start_matches('/').into(), BrowsedPath::Missing);
+        Self { visit, at, path, original, page, marks: BTreeMap::new(), confirmation: None }
+    }
+
+    fn is_new(&self) -> bool {
+        self.original == BrowsedPath::Missing
+    }
+
+    fn submit(mut self) -> Response<Body> {
+        let visit = self.visit;
+        let typed = with_line_ends_of(self.original.text(), visit.parameters.get("content"));
+        // Too large for the editor, whose gutter grows with the text.
+        let result = match typed.len() > 2 * MAX_FILE {
+            true => Err(Error::TooLarge(MAX_FILE as u64)),
+            false => self.commit_or_preview(&typed),
+        };
+        match result {
+            Ok(Some(redirect)) => return redirect,
+            Ok(None) => {}
+            Err(error) => add_failure(&mut self.page, &error),
+        }
+        visit.respond(&self.into_page(&typed))
+    }
+
+    /// Returns the redirect after a commit. Otherwise, adds the preview to the page.
+    fn commit_or_preview(&mut self, typed: &str) -> Result<Option<Response<Body>>, Error> {
+        check_changeable(&self.path)?;
+        let text = placeholders::restore(self.original.text(), typed, MAX_FILE)?;
+        let subcluster = self.at.subcluster.clone();
+        let current = browse::content(&subcluster, self.at.newest, &self.path)?;
+        if current != self.original {
+            return self.add_conflict(&current, &text).map(|()| None);
+        }
+        let write = [FileOperation::Write {
+            path: self.path.clone(),
+            content: text.clone(),
+            encoding: ContentEncoding::Text,
+            executable: None,
+        }];
+        let (visit, files) = (self.visit, NewFiles::Edited(&write));
+        let draft = ConsoleDraft { visit, subcluster: &subcluster, parent: self.at.newest, files };
+        let message = visit.parameters.get("message");
+        let mut response = match visit.parameters.get("do") {
+            "commit" => match draft.commit(message) {
+                Ok(redirect) => return Ok(Some(redirect)),
+                Err(error) => {
+                    add_failure(&mut self.page, &error);
+                    match draft.dry_run("") {
+                        Ok(response) if response.preview.is_some() => response,
+                        _ => return Ok(None),
+                    }
+                }
+            },
+            _ => draft.dry_run(message)?,
+        };
+        if can_commit(&response) {
+            self.confirmation = Some(commit_label(&response, "Commit"));
+        } else if let Some(preview) = &mut response.preview {
+            // The effect of files that cannot be parsed is meaningless.
+            preview.effective.clear();
+        }
+        // The editor shows the diagnostics at their lines, so the preview must not repeat them.
+        let diagnostics = std::mem::take(&mut response.diagnostics);
+        let is_remark = |line: &&str| !diagnostics.iter().any(|it| line.contains(&it.message));
+        response.messages = Vec::from_iter(response.messages.lines().filter(is_remark)).join("\n");
+        self.add_diagnostics(&diagnostics, &text);
+        add_dry_run(&mut self.page, self.at.name, &response);
+        Ok(None)
+    }
+
+    /// Shows that somebody else has changed or created the file.
+    fn add_conflict(&mut self, current: &BrowsedPath, text: &str) -> Result<(), Error> {
+        if self.is_new() {
+            return Err(repository::Error::BadRef(format!("{} already exists", self.path)).into());
+        }
+        let reason = "this file has changed since you opened it\n\
+                      hint: copy your change, then edit the newest version";
+        add_failure(&mut self.page, &repository::Error::BadRef(reason.into()).into());
+        for (heading, new) in [("Their change", current.text()), ("Your change", text)] {
+            let rows = DiffRows::new(&self.at.title(), self.original.text(), new)?;
+            self.page.section(heading, rows.block(0..ROWS));
+        }
+        Ok(())
+    }
+
+    /// Shows each diagnostic below its line, also if that is in another file. `text` is the edited file.
+    fn add_diagnostics(&mut self, diagnostics: &[CommitDiagnostic], text: &str) {
+        let mut files: BTreeMap<_, BTreeMap<usize, Vec<(Tone, String)>>> = BTreeMap::new();
+        for found in diagnostics {
+            let (name, path) = match found.file.split_once('/') {
+                Some((GLOBAL, path)) => (GLOBAL, path),
+                _ => (found.subcluster.as_deref().unwrap_or(self.at.name), found.file.as_str()),
+            };
+            let is_other_file = (name, path) != (self.at.name, &self.path);
+            let lines = files.entry((is_other_file, name, path)).or_default();
+            lines.entry(found.line).or_default().push(note(found));
+        }
+        for ((is_other_file, name, path), notes) in files {
+            let worst = |notes: &[(Tone, String)]| notes.iter().map(|note| note.0).min();
+            let elsewhere =
+                if name == self.at.name { String::new() } else { format!(" of {name}") };
+            let mut card = Card::new(format!("Problems in {path}{elsewhere}"));
+            card = card
+                .toned(notes.values().filter_map(|it| worst(it)).min().unwrap_or(Tone::Neutral));
+            let other = is_other_file.then(|| self.other_file(name, path));
+            if let Some(other) = &other
+                && let Some(line) = notes.keys().next().filter(|_| !other.is_empty())
+            {
+                card = card.action(source_link(name, None, path, *line));
+            }
+            if !is_other_file {
+                self.marks.extend(notes.iter().filter_map(|(line, it)| Some((*line, worst(it)?))));
+            }
+            let file = SourceFile::new(&format!("{name}/{path}"), other.as_deref().unwrap_or(text));
+            let lines = notes.into_iter().map(|(line, notes)| (None, file.annotated(line, notes)));
+            self.page.add(card.with(SourceLines { lines: lines.collect() }));
+        }
+    }
+
+    /// The newest text of a file, or nothing if it cannot be shown.
+    fn other_file(&self, name: &str, path: &str) -> String {
+        let Visit { app, visitor, .. } = self.visit;
+        let is_visible = !is_secret(path) && visitor.caller.may(app, Action::ReadFiles(name));
+        let file = app.store.get(name).ok().filter(|_| is_visible).and_then(|subcluster| {
+            browse::content(&subcluster, subcluster.snapshot().head?.revision, path).ok()
+        });
+        file.map(|file| file.text().to_owned()).unwrap_or_default()
+    }
+
+    /// Adds the form. The Enter key activates the first button, so that button must not commit.
+    fn into_page(mut self, text: &str) -> Page {
+        let (visit, mut card) = (self.visit, Card::new(""));
+        if self.original.text() != placeholders::insert(self.original.text()) {
+            card = card.with(Paragraph::muted(
+                "Keys and passwords are shown as placeholders. Leave one to keep its value, or replace it with a new value.",
+            ));
+        }
+        let form = match self.is_new() {
+            true => visit
+                .form("create", &self.at)
+                .field("text", "name", "Path", &self.path)
+                .full_width(),
+            false => visit.form("edit", &self.at),
+        };
+        let (preview, commit) = match self.confirmation {
+            None => (ButtonStyle::Primary, ButtonStyle::Plain),
+            Some(_) => (ButtonStyle::Plain, ButtonStyle::Primary),
+        };
+        let label = self.confirmation.as_deref().unwrap_or("Commit");
+        let form = form
+            .block(TextEditor::new(text, &self.marks))
+            .field("text", "message", "Commit message", visit.parameters.get("message"))
+            .growing()
+            .button(preview, "preview", "Preview")
+            .button(commit, "commit", label);
+        self.page.add(card.with(form));
+        self.page
+    }
+}
+
+fn note(found: &CommitDiagnostic) -> (Tone, String) {
+    let CommitDiagnostic { severity, message, help, .. } = found;
+    let help = help.as_ref().map(|help| format!("; {help}")).unwrap_or_default();
+    (Tone::of_severity(severity), mask(&format!("{severity}: {message}{help}")).into_owned())
+}

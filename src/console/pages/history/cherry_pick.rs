@@ -1,0 +1,143 @@
+//! Applies one revision to the subcluster in the parameter `to`.
+
+use ecconfigd_control::Error;
+use ecconfigd_control::subclusters::{Administrator, PickPurpose, cherry_pick};
+use ecconfigd_git::merge::revision::with_origin;
+use ecconfigd_http::response::Body;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::prepare::MergedRevision;
+use ecconfigd_repository::{NewFiles, browse};
+use hyper::Response;
+
+use super::revert::conflicts;
+use super::{action_page, summary};
+use crate::html::{ButtonStyle, EmptyState, HtmlForm, Notice, Page, Phrase, Tone};
+use crate::pages::draft::{
+    ConfirmationForm, ConsoleDraft, add_dry_run, add_failure, may_change, or_preview, previewed,
+};
+use crate::parameters::url;
+use crate::visit::{BrowsedLocation, Visit};
+
+/// Maximum number of secrets that a preview names.
+const NAMED_SECRETS: usize = 20;
+
+/// The subclusters to which the visitor may apply a revision of `source`.
+pub(super) fn targets(visit: &Visit, source: &str) -> Vec<String> {
+    let names = visit.app.store.names().into_iter().map(|name| name.to_string());
+    let fits = |name: &str| source != GLOBAL && name != GLOBAL && name != source;
+    names.filter(|name| fits(name) && may_change(visit, name)).collect()
+}
+
+fn merge(
+    visit: &Visit,
+    at: &BrowsedLocation<'_>,
+    purpose: PickPurpose,
+) -> Result<MergedRevision, Error> {
+    let administrator = Administrator::new(&visit.app, &visit.visitor.caller);
+    cherry_pick(&administrator, (at.name, at.revision), visit.parameters.get("to"), purpose)
+}
+
+pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
+    preview(visit, None)
+}
+
+fn preview(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error> {
+    let (at, to) = (visit.location()?, visit.parameters.get("to"));
+    let info = browse::revision_info(&at.subcluster, at.revision)?;
+    let title = format!("Cherry-pick revision {} of {}", at.revision, at.name);
+    let mut page = action_page(&at, title, "Cherry-pick", failure);
+    page.subtitle = summary(visit, at.name, &info);
+    let targets = targets(visit, at.name);
+    if targets.is_empty() {
+        let next = "A revision can be applied to another subcluster, but not to or from global.";
+        page.add(EmptyState::new("No subcluster to apply it to", next));
+        return Ok(page);
+    }
+    let form = HtmlForm::get("cherry-pick").hidden("s", at.name).hidden("r", at.revision);
+    let form = form.select("to", "Target subcluster", to, targets.iter().zip(&targets));
+    let style = if to.is_empty() { ButtonStyle::Primary } else { ButtonStyle::Plain };
+    page.add(form.button(style, "", "Preview"));
+    if !to.is_empty() {
+        add_preview(visit, &at, info.subject(), &mut page)?;
+    }
+    Ok(page)
+}
+
+fn add_preview(
+    visit: &Visit,
+    at: &BrowsedLocation<'_>,
+    message: String,
+    page: &mut Page,
+) -> Result<(), Error> {
+    let to = visit.parameters.get("to");
+    let (target, merged) = (visit.app.store.get(to)?, merge(visit, at, PickPurpose::Preview)?);
+    if !merged.conflicts.is_empty() {
+        let explanation = format!(
+            "The lines or files that this revision changes are different in {to}. Cherry-pick the earlier revisions first, or make the change in the editor."
+        );
+        page.add(conflicts(to, &merged.conflicts, &explanation));
+        return Ok(());
+    }
+    let confirmation = ConfirmationForm {
+        form: visit.form("cherry-pick", at).hidden("to", to),
+        message,
+        style: ButtonStyle::Primary,
+        label: format!("Cherry-pick to {to}"),
+    };
+    let files = NewFiles::Merged(&merged.changes);
+    let draft = ConsoleDraft { visit, subcluster: &target, parent: merged.parent, files };
+    match (merged.changes.is_empty(), merged.pending_secrets.is_empty()) {
+        (true, true) => {
+            let history = Phrase::link("See its history", url("history", &[("s", &to)]));
+            let next = Phrase::from(format!("Subcluster {to} already has this change. ")) + history;
+            page.add(EmptyState::new("Nothing to cherry-pick", next));
+        }
+        (false, true) => draft.add_preview(page, confirmation),
+        // Without the secrets, a dry run cannot decide whether the commit will be accepted.
+        (has_only_secrets, false) => {
+            page.add(confirmation.card(visit, merged.parent));
+            page.add(secrets_notice(to, &merged.pending_secrets));
+            match (!has_only_secrets).then(|| draft.dry_run("")) {
+                Some(Ok(response)) => add_dry_run(page, to, &response),
+                Some(Err(error)) => add_failure(page, &error),
+                None => {}
+            }
+        }
+    }
+    Ok(())
+}
+
+fn secrets_notice(target: &str, secrets: &[String]) -> Notice {
+    let others = secrets.len().saturating_sub(NAMED_SECRETS);
+    let others = (others > 0).then(|| format!("{others} more").into());
+    let names =
+        Phrase::join(", ", secrets.iter().take(NAMED_SECRETS).map(Phrase::typed).chain(others));
+    let text = Phrase::from(format!("These secrets will be encrypted for {target}: ")) + names;
+    Notice::new(
+        Tone::Warning,
+        text + "\nThe audit log will record this. The preview is computed without them.",
+    )
+}
+
+pub(crate) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
+    or_preview(visit, commit(visit), preview)
+}
+
+fn commit(visit: &Visit) -> Result<Response<Body>, Error> {
+    let (at, target) = (visit.location()?, visit.app.store.get(visit.parameters.get("to"))?);
+    // Checked before the merge, which reads secrets and may create a key.
+    previewed(visit, target.head()?.revision)?;
+    let typed = visit.parameters.get("message").trim();
+    if typed.is_empty() {
+        return Err(Error::BadRequest("a commit message is required".into()));
+    }
+    let info = browse::revision_info(&at.subcluster, at.revision)?;
+    let merged = merge(visit, &at, PickPurpose::Commit)?;
+    // The form has only the subject. Unless that was edited, keep the whole message.
+    let message = match typed == info.subject().trim() {
+        true => merged.message,
+        false => with_origin(typed, at.name, at.revision, info.commit.into()),
+    };
+    let (parent, files) = (previewed(visit, merged.parent)?, NewFiles::Merged(&merged.changes));
+    ConsoleDraft { visit, subcluster: &target, parent, files }.commit(&message)
+}

@@ -1,0 +1,130 @@
+//! Holding, unholding and removing a node.
+
+use ecconfigd_api::{NodeState, RolloutAction, RolloutRequest};
+use ecconfigd_control::rollouts::{self, assignment};
+use ecconfigd_control::{Error, node_keys};
+use ecconfigd_http::response::Body;
+use ecconfigd_momentum::is_node_name;
+use ecconfigd_policy::access::Action;
+use ecconfigd_repository as repository;
+use hyper::Response;
+use tokio::runtime::Handle;
+
+use super::machine::NodeMachine;
+use crate::html::{
+    ButtonRow, ButtonStyle, Card, FactList, HtmlForm, Notice, Page, Paragraph, Phrase, Tone,
+    see_other,
+};
+use crate::pages::phrases::{self, ago, node_badge, node_link};
+use crate::parameters::url;
+use crate::visit::Visit;
+
+/// Adds the buttons that the visitor may use.
+pub(super) fn add_buttons(visit: &Visit, machine: &NodeMachine<'_>, page: &mut Page) {
+    let (name, subcluster) = (machine.name(), machine.subcluster());
+    let may = |action| visit.visitor.caller.may(&visit.app, action);
+    if may(Action::DirectRollout(subcluster)) {
+        let form = HtmlForm::post("node", &visit.visitor.token).hidden("name", name);
+        let form =
+            form.hidden("s", subcluster).hidden("release", assigned(visit, subcluster, name));
+        page.action(match machine.is_held(visit) {
+            true => form.button(ButtonStyle::Plain, "unhold", "Unhold"),
+            false => form.button(ButtonStyle::Plain, "hold", "Hold"),
+        });
+    }
+    if may(Action::EvictNode(subcluster)) {
+        let href = url("remove-node", &[("name", &name)]);
+        page.action(Phrase::button(ButtonStyle::Risky, "Remove…", href));
+    }
+}
+
+/// Identifies the release that a hold would keep the node on.
+fn assigned(visit: &Visit, subcluster: &str, node: &str) -> String {
+    let release = assignment(&visit.app, subcluster, node, false).map(|it| it.release);
+    release.map(|it| format!("{}-{}", it.own.commit, it.global.commit)).unwrap_or_default()
+}
+
+/// The ID of the node's key, or an empty string.
+fn key_id(visit: &Visit, node: &str) -> String {
+    let state = visit.app.log.state();
+    let key = state.node_keys.valid().find(|(_, key)| key.node == node);
+    key.map(|(id, _)| id.clone()).unwrap_or_default()
+}
+
+fn outdated(what: &str) -> Error {
+    let message = format!("{what}\nnote: nothing was changed\nhint: review the node's page again");
+    repository::Error::BadRef(message).into()
+}
+
+/// Holds or unholds a node.
+pub(crate) fn change_hold(visit: &Visit) -> Result<Response<Body>, Error> {
+    let (subcluster, name) = (visit.location()?.name, visit.parameters.get("name"));
+    let (app, caller, runtime) = (&visit.app, &visit.visitor.caller, Handle::current());
+    let command = match visit.parameters.get("do") {
+        "hold" => RolloutAction::Hold,
+        "unhold" => RolloutAction::Unhold,
+        _ => return Err(Error::BadRequest("unknown node command".into())),
+    };
+    if visit.parameters.get("release") != assigned(visit, subcluster, name) {
+        return Err(outdated("the node has been assigned another release"));
+    }
+    let request = RolloutRequest { command, release: None, node: Some(name.to_owned()) };
+    runtime.block_on(rollouts::execute(app, caller, subcluster, request))?;
+    Ok(see_other(&url("node", &[("name", &name)])))
+}
+
+/// Shows what removing a node does, and asks for confirmation.
+pub(crate) fn confirm_removal(visit: &Visit) -> Result<Page, Error> {
+    let machines = NodeMachine::named(visit, visit.parameters.get("name"))?;
+    let (machine, caller) = (&machines[0], &visit.visitor.caller);
+    let (name, row) = (machine.name(), machine.worst());
+    Handle::current()
+        .block_on(caller.authorize(&visit.app, Action::EvictNode(machine.subcluster())))?;
+    let mut page = Page::new(format!("Remove node {name}?"));
+    page.breadcrumbs = vec![node_link(name), "Remove".into()];
+    let key = key_id(visit, name);
+    if row.state() != NodeState::Offline {
+        let consequence = match key.is_empty() {
+            true => "It uses a password, so it will reappear with its next poll.",
+            false => "It will receive no updates until it is registered again.",
+        };
+        page.add(Notice::new(Tone::Warning, format!("This node is not offline. {consequence}")));
+    }
+    let facts = FactList::new([
+        ("State", node_badge(row.state())),
+        ("Revision", phrases::runs(visit, &machine.own)),
+        ("Last seen", ago(row.received.seen.seconds().cast_signed())),
+    ]);
+    let effect = "This revokes the node's key and join tokens, and deletes its hold and its reports from all \
+                  servers. The files on the node do not change, and its mail server keeps running.";
+    let form = HtmlForm::post("remove-node", &visit.visitor.token).hidden("name", name);
+    let form = form.hidden("key", key).button(ButtonStyle::Destructive, "", "Remove node");
+    let buttons = ButtonRow::confirm(form, url("node", &[("name", &name)]));
+    page.add(Card::new("").with(facts).with(Paragraph::of(effect)).with(buttons));
+    Ok(page)
+}
+
+pub(crate) fn remove(visit: &Visit) -> Result<Response<Body>, Error> {
+    let (app, runtime) = (&visit.app, Handle::current());
+    let name = visit.parameters.get("name").to_ascii_lowercase();
+    if !is_node_name(&name) {
+        return Err(Error::BadRequest("invalid node name".into()));
+    }
+    // Another member may have registered the node a moment ago.
+    runtime.block_on(app.log.catch_up())?;
+    if visit.parameters.get("key") != key_id(visit, &name) {
+        return Err(outdated("the node's key has changed"));
+    }
+    let removal = runtime.block_on(node_keys::remove_node(app, &name, &visit.visitor.caller))?;
+    if removal.missed.is_empty() {
+        // Replaces the cached reports, which still have the node.
+        runtime.block_on(app.nodes.collect());
+        return Ok(see_other(&url("nodes", &[("removed", &name)])));
+    }
+    let mut page = Page::new(format!("Removed node {name}"));
+    let missed = removal.missed.join(", ");
+    let warning = format!("These servers did not respond and may still list the node: {missed}.");
+    page.add(Notice::new(Tone::Warning, warning));
+    page.action(Phrase::button(ButtonStyle::Plain, "Back to the nodes", url("nodes", &[])));
+    Ok(visit.respond(&page))
+}

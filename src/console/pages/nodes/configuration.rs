@@ -1,0 +1,137 @@
+//! What became of recent revisions on a node, and the files that it reads.
+
+use std::cmp::Reverse;
+
+use ecconfigd_api::{FileList, InspectionResult, ListedFile};
+use ecconfigd_base::time::duration;
+use ecconfigd_control::Error;
+use ecconfigd_control::fleet::FleetRow;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{InspectionRequest, browse, known_nodes};
+use ecconfigd_validation::{SiteQuery, counted};
+use tokio::runtime::Handle;
+
+use super::machine::NodeMachine;
+use crate::html::{ButtonStyle, Card, EmptyState, HtmlTable, Paragraph, Phrase, Tone};
+use crate::pages::phrases::{ago, revision_link, revision_of};
+use crate::parameters::url;
+use crate::visit::Visit;
+
+/// The number of recent revisions that are listed, of both subclusters together.
+const RECENT_REVISIONS: usize = 10;
+const FILES_PER_PAGE: usize = 50;
+
+/// The latest revisions of the node's subcluster and of `global`, newest first. Blocks.
+pub(super) fn recent_revisions(visit: &Visit, machine: &NodeMachine<'_>) -> Card {
+    let mut rows = Vec::new();
+    for row in machine.rows() {
+        // An unreadable subcluster must not hide the rest of the page.
+        if let Ok(revisions) = revisions_of(visit, row) {
+            rows.extend(revisions);
+        }
+    }
+    rows.sort_by_key(|(time, _)| Reverse(*time));
+    let rows = rows.into_iter().take(RECENT_REVISIONS).map(|(_, cells)| cells);
+    let history = url("history", &[("s", &machine.subcluster())]);
+    let table = HtmlTable::new(["Revision", "Change", "Author", "On this node", "Committed"], rows);
+    Card::new("Recent revisions").action(Phrase::link("Full history", history)).with(table)
+}
+
+/// The table rows for one subcluster, each with the time of its revision.
+fn revisions_of(visit: &Visit, row: &FleetRow<'_>) -> Result<Vec<(i64, [Phrase; 5])>, Error> {
+    let name = &row.part.subcluster;
+    let subcluster = visit.app.store.get(name)?;
+    let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
+    let installed = revision_of(visit, row);
+    let rejected = row.rejected().and_then(|commit| subcluster.revision_of(commit));
+    let deliveries = Handle::current().block_on(visit.app.nodes.deliveries(name.clone()));
+    let arrival = |number| {
+        let delivery =
+            deliveries.iter().find(|it| subcluster.revision_of(it.commit) == Some(number));
+        let (delay, _) = delivery?.delays().into_iter().find(|(_, node)| *node == row.node())?;
+        Some(Phrase::marked("detail", &format!("after {}", duration(delay.div_ceil(1000)))))
+    };
+    let revisions = (1..=newest).rev().take(RECENT_REVISIONS).map(|number| {
+        let (revision, arrival) = (browse::revision_info(&subcluster, number)?, arrival(number));
+        let result = match Some(number) {
+            it if it == installed => Phrase::badge(Tone::Good, "installed"),
+            it if it == rejected => Phrase::badge(Tone::Bad, "rejected"),
+            it if it > installed && arrival.is_some() => Phrase::badge(Tone::Neutral, "reverted"),
+            it if it > installed => Phrase::badge(Tone::Pending, "not installed"),
+            _ => Phrase::badge(Tone::Neutral, "superseded"),
+        };
+        let cells = [
+            revision_link(name, number),
+            revision.subject().into(),
+            visit.app.author(name, &revision).into(),
+            result + arrival.unwrap_or_default(),
+            ago(revision.time),
+        ];
+        Ok((revision.time, cells))
+    });
+    revisions.collect()
+}
+
+/// The files that the node's mail server reads in the installed release, in reading order. Blocks.
+pub(super) fn files(visit: &Visit, machine: &NodeMachine<'_>) -> Card {
+    let (name, subcluster) = (machine.name(), machine.subcluster());
+    let explore = url("explore", &[("s", &subcluster), ("node", &name)]);
+    let card = Card::new("Files that it reads").action(Phrase::button(
+        ButtonStyle::Plain,
+        "Explore values",
+        explore,
+    ));
+    let revision = revision_of(visit, &machine.own);
+    let global_revision = machine.global.as_ref().and_then(|row| revision_of(visit, row));
+    let node = Some(name.to_owned());
+    let request = InspectionRequest { query: SiteQuery::Files, node, revision, global_revision };
+    let list = match inspect(visit, subcluster, request) {
+        Ok(list) => list,
+        Err(reason) => return card.with(EmptyState::new("The files cannot be listed", reason)),
+    };
+    let link = |path: &str| {
+        let in_global = path.strip_prefix("global/").map(|path| (GLOBAL, global_revision, path));
+        let (name, revision, path) = in_global.unwrap_or((subcluster, revision, path));
+        let revision = revision.map(|number| number.to_string()).unwrap_or_default();
+        url("files", &[("s", &name), ("r", &revision), ("path", &path)])
+    };
+    let row = |ListedFile { path, included_at, problem, .. }: &ListedFile| {
+        [
+            match problem {
+                None => Phrase::link(path, link(path)),
+                Some(_) => path.into(),
+            },
+            included_at.as_ref().map_or(Phrase::muted("main file"), Phrase::from),
+            problem.as_ref().map(Phrase::muted).unwrap_or_default(),
+        ]
+    };
+    let (shown, links) = visit.paged(list.files.len(), FILES_PER_PAGE);
+    let omitted =
+        (list.omitted > 0).then(|| format!(" {} omitted.", counted(list.omitted, "file")));
+    let note =
+        format!("Search path: {}.{}", list.search_path.join(", "), omitted.unwrap_or_default());
+    let table = HtmlTable::new(["File", "Included at", "Note"], list.files[shown].iter().map(row));
+    card.with(table.or_empty("No files", "Commit an ecelerity.conf to this subcluster."))
+        .with(links)
+        .with(Paragraph::muted(note))
+}
+
+/// Runs the query of `GET /subclusters/NAME/files`. The error is a message for the page.
+fn inspect(
+    visit: &Visit,
+    subcluster: &str,
+    request: InspectionRequest,
+) -> Result<FileList, String> {
+    let (app, reports, name) = (visit.app.clone(), visit.reports.clone(), subcluster.to_owned());
+    let work = move || {
+        let nodes = known_nodes(reports.iter().flat_map(|all| all.most_trusted_first()), &name);
+        request.run(&app.store, &name, &nodes).map_err(Error::from)
+    };
+    // A large configuration needs as much memory as a large file.
+    let work = visit.app.pools.large_reads.run_for(&visit.visitor.caller, work);
+    let inspection = Handle::current().block_on(work).map_err(Error::from).and_then(|it| it);
+    match inspection.map_err(|error| error.public())?.map_err(|error| error.to_string())?.result {
+        InspectionResult::Files(list) => Ok(list),
+        _ => Err("unexpected result".into()),
+    }
+}

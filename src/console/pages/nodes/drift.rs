@@ -1,0 +1,76 @@
+//! How a node's files and running options differ from its release.
+
+use ecconfigd_momentum::include_path::IncludeTarget;
+use ecconfigd_momentum::masking::mask_patch;
+use ecconfigd_repository::{BrowsedPath, MAX_TEXT, PathContent, browse};
+use ecconfigd_validation::evaluate::NodeProfile;
+use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
+
+use super::machine::NodeMachine;
+use crate::html::{Card, Notice, Page, Paragraph, PatchView, Phrase, Preformatted, Tone};
+use crate::pages::phrases::revision_of;
+use crate::visit::Visit;
+
+/// Maximum number of drifted options shown.
+const MAX_OPTIONS: usize = 500;
+/// Maximum size of a saved file that is shown or compared, in bytes.
+const MAX_SAVED: usize = MAX_TEXT / 8;
+
+/// Adds a card for each kind of drift that the node reports.
+pub(super) fn add(visit: &Visit, machine: &NodeMachine<'_>, page: &mut Page) {
+    let report = &machine.own.received.report;
+    let card = |heading: &str, summary: &String, differences: Option<String>| {
+        let card = Card::new(heading).toned(Tone::Warning).with(Paragraph::of(summary));
+        match differences.filter(|text| !text.is_empty()) {
+            Some(text) => card.with(Preformatted { text: text.into() }),
+            None => card.with(Paragraph::muted(
+                Phrase::from("To see the differences, run ")
+                    + Phrase::typed(format_args!("eccfg drift {}", report.node)),
+            )),
+        }
+    };
+    if let Some(files) = &report.edited {
+        let patch = saved_file(visit, machine, EDITS_FILE);
+        let heading = "Uncommitted changes";
+        match patch.filter(|patch| !patch.is_empty()) {
+            Some(patch) => {
+                page.add(Notice::new(Tone::Warning, Phrase::strong(heading) + "\n" + files));
+                let patch = mask_patch(&String::from_utf8_lossy(&patch));
+                // The object IDs are the node's, and mean nothing here.
+                let lines = patch.split_inclusive('\n').filter(|line| !line.starts_with("index "));
+                page.add(PatchView::new(machine.subcluster(), &String::from_iter(lines)));
+            }
+            None => page.add(card(heading, files, None)),
+        }
+    }
+    if let Some(names) = &report.differs {
+        let heading = "Committed (-) and running (+) options differ";
+        page.add(card(heading, names, options(visit, machine)));
+    }
+}
+
+fn saved_file(visit: &Visit, machine: &NodeMachine<'_>, file: &str) -> Option<Vec<u8>> {
+    let subcluster = visit.app.store.get(machine.subcluster()).ok()?;
+    let newest = subcluster.resolve_revision("running", None).ok()?;
+    match subcluster.read_path(&newest, &format!("{}/{file}", machine.name()), MAX_SAVED).ok()? {
+        PathContent::File(file) => Some(file.content),
+        _ => None,
+    }
+}
+
+fn options(visit: &Visit, machine: &NodeMachine<'_>) -> Option<String> {
+    let (own, global) = (Some(&machine.own), machine.global.as_ref());
+    let report = &machine.own.received.report;
+    let node =
+        NodeProfile::new(&report.node, report.search_path.as_deref(), report.main_file.as_deref());
+    let drifted = drifted_options(&saved_file(visit, machine, RUNNING_FILE)?, &node, &mut |path| {
+        let (row, path) = path.strip_prefix("global/").map_or((own, path), |path| (global, path));
+        let subcluster = visit.app.store.get(&row?.part.subcluster).ok()?;
+        match browse::content(&subcluster, revision_of(visit, row?)?, path).ok()? {
+            BrowsedPath::Text(text) => Some(IncludeTarget::File(text.into())),
+            BrowsedPath::Directory(names) => Some(IncludeTarget::Directory(names)),
+            _ => None,
+        }
+    });
+    Some(drifted.iter().take(MAX_OPTIONS).map(ToString::to_string).collect())
+}

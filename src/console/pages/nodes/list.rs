@@ -1,0 +1,117 @@
+//! The list of nodes, with filters and a map.
+
+use ecconfigd_api::NodeState;
+use ecconfigd_control::Error;
+use ecconfigd_control::fleet::FleetRow;
+use ecconfigd_momentum::{GLOBAL, is_node_name};
+use ecconfigd_validation::counted;
+
+use crate::html::{
+    ButtonStyle, EmptyState, HtmlForm, HtmlTable, MappedNodes, NodeMap, Notice, Page, Phrase, Tone,
+};
+use crate::pages::phrases::{self, ago, node_badge, node_link, node_tone, revision_of};
+use crate::parameters::url;
+use crate::visit::Visit;
+
+const NODES_PER_PAGE: usize = 100;
+const ORDERS: [(&str, &str); 4] =
+    [("state", "State"), ("name", "Name"), ("revision", "Revision"), ("seen", "Last seen")];
+
+pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
+    let mut rows = visit.fleet();
+    let mut page = Page::live("Nodes");
+    let removed = visit.parameters.get("removed");
+    if is_node_name(removed) && rows.iter().all(|row| row.node() != removed) {
+        page.add(Notice::new(Tone::Good, format!("Node {removed} is no longer listed.")));
+    }
+    phrases::warn_of_unreachable_members(visit, &mut page);
+    if rows.is_empty() {
+        let next = Phrase::link("Set up a node", url("help", &[]))
+            + ". It appears here after its first poll.";
+        page.add(EmptyState::new("No nodes yet", next));
+        return Ok(page);
+    }
+    filter(visit, &mut rows)?;
+    page.subtitle = summary(&rows).into();
+    page.add(form(visit));
+    // The map ignores the state filter, so that its legend can switch between states.
+    if !rows.is_empty() {
+        page.section("", map(visit, &rows));
+    }
+    let state = visit.parameters.get("state");
+    rows.retain(|row| state.is_empty() || row.state().word() == state);
+    match visit.parameters.get("sort") {
+        "name" => {}
+        "seen" => rows.sort_by_key(|row| row.received.seen),
+        "revision" => rows.sort_by_cached_key(|row| revision_of(visit, row)),
+        _ => rows.sort_by_key(FleetRow::state),
+    }
+    let (shown, links) = visit.paged(rows.len(), NODES_PER_PAGE);
+    page.add(table(visit, &rows[shown]));
+    page.add(links);
+    Ok(page)
+}
+
+/// Applies all filters except the state.
+fn filter(visit: &Visit, rows: &mut Vec<FleetRow<'_>>) -> Result<(), Error> {
+    let (subcluster, revision) = (visit.parameters.get("s"), visit.parameters.number("r")?);
+    let name = visit.parameters.get("q").trim().to_lowercase();
+    rows.retain(|row| {
+        (row.part.subcluster == subcluster || subcluster.is_empty() && is_informative(row))
+            && row.node().contains(&name)
+            && (revision.is_none() || revision_of(visit, row) == revision)
+    });
+    Ok(())
+}
+
+/// A node's `global` row usually repeats its other row.
+fn is_informative(row: &FleetRow<'_>) -> bool {
+    row.part.subcluster != GLOBAL
+        || row.state() == NodeState::Behind
+        || row.rejected().is_some() && row.received.report.error.is_none()
+        || row.received.report.parts.len() == 1
+}
+
+fn summary(rows: &[FleetRow<'_>]) -> String {
+    counted(rows.chunk_by(|one, next| std::ptr::eq(one.received, next.received)).count(), "node")
+}
+
+fn map<'a>(visit: &Visit, rows: &[FleetRow<'a>]) -> NodeMap<'a> {
+    let value = |name| visit.parameters.get(name);
+    NodeMap::new(NodeState::ALL.map(|state| {
+        let names = rows.iter().filter(|row| row.state() == state).map(FleetRow::node);
+        let (names, label) = (Vec::from_iter(names), state.word());
+        let href = url(
+            "nodes",
+            &[("s", &value("s")), ("state", &label), ("q", &value("q")), ("r", &value("r"))],
+        );
+        MappedNodes { tone: node_tone(state), label, count: names.len(), names, href: Some(href) }
+    }))
+}
+
+fn table(visit: &Visit, rows: &[FleetRow<'_>]) -> HtmlTable {
+    let row = |row: &FleetRow<'_>| {
+        [
+            node_link(row.node()),
+            node_badge(row.state()),
+            phrases::runs(visit, row),
+            ago(row.received.seen.seconds().cast_signed()),
+            row.reason().into(),
+        ]
+    };
+    HtmlTable::new(["Node", "State", "Revision", "Last seen", "Details"], rows.iter().map(row))
+        .or_empty("No nodes match these filters", Phrase::link("Show all nodes", url("nodes", &[])))
+}
+
+fn form(visit: &Visit) -> HtmlForm {
+    let (value, subclusters) = (|name| visit.parameters.get(name), visit.app.store.names());
+    let subclusters = subclusters.iter().map(|name| (name.as_str(), name.as_str()));
+    let states = NodeState::ALL.map(|state| (state.word(), state.word()));
+    HtmlForm::get("nodes")
+        .field("search", "q", "Name", value("q"))
+        .select("s", "Subcluster", value("s"), [("", "All")].into_iter().chain(subclusters))
+        .select("state", "State", value("state"), [("", "All")].into_iter().chain(states))
+        .field("number", "r", "Revision", value("r"))
+        .select("sort", "Sort by", value("sort"), ORDERS)
+        .button(ButtonStyle::Plain, "", "Filter")
+}

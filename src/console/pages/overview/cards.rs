@@ -1,0 +1,348 @@
+//! Finds the incidents, and describes each with its cause, its author and the action that resolves it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
+
+use ecconfigd_api::{NodeFailure, NodeState, RolloutPhase, RolloutStatus, RolloutStop};
+use ecconfigd_base::time::utc;
+use ecconfigd_control::approval;
+use ecconfigd_control::fleet::FleetRow;
+use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_momentum::masking::mask;
+use ecconfigd_repository::{RevisionInfo, browse};
+use ecconfigd_validation::counted;
+
+use super::RolloutStatuses;
+use super::census::{CountedNodes, MAX_NAMED, NodeCensus};
+use super::incident::{Incident, IncidentKind};
+use crate::html::{ButtonStyle, Card, Paragraph, Phrase, Preformatted, Tone};
+use crate::pages::phrases::{ago, node_link, revision_link, rollout_badge};
+use crate::pages::{proposal, rollouts, undo};
+use crate::parameters::url;
+use crate::visit::Visit;
+
+/// Maximum number of lines of a node's output. The node's page has all of it.
+const MAX_OUTPUT_LINES: usize = 6;
+/// Maximum number of characters in a proposal's subject.
+const MAX_SUBJECT: usize = 200;
+/// A certificate needs attention this many days before it expires. The server renews its own certificates earlier.
+const CERTIFICATE_DAYS: i64 = 28;
+
+/// Whether the card of a rollout accounts for a node's state. `cause` is the commit that it failed on.
+pub(super) fn is_explained_by_rollout(
+    statuses: &RolloutStatuses,
+    row: &FleetRow<'_>,
+    cause: Option<Id>,
+) -> bool {
+    let Some(status) = statuses.get(&row.part.subcluster) else { return false };
+    match (row.state(), &status.stop) {
+        (NodeState::Failed, Some(stop)) => {
+            let halves =
+                [(stop.release.own, stop.base.own), (stop.release.global, stop.base.global)];
+            stop.nodes.iter().any(|failed| failed.node == row.node())
+                || halves.iter().any(|(new, old)| new != old && Some(new.commit) == cause)
+        }
+        // The node's wave has just started.
+        (NodeState::Behind, _) => {
+            matches!(status.state, RolloutPhase::Running | RolloutPhase::Paused)
+        }
+        _ => false,
+    }
+}
+
+/// The stopped, blocked and paused rollouts. One that spans several subclusters is listed once.
+pub(super) fn of_rollouts<'a>(
+    visit: &'a Visit,
+    statuses: &'a RolloutStatuses,
+) -> Vec<Incident<'a>> {
+    let mut statuses = Vec::from_iter(statuses.values());
+    // The subcluster in which a stop originates comes first, because only its status has the stopped revisions.
+    statuses
+        .sort_by_key(|it| it.stop.as_ref().is_some_and(|stop| stop.subcluster != it.subcluster));
+    let (mut stops, mut holds) = (BTreeSet::new(), BTreeSet::new());
+    let incident = |status: &'a RolloutStatus| {
+        let kind = match (status.state, &status.stop) {
+            (RolloutPhase::Stopped, Some(stop)) => {
+                let card = move || stopped_rollout(visit, status, stop);
+                let is_new = stops.insert((&stop.subcluster, stop.time));
+                return is_new.then(|| Incident::new(IncidentKind::StoppedRollout, card));
+            }
+            _ if !status.subclusters.is_empty() => return None,
+            (RolloutPhase::Blocked, _) => IncidentKind::BlockedRollout,
+            (RolloutPhase::Paused, _) => IncidentKind::PausedRollout,
+            _ => return None,
+        };
+        let change = super::changed_revision(status)?;
+        let card = move || held_rollout(visit, status, change);
+        holds.insert((kind, change, &status.reason)).then(|| Incident::new(kind, card))
+    };
+    statuses.into_iter().filter_map(incident).collect()
+}
+
+fn stopped_rollout(visit: &Visit, status: &RolloutStatus, stop: &RolloutStop) -> Card {
+    let ranges = undo::stopped_revisions(visit, status);
+    let newest = ranges.first().map(|(name, range)| (*name, range.newest));
+    let newest = newest.unwrap_or((&stop.subcluster, stop.release.own.revision));
+    let mut card = Card::new(Phrase::badge(Tone::Bad, "Stopped") + " " + change(visit, newest))
+        .action(view_rollout(&stop.subcluster))
+        .action(undo::button(visit, status));
+    let wave = stop.wave.zip(status.waves).map(|(wave, all)| format!(" in wave {wave} of {all}"));
+    let mut summary = Phrase::from("The rollout stopped ")
+        + ago(stop.time.cast_signed())
+        + wave.unwrap_or_default();
+    summary = match stop.nodes.is_empty() {
+        true => summary + format!(": {}.", stop.reason()),
+        false => summary + format!(", because {} failed.", counted(stop.failed, "node")),
+    };
+    summary = summary
+        + match stop.reverts {
+            true => " Updated nodes revert to the stable release.",
+            false => " Updated nodes keep this release.",
+        };
+    let nodes = stop.nodes.iter().take(MAX_NAMED);
+    card = add_failures(card, nodes.map(|it| (&*it.node, &*it.reason, it.failure.as_deref())));
+    // Any revision of the release may be the cause.
+    let all = ranges.iter().flat_map(|(name, range)| {
+        (range.base + 1..=range.newest).rev().map(move |number| (*name, number))
+    });
+    for other in all.clone().skip(1).take(MAX_NAMED) {
+        card = card.with(Paragraph::of(Phrase::from("Also includes ") + change(visit, other)));
+    }
+    let more: u64 = ranges.iter().map(|(_, range)| range.newest - range.base).sum();
+    if let more @ 1.. = (more as usize).saturating_sub(1 + MAX_NAMED) {
+        card = card.with(Paragraph::of(format!("And {}.", counted(more, "more revision"))));
+    }
+    card.with(Paragraph::muted(summary))
+}
+
+fn held_rollout(visit: &Visit, status: &RolloutStatus, revision: (&str, u64)) -> Card {
+    let reason = status.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
+    Card::new(rollout_badge(status) + " " + change(visit, revision))
+        .action(view_rollout(&status.subcluster))
+        .action(rollouts::buttons(visit, status))
+        .with(Paragraph::of(format!("No further wave starts{reason}.")))
+}
+
+fn view_rollout(subcluster: &str) -> Phrase {
+    Phrase::button(ButtonStyle::Plain, "View rollout", url("rollout", &[("s", &subcluster)]))
+}
+
+/// Adds each node's name, reason and output. Nodes that failed in the same way share a paragraph.
+fn add_failures<'a>(
+    mut card: Card,
+    nodes: impl Iterator<Item = (&'a str, &'a str, Option<&'a NodeFailure>)>,
+) -> Card {
+    let nodes = Vec::from_iter(nodes);
+    for same in nodes.chunk_by(|one, next| (one.1, one.2) == (next.1, next.2)) {
+        let (names, (_, reason, failure)) = (same.iter().map(|it| node_link(it.0)), same[0]);
+        let (summary, mut lines) = match failure {
+            Some(failure) => (format!(": {}", failure.summary()), failure.details()),
+            None => (" failed".to_owned(), vec![reason.to_owned()]),
+        };
+        if lines.len() > MAX_OUTPUT_LINES {
+            // Programs print their error either first or last.
+            let omitted = MAX_OUTPUT_LINES / 2..lines.len() - MAX_OUTPUT_LINES / 2;
+            let note = format!("[{} omitted]", counted(omitted.len(), "line"));
+            lines.splice(omitted, [note]);
+        }
+        card = card.with(Paragraph::of(Phrase::join(", ", names) + summary));
+        if !lines.is_empty() {
+            card = card.with(Preformatted { text: lines.join("\n").into() });
+        }
+    }
+    card
+}
+
+/// The failed nodes by cause, and the other nodes that need attention by state.
+pub(super) fn of_nodes<'a>(visit: &'a Visit, census: &'a NodeCensus<'a>) -> Vec<Incident<'a>> {
+    let failed = census.failed.iter().map(|((name, _), nodes)| {
+        Incident::new(IncidentKind::FailedNodes, || failed_nodes(visit, name, nodes))
+            .counting(nodes.count)
+    });
+    let troubled = NodeState::ALL.iter().zip(&census.troubled).filter(|(_, it)| it.count > 0);
+    let troubled = troubled.map(|(state, nodes)| {
+        Incident::new(IncidentKind::Nodes(*state), || troubled_nodes(*state, nodes))
+            .counting(nodes.count)
+    });
+    failed.chain(troubled).collect()
+}
+
+fn failed_nodes(visit: &Visit, subcluster: &str, nodes: &CountedNodes<'_>) -> Card {
+    let culprit = nodes.first.first().and_then(|row| row.culprit(&visit.app));
+    let what = match &culprit {
+        Some((name, info)) => describe(visit, name, info),
+        None => Phrase::from(format!("{} of {subcluster}", counted(nodes.count, "node"))),
+    };
+    let list = url("nodes", &[("s", &subcluster), ("state", &NodeState::Failed.word())]);
+    let mut card =
+        Card::new(Phrase::badge(Tone::Bad, "Failed") + " " + what).action(view(nodes, list));
+    if let Some((name, info)) = &culprit {
+        card = card.action(undo::revert_button(visit, name, info.number));
+    }
+    let failures = nodes.first.iter().map(|row| {
+        let report = &row.received.report;
+        (row.node(), row.reason(), report.failure.as_deref().filter(|_| report.error.is_some()))
+    });
+    add_failures(card, failures).with(remainder(nodes))
+}
+
+fn troubled_nodes(state: NodeState, nodes: &CountedNodes<'_>) -> Card {
+    let kind = IncidentKind::Nodes(state);
+    let (initial, rest) = state.word().split_at(1);
+    let heading = Phrase::badge(kind.tone(), initial.to_uppercase() + rest)
+        + " "
+        + kind.sentence(nodes.count, "");
+    let line = |row: &&FleetRow<'_>| {
+        let details = match (state, &row.received.report.edited) {
+            (NodeState::Offline | NodeState::Behind, _) => {
+                Phrase::from("last seen ") + ago(row.received.seen.seconds().cast_signed())
+            }
+            (NodeState::Drift, Some(_)) => format!("uncommitted changes: {}", row.reason()).into(),
+            _ => row.reason().into(),
+        };
+        Paragraph::of(node_link(row.node()) + format!(" ({}): ", row.part.subcluster) + details)
+    };
+    let card = Card::new(heading).action(view(nodes, kind.list()));
+    nodes.first.iter().map(line).fold(card, Card::with).with(remainder(nodes))
+}
+
+fn view(nodes: &CountedNodes<'_>, list: String) -> Phrase {
+    let (label, href) = match nodes.first[..] {
+        [only] => ("View node", url("node", &[("name", &only.node())])),
+        _ => ("View nodes", list),
+    };
+    Phrase::button(ButtonStyle::Plain, label, href)
+}
+
+fn remainder(nodes: &CountedNodes<'_>) -> Paragraph {
+    Paragraph::muted(match nodes.count - nodes.first.len() {
+        0 => String::new(),
+        more => format!("And {}.", counted(more, "more node")),
+    })
+}
+
+/// The problems of the members, and of this server's certificate, settings and notification receivers.
+pub(super) fn of_servers(visit: &Visit) -> Vec<Incident<'static>> {
+    let (log, pair) = (&visit.app.log, visit.app.tls.pair());
+    let own_name = log.members().own_name();
+    let own = log.impairment().filter(|_| visit.members.is_empty());
+    let members = visit.members.iter().filter_map(|it| Some((&*it.name, it.problem()?)));
+    let mut members: BTreeMap<&str, String> =
+        members.chain(own.map(|it| (own_name, it.to_string()))).collect();
+    let silent = visit.reports.as_ref().map_or(&[][..], |reports| &reports.silent);
+    for name in silent {
+        members.entry(name).or_insert_with(|| "did not respond".to_owned());
+    }
+    let mut incidents = Vec::new();
+    for (name, problem) in members {
+        let mut hint = run("Run ", "systemctl status ecconfigd") + " on that server.";
+        if silent.iter().any(|it| it == name) {
+            hint = hint + " Nodes that only poll it may be missing from this page.";
+        }
+        let next = Some("View servers");
+        incidents.push(simple(IncidentKind::Server, ["Unhealthy", name, &problem], hint, next));
+    }
+    if pair.days_left(SystemTime::now()) <= CERTIFICATE_DAYS {
+        let what = format!("Valid until {}", pair.expiry_date());
+        let hint = run("Install a new certificate in ", "/var/ecconfigd/apache") + ".";
+        let heading = ["Certificate", own_name, &what];
+        incidents.push(simple(IncidentKind::Certificate, heading, hint, None));
+    }
+    let active = visit.app.settings();
+    if let Some(problem) = &active.problem {
+        let hint = run("For details, run ", "ecconfigd check global") + ".";
+        let heading = ["Invalid settings", GLOBAL, &problem.to_string()];
+        incidents.push(simple(IncidentKind::Settings, heading, hint, None));
+    }
+    let outbox = log.state().outbox.clone();
+    let tried = outbox.notifications().filter(|(_, it)| it.is_finished || it.failure.is_some());
+    let last: BTreeMap<_, _> = tried.map(|(_, it)| (&it.receiver, it)).collect();
+    for name in active.settings.receivers.iter().map(|receiver| &receiver.name) {
+        let Some(reason) = last.get(name).and_then(|it| it.failure.as_ref()) else { continue };
+        let heading = ["Delivery failing", name, reason];
+        let next = Some("View notifications");
+        incidents.push(simple(IncidentKind::Receiver, heading, Phrase::default(), next));
+    }
+    incidents
+}
+
+/// The unreadable and conflicted subclusters, the proposals and the scheduled changes.
+pub(super) fn of_subclusters(visit: &Visit) -> Vec<Incident<'_>> {
+    let mut incidents = Vec::new();
+    for name in visit.app.store.names().iter().map(|name| name.as_str()) {
+        let Some(Ok(subcluster)) = visit.app.store.get_if_open(name) else {
+            let heading = ["Unreadable", name, "Its repository cannot be read"];
+            let hint = run("For details, run ", "journalctl -u ecconfigd") + ".";
+            incidents.push(simple(IncidentKind::Subcluster, heading, hint, None));
+            continue;
+        };
+        let snapshot = subcluster.snapshot();
+        if let Some(author) = &snapshot.overrides.conflict {
+            let what = format!("{} has blocked pulls and commits", author.who);
+            let hint = run("To end this, run ", &format!("eccfg subcluster resolve {name}")) + ".";
+            incidents.push(simple(IncidentKind::Subcluster, ["CONFLICT", name, &what], hint, None));
+        }
+        for proposal in snapshot.proposals() {
+            let kind = match snapshot.schedule(&proposal.name) {
+                None => IncidentKind::Proposal,
+                Some(_) => IncidentKind::ScheduledChange,
+            };
+            let name = name.to_owned();
+            incidents
+                .push(Incident::new(kind, move || proposed(visit, kind, &name, &proposal.name)));
+        }
+    }
+    incidents
+}
+
+fn proposed(visit: &Visit, kind: IncidentKind, subcluster: &str, name: &str) -> Card {
+    let badge = match kind {
+        IncidentKind::ScheduledChange => "Scheduled",
+        _ => "Needs approval",
+    };
+    // If the proposal cannot be read, its page shows why.
+    let details = approval::status(&visit.app, (subcluster, name)).map_or(name.into(), |status| {
+        let message = mask(&status.message);
+        let subject = message.lines().next().unwrap_or_default().chars().take(MAX_SUBJECT);
+        let approvals = (status.required > 0)
+            .then(|| format!("{} of {} approvals", status.approved_by.len(), status.required));
+        let due = status.schedule.as_ref().map(|schedule| format!("due {}", utc(schedule.at)));
+        let facts = [status.proposed_by.join(", ")].into_iter().chain(approvals).chain(due);
+        let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(" · ");
+        Phrase::marked("subject", &String::from_iter(subject))
+            + Phrase::muted(format!(" · {facts}"))
+    });
+    Card::new(Phrase::badge(kind.tone(), badge) + format!(" {subcluster} ") + details)
+        .action(Phrase::button(ButtonStyle::Plain, "Review", proposal::url_of(subcluster, name)))
+}
+
+/// An incident whose card needs nothing from a repository. `button` leads to the list of its kind.
+fn simple(
+    kind: IncidentKind,
+    [badge, name, what]: [&str; 3],
+    hint: Phrase,
+    button: Option<&str>,
+) -> Incident<'static> {
+    let heading =
+        Phrase::badge(kind.tone(), badge) + format!(" {name} ") + Phrase::marked("subject", what);
+    let button = button.map(|label| Phrase::button(ButtonStyle::Plain, label, kind.list()));
+    let card = Card::new(heading).action(button.unwrap_or_default()).with(Paragraph::of(hint));
+    Incident::new(kind, || card)
+}
+
+fn run(text: &str, command: &str) -> Phrase {
+    Phrase::from(text) + Phrase::typed(command)
+}
+
+/// A revision with its subject, author and age.
+fn change(visit: &Visit, (name, number): (&str, u64)) -> Phrase {
+    let info = visit.app.store.get(name).and_then(|it| browse::revision_info(&it, number));
+    info.map_or_else(|_| revision_link(name, number), |info| describe(visit, name, &info))
+}
+
+fn describe(visit: &Visit, name: &str, info: &RevisionInfo) -> Phrase {
+    let author = Phrase::muted(format_args!(" · {} · ", visit.app.author(name, info)));
+    let subject = Phrase::marked("subject", &info.subject());
+    revision_link(name, info.number) + " " + subject + author + ago(info.time)
+}

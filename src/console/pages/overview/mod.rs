@@ -1,0 +1,200 @@
+//! The overview: a verdict, the incidents, the subclusters and the recent changes.
+//!
+//! Everybody keeps this page open, and it refreshes itself, so its cost is bounded: it makes one pass over the nodes,
+//! and reads from the repositories only what it shows.
+
+mod cards;
+mod census;
+mod incident;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use ecconfigd_api::{NodeState, RolloutPhase, RolloutStatus};
+use ecconfigd_control::Error;
+use ecconfigd_control::rollouts::{local_statuses, status};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{RevisionInfo, browse};
+use ecconfigd_validation::counted;
+use tokio::runtime::Handle;
+
+use self::census::{ByState, CountedNodes, NodeCensus};
+use super::phrases::{ago, node_tone, outcome, revision_link, rollout_badge};
+use super::rollouts::next_step;
+use crate::html::{Card, CardGrid, HtmlTable, MappedNodes, NodeMap, Page, Paragraph, Phrase};
+use crate::parameters::url;
+use crate::visit::Visit;
+
+/// Maximum number of subcluster cards.
+const MAX_SUBCLUSTERS: usize = 24;
+/// How many recent changes are listed.
+const LAST_CHANGES: usize = 8;
+/// After this time, the leader is not asked about any more rollouts.
+const LEADER_TIME_LIMIT: Duration = Duration::from_millis(500);
+
+/// The status of each readable subcluster, by name.
+type RolloutStatuses = BTreeMap<String, RolloutStatus>;
+
+pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
+    let (statuses, rows) = (statuses(visit), visit.fleet());
+    let census =
+        NodeCensus::new(&rows, |row, cause| cards::is_explained_by_rollout(&statuses, row, cause));
+    let mut incidents = cards::of_rollouts(visit, &statuses);
+    incidents.extend(cards::of_nodes(visit, &census));
+    incidents.extend(cards::of_servers(visit));
+    incidents.extend(cards::of_subclusters(visit));
+
+    let mut page = Page::live(incident::verdict(&incidents));
+    page.subtitle = summary(visit, &census, &statuses);
+    incident::add_cards(&mut page, incidents);
+    let newest = newest_revisions(visit);
+    add_subclusters(&mut page, &newest, &census, &statuses);
+    let all = Phrase::link("All changes", url("history", &[]));
+    page.add(Card::new("Recent changes").action(all).with(recent_changes(visit, newest)));
+    Ok(page)
+}
+
+fn statuses(visit: &Visit) -> RolloutStatuses {
+    let (mut statuses, started) = (local_statuses(&visit.app), Instant::now());
+    // Only the leader knows what a running rollout waits for, and whether it is blocked.
+    let running = statuses.iter_mut().filter(|(_, it)| it.state == RolloutPhase::Running);
+    for (name, local) in running.take_while(|_| started.elapsed() < LEADER_TIME_LIMIT) {
+        *local = Handle::current().block_on(status(&visit.app, name));
+    }
+    statuses
+}
+
+/// The revision that a rollout delivers: the subcluster's own, unless only `global` has changed.
+fn changed_revision(status: &RolloutStatus) -> Option<(&str, u64)> {
+    let (release, stable) = status.release.zip(status.stable)?;
+    Some(match release.own == stable.own && release.global != stable.global {
+        true => (GLOBAL, release.global.revision),
+        false => (&status.subcluster, release.own.revision),
+    })
+}
+
+fn summary(visit: &Visit, census: &NodeCensus<'_>, statuses: &RolloutStatuses) -> Phrase {
+    let health = |healthy: usize, all: usize, noun: &str| match all {
+        1 if healthy == 1 => format!("The only {noun} is healthy."),
+        1 => format!("The only {noun} needs attention."),
+        _ if healthy == all => format!("All {all} {noun}s are healthy."),
+        _ => format!("{healthy} of {all} {noun}s {} healthy.", is_or_are(healthy)),
+    };
+    let nodes = match census.nodes {
+        0 => Phrase::from("No nodes yet. ") + Phrase::link("Add a node", url("help", &[])) + ".",
+        all => health(census.healthy, all, "node").into(),
+    };
+    let members = &visit.members;
+    let healthy = members.iter().filter(|member| member.problem().is_none()).count();
+    let servers = (members.len() > 1).then(|| health(healthy, members.len(), "server").into());
+    let running = statuses.values().filter(|it| it.state == RolloutPhase::Running);
+    let running = running.filter(|status| status.subclusters.is_empty()).count();
+    let rollouts = (running > 0).then(|| {
+        format!("{} {} in progress.", counted(running, "rollout"), is_or_are(running)).into()
+    });
+    Phrase::join(" ", [nodes].into_iter().chain(servers).chain(rollouts))
+}
+
+fn is_or_are(count: usize) -> &'static str {
+    if count == 1 { "is" } else { "are" }
+}
+
+/// The name and newest revision of each readable subcluster.
+fn newest_revisions(visit: &Visit) -> Vec<(String, RevisionInfo)> {
+    let newest = visit.app.store.names().into_iter().filter_map(|name| {
+        let subcluster = visit.app.store.get_if_open(name.as_str())?.ok()?;
+        let info = browse::revision_info(&subcluster, subcluster.snapshot().head?.revision).ok()?;
+        Some((name.to_string(), info))
+    });
+    newest.collect()
+}
+
+fn add_subclusters(
+    page: &mut Page,
+    newest: &[(String, RevisionInfo)],
+    census: &NodeCensus<'_>,
+    statuses: &RolloutStatuses,
+) {
+    let mut shown = Vec::from_iter(newest.iter().filter_map(|(name, info)| {
+        Some((statuses.get(name)?, info, census.subclusters.get(&**name)))
+    }));
+    // `global` has no nodes of its own, so its card only matters during a rollout.
+    shown.retain(|(status, ..)| status.subcluster != GLOBAL || !is_settled(status));
+    let all = shown.len();
+    // Choose by urgency, but show by name, so that a card stays in its place when the page refreshes.
+    shown.sort_by_key(|(status, _, nodes)| {
+        let worst = nodes.and_then(|nodes| nodes.iter().position(|it| it.count > 0));
+        (is_settled(status), worst.unwrap_or(usize::MAX))
+    });
+    shown.truncate(MAX_SUBCLUSTERS);
+    shown.sort_by_key(|(status, ..)| (status.subcluster == GLOBAL, &status.subcluster));
+    page.add(CardGrid::new(shown.iter().map(|(status, info, nodes)| card(status, info, *nodes))));
+    if all > shown.len() {
+        let more = counted(all - shown.len(), "more subcluster");
+        page.add(Paragraph::links([Phrase::link(more, url("files", &[]))]));
+    }
+}
+
+fn is_settled(status: &RolloutStatus) -> bool {
+    matches!(status.state, RolloutPhase::None | RolloutPhase::Complete)
+}
+
+fn card(
+    status: &RolloutStatus,
+    newest: &RevisionInfo,
+    nodes: Option<&ByState<CountedNodes<'_>>>,
+) -> Card {
+    let name = &*status.subcluster;
+    let page = if status.state == RolloutPhase::None { "history" } else { "rollout" };
+    let card = Card::new(Phrase::link(name, url(page, &[("s", &name)])));
+    let badge = (status.state != RolloutPhase::None).then(|| rollout_badge(status));
+    let card = card.action(badge.unwrap_or_default());
+    let card = match nodes {
+        Some(nodes) => card.with(node_map(name, nodes)),
+        None => card.with(Paragraph::of("No nodes yet")),
+    };
+    let revision = |number: u64| {
+        Phrase::link(format_args!("r{number}"), url("revision", &[("s", &name), ("r", &number)]))
+    };
+    let stable = status.completed.filter(|stable| *stable != newest.number);
+    let stable = stable.map(|stable| Phrase::from("Stable ") + revision(stable) + ", newest ");
+    let revisions = stable.unwrap_or_else(|| "Newest ".into()) + revision(newest.number);
+    let next = (status.state == RolloutPhase::Running).then(|| next_step(status));
+    card.with(Paragraph::muted(revisions + " · " + ago(newest.time)))
+        .with(Paragraph::muted(next.unwrap_or_default()))
+}
+
+fn node_map<'a>(subcluster: &str, nodes: &ByState<CountedNodes<'a>>) -> NodeMap<'a> {
+    let present = NodeState::ALL.iter().zip(nodes).filter(|(_, nodes)| nodes.count > 0);
+    NodeMap::new(present.map(|(state, nodes)| MappedNodes {
+        tone: node_tone(*state),
+        label: state.word(),
+        count: nodes.count,
+        names: nodes.first.iter().map(|row| row.node()).collect(),
+        href: Some(url("nodes", &[("s", &subcluster), ("state", &state.word())])),
+    }))
+}
+
+/// Merges the histories newest first, so that only the revisions shown are read.
+fn recent_changes(visit: &Visit, mut next: Vec<(String, RevisionInfo)>) -> HtmlTable {
+    let mut rows = Vec::new();
+    while rows.len() < LAST_CHANGES && !next.is_empty() {
+        next.sort_by_key(|(_, info)| Reverse((info.time, info.number)));
+        let (name, info) = next.remove(0);
+        rows.push([
+            revision_link(&name, info.number),
+            info.subject().into(),
+            visit.app.author(&name, &info).into(),
+            outcome(visit, &name, info.number),
+            ago(info.time),
+        ]);
+        let subcluster = visit.app.store.get(&name);
+        let before = subcluster.and_then(|it| browse::revision_info(&it, info.number - 1));
+        next.extend(before.map(|before| (name, before)));
+    }
+    HtmlTable::new(["Revision", "Change", "Author", "Result", "When"], rows).or_empty(
+        "No changes yet",
+        Phrase::from("Commit one with ") + Phrase::typed("eccfg commit"),
+    )
+}

@@ -1,0 +1,220 @@
+//! What a change would do: its diagnostics and risks, its effective diff and its text diff.
+
+use ecconfigd_api::{
+    CommitDiagnostic, CommitOutcome, CommitResponse, ComparedValue, DiffNote, EffectiveDiff,
+    PatchWarning, PreviewedSubcluster, StanzaChange, ValueChange,
+};
+use ecconfigd_control::Error;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_momentum::config::Code;
+use ecconfigd_repository as repository;
+use ecconfigd_validation::counted;
+
+use crate::html::{Card, HtmlTable, Notice, Page, Paragraph, PatchView, Phrase, Tone};
+use crate::parameters::url;
+use crate::visit::Visit;
+
+/// Lines per page of a file.
+pub(super) const FILE_LINES: usize = 1_000;
+/// Maximum number of values, and of stanzas, that are listed per subcluster.
+const MAX_ROWS: usize = 100;
+const EFFECTIVE_HEADING: &str = "What changes for the mail server";
+
+/// Adds the result of a dry run of `Push::commit_draft`.
+pub(super) fn add_dry_run(page: &mut Page, subcluster: &str, response: &CommitResponse) {
+    let verdict = match response.outcome {
+        CommitOutcome::Unchanged => {
+            Some((Tone::Neutral, "Nothing to commit. The files already have this content."))
+        }
+        CommitOutcome::Invalid => {
+            Some((Tone::Bad, "This change cannot be committed, because validation found errors."))
+        }
+        _ if response.needs_approval => Some((
+            Tone::Active,
+            "This change needs approval. It becomes a proposal, and reaches no node until it is approved.",
+        )),
+        _ => None,
+    };
+    if let Some((tone, text)) = verdict {
+        page.add(Notice::new(tone, text));
+    }
+    add_diagnostics(page, &response.diagnostics, &response.messages);
+    if let Some(preview) = &response.preview {
+        add_effective(page, &preview.effective, None);
+        add_patch(page, subcluster, &preview.patch);
+        add_patch_warnings(page, &preview.warnings);
+    }
+}
+
+/// Whether the change of a dry run would be accepted, and would change something.
+pub(super) fn can_commit(response: &CommitResponse) -> bool {
+    use CommitOutcome::{Committed, Proposed, Scheduled};
+    matches!(response.outcome, Committed | Proposed | Scheduled)
+}
+
+/// The label of the button that confirms a dry run.
+pub(super) fn commit_label(response: &CommitResponse, label: &str) -> String {
+    if response.needs_approval { "Propose for approval" } else { label }.to_owned()
+}
+
+/// Adds the risks and the other diagnostics, if there are any. `messages` is their text for terminals.
+pub(super) fn add_diagnostics(page: &mut Page, diagnostics: &[CommitDiagnostic], messages: &str) {
+    let is_risk = |it: &&CommitDiagnostic| Code::RISKS.iter().any(|code| code.name() == it.code);
+    let (risks, others): (Vec<_>, Vec<_>) = diagnostics.iter().partition(is_risk);
+    for (noun, all) in [("risk", risks), ("diagnostic", others)] {
+        if let Some(tone) = all.iter().map(|it| severity(it).0).min() {
+            let rows = all.iter().map(|it| diagnostic_row(it));
+            let table = HtmlTable::new(["Severity", "Problem", "Location"], rows);
+            page.add(Card::new(counted(all.len(), noun)).toned(tone).with(table));
+        }
+    }
+    // Compares text: remarks about the validation itself exist only there. The rest quotes files, and is not shown.
+    let remarks = messages.lines().filter(|line| {
+        ["error: ", "warning: ", "note: ", "and "].iter().any(|start| line.starts_with(start))
+            && !diagnostics.iter().any(|it| line.contains(&it.message))
+    });
+    let remarks = Vec::from_iter(remarks).join("\n");
+    if !remarks.is_empty() {
+        page.add(Notice::new(Tone::Warning, remarks));
+    }
+}
+
+fn severity(diagnostic: &CommitDiagnostic) -> (Tone, &'static str) {
+    match diagnostic.severity.as_str() {
+        "error" => (Tone::Bad, "Error"),
+        "warning" => (Tone::Warning, "Warning"),
+        _ => (Tone::Neutral, "Note"),
+    }
+}
+
+fn diagnostic_row(diagnostic: &CommitDiagnostic) -> [Phrase; 3] {
+    let CommitDiagnostic { file, line, code, message, help, subcluster, .. } = diagnostic;
+    let (tone, word) = severity(diagnostic);
+    let help = help.as_ref().map(|help| format!("{help} ")).unwrap_or_default();
+    let subcluster = subcluster.as_ref().map(|name| format!(" in {name}")).unwrap_or_default();
+    [
+        Phrase::badge(tone, word),
+        Phrase::from(message) + Phrase::marked("detail", &format!("{help}[{code}]")),
+        Phrase::typed(format_args!("{file}:{line}")) + subcluster,
+    ]
+}
+
+/// Adds a card for each file of a masked patch.
+pub(super) fn add_patch(page: &mut Page, subcluster: &str, patch: &str) {
+    page.add(PatchView::new(subcluster, patch));
+}
+
+/// Adds what the text diff cannot show, or a reader could overlook in it.
+pub(super) fn add_patch_warnings(page: &mut Page, warnings: &[PatchWarning]) {
+    let lines = Vec::from_iter(warnings.iter().map(|warning| warning.message.as_str()));
+    if !lines.is_empty() {
+        page.add(Notice::new(Tone::Warning, lines.join("\n")));
+    }
+}
+
+/// Adds the effective diff between two revisions.
+pub(super) fn add_revisions(
+    visit: &Visit,
+    page: &mut Page,
+    subcluster: &str,
+    [from, to]: [u64; 2],
+) -> Result<(), Error> {
+    let all = repository::compare_revisions(&visit.app.store, subcluster, [from, to])?;
+    add_effective(page, &all, Some((subcluster, to)));
+    Ok(())
+}
+
+/// Adds a card for each subcluster. If the change is already a revision, `committed` names it, and the sources are
+/// links.
+pub(super) fn add_effective(
+    page: &mut Page,
+    all: &[PreviewedSubcluster],
+    committed: Option<(&str, u64)>,
+) {
+    for PreviewedSubcluster { subcluster, diff, error } in all {
+        let card = Card::new(match all.len() {
+            1 => EFFECTIVE_HEADING.to_owned(),
+            _ => format!("{EFFECTIVE_HEADING}s in {subcluster}"),
+        });
+        let source = |location: &str| {
+            let link = committed.zip(location.rsplit_once(':')).and_then(|(committed, place)| {
+                let is_global = place.0.starts_with("global/");
+                let revision = (is_global == (committed.0 == GLOBAL)).then_some(committed.1);
+                Some(source_link(subcluster, revision, place.0, place.1.parse().ok()?))
+            });
+            link.unwrap_or_else(|| location.into())
+        };
+        page.add(match diff {
+            Some(diff) => with_diff(card, diff, &source),
+            None => card.with(Notice::new(Tone::Warning, error.clone().unwrap_or_default())),
+        });
+    }
+}
+
+fn with_diff(mut card: Card, diff: &EffectiveDiff, source: &dyn Fn(&str) -> Phrase) -> Card {
+    let value_row = |change: &ValueChange| {
+        let detail = change.detail.as_deref().map(|text| Phrase::marked("detail", text));
+        let location = match (&change.after.location, &change.before.location) {
+            (Some(location), _) => source(location),
+            (None, Some(location)) => Phrase::muted(format_args!("was {location}")),
+            (None, None) => Phrase::default(),
+        };
+        let others = if change.after.has_other_locations { " and elsewhere" } else { "" };
+        [
+            scope_of(change),
+            Phrase::typed(&change.option),
+            value(&change.before, |text| text.into()),
+            value(&change.after, |text| Phrase::strong(text)) + detail.unwrap_or_default(),
+            location + others,
+        ]
+    };
+    let stanza_row = |StanzaChange { change, stanza, from, options, nodes }: &StanzaChange| {
+        let from = from.as_ref().map(|from| format!(" from {from}")).unwrap_or_default();
+        let options = Phrase::join(", ", options.iter().map(Phrase::typed));
+        [Phrase::typed(stanza), Phrase::strong(change) + from, options, (&nodes.text).into()]
+    };
+    let values = diff.changes.iter().take(MAX_ROWS).map(value_row);
+    let stanzas = diff.stanzas.iter().take(MAX_ROWS).map(stanza_row);
+    card = card
+        .with(HtmlTable::new(["Scope", "Option", "Before", "After", "Source"], values))
+        .with(HtmlTable::new(["Stanza", "Change", "Options", "Nodes"], stanzas));
+    let rest = [diff.changes.len(), diff.stanzas.len()].map(|it| it.saturating_sub(MAX_ROWS));
+    if let rest @ 1.. = diff.omitted + rest[0] + rest[1] {
+        card = card.with(Paragraph::of(format!("Further changes that are not listed: {rest}")));
+    }
+    if !diff.has_changes() {
+        card = card.with(Paragraph::of("No effective value is known to change."));
+    }
+    let notes = diff.notes.iter().filter(|note| note.code != DiffNote::UNCHANGED);
+    notes.take(MAX_ROWS).fold(card, |card, note| card.with(Paragraph::muted(&note.text)))
+}
+
+fn scope_of(change: &ValueChange) -> Phrase {
+    let names = Vec::from_iter(change.scopes.iter().chain(&change.targets).map(|it| &*it.text));
+    let scope = if names.is_empty() { "global".to_owned() } else { names.join(", ") };
+    let exceptions = if change.has_exceptions { ", with exceptions" } else { "" };
+    Phrase::from(scope) + Phrase::marked("detail", &format!("on {}{exceptions}", change.nodes.text))
+}
+
+fn value(side: &ComparedValue, style: fn(&str) -> Phrase) -> Phrase {
+    match (&side.value, &side.location) {
+        (None, _) => Phrase::muted("not set"),
+        (Some(value), None) => style(value) + Phrase::muted(" (default)"),
+        (Some(value), Some(_)) => style(value),
+    }
+}
+
+/// A link to a line of a file. `file` is a path in a working copy of `subcluster`, and `revision` belongs to the
+/// repository that contains the file.
+pub(super) fn source_link(
+    subcluster: &str,
+    revision: Option<u64>,
+    file: &str,
+    line: usize,
+) -> Phrase {
+    let (name, path) = file.strip_prefix("global/").map_or((subcluster, file), |it| (GLOBAL, it));
+    let revision = revision.map(|number| number.to_string()).unwrap_or_default();
+    let page = line.div_ceil(FILE_LINES);
+    let href = url("files", &[("s", &name), ("r", &revision), ("path", &path), ("page", &page)]);
+    Phrase::link(format_args!("{file}:{line}"), format!("{href}#L{line}"))
+}

@@ -1,0 +1,111 @@
+//! Rollouts: the list, the live page of one rollout, and the commands that control it.
+
+mod badges;
+mod commands;
+mod gates;
+mod list;
+mod progress;
+mod shown;
+mod timeline;
+
+use ecconfigd_api::IncludedRevision;
+use ecconfigd_control::Error;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_validation::counted;
+
+pub(super) use self::badges::{outcome, rollout_badge};
+pub(super) use self::commands::{buttons, confirm_promotion, submit};
+pub(super) use self::list::page as list;
+pub(super) use self::progress::next_step;
+use self::shown::ShownRollout;
+use super::phrases::{ago, revision_link};
+use super::{preview, undo};
+use crate::html::{Card, CardGrid, EmptyState, HtmlTable, Page, Paragraph, Phrase};
+use crate::parameters::url;
+use crate::visit::Visit;
+
+/// The rollout that `started` or `r` selects, by default the latest.
+pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
+    let at = visit.location()?;
+    let name = at.name;
+    let Some(shown) = ShownRollout::select(visit, name)? else {
+        return Ok(missing(name, at.revision));
+    };
+    let mut page = Page::live(shown.title());
+    page.breadcrumbs = breadcrumbs(name, shown.release.own.revision);
+    page.subtitle = subtitle(&shown);
+    page.badge = match &shown.record {
+        Some(record) if !shown.is_current => badges::outcome_badge(record.outcome),
+        _ => rollout_badge(&shown.status),
+    };
+    let actions = [undo::button(visit, &shown.status), buttons(visit, &shown.status)];
+    page.action(Phrase::join("", actions));
+    progress::add_state(&shown, &mut page);
+    progress::add_waves(&shown, &mut page);
+    list::add_participants(visit, &shown.status, &mut page);
+    gates::add_charts(visit, &shown, &mut page);
+    gates::add_results(&shown, &mut page);
+    add_changes(visit, &shown, &mut page)?;
+    page.add(CardGrid::wide([revisions(&shown)].into_iter().chain(timeline::card(visit, &shown))));
+    Ok(page)
+}
+
+fn missing(name: &str, revision: u64) -> Page {
+    let mut page = Page::live(format!("Rollout of {name}"));
+    page.breadcrumbs = breadcrumbs(name, revision);
+    let next = Phrase::from(
+        "The revision was released without waves, was part of a later rollout, or is too old. ",
+    ) + Phrase::link("Show the history", url("history", &[("s", &name)]));
+    page.add(EmptyState::new("No rollout is recorded", next));
+    page
+}
+
+fn breadcrumbs(name: &str, revision: u64) -> Vec<Phrase> {
+    vec![Phrase::link(name, url("rollouts", &[("s", &name)])), format!("r{revision}").into()]
+}
+
+fn subtitle(shown: &ShownRollout) -> Phrase {
+    let range = |(name, [from, to]): (&str, [u64; 2])| format!("{name} r{from} → r{to}").into();
+    let author = shown.revisions().next().map(|newest| format!("by {}", newest.author).into());
+    let started =
+        shown.status.started.map(|time| Phrase::from("started ") + ago(time.cast_signed()));
+    let end = shown
+        .status
+        .expected_end
+        .map(|end| Phrase::from("expected to finish ") + timeline::soon(end));
+    Phrase::join(
+        " · ",
+        shown.ranges().into_iter().map(range).chain(author).chain(started).chain(end),
+    )
+}
+
+/// Adds the effective diff of each repository that the release changes.
+fn add_changes(visit: &Visit, shown: &ShownRollout, page: &mut Page) -> Result<(), Error> {
+    for (name, range) in shown.ranges() {
+        preview::add_revisions(visit, page, name, range)?;
+    }
+    Ok(())
+}
+
+/// The revisions in the release, and those that are queued behind it.
+fn revisions(shown: &ShownRollout) -> Card {
+    let row = |it: &IncludedRevision| {
+        let queued = (!shown.contains(it)).then(|| Phrase::muted("(queued)"));
+        let link = [revision_link(&it.subcluster, it.revision)].into_iter().chain(queued);
+        [Phrase::join(" ", link), Phrase::from(&it.subject), Phrase::from(&it.author)]
+    };
+    let (name, includes) = (&shown.status.subcluster, &shown.status.includes);
+    let mut card = Card::new("Revisions");
+    if includes.is_empty() {
+        let global = (name != GLOBAL).then(|| revision_link(GLOBAL, shown.release.global.revision));
+        let links = [revision_link(name, shown.release.own.revision)].into_iter().chain(global);
+        return card.with(Paragraph::of(Phrase::join(" with ", links)));
+    }
+    card = card.with(HtmlTable::new(["Revision", "Message", "Author"], includes.iter().map(row)));
+    for (name, [from, to]) in shown.ranges() {
+        let label = format!("Text diff of {name} ({})", counted((to - from) as usize, "revision"));
+        let href = url("compare", &[("s", &name), ("from", &from), ("r", &to)]);
+        card = card.action(Phrase::link(label, href));
+    }
+    card
+}

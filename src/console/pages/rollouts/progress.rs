@@ -1,0 +1,253 @@
+//! How far a rollout has come: what it waits for or why it stopped, and its waves.
+
+use ecconfigd_api::{
+    FailedNode, NodeSample, RolloutOutcome, RolloutPhase, RolloutStatus, RolloutStop, WaitReason,
+    WaveState, WaveStatus,
+};
+use ecconfigd_base::time::duration;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_validation::counted;
+
+use super::badges::outcome_badge;
+use super::shown::ShownRollout;
+use super::timeline::{soon, time_left};
+use crate::html::{
+    Card, CardGrid, FactList, MappedNodes, NodeMap, Notice, Page, Paragraph, Phrase, Preformatted,
+    Tone,
+};
+use crate::pages::phrases::{ago, node_link, revision_link};
+use crate::parameters::url;
+
+/// Maximum number of nodes that are named below the map of a wave.
+const NAMED: usize = 6;
+
+/// What the rollout waits for and how long, or why it stopped. Empty if it is complete.
+pub(crate) fn next_step(status: &RolloutStatus) -> Phrase {
+    Phrase::join(" · ", wait_and_deadline(status))
+}
+
+fn wait_and_deadline(status: &RolloutStatus) -> [Phrase; 2] {
+    let Some(wait) = &status.waiting else {
+        return [status.reason.as_deref().unwrap_or_default().into(), Phrase::default()];
+    };
+    let until = wait.until.map(|until| match wait.reason {
+        WaitReason::Bake | WaitReason::Window => time_left(until),
+        _ => Phrase::muted("times out ") + soon(until),
+    });
+    [format!("Waiting for {}", wait.describe(str::to_owned)).into(), until.unwrap_or_default()]
+}
+
+/// Adds what the reader needs first: the failure, or what has to happen next.
+pub(super) fn add_state(shown: &ShownRollout, page: &mut Page) {
+    let status = &shown.status;
+    match (&status.stop, &shown.record) {
+        (Some(stop), _) => page.add(stop_card(status, stop)),
+        (None, None) => page.add(wait_card(status)),
+        (None, Some(record)) => {
+            let took = duration(record.ended.saturating_sub(record.started));
+            let (tone, text) = match record.outcome {
+                RolloutOutcome::Complete => (Tone::Good, format!("All waves passed in {took}.")),
+                RolloutOutcome::Promoted => {
+                    (Tone::Good, "The remaining waves were skipped.".into())
+                }
+                RolloutOutcome::Immediate => {
+                    (Tone::Good, "All nodes were assigned the release at once.".into())
+                }
+                RolloutOutcome::Undo => (
+                    Tone::Good,
+                    "The release restored files that had been stable, so it needed no waves."
+                        .into(),
+                ),
+                RolloutOutcome::Superseded => {
+                    (Tone::Neutral, format!("A newer release replaced it after {took}."))
+                }
+                RolloutOutcome::Stopped | RolloutOutcome::Aborted => {
+                    (Tone::Bad, format!("The rollout stopped after {took}."))
+                }
+                RolloutOutcome::Unknown => {
+                    (Tone::Neutral, format!("The rollout ended after {took}."))
+                }
+            };
+            let reason = record.reason.as_ref().map(|reason| format!("\nReason: {reason}"));
+            page.add(Notice::new(tone, text + &reason.unwrap_or_default()));
+        }
+    }
+    if status.needs_restart.count > 0 {
+        let nodes = status.needs_restart.describe(str::to_owned);
+        let text = format!(
+            "The changes that need a restart are unverified. Restart the mail server on {nodes}."
+        );
+        page.add(Notice::new(Tone::Warning, text));
+    }
+}
+
+fn wait_card(status: &RolloutStatus) -> Card {
+    let reason = status.waiting.as_ref().map(|wait| wait.reason);
+    let tone = match status.state {
+        RolloutPhase::Blocked => Tone::Bad,
+        RolloutPhase::Paused => Tone::Warning,
+        _ if matches!(reason, Some(WaitReason::Window | WaitReason::Freeze)) => Tone::Pending,
+        _ => Tone::Active,
+    };
+    let window = status.window.as_ref().map(|window| {
+        let times = format!("{} ({}).", window.times.join("; "), window.time_zone);
+        format!("{times} The window {}.", window.summary()).into()
+    });
+    let hint = match (status.state, reason) {
+        (RolloutPhase::Blocked, Some(WaitReason::Window)) => {
+            "Install tzdata on all servers and restart ecconfigd.".into()
+        }
+        (RolloutPhase::Blocked, _) => {
+            Phrase::link("See why no node counts", url("nodes", &[("s", &status.subcluster)]))
+        }
+        (RolloutPhase::Frozen, _) => {
+            let settings = url("files", &[("s", &GLOBAL), ("path", &"ecconfigd.conf")]);
+            Phrase::from("Remove ")
+                + Phrase::typed("freeze")
+                + " from "
+                + Phrase::link("global/ecconfigd.conf", settings)
+        }
+        _ => Phrase::default(),
+    };
+    // The line about the window has the same text.
+    let cause = status.reason.as_ref().filter(|_| reason != Some(WaitReason::Window));
+    let facts = [
+        ("Reason", cause.map(Phrase::from).unwrap_or_default()),
+        ("Maintenance window", window.unwrap_or_default()),
+        ("Next step", hint),
+    ];
+    let [wait, deadline] = wait_and_deadline(status);
+    let card = Card::new(wait).toned(tone).action(Paragraph::of(deadline));
+    match facts.iter().all(|(_, value)| value.is_empty()) {
+        true => card,
+        false => card.with(FactList::new(facts)),
+    }
+}
+
+fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
+    let cause = match (&stop.aborted_by, &stop.gates) {
+        (Some(account), _) => format!("Aborted by {account}"),
+        (_, Some(gates)) => format!(
+            "Stopped because the gates {}",
+            match gates.failures().next() {
+                Some(_) => "failed",
+                None => "did not pass",
+            }
+        ),
+        _ => format!("Stopped because {} failed", counted(stop.failed, "node")),
+    };
+    let wave = stop.wave.map(|wave| format!(" in wave {wave}")).unwrap_or_default();
+    let mut card = Card::new(cause + &wave).toned(Tone::Bad).action(ago(stop.time.cast_signed()));
+    if stop.subcluster != status.subcluster {
+        let origin = Phrase::link(&stop.subcluster, url("rollout", &[("s", &stop.subcluster)]));
+        let text = Phrase::from("The release changes global, so the stop in ")
+            + origin
+            + " applies here too.";
+        card = card.with(Paragraph::of(text));
+    }
+    for cause in stop.gates.iter().flat_map(|gates| gates.causes()) {
+        card = card.with(Paragraph::of(cause));
+    }
+    for FailedNode { node, reason, failure } in &stop.nodes {
+        let failure = failure.as_ref().map(|failure| failure.truncated());
+        let summary = failure.as_ref().map_or_else(|| reason.clone(), |failure| failure.summary());
+        card = card.with(Paragraph::of(node_link(node) + ": " + summary));
+        if let Some(details) =
+            failure.map(|failure| failure.details()).filter(|lines| !lines.is_empty())
+        {
+            card = card.with(Preformatted { text: details.join("\n").into() });
+        }
+    }
+    if let more @ 1.. = stop.failed.saturating_sub(stop.nodes.len()) {
+        card = card.with(Paragraph::of(match stop.nodes.is_empty() {
+            true => stop.reason().into(),
+            false => {
+                Phrase::link(counted(more, "more node"), url("nodes", &[("s", &stop.subcluster)]))
+            }
+        }));
+    }
+    let stable = status
+        .completed
+        .map(|revision| revision_link(&status.subcluster, revision))
+        .unwrap_or_default();
+    let effect = match stop.reverts {
+        true => Phrase::from("Updated nodes revert to ") + stable + ".",
+        false => {
+            Phrase::from("Updated nodes keep the release, and the others stay on ") + stable + "."
+        }
+    };
+    card.with(Paragraph::muted(effect + " Revert the change, commit a fix, or retry the rollout."))
+}
+
+pub(super) fn add_waves(shown: &ShownRollout, page: &mut Page) {
+    let status = &shown.status;
+    if !status.subclusters.is_empty()
+        && status.plan.iter().all(|wave| groups(wave).iter().all(|it| it.count == 0))
+    {
+        return;
+    }
+    page.add(match status.plan.is_empty() {
+        true => CardGrid::new(
+            (1..=status.waves.unwrap_or(shown.wave_starts.len())).map(|it| outline(shown, it)),
+        ),
+        false => CardGrid::new(
+            (1..).zip(&status.plan).map(|(number, wave)| wave_card(status, number, wave)),
+        ),
+    });
+}
+
+fn wave_card(status: &RolloutStatus, number: usize, wave: &WaveStatus) -> Card {
+    let badge = match wave.state {
+        WaveState::Passed => Phrase::badge(Tone::Good, "Passed"),
+        WaveState::Pending => Phrase::badge(Tone::Pending, "Pending"),
+        _ if status.state == RolloutPhase::Paused => Phrase::badge(Tone::Warning, "Paused"),
+        WaveState::Updating => Phrase::badge(Tone::Active, "Updating"),
+        WaveState::Baking => Phrase::badge(Tone::Active, "Baking"),
+        WaveState::Verifying => Phrase::badge(Tone::Active, "Verifying"),
+    };
+    let (card, groups) =
+        (Card::new(format!("{number} · {}", wave.name)).action(badge), groups(wave));
+    let count: usize = groups.iter().map(|group| group.count).sum();
+    let named =
+        groups.iter().flat_map(|group| &group.names).take(NAMED).map(|name| node_link(name));
+    let more = (count > NAMED).then(|| format!(" and {} more", count - NAMED));
+    let names = Phrase::join(", ", named) + more.unwrap_or_default();
+    match count {
+        0 => card.with(Paragraph::muted("No nodes")),
+        _ => card.with(NodeMap::new(groups)).with(Paragraph::muted(names)),
+    }
+}
+
+fn groups(wave: &WaveStatus) -> [MappedNodes<'_>; 5] {
+    fn group<'a>(tone: Tone, label: &'a str, nodes: &'a NodeSample) -> MappedNodes<'a> {
+        let names = nodes.names.iter().map(String::as_str).collect();
+        MappedNodes { tone, label, count: nodes.count, names, href: None }
+    }
+    [
+        group(Tone::Bad, "failed", &wave.failed),
+        group(Tone::Good, "healthy", &wave.healthy),
+        group(Tone::Active, "updating", &wave.updating),
+        group(Tone::Pending, "pending", &wave.pending),
+        group(Tone::Neutral, "skipped", &wave.skipped),
+    ]
+}
+
+/// A wave whose nodes are unknown, because the rollout has ended or the leader does not respond.
+fn outline(shown: &ShownRollout, number: usize) -> Card {
+    let card = Card::new(format!("Wave {number}"));
+    let current = shown.status.wave.unwrap_or(shown.wave_starts.len());
+    let badge = match &shown.record {
+        _ if number > current => Phrase::badge(Tone::Pending, "Not started"),
+        Some(record) if number == current && record.outcome != RolloutOutcome::Complete => {
+            outcome_badge(record.outcome)
+        }
+        None if number == current => super::rollout_badge(&shown.status),
+        _ => Phrase::badge(Tone::Good, "Passed"),
+    };
+    let end =
+        shown.wave_starts.get(number).copied().or(shown.record.as_ref().map(|record| record.ended));
+    let took =
+        shown.wave_starts.get(number - 1).zip(end).map(|(start, end)| end.saturating_sub(*start));
+    let took = took.map(|seconds| format!("Ran for {}", duration(seconds)));
+    card.action(badge).with(Paragraph::muted(took.unwrap_or_default()))
+}

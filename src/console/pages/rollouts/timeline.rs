@@ -1,0 +1,92 @@
+//! What has happened during a rollout, and the time until what comes next.
+
+use ecconfigd_api::RolloutAction;
+use ecconfigd_base::time::{duration, unix_now, utc};
+use ecconfigd_control::rollouts::describe_action;
+use ecconfigd_policy::access::Action;
+
+use super::badges::outcome_label;
+use super::shown::ShownRollout;
+use crate::html::{Card, Phrase, Timeline, Tone};
+use crate::pages::phrases::ago;
+use crate::visit::Visit;
+
+/// Maximum number of administrators' commands in a timeline.
+const MAX_COMMANDS: usize = 20;
+
+/// `None` until the rollout has started.
+pub(super) fn card(visit: &Visit, shown: &ShownRollout) -> Option<Card> {
+    let (status, started) = (&shown.status, shown.status.started?);
+    let waves = (1..).zip(&shown.wave_starts).map(|(number, time): (usize, _)| {
+        let name = status.plan.get(number - 1).map(|wave| format!(" ({})", wave.name));
+        (*time, Tone::Active, format!("Wave {number}{} started", name.unwrap_or_default()))
+    });
+    let mut events = Vec::from_iter(waves.chain(commands(visit, shown, started)));
+    events.sort_by_key(|(time, ..)| *time);
+    if let Some(record) = &shown.record {
+        let (tone, word) = outcome_label(record.outcome);
+        events.push((record.ended, tone, word.to_owned()));
+    }
+    events.extend(
+        status.expected_end.map(|end| (end, Tone::Pending, "Expected to finish".to_owned())),
+    );
+    let later = events.into_iter().map(|(time, tone, text)| {
+        (tone, moment(&format!("+{}", precise(time.saturating_sub(started))), time), text.into())
+    });
+    let first = (Tone::Active, ago(started.cast_signed()), "Rollout started".into());
+    Some(
+        Card::new("Timeline").with(Timeline { events: [first].into_iter().chain(later).collect() }),
+    )
+}
+
+/// The pauses and resumptions. Only the audit log has them, so only those who may read it see them.
+fn commands(visit: &Visit, shown: &ShownRollout, started: u64) -> Vec<(u64, Tone, String)> {
+    if !visit.visitor.caller.may(&visit.app, Action::ReadAudit) {
+        return Vec::new();
+    }
+    let period = started..=shown.record.as_ref().map_or(u64::MAX, |record| record.ended);
+    let kinds = [
+        (RolloutAction::Pause, Tone::Warning, "Paused"),
+        (RolloutAction::Resume, Tone::Active, "Resumed"),
+    ];
+    let kinds = kinds.map(|(action, tone, word)| {
+        (describe_action(action, &shown.status.subcluster), tone, word)
+    });
+    let records = visit.app.log.state().audit.records().into_iter().rev();
+    let events =
+        records.filter(|it| period.contains(&it.when.cast_unsigned())).filter_map(|record| {
+            let (_, tone, word) = kinds.iter().find(|(what, ..)| *what == record.what)?;
+            Some((record.when.cast_unsigned(), *tone, format!("{word} by {}", record.who)))
+        });
+    let mut events = Vec::from_iter(events.take(MAX_COMMANDS));
+    events.reverse();
+    events
+}
+
+/// A future time, such as `in 3 min 10 s`.
+pub(super) fn soon(time: u64) -> Phrase {
+    moment(&format!("in {}", remaining(time)), time)
+}
+
+/// A future time, such as `3 min 10 s left`.
+pub(super) fn time_left(time: u64) -> Phrase {
+    moment(&format!("{} left", remaining(time)), time)
+}
+
+fn remaining(time: u64) -> String {
+    precise(time.saturating_sub(unix_now().cast_unsigned()))
+}
+
+fn moment(text: &str, time: u64) -> Phrase {
+    Phrase::time(text, &utc(time.cast_signed()))
+}
+
+/// A duration that has its seconds as long as somebody may be watching them.
+fn precise(seconds: u64) -> String {
+    match seconds {
+        120..600 if !seconds.is_multiple_of(60) => {
+            format!("{} {}", duration(seconds), duration(seconds % 60))
+        }
+        _ => duration(seconds),
+    }
+}
