@@ -1,7 +1,8 @@
 //! The README's tour and the tutorial, typed into an interactive bash exactly as printed, except for the port.
 //!
 //! Every command in a `sh` block must succeed, unless it ends with `# fails`. Every line of a `text` block must
-//! be in the output of the `sh` block before it, in that order.
+//! be in the output of the `sh` block before it, in that order. The part of the tour that uses `examples/demo`
+//! is checked by `tests/on-call/test_demo.py`.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -16,8 +17,9 @@ const TUTORIAL: &str = include_str!("../../docs/tutorial.md");
 #[test]
 fn the_tour_works_as_printed() {
     let screen = run_page(README);
-    assert!(screen.contains("port 587 is in use"), "{screen}");
-    assert!(screen.contains("Committed revision 4."), "{screen}");
+    assert!(screen.contains("remote: Committed revision 2."), "{screen}");
+    assert!(screen.contains("A    default/submission.conf"), "{screen}");
+    assert!(!screen.contains("Committed revision 3."), "{screen}");
 }
 
 #[test]
