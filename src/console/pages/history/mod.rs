@@ -63,7 +63,8 @@ fn of_all(visit: &Visit) -> Result<Page, Error> {
 fn of_location(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
     let (numbers, next) = browse::history(&at.subcluster, at.revision, at.path, REVISIONS)?;
-    let mut page = Page::new(format!("History of {}", at.title()));
+    let subject = if at.path.is_empty() { at.name } else { at.path };
+    let mut page = Page::new(format!("History of {subject}"));
     page.breadcrumbs = match at.path {
         "" => vec![at.name.into()],
         path => breadcrumbs(at.name, [path.into()]),
