@@ -35,7 +35,8 @@ class Notifications(TestCase):
             url_file = "{url}" ca_file = "{receiver.certificate}" allow = ( "127.0.0.1" ) format = text events = ( commit ) }}""")
         [failed] = until("node_failed arrives", lambda: receiver.events("ok", event="node_failed"))
         self.assertEqual([failed[field] for field in ("nodes", "revision", "author")], [["mta1"], 3, "hostmaster (via admin)"])
-        self.assertEqual(failed.keys(), SCHEMA["properties"].keys())
+        # Only commits and proposals have the other two fields.
+        self.assertEqual(failed.keys(), SCHEMA["properties"].keys() - {"proposal", "effective_changes"})
         server.commit("default", {"a": "a"}, "Hello <!channel>")
         self.assertEqual(until("the chat message arrives", lambda: receiver.events("ok/hidden-token")),
                          [{"text": "admin committed revision 4 of default: Hello &lt;!channel&gt;"}])
