@@ -21,7 +21,9 @@ mod subversion;
 mod tests;
 
 pub use address::{Address, AddressError};
-pub use checkout::{GLOBAL, checkout_obstacle};
+pub use checkout::{
+    GLOBAL, MAX_DEPTH, MAX_PATH, STATE_DIRECTORY, checkout_obstacle, name_obstacle, path_obstacle,
+};
 pub use cluster_boot::{AutoUpdate, ClusterBoot, ClusterBootError, DEFAULT_PORT, RepoSource};
 pub use environment::{BadLine, Environment};
 pub use line_endings::LineEnding;

@@ -8,7 +8,9 @@ use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
 use ecconfigd_git::protocol::{Id, RefCommand};
-use ecconfigd_momentum::{GLOBAL, checkout_obstacle, is_subversion_metadata, peers};
+use ecconfigd_momentum::{
+    GLOBAL, MAX_DEPTH, checkout_obstacle, is_subversion_metadata, path_obstacle, peers,
+};
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_secrets::{MAX_CIPHERTEXT_BYTES, Recipient, SecretError, SecretKey};
 use ecconfigd_settings::SETTINGS_NAME;
@@ -16,7 +18,6 @@ use git2::{FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::objects::tree_walk::differing_entries;
 use crate::proposals::base_of;
-use crate::push_rules::{MAX_DEPTH, file_names};
 use crate::{BOOT, Error, Quarantine, RefValue, Subcluster};
 
 /// Maximum number of different secrets that one push may add or change.
@@ -199,8 +200,7 @@ fn check_names(subcluster: &str, file: &ChangedFile<'_>) -> Result<(), Error> {
     } else if is_subversion_metadata(plain.as_bytes()) {
         Some("is Subversion metadata")
     } else {
-        let invalid_name = file_names::check(plain_name, plain.as_bytes()).err();
-        invalid_name.or_else(|| checkout_obstacle(subcluster, plain.as_bytes(), None))
+        checkout_obstacle(subcluster, plain.as_bytes(), None)
     };
     reason.map_or(Ok(()), |reason| {
         Err(invalid(path, &format!("cannot be a secret: {} {reason}", quoted(plain)), RENAME_HINT))
@@ -237,8 +237,7 @@ pub fn read(
         for plain in paths {
             let path = format!("{plain}{}", secret_path::SUFFIX);
             // libgit2 fails on other paths, which would look like corruption.
-            let is_valid =
-                plain.split('/').all(|part| file_names::check(part.as_bytes(), b"").is_ok());
+            let is_valid = path_obstacle(plain.as_bytes()).is_none();
             let entry = match is_valid.then(|| tree.get_path(path.as_ref())).transpose() {
                 Err(error) if error.code() == git2::ErrorCode::NotFound => None,
                 entry => entry?.filter(|entry| !is_tree(entry)),

@@ -14,7 +14,7 @@ fn reserved_file_names_are_rejected() {
     let repository = PushFixture::start();
     // Some file systems treat each of these names as `.git`, so git refuses to write them.
     let dot_gits = [".git", ".GIT", ".git. .", "GIT~1", ".g\u{200c}it", ".git:x", "x\\.git"];
-    for name in dot_gits.iter().chain(&[".", ".."]) {
+    for name in dot_gits.iter().chain(&[".", "..", ".eccfg"]) {
         for mode in [FILE, DIRECTORY] {
             repository.rejects(&[(mode, name.as_bytes())], "has an empty or reserved name");
         }

@@ -5,12 +5,11 @@ use std::io;
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
-use ecconfigd_momentum::GLOBAL;
+use ecconfigd_momentum::{GLOBAL, MAX_DEPTH};
 use ecconfigd_validation::{FileAnalysis, Files, Format};
 use git2::{ObjectType, Oid, Repository, Tree};
 
 use super::AnalysisCache;
-use crate::push_rules::MAX_DEPTH;
 use crate::{Error, Store};
 
 /// Maximum number of files in a subcluster and `global` combined.

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use data_encoding::BASE64;
 use ecconfigd_api::{ContentEncoding, FileOperation};
 use ecconfigd_base::message::shorten;
+use ecconfigd_momentum::path_obstacle;
 use git2::{ErrorCode, FileMode, Oid, Repository, Tree};
 
 use super::MergedFile;
 use super::new_objects::blob_mode;
 use crate::Error;
-use crate::push_rules::{MAX_DEPTH, file_names};
 
 /// Maximum length of a path in an error, in characters.
 const MAX_SHOWN: usize = 120;
@@ -93,11 +93,8 @@ impl<'a> TreeEdits<'a> {
     /// The file at `path` after the operations so far. Every path is validated here, before libgit2 sees it.
     fn get(&self, path: &str) -> Result<Version, Error> {
         let invalid = |reason| Error::BadPack(about(path, reason));
-        for name in path.split('/') {
-            file_names::check(name.as_bytes(), path.as_bytes()).map_err(invalid)?;
-        }
-        if path.split('/').count() > MAX_DEPTH {
-            return Err(invalid("is nested too deeply"));
+        if let Some(reason) = path_obstacle(path.as_bytes()) {
+            return Err(invalid(reason));
         }
         if let Some(version) = self.changed.get(path) {
             return Ok(*version);

@@ -5,13 +5,13 @@ use std::path::Path;
 
 use ecconfigd_base::secret_path;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::MAX_DEPTH;
 use git2::build::TreeUpdateBuilder;
 use git2::{ObjectType, Oid, Repository};
 
 use super::new_objects;
 use crate::changes::signature;
 use crate::incoming::quarantine::add_objects;
-use crate::push_rules::MAX_DEPTH;
 use crate::{Author, BOOT, Error, Head, PreparedChange, RefUpdate, Subcluster};
 
 /// The source's secrets, by their paths without the suffix.

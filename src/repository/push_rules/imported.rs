@@ -5,8 +5,8 @@ use ecconfigd_momentum::checkout_obstacle;
 use ecconfigd_policy::approval::PROPOSALS;
 use git2::{FileMode, Repository};
 
+use super::attributes;
 use super::content::{MAX_CHECKED_FILE, PushedContent};
-use super::{MAX_DEPTH, attributes, file_names};
 use crate::proposals::APPROVALS;
 use crate::refs::ref_names;
 use crate::{Error, ImportedHistory, Snapshot};
@@ -21,9 +21,7 @@ pub fn entry_rejection_reason(
 ) -> Option<String> {
     let name = path.rsplit('/').next().unwrap_or_default();
     let link = (mode == FileMode::Link).then_some(content);
-    let reason = file_names::check(name.as_bytes(), path.as_bytes()).err();
-    let reason = reason.or(checkout_obstacle(subcluster, path.as_bytes(), link));
-    match reason.or((path.matches('/').count() >= MAX_DEPTH).then_some("is nested too deeply")) {
+    match checkout_obstacle(subcluster, path.as_bytes(), link) {
         Some(reason) => Some(reason.to_owned()),
         None if name != ".gitattributes" => None,
         None if content.len() > MAX_CHECKED_FILE => Some("is larger than 1 MiB".into()),

@@ -10,20 +10,17 @@
 //! | `attributes` | git must not convert files: `.gitattributes` |
 //! | `headers` | commit and tag headers |
 //! | `tree_rules` | modes and order of tree entries, and tree size limits |
-//! | `file_names` | file and directory names |
 //! | `imported` | the rules that apply to a history imported from Subversion |
 //! | `other_authors` | no rule: finds revisions whose author is not the pushing account |
 //!
 //! `checks` validates the mail server's configuration, and `secrets` checks the encrypted files.
-//! `momentum::checkout_obstacle` has the remaining checkout
-//! restrictions, which the server and the nodes share.
+//! The rules for names and paths are in `momentum/checkout.rs`, because `eccfg` applies them too.
 
 mod attributes;
 mod changed_paths;
 mod commit_rules;
 mod content;
 mod fast_forward;
-pub(crate) mod file_names;
 mod headers;
 mod imported;
 mod other_authors;
@@ -35,7 +32,6 @@ pub use commit_rules::{authorize_creation, is_stored};
 pub(super) use imported::check_imported;
 pub use imported::{entry_rejection_reason, is_ordinary_ref};
 pub use other_authors::OtherAuthorRevisions;
-pub(super) use tree_rules::MAX_DEPTH;
 pub use validate::{
     JointHalf, PushValidation, Pusher, Verdict, validate_joint_push, validate_push,
 };

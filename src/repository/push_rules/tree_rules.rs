@@ -4,13 +4,11 @@
 use std::collections::{HashMap, HashSet};
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::{MAX_DEPTH, MAX_PATH, name_obstacle};
 use git2::{ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
-use super::file_names::{self, MAX_PATH};
 use crate::Error;
 
-/// Maximum nesting depth of directories.
-pub(crate) const MAX_DEPTH: usize = 64;
 /// Maximum number of files in a revision. A tree can be referenced many times, so without a limit a push of a few
 /// kilobytes could expand to billions of files.
 const MAX_FILES: u64 = 500_000;
@@ -80,7 +78,9 @@ impl<'a> TreeRules<'a> {
         let mut names = HashSet::new();
         for entry in tree.iter() {
             let (name, path) = (entry.name_bytes(), join(path, entry.name_bytes()));
-            file_names::check(name, &path).map_err(|reason| reject_path(&path, reason))?;
+            if let Some(reason) = name_obstacle(name, &path) {
+                return Err(reject_path(&path, reason));
+            }
             check_mode(&entry, &path)?;
             let key = sort_key(&entry);
             if last >= key || !names.insert(name.to_owned()) {
