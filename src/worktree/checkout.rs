@@ -5,7 +5,8 @@ use std::cell::{Ref, RefCell};
 use std::path::{Path, PathBuf};
 
 pub use ecconfigd_momentum::GLOBAL;
-use git2::{Index, Oid, Repository, RepositoryInitOptions, Revwalk, Sort};
+use ecconfigd_momentum::checkout_obstacle;
+use git2::{Blob, Index, Oid, Repository, RepositoryInitOptions, Revwalk, Sort};
 
 use crate::generation::Generation;
 use crate::paths::remove_file;
@@ -15,7 +16,7 @@ use crate::scan::ignore::DEFAULT_IGNORE_PATTERNS;
 use crate::scan::{self, ScannedTree};
 use crate::secrets::permissions::restrict_directory;
 use crate::secrets::placed;
-use crate::tree_files::{TreeFiles, read_tree};
+use crate::tree_files::{FileVersion, TreeFiles, read_tree};
 use crate::{Error, disk};
 
 /// The branch that nodes follow.
@@ -133,6 +134,24 @@ impl Checkout {
     /// Converts a path in this checkout to a path in the tree.
     pub fn tree_path(&self, path: &[u8]) -> Vec<u8> {
         [self.prefix.as_bytes(), path].concat()
+    }
+
+    /// Why this file must not be written, worded to follow its path. Commits come from a server, which may be hostile.
+    pub(crate) fn obstacle(
+        &self,
+        path: &[u8],
+        version: FileVersion,
+    ) -> Result<Option<&'static str>, Error> {
+        let link = version.is_link().then(|| self.repository.find_blob(version.id)).transpose()?;
+        Ok(checkout_obstacle(&self.subcluster, path, link.as_ref().map(Blob::content)))
+    }
+
+    /// Fails with [`Error::UnsafeFile`] if the file has an [obstacle](Self::obstacle).
+    pub(crate) fn ensure_safe(&self, path: &[u8], version: FileVersion) -> Result<(), Error> {
+        match self.obstacle(path, version)? {
+            Some(reason) => Err(Error::UnsafeFile { path: self.tree_path(path), reason }),
+            None => Ok(()),
+        }
     }
 
     /// The commit that is checked out.

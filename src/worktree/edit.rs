@@ -142,6 +142,7 @@ impl TreeEditor<'_> {
         path: &[u8],
         version: FileVersion,
     ) -> Result<(), Error> {
+        checkout.ensure_safe(path, version)?;
         self.ensure_free(checkout, path)?;
         let root = checkout.root_in(&self.working_copy.paths.tree);
         let before = disk::file_at(&root, path)?.filter(Metadata::is_file);

@@ -73,6 +73,8 @@ pub enum Error {
     TooManyEdits { tree: PathBuf, path: Vec<u8>, count: u32 },
     #[error("cannot check out the latest revision of {subcluster}: {} {reason}", printable(.path))]
     UnsafePath { subcluster: String, path: Vec<u8>, reason: &'static str },
+    #[error("refusing to write a file from the history: {} {reason}", printable(.path))]
+    UnsafeFile { path: Vec<u8>, reason: &'static str },
 
     #[error(
         "{} {}\nnote: only the secret's .age file can be committed",
@@ -113,6 +115,7 @@ impl Error {
             | Self::NoParent(_)
             | Self::TreeIsMounted(_)
             | Self::InvalidSecretPath(_)
+            | Self::UnsafeFile { .. }
             | Self::NoExchange { .. } => return Vec::new(),
             Self::Takeover(error) => return error.hint().into_iter().collect(),
             Self::DanglingLink(link) => {

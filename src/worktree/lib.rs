@@ -32,6 +32,8 @@ mod scan;
 mod secrets;
 mod swap;
 mod takeover;
+#[cfg(test)]
+mod tests;
 mod working_copy;
 
 use ecconfigd_git::{merge, tree_files};

@@ -14,12 +14,13 @@ use std::time::Duration;
 use ecconfigd_base::files::{if_present, remove_durably, sync_dir, sync_tree};
 use ecconfigd_base::secret_path;
 use ecconfigd_base::time::unix_now;
+use ecconfigd_momentum::path_obstacle;
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
 use crate::edit::remove_from_tree;
 use crate::merge::{MergeStrategy, merge};
-use crate::tree_files::{FileVersion, TreeFiles, difference, is_git_internal, write_tree};
+use crate::tree_files::{FileVersion, TreeFiles, difference, write_tree};
 use crate::{
     Checkout, Error, FileEdits, FileStatus, LocalChange, MergeConflict, TreeEditor, UpdatedFiles,
     Updater, Validators, WorkingCopy, WorkingCopyPaths, blocking_file, disk, with_edits,
@@ -216,8 +217,7 @@ fn save_file(
     path: &[u8],
     versions: [Option<FileVersion>; 2],
 ) -> Result<Option<ProposedFile>, Error> {
-    let mut names = path.split(|&byte| byte == b'/');
-    if is_git_internal(path) || names.any(|name| matches!(name, b"" | b"." | b"..")) {
+    if path_obstacle(path).is_some() {
         return Ok(None);
     }
     let path = checkout.tree_path(path);

@@ -22,7 +22,7 @@ use git2::{Index, Oid};
 
 use self::cache::SecretCache;
 use self::placed::PlacedPaths;
-use crate::tree_files::{FILE, difference, is_git_internal, split_name};
+use crate::tree_files::{FILE, difference};
 use crate::{Checkout, Error, FileStatus, FileVersion, LocalChange, WorkingCopy, disk};
 
 /// The permissions of every plaintext.
@@ -309,11 +309,8 @@ impl TreeSecrets<'_> {
 
 /// The path of the plaintext, if `name` is a `.age` file and a checkout may contain that path.
 fn plaintext_path<'p>(checkout: &Checkout, name: &'p [u8]) -> Option<&'p [u8]> {
-    secret_path::decrypted(name).filter(|path| {
-        !matches!(split_name(path).1, b"." | b"..")
-            && !is_git_internal(path)
-            && checkout_obstacle(&checkout.subcluster, path, None).is_none()
-    })
+    secret_path::decrypted(name)
+        .filter(|path| checkout_obstacle(&checkout.subcluster, path, None).is_none())
 }
 
 /// The entry of [`Plaintexts`] for a secret with these versions, the preferred one first. If none is cached, an

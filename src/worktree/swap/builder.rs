@@ -175,16 +175,17 @@ impl<'a> TreeBuilder<'a> {
             self.create_parents(path)?;
         }
         let new = disk::join(self.new, path);
-        match DirBuilder::new().create(&new) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                Err(Error::file(&new)(error))
-            }
-            _ => {
-                extended_attributes::copy_inherited(&disk::join(self.old, path), &new);
-                self.directories.insert(path.to_owned());
-                Ok(())
+        if let Err(error) = DirBuilder::new().create(&new) {
+            // A symbolic link under this name would lead the files below it out of the tree. A hostile commit can have
+            // both, and on a file system that ignores case, so can any other.
+            let is_directory = new.symlink_metadata().is_ok_and(|found| found.is_dir());
+            if !is_directory {
+                return Err(Error::file(&new)(error));
             }
         }
+        extended_attributes::copy_inherited(&disk::join(self.old, path), &new);
+        self.directories.insert(path.to_owned());
+        Ok(())
     }
 
     /// Copies each directory's owner and mode from the old tree. This runs last, starting with the innermost directory,

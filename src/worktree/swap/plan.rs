@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use ecconfigd_base::time::timed;
-use ecconfigd_momentum::checkout_obstacle;
-use git2::{Blob, Oid};
+use git2::Oid;
 
 use crate::merge::{MergeConflict, MergeResult, MergeStrategy, merge};
 use crate::scan::{FileStat, ScannedFile, ScannedTree};
@@ -126,6 +125,17 @@ impl UpdatePlan {
 }
 
 impl CheckoutPlan {
+    /// Validates the merged files that come neither from the target nor from the disk, such as those of a revision
+    /// that is being reverted.
+    pub fn ensure_safe(&self, checkout: &Checkout) -> Result<(), Error> {
+        for (path, &version) in &self.merged.files {
+            if !self.upstream.contains_key(path) && !self.local_files.contains_key(path) {
+                checkout.ensure_safe(path, version)?;
+            }
+        }
+        Ok(())
+    }
+
     /// The untracked files that the new tree takes over or replaces with a tracked file.
     pub fn untracked_files(&self) -> BTreeMap<Vec<u8>, FileStat> {
         let mut untracked = self.scanned.untracked.clone();
@@ -176,15 +186,10 @@ fn ensure_no_file_directory_conflict(
     Ok(())
 }
 
-/// Rejects unsafe paths in a revision that was pushed before the server checked for them.
+/// Rejects a revision with a file that must not be written, before anything is merged with it.
 fn ensure_safe_paths(checkout: &Checkout, upstream: &TreeFiles) -> Result<(), Error> {
-    for (path, version) in upstream {
-        let link = match version.is_link() {
-            true => Some(checkout.repository.find_blob(version.id)?),
-            false => None,
-        };
-        let target = link.as_ref().map(Blob::content);
-        if let Some(reason) = checkout_obstacle(&checkout.subcluster, path, target) {
+    for (path, &version) in upstream {
+        if let Some(reason) = checkout.obstacle(path, version)? {
             return Err(Error::UnsafePath {
                 subcluster: checkout.subcluster.clone(),
                 path: path.clone(),

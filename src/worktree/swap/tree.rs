@@ -39,6 +39,7 @@ impl Updater<'_> {
         let UpdatePlan { checkouts: mut plans, conflicts } = plan;
         // The caller may have replaced the merged files.
         for (checkout, plan) in self.working_copy.checkouts.iter().zip(&mut plans) {
+            plan.ensure_safe(checkout)?;
             plan.plaintexts = self.working_copy.secrets().plan(checkout, plan)?;
         }
         let statuses = self.working_copy.checkouts.iter().zip(&plans);
