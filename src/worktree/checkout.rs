@@ -9,7 +9,7 @@ use ecconfigd_momentum::checkout_obstacle;
 use git2::{Blob, Index, Oid, Repository, RepositoryInitOptions, Revwalk, Sort};
 
 use crate::generation::Generation;
-use crate::paths::remove_file;
+use crate::paths::{ROOT_REPOSITORY, remove_file};
 use crate::plain_index::PlainIndex;
 use crate::recover::remove_tree::remove_tree;
 use crate::scan::ignore::DEFAULT_IGNORE_PATTERNS;
@@ -244,7 +244,7 @@ impl Checkout {
 fn location(state: &Path, is_global: bool) -> (PathBuf, &'static str) {
     match is_global {
         true => (state.join("global.git"), "global/"),
-        false => (state.join("subcluster.git"), ""),
+        false => (state.join(ROOT_REPOSITORY), ""),
     }
 }
 

@@ -2,16 +2,22 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files::if_present;
+use ecconfigd_momentum::STATE_DIRECTORY;
 use nix::fcntl::{Flock, FlockArg};
-use nix::libc::O_NOFOLLOW;
+use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
 
 use crate::Error;
+
+/// The name of the repository whose files are at the root of the tree.
+pub(crate) const ROOT_REPOSITORY: &str = "subcluster.git";
+/// Maximum number of bytes that are read from a `.git` file.
+const MAX_GIT_FILE: u64 = 8192;
 
 /// The paths of one working copy. They share a parent directory, so that files and trees can be swapped.
 #[derive(Clone, Debug)]
@@ -53,7 +59,7 @@ impl WorkingCopyPaths {
             parent.join(sibling)
         };
         let (other_tree, staged_file) = (hidden_sibling(".new"), hidden_sibling(".file"));
-        let state = parent.join(".eccfg").join(name);
+        let state = parent.join(STATE_DIRECTORY).join(name);
         Ok(Self { scope: Vec::new(), is_explicit: false, other_tree, staged_file, state, tree })
     }
 
@@ -75,9 +81,23 @@ impl WorkingCopyPaths {
         Ok(Self { is_explicit: true, ..Self::of(directory)? })
     }
 
-    /// Whether the tree is an eccfg working copy rather than a plain git clone.
+    /// Whether the tree is the root of an eccfg working copy, rather than a directory in one or a plain git clone.
     pub fn is_eccfg_checkout(&self) -> bool {
-        self.state.join("subcluster.git").is_dir() && self.tree.join(".git").is_file()
+        // For a directory inside a working copy, `state` is a path among the committed files. Only the `.git` file is
+        // evidence, because no commit can contain one. The `.git` file of `global` names another repository.
+        let names_root_repository = |link: String| {
+            let repository = Path::new(link.trim_end()).ancestors().nth(2);
+            repository.is_some_and(|repository| repository.ends_with(ROOT_REPOSITORY))
+        };
+        self.state.join(ROOT_REPOSITORY).is_dir()
+            && self.git_file().is_ok_and(names_root_repository)
+    }
+
+    /// The content of the tree's `.git` file. It may belong to another user, who could make it endless or a FIFO.
+    fn git_file(&self) -> io::Result<String> {
+        let path = self.tree.join(".git");
+        let file = File::options().read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(path)?;
+        io::read_to_string(file.take(MAX_GIT_FILE))
     }
 
     /// The directory that holds all of these paths.

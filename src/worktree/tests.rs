@@ -134,3 +134,15 @@ fn restoring_an_old_version_rejects_unsafe_names() {
         home.assert_nothing_planted();
     }
 }
+
+#[test]
+fn directory_in_a_working_copy_is_not_a_working_copy_despite_planted_state() {
+    let home = Home::new();
+    let paths = &home.working_copy.paths;
+    let global = WorkingCopyPaths::of(&paths.tree.join("global")).unwrap();
+    fs::create_dir_all(global.state.join("subcluster.git")).unwrap();
+    fs::create_dir(global.tree.join("lua")).unwrap();
+    assert!(paths.is_eccfg_checkout());
+    assert!(!global.is_eccfg_checkout());
+    assert_eq!(WorkingCopyPaths::discover(&global.tree.join("lua")).unwrap().tree, paths.tree);
+}

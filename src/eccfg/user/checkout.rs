@@ -22,7 +22,7 @@ pub fn mark(paths: &WorkingCopyPaths, server: &Address) -> Result<(), Error> {
     files::replace(&path, &format!("{server}\n"), 0o644, None).map_err(Error::file(&path))
 }
 
-/// The checkout that contains `directory`. Opens no file, because it may belong to another user.
+/// The checkout that contains `directory`. It may belong to another user: see [`ensure_own`].
 pub fn containing(directory: &Path) -> Option<WorkingCopyPaths> {
     let directory = directory.canonicalize().or_else(|_| std::path::absolute(directory)).ok()?;
     let mut candidates = directory.ancestors().filter_map(|tree| WorkingCopyPaths::of(tree).ok());

@@ -21,13 +21,16 @@ pub struct GitClone {
 impl GitClone {
     /// The clone that contains this directory, if any.
     pub fn discover(directory: &Path) -> Option<Self> {
-        let mut clone = Self::of(Repository::discover(directory).ok()?)?;
-        let global = Repository::open(clone.root.join(GLOBAL)).ok();
-        clone.global = global.and_then(Self::of).map(Box::new);
+        let directory = directory.canonicalize().ok()?;
+        let mut clone = directory.ancestors().find_map(Self::at)?;
+        clone.global = Self::at(&clone.root.join(GLOBAL)).map(Box::new);
         Some(clone)
     }
 
-    fn of(repository: Repository) -> Option<Self> {
+    /// Opens only `.git`, which cannot be committed. libgit2's own search would also accept a committed directory that
+    /// looks like a repository, and use its configuration.
+    fn at(directory: &Path) -> Option<Self> {
+        let repository = Repository::open(directory.join(".git")).ok()?;
         let root = repository.workdir()?.to_owned();
         Some(Self { root, repository, global: None })
     }
