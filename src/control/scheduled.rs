@@ -144,6 +144,7 @@ pub(crate) fn require_none_pending(subcluster: &Subcluster) -> Result<(), Error>
 pub(crate) fn admit(
     Push { app, subcluster, caller }: &Push<'_>,
     commands: &[RefCommand],
+    quarantine: Option<&repository::Quarantine>,
     at: i64,
     options: &PushOptions,
 ) -> Result<Schedule, repository::Error> {
@@ -183,7 +184,7 @@ pub(crate) fn admit(
         .is_some_and(|it| it.cancelled.is_none() && (it.commit, it.schedule.at) == (commit, at));
     if settings.cluster.requires_signatures
         && !is_retry
-        && repository::is_stored(&app.store, commit)
+        && repository::is_signed_payload_stored(&app.store, subcluster, quarantine, commit)?
     {
         let rejection = PolicyRejection::ReusedSignature { commit };
         return Err(repository::Error::BadRef(rejection.to_string()));

@@ -38,6 +38,14 @@ impl CommitSignature {
     }
 }
 
+/// The part of a commit object that its signature covers, or `None` if it has no signature.
+///
+/// This, and not the commit ID, identifies what the signer has signed. Anyone can give the same payload another ID and
+/// keep the signature valid: by adding white space to it, by moving its header, or by negating `s` in ECDSA.
+pub fn signed_payload(commit: &[u8]) -> Option<Vec<u8>> {
+    split_signature(commit).map(|(_, payload)| payload)
+}
+
 /// Splits a commit into its first signature and the signed payload. libgit2's `git_commit_extract_signature` scans for
 /// a NUL byte, so it reads past the end of an in-memory commit (`impl__read` in odb_mempack.c).
 fn split_signature(commit: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {

@@ -58,7 +58,8 @@ pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_t
 pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates};
 pub use push_rules::{
     JointHalf, OtherAuthorRevisions, PushValidation, Pusher, Verdict, authorize_creation,
-    entry_rejection_reason, is_ordinary_ref, is_stored, validate_joint_push, validate_push,
+    entry_rejection_reason, is_ordinary_ref, is_signed_payload_stored, validate_joint_push,
+    validate_push,
 };
 pub use refs::{Head, RUNNING, RefValue, Snapshot};
 pub use repair::{

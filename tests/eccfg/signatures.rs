@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use ecconfigd_base::time::{format_utc, unix_now};
+
 use crate::fixture::{Server, fails, succeeds};
 use crate::machine::Machine;
 
@@ -98,4 +100,38 @@ fn every_pushed_commit_needs_a_valid_signature() {
     assert!(fails(clone.git(&["push"])).contains("was already pushed to another branch"));
     succeeds(clone.git(&["commit", "--amend", "--allow-empty", "-S", "-m", "Signed again"]));
     succeeds(clone.git(&["push"]));
+}
+
+#[test]
+fn copy_of_a_signed_draft_under_another_id_is_not_deployed() {
+    let directory = tempfile::tempdir().unwrap();
+    let keys = [key(directory.path(), "key", "ed25519")];
+    let server = server_with_signers(&keys);
+    let git =
+        server.git().option("gpg.format=ssh").option(&format!("user.signingKey={}", keys[0].0));
+    let clone = git.clone_of("default");
+    clone.write("relay.txt", "open\n");
+    succeeds(clone.git(&["add", "relay.txt"]));
+    succeeds(clone.git(&["-c", "i18n.commitEncoding=ISO-8859-1", "commit", "-S", "-m", "Draft"]));
+    succeeds(clone.git(&["push", "origin", "HEAD:refs/heads/draft"]));
+    succeeds(clone.git(&["push", "origin", ":draft"]));
+
+    let draft = succeeds(clone.git(&["cat-file", "commit", "HEAD"]));
+    let end = " -----END SSH SIGNATURE-----\n";
+    let encoding = "encoding ISO-8859-1\n";
+    let padded = draft.replace(end, &format!("{end} \n"));
+    let moved = draft.replace(encoding, "").replace(end, &format!("{end}{encoding}"));
+    let schedule = format!("at={}", format_utc("%FT%TZ", unix_now() + 3600));
+    for copy in [padded, moved] {
+        assert_ne!(copy, draft);
+        clone.write("copy", copy);
+        let id = succeeds(clone.git(&["hash-object", "-w", "-t", "commit", "copy"]));
+        let direct = clone.git(&["push", "origin", &format!("{}:boot", id.trim())]);
+        let proposal = format!("{}:refs/heads/proposals/copy", id.trim());
+        let scheduled = clone.git(&["push", "-o", &schedule, "origin", &proposal]);
+        for printed in [fails(direct), fails(scheduled)] {
+            assert!(printed.contains("was already pushed to another branch"), "{printed}");
+        }
+    }
+    assert_eq!(server.revision("default"), 1);
 }

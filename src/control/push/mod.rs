@@ -453,7 +453,7 @@ impl Push<'_> {
         let Pushed { quarantine, joint_with, .. } = pushed;
         let (subcluster, account) = (self.subcluster, &self.caller.account.name);
         let schedule = match pushed.options.at {
-            Some(at) => Some(scheduled::admit(self, commands, at, pushed.options)?),
+            Some(at) => Some(scheduled::admit(self, commands, quarantine, at, pushed.options)?),
             None => pushed.options.deploys.clone(),
         };
         let (schedule, mut records) = (schedule.as_ref(), Vec::new());

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use ecconfigd_git::commit_signature::CommitSignature;
+use ecconfigd_git::commit_signature::{CommitSignature, signed_payload};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::{ConfigChange, NewSubcluster, PolicyRejection};
 use ecconfigd_settings::ActiveSettings;
-use git2::{Oid, Repository};
+use git2::{ObjectType, Oid, Repository};
 
 use super::{changed_between, changed_paths};
 use crate::prepare::{new_objects, template_tree};
 use crate::settings::global_head;
 use crate::subclusters::newest_removal;
-use crate::{Error, Origin, PreparedChange, Store, SubclusterName, active_settings};
+use crate::{
+    Error, Origin, PreparedChange, Quarantine, Store, Subcluster, SubclusterName, active_settings,
+};
 
 /// Maximum number of commits in a push when each commit is authorized individually.
 const MAX_COMMITS: usize = 1_000;
@@ -44,21 +46,89 @@ pub(super) fn check(
     if let Err(rejection) = change.authorize(active, paths, signatures) {
         return Ok(Some(rejection));
     }
-    let is_reused = change.needs_new_signature(&active.settings) && is_reused(store, change)?;
+    let is_reused =
+        change.needs_new_signature(&active.settings) && is_reused(store, repository, change)?;
     Ok(is_reused.then_some(PolicyRejection::ReusedSignature { commit: change.commit }))
 }
 
-/// Whether any subcluster has the commit, even if its branch has been deleted. A repeated push does not count.
-fn is_reused(store: &Store, change: &ConfigChange<'_>) -> Result<bool, Error> {
+/// Whether the commit was signed for something else. A repeated push does not count.
+fn is_reused(
+    store: &Store,
+    repository: &Repository,
+    change: &ConfigChange<'_>,
+) -> Result<bool, Error> {
     let own = store.get(change.subcluster)?;
     let is_head = own.snapshot().head.is_some_and(|head| head.commit == change.commit);
-    Ok(is_stored(store, change.commit) && !is_head && own.revision_of(change.commit).is_none())
+    if is_head || own.revision_of(change.commit).is_some() {
+        return Ok(false);
+    }
+    Ok(SignedCommit::read(repository, change.commit)?.is_stored(store))
 }
 
-/// Whether any readable subcluster has the commit. An unreadable one must not block the commits to all others. Blocks.
-pub fn is_stored(store: &Store, commit: Id) -> bool {
-    let has_commit = |repository: &Repository| Ok(repository.odb()?.exists(commit.into()));
-    store.opened_subclusters().iter().any(|it| it.read(has_commit).unwrap_or(false))
+/// Whether any subcluster has this pushed commit, or another one with the same signed payload, even if its branch has
+/// been deleted. Blocks.
+///
+/// # Errors
+/// If the pushed commit cannot be read.
+pub fn is_signed_payload_stored(
+    store: &Store,
+    subcluster: &Subcluster,
+    quarantine: Option<&Quarantine>,
+    commit: Id,
+) -> Result<bool, Error> {
+    let signed = match quarantine {
+        Some(quarantine) => SignedCommit::read(&quarantine.repository(subcluster)?, commit)?,
+        None => subcluster.read(|repository| SignedCommit::read(repository, commit))?,
+    };
+    Ok(signed.is_stored(store))
+}
+
+struct SignedCommit {
+    id: Oid,
+    tree: Oid,
+    /// `None` if the commit turns out to have no signature.
+    payload: Option<Vec<u8>>,
+}
+
+impl SignedCommit {
+    fn read(repository: &Repository, commit: Id) -> Result<Self, Error> {
+        let id = Oid::from(commit);
+        let tree = repository.find_commit(id)?.tree_id();
+        let payload = signed_payload(repository.odb()?.read(id)?.data());
+        Ok(Self { id, tree, payload })
+    }
+
+    fn is_stored(&self, store: &Store) -> bool {
+        // An unreadable subcluster must not block the commits to all others.
+        let has_payload = |subcluster: &Subcluster| {
+            subcluster.read(|repository| self.is_in(repository)).unwrap_or(false)
+        };
+        store.opened_subclusters().iter().any(|subcluster| has_payload(subcluster))
+    }
+
+    fn is_in(&self, repository: &Repository) -> Result<bool, Error> {
+        let odb = repository.odb()?;
+        if odb.exists(self.id) {
+            return Ok(true);
+        }
+        // The payload names the tree, and most commits have a new one, which spares them the search.
+        if self.payload.is_none() || !odb.exists(self.tree) {
+            return Ok(false);
+        }
+        // A walk from the references would miss the commits of deleted branches.
+        let mut objects = Vec::new();
+        odb.foreach(|id| {
+            objects.push(*id);
+            true
+        })?;
+        for id in objects {
+            let (_, kind) = odb.read_header(id)?;
+            if kind == ObjectType::Commit && signed_payload(odb.read(id)?.data()) == self.payload {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
 }
 
 /// Returns the rejection if `account` may not create this subcluster. Otherwise, records in `prepared` which settings

@@ -28,7 +28,7 @@ mod tree_rules;
 mod validate;
 
 pub(super) use changed_paths::{changed_between, changed_entries, changed_paths};
-pub use commit_rules::{authorize_creation, is_stored};
+pub use commit_rules::{authorize_creation, is_signed_payload_stored};
 pub(super) use imported::check_imported;
 pub use imported::{entry_rejection_reason, is_ordinary_ref};
 pub use other_authors::OtherAuthorRevisions;
