@@ -13,6 +13,8 @@ use std::process::ExitCode;
 use args::Args;
 use clap::CommandFactory;
 use ecconfigd_base::{json, process};
+use ecconfigd_git::libgit2;
+use failure::Failure;
 use start::user;
 use systemd::sockets::PassedSockets;
 
@@ -42,6 +44,10 @@ fn run(passed: &mut PassedSockets) -> ExitCode {
         Ok(args) => args,
         Err(code) => return code,
     };
+    // Without this, libgit2 reads root's ~/.gitconfig, and fails to open any repository as the service user.
+    if let Err(error) = libgit2::configure() {
+        return Failure::system(error).report();
+    }
     let result = match &args.command {
         Some(command) => commands::run(&args, command),
         None => serve::serve(&args, passed).map(|()| ExitCode::SUCCESS),

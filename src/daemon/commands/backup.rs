@@ -9,7 +9,6 @@ use ecconfigd_base::files::{self, AtomicFile};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_base::{json, print};
-use ecconfigd_git::libgit2;
 use ecconfigd_replication::check_key_file;
 use ecconfigd_repository::RepositoryFiles;
 use nix::unistd::geteuid;
@@ -28,7 +27,6 @@ const BUFFER: usize = 1 << 20;
 /// If there is nothing to back up, the archive cannot be written, or it lacks a key for secrets and would replace a file.
 pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Result<(), Failure> {
     system_limits::set_umask();
-    libgit2::configure().map_err(Failure::system)?;
     if file == Path::new(STREAM) && json::is_requested() {
         return Err(Failure::usage(
             "cannot write both a backup and JSON to standard output\nhint: give a file name",
@@ -98,7 +96,6 @@ pub(crate) fn restore(
     force_new_cluster: bool,
 ) -> Result<(), Failure> {
     system_limits::set_umask();
-    libgit2::configure().map_err(Failure::system)?;
     let mode = match (member, force_new_cluster) {
         (true, _) => RestoreMode::Member,
         (_, true) => RestoreMode::NewCluster,
@@ -162,7 +159,6 @@ pub(crate) fn verify(
     bases: &[PathBuf],
 ) -> Result<(), Failure> {
     system_limits::set_umask();
-    libgit2::configure().map_err(Failure::system)?;
     let state = layout.state();
     let target = target.unwrap_or(&state);
     let checked = match target.is_dir() {

@@ -4,7 +4,6 @@ use std::process::ExitCode;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::{json, print};
-use ecconfigd_git::libgit2;
 use ecconfigd_repository::{Error, SubclusterName, SubclusterReport};
 use ecconfigd_validation::{ReportFormat, TextStyle};
 
@@ -21,7 +20,6 @@ pub(crate) fn check(
     format: ReportFormat,
 ) -> Result<ExitCode, Failure> {
     system_limits::set_umask();
-    libgit2::configure().map_err(Failure::system)?;
     let dir = layout.repositories();
     let missing = || Failure::usage(format!("subcluster {name:?} does not exist"));
     let known = SubclusterName::new(name).ok_or_else(missing)?;

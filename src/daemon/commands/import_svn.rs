@@ -8,7 +8,6 @@ use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::json;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::{files, print};
-use ecconfigd_git::libgit2;
 use ecconfigd_replication as replication;
 use ecconfigd_repository::{ImportedHistory, SubclusterName};
 use ecconfigd_subversion::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
@@ -27,7 +26,6 @@ use crate::daemon::start::{OpenedState, system_limits, user};
 pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure> {
     system_limits::set_umask();
     system_limits::raise_descriptors();
-    libgit2::configure().map_err(Failure::system)?;
     let (layout, name) = (args.layout(), options.name.as_str());
     let belongs_to_original = is_original_in_place(&layout);
     if belongs_to_original && !options.dry_run {
@@ -188,7 +186,6 @@ pub(crate) fn export(
     name: &SubclusterName,
     after: Option<u64>,
 ) -> Result<(), Failure> {
-    libgit2::configure().map_err(Failure::system)?;
     let repository = layout.repositories().join(name.as_str());
     if !repository.exists() {
         return Err(Failure::usage(format!("subcluster \"{name}\" does not exist")));

@@ -14,7 +14,6 @@ use ecconfigd_base::events;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::supervisor::{self, TaskFailure};
 use ecconfigd_control::App;
-use ecconfigd_git::libgit2;
 use ecconfigd_http::{Acceptor, ConnectionSlots, Drain, Listener};
 use ecconfigd_server::Server;
 use tokio::sync::{mpsc, watch as signal};
@@ -40,7 +39,6 @@ pub(crate) fn serve(args: &Args, passed: &mut PassedSockets) -> Result<(), Failu
     // These must run before any thread is spawned.
     system_limits::set_umask();
     system_limits::return_freed_memory();
-    libgit2::configure().map_err(Failure::system)?;
     logging::start(args.level()).map_err(Failure::cannot_spawn_thread)?;
     args.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
 

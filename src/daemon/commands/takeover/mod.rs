@@ -10,7 +10,6 @@ use std::os::unix::fs::DirBuilderExt;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_base::{json, print};
-use ecconfigd_git::libgit2;
 use ecconfigd_subversion::takeover::TakeoverRecord;
 use nix::unistd::geteuid;
 
@@ -25,7 +24,6 @@ use crate::daemon::start::system_limits;
 pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure> {
     system_limits::set_umask();
     system_limits::raise_descriptors();
-    libgit2::configure().map_err(Failure::system)?;
     let layout = args.layout();
     if args.root.is_none() && !(geteuid().is_root() && package_switch::is_packaged(&layout)) {
         return Err(Failure::usage(
