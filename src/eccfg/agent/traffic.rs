@@ -16,14 +16,13 @@ use ecconfigd_worktree::WorkingCopyPaths;
 use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
-use super::shell::{ShellCommand, mail_server_command};
+use super::shell::ShellCommand;
 use super::state::AgentState;
 use crate::session::Session;
 
-/// The command that prints the counters. An empty value turns them off.
+/// The command that prints the counters. It has no default, because Momentum's manual warns that frequent calls of its
+/// console command `summary` can make the watchdog restart a busy mail server.
 const VARIABLE: &str = "ECCFG_METRICS";
-/// The console command that prints them by default.
-const REQUEST: &str = "summary";
 const FILE: &str = "traffic.json";
 /// Locked during a reading and during a reload, so that neither overlaps with a reading.
 const READING_LOCK: &str = "traffic.lock";
@@ -33,8 +32,6 @@ const RELOAD_TIMEOUT: Duration = Duration::from_secs(1);
 const LOCK_RETRY: Duration = Duration::from_millis(10);
 /// The minimum time between two readings.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
-/// The same on a node that does not sample continuously.
-const CASUAL_INTERVAL: Duration = Duration::from_secs(60);
 /// How soon the sampler notices that a rollout has started.
 const DEMAND_INTERVAL: Duration = Duration::from_secs(2);
 /// When a node that has no traffic to report yet reports again.
@@ -58,40 +55,26 @@ pub struct MailCounters<'a> {
     directory: PathBuf,
     command: String,
     demand: TrafficDemand,
-    /// Whether the site uses gates or has configured the command. Otherwise the counters are only for display.
-    is_continuous: bool,
 }
 
 impl<'a> MailCounters<'a> {
     /// `None` if the node has no counters. An invalid `environment` file is reported as the node's failure.
     pub fn of(session: &'a Session) -> Option<Self> {
-        let configured = session.variable(VARIABLE).ok()?;
-        if configured.as_ref().is_some_and(|line| line.trim().is_empty()) {
-            return None;
-        }
-        let command = mail_server_command(session, VARIABLE, REQUEST).ok()??;
+        let command = session.variable(VARIABLE).ok()?.filter(|line| !line.trim().is_empty())?;
         let directory = WorkingCopyPaths::of(&session.layout.working_copy()).ok()?.state;
         let demand = AgentState::load(&directory).traffic;
-        let is_continuous = configured.is_some() || demand.has_gates;
-        Some(Self { session, directory, command, demand, is_continuous })
+        Some(Self { session, directory, command, demand })
     }
 
     /// Takes the reading for the report of a timer's run.
     pub fn read_once(&self) {
-        self.read_after(if self.is_continuous { MIN_INTERVAL } else { CASUAL_INTERVAL });
-    }
-
-    /// Takes the reading for an ordinary report of `eccfg watch`, unless [`sample`] takes them.
-    pub fn read_unless_sampled(&self) {
-        if !self.is_continuous {
-            self.read_after(CASUAL_INTERVAL);
-        }
+        self.read_after(MIN_INTERVAL);
     }
 
     /// How soon the next report is due for the sake of the traffic.
     pub fn report_interval(&self) -> Option<Duration> {
         let requested = self.demand.interval.map(|seconds| Duration::from_secs(seconds.into()));
-        requested.or_else(|| (self.is_continuous && self.load().is_blank()).then_some(FIRST_REPORT))
+        requested.or_else(|| self.load().is_blank().then_some(FIRST_REPORT))
     }
 
     /// See [`TrafficHistory::follow_release`].
@@ -116,7 +99,6 @@ impl<'a> MailCounters<'a> {
         }
         let (start, reading) = (now(), self.read(TIMEOUT));
         if let Err(error) = &reading
-            && self.is_continuous
             && before.error().is_none()
         {
             self.session.output.warn(format_args!("cannot read the traffic counters: {error}"));
@@ -199,7 +181,7 @@ impl<'a> MailCounters<'a> {
 
 /// The periodic task of `eccfg watch`. Returns the delay before its next run.
 pub fn sample(session: &Session) -> Duration {
-    match MailCounters::of(session).filter(|counters| counters.is_continuous) {
+    match MailCounters::of(session) {
         Some(counters) => {
             let interval = counters.demand.sample_interval();
             let (start, remaining) = (Instant::now(), counters.read_after(interval));
@@ -217,7 +199,7 @@ pub fn around_reload<E>(
     session: &Session,
     reload: impl FnOnce() -> Result<(), E>,
 ) -> Result<(), E> {
-    let Some(counters) = MailCounters::of(session).filter(|it| it.is_continuous) else {
+    let Some(counters) = MailCounters::of(session) else {
         return reload();
     };
     let (start, history) = (Instant::now(), counters.load());

@@ -49,7 +49,7 @@ impl TrafficDemand {
         *self == Self::default()
     }
 
-    /// The time between the readings of a node that samples continuously.
+    /// The time between the readings of `eccfg watch`.
     pub fn sample_interval(self) -> Duration {
         Duration::from_secs(self.interval.unwrap_or(u32::MAX).min(SAMPLE_INTERVAL).into())
     }

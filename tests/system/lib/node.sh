@@ -34,10 +34,10 @@ mail_server_create() { # [ROOT]
     in_host touch /tmp/2025
 }
 
-# Prints and clears the commands that the fake mail server received, except for health checks and counters.
+# Prints and clears the commands that the fake mail server received, except for health checks.
 received_commands() { # [ROOT]
     local file=${1:-$host_root}$mail_server/commands
-    [ ! -e "$file" ] || { sed -e '/ version$/d' -e '/ summary$/d' "$file" && rm "$file"; }
+    [ ! -e "$file" ] || { sed '/ version$/d' "$file" && rm "$file"; }
 }
 
 # Creates a second host without an init system, in the first host's network namespace.

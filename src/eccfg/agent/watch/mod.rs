@@ -228,7 +228,6 @@ impl Watch<'_> {
         // Scan while idle. The scan would otherwise fall due during the next long poll, and compete with an update.
         if start.elapsed() >= MAX_WAIT / 2 && is_idle {
             expire_scan(&working_copy);
-            MailCounters::of(self.session).inspect(MailCounters::read_unless_sampled);
         }
         state.update_after = self.update(remote, &mut working_copy, &state.heads)?;
         // After an error or a postponed update, cluster.boot may name another subcluster.
