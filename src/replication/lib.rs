@@ -67,7 +67,7 @@ pub use facade::Log;
 pub use leadership::channel::{LeaderCallError, LeaderChannel, LeaderHandler, LeaderTerm};
 pub use membership::{ClusterMembers, Introduction};
 pub use node_reports::{NodeReportResponses, NodeReportSource};
-pub use recover::recover;
+pub use recover::{RecoveryError, recover};
 pub use start::{
     LogConfig, LogFormatError, known_members, move_repositories_aside, restore_membership,
 };

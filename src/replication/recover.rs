@@ -3,32 +3,47 @@
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 use std::{fs, io};
 
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::files::{remove_durably, rename_aside, sync_dir};
 use ecconfigd_base::layout::Layout;
-use ecconfigd_repository::{Inbox, Store};
+use ecconfigd_repository::{Inbox, Snapshot, Store, SubclusterName, repair};
 use ecconfigd_state::State;
 use ecconfigd_tls::{Pair, ServerTls};
+use openraft::Entry;
 use openraft::storage::RaftStateMachine;
 use tokio::runtime;
-use tokio::time::timeout;
 
 use super::log::{Database, LOST, LogStore, wal};
-use super::raft::LogId;
-use super::state_machine::{AppliedState, StateMachine, StateStore};
+use super::raft::{LogId, Types};
+use super::state_machine::{AppliedState, ApplyObstacle, StateMachine, StateStore};
 use super::sync::accounts::with_local_changes;
 use super::sync::node_keys;
 use super::transport::Peers;
 
-/// An entry that cannot be applied within this time is abandoned, along with all later entries.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Why [`recover`] failed. The server is still a member, and its log has every entry.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoveryError {
+    /// A failure on this host keeps an entry from being applied.
+    #[error("cannot apply entry {index} of the replication log\n  {cause}")]
+    Entry {
+        /// The entry's index in the log.
+        index: u64,
+        /// What failed.
+        cause: String,
+        /// Whether the entries before it were undone.
+        is_undone: bool,
+    },
+    /// The log, the repositories or the accounts cannot be read or written.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
 
 /// The result of [`recover`].
 pub struct Recovered {
-    /// The number of trailing log entries that could not be applied; `None` if the log is too damaged to tell.
+    /// The number of trailing log entries that are lost because this server never received the pack of the first one.
+    /// `None` if the log is too damaged to tell.
     pub not_applied: Option<usize>,
     /// Where the old log was moved, if there was one.
     pub old_log: Option<PathBuf>,
@@ -39,7 +54,7 @@ pub struct Recovered {
 ///
 /// # Errors
 /// If the log, a repository or the accounts cannot be read or written. No data is lost in that case.
-pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
+pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
     let known = [layout.introduction(), layout.cluster_members()];
     let log = layout.cluster_log();
     let has_log = log.exists() || wal::WalContent::read(&log)?.is_valid();
@@ -64,7 +79,7 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
             is_complete.then_some(not_applied)
         }
         Some(Err(error)) if error.kind() == io::ErrorKind::InvalidData => None,
-        Some(Err(error)) => return Err(error),
+        Some(Err(error)) => return Err(error.into()),
     };
     // If this file remained, the next start would treat the server as a member that has lost its log.
     remove_durably(&layout.cluster_members())?;
@@ -90,28 +105,92 @@ fn prepare_new_log(layout: &Layout, state: State) -> io::Result<PathBuf> {
 }
 
 /// Applies the log entries that are missing from the repositories, because any of them may have been acknowledged.
-/// Returns how many could not be applied.
+/// Returns how many are lost with a pack that only other members had.
 fn apply_remaining(
     layout: &Layout,
     database: Arc<Database>,
     state: Arc<StateStore>,
-) -> io::Result<usize> {
-    let mut entries = state.unapplied_entries()?.into_iter();
-    if entries.len() == 0 {
+) -> Result<usize, RecoveryError> {
+    let entries = state.unapplied_entries()?;
+    let mut remaining = entries.len();
+    if remaining == 0 {
         return Ok(0);
     }
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     let mut machine = machine(layout, database, state)?;
-    while let Some(entry) = entries.next() {
-        let applied =
-            runtime.block_on(async { timeout(APPLY_TIMEOUT, machine.apply([entry])).await });
-        if !applied.is_ok_and(|applied| applied.is_ok()) {
-            runtime.block_on(machine.checkpoint())?;
-            return Ok(entries.len() + 1);
+    let start = StartingPoint::of(&machine);
+    for entry in entries {
+        let index = entry.log_id.index;
+        match runtime.block_on(apply_once(&mut machine, entry)) {
+            None => remaining -= 1,
+            Some(ApplyObstacle::MissingPack) => break,
+            Some(ApplyObstacle::Local(cause)) => {
+                let is_undone = start.restore(&machine);
+                return Err(RecoveryError::Entry { index, cause, is_undone });
+            }
         }
     }
     runtime.block_on(machine.checkpoint())?;
-    Ok(0)
+    Ok(remaining)
+}
+
+/// Applies an entry, or returns the first obstacle instead of retrying.
+async fn apply_once(machine: &mut StateMachine, entry: Entry<Types>) -> Option<ApplyObstacle> {
+    let mut obstacles = machine.obstacles.subscribe();
+    tokio::select! {
+        _ = obstacles.changed() => {}
+        applied = machine.apply([entry]) => {
+            if let Err(error) = applied {
+                return Some(ApplyObstacle::Local(error.to_string()));
+            }
+        }
+    }
+    // A standalone server skips an entry that it cannot apply, so even a finished one may have met an obstacle.
+    obstacles.borrow().clone()
+}
+
+/// The state and the references before the first entry is applied.
+struct StartingPoint {
+    state: Arc<AppliedState>,
+    names: Vec<SubclusterName>,
+    snapshots: Vec<(SubclusterName, Arc<Snapshot>)>,
+}
+
+impl StartingPoint {
+    fn of(machine: &StateMachine) -> Self {
+        Self {
+            state: machine.state.current(),
+            names: machine.store.names(),
+            snapshots: machine.store.snapshots(),
+        }
+    }
+
+    /// Undoes the applied entries, and returns whether that succeeded. The cluster may never have committed them, so
+    /// they must not remain in effect if this server is started as a member again.
+    fn restore(self, machine: &StateMachine) -> bool {
+        let store = &machine.store;
+        // Entries cannot be applied again to a repository that a later one has deleted.
+        if store.names() != self.names {
+            return false;
+        }
+        // The state goes first, because repositories may be ahead of it, as after any crash, but not behind.
+        let has_advanced = machine.state.current().applied != self.state.applied;
+        if has_advanced && machine.state.put(AppliedState::clone(&self.state)).is_err() {
+            return false;
+        }
+        let mut is_restored = true;
+        for (name, before) in self.snapshots {
+            let now = store.get(name.as_str()).map(|subcluster| subcluster.snapshot());
+            if now.is_ok_and(|now| now.refs() == before.refs() && now.overrides == before.overrides)
+            {
+                continue;
+            }
+            let refs = before.refs().iter().map(|value| (value.name.clone(), value.target));
+            let refs = Vec::from_iter(refs);
+            is_restored &= repair::restore(store, name.as_str(), &refs, &before.overrides).is_ok();
+        }
+        is_restored
+    }
 }
 
 /// The state machine of a member that is not running.
@@ -124,7 +203,10 @@ fn machine(
     let tls = Arc::new(ServerTls::new(pair).map_err(io::Error::other)?);
     let key = tls.key().map_err(io::Error::other)?.to_string();
     let store = Store::open_for_member(layout.repositories()).map_err(io::Error::other)?;
-    let log = LogStore::new(0, database, Arc::new(Inbox::open(store.dir())?))?;
+    let inbox = Inbox::open(store.dir())?;
+    // This fails if the inbox is unreadable, which would otherwise look as if its packs had never arrived.
+    inbox.sync()?;
+    let log = LogStore::new(0, database, Arc::new(inbox))?;
     let peers = Arc::new(Peers::new(tls, key, layout.spool(), Arc::default()));
     Ok(StateMachine::new(layout, &log, Arc::new(store), state, peers))
 }

@@ -51,15 +51,16 @@ fn member_of_the_old_cluster_can_join_the_survivor() {
     assert_eq!(machines.read(1, "default/boot/some.conf"), "standalone\n");
 }
 
-/// The survivor has the entries in its log, but could not apply them to its repository.
+/// The survivor has the entries in its log, but could not apply them to its repositories.
 #[test]
-fn recovery_applies_entries_that_are_only_in_the_log() {
+fn recovery_applies_all_entries_that_are_only_in_the_log_or_none() {
     let mut machines = Machines::cluster(3);
     let survivor = machines.follower();
     let state = machines.all[survivor].root().join("var/ecconfigd");
-    let lock = state.join("repo/default/refs/heads/boot.lock");
+    let lock = state.join("repo/global/refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
     let leader = machines.leader();
+    succeeds(machines.push(leader, "global", "notes.txt", "first\n"));
     for value in ["one\n", "two\n", "acknowledged\n"] {
         succeeds(machines.push(leader, "default", "some.conf", value));
     }
@@ -71,7 +72,24 @@ fn recovery_applies_entries_that_are_only_in_the_log() {
     });
     (0..3).for_each(|number| machines.kill(number));
     fs::remove_file(lock).unwrap();
+
+    // The entry for `global` can now be applied, but those for `default` cannot.
+    let head_of_global = || fs::read(state.join("repo/global/refs/heads/boot")).unwrap();
+    let before = head_of_global();
+    let packs = state.join("repo/default/objects/pack");
+    let moved = state.join("packs");
+    fs::rename(&packs, &moved).unwrap();
+    fs::write(&packs, "").unwrap();
+    let output = fails(machines.ecconfigd(survivor, &["recover", "--force-new-cluster"]));
+    assert!(output.contains("cannot apply entry "), "{output}");
+    assert!(output.contains("nothing was changed"), "{output}");
+    assert_eq!(head_of_global(), before);
+    assert!(!state.join("cluster.before-recovery-1").exists());
+    fs::remove_file(&packs).unwrap();
+    fs::rename(&moved, &packs).unwrap();
+
     succeeds(machines.ecconfigd(survivor, &["recover", "--force-new-cluster"]));
     machines.start(survivor);
     assert_eq!(machines.read(survivor, "default/boot/some.conf"), "acknowledged\n");
+    assert_eq!(machines.read(survivor, "global/boot/notes.txt"), "first\n");
 }

@@ -9,7 +9,7 @@ use ecconfigd_base::json;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print::{self, OutputFormat};
 use ecconfigd_momentum::is_node_name;
-use ecconfigd_replication::{self as replication};
+use ecconfigd_replication::{self as replication, RecoveryError};
 use ecconfigd_tls::KeyId;
 
 use super::audit;
@@ -119,12 +119,8 @@ pub(crate) fn unreachable_server(address: SocketAddr, error: &io::Error) -> Fail
 pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
     system_limits::set_umask();
     let _lock = lock::acquire(layout)?;
-    let recovered = replication::recover(layout).map_err(|error| {
-        Failure::system(format!(
-            "cannot recover {}: {error}\nnote: nothing was changed",
-            layout.cluster().display()
-        ))
-    })?;
+    let recovered =
+        replication::recover(layout).map_err(|error| recovery_failure(layout, &error))?;
     let Some(recovered) = recovered else {
         print::line("This server is not a cluster member. Nothing to do.");
         return Ok(());
@@ -146,12 +142,25 @@ pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
         ),
         Some(count) => print::line(format_args!(
             "Changes that only other servers had are lost.\n\
-             The last {count} log entries could not be applied and are lost too. Check that the repositories \
-             contain the latest commits."
+             The last {count} log entries are lost too, because this server never received their data. Check that \
+             the repositories contain the latest commits."
         )),
     }
     print::line(
         "Next, run `systemctl start ecconfigd`. To add other servers again, run `eccfg join HOST` on each.",
     );
     Ok(())
+}
+
+fn recovery_failure(layout: &Layout, error: &RecoveryError) -> Failure {
+    let outcome = match error {
+        RecoveryError::Entry { is_undone: true, .. } => "nothing was changed",
+        _ => "nothing was lost, and this server is still a member",
+    };
+    Failure::system(format!(
+        "cannot recover {}: {error}\n\
+         note: {outcome}\n\
+         hint: fix the cause, then run `ecconfigd recover --force-new-cluster` again",
+        layout.cluster().display()
+    ))
 }

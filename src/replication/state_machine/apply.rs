@@ -14,7 +14,7 @@ use openraft::{Entry, EntryPayload};
 use tokio::task;
 use tokio::time::{Instant, sleep};
 
-use super::machine::StateMachine;
+use super::machine::{ApplyObstacle, StateMachine};
 use crate::proposal::entry::{CommandResult, Proposal};
 use crate::raft::Types;
 
@@ -200,6 +200,7 @@ impl StateMachine {
                              because its repository is damaged: {}",
                             chain(&other),
                         );
+                        self.obstacles.send_replace(Some(ApplyObstacle::Local(chain(&other))));
                         self.store.reopen(name);
                         break Err(CommandResult::Failed);
                     }
@@ -212,6 +213,7 @@ impl StateMachine {
                      {error}",
                 );
             }
+            self.obstacles.send_replace(Some(ApplyObstacle::Local(error)));
             tokio::select! {
                 () = sleep(RETRY_INTERVAL) => {}
                 // An administrator has reloaded the server, usually after a repair.

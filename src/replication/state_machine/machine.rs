@@ -20,7 +20,7 @@ use openraft::{
     Entry, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder, Snapshot,
     SnapshotMeta, StoredMembership,
 };
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -39,6 +39,15 @@ static DELAY: Tunable = Tunable::new("CHECKPOINT_DELAY", Duration::from_secs(1))
 /// that the log retains after a snapshot.
 const MAX_UNSAVED: u64 = 500;
 
+/// Why an entry cannot be applied for the moment.
+#[derive(Clone, Debug)]
+pub(crate) enum ApplyObstacle {
+    /// Neither this server nor a reachable member has the entry's pack.
+    MissingPack,
+    /// A failure on this host, with its description.
+    Local(String),
+}
+
 /// The parts of this server that are modified by applying entries.
 #[derive(Clone)]
 pub(crate) struct StateMachine {
@@ -53,6 +62,8 @@ pub(crate) struct StateMachine {
     pub(crate) committed: CommittedEntries,
     /// Held while an entry is applied, and while a repository is compared with the state.
     pub(crate) apply_lock: Arc<Mutex<()>>,
+    /// Receives each obstacle before the entry is retried. A server waits for it to pass, but `recover` cannot.
+    pub(crate) obstacles: watch::Sender<Option<ApplyObstacle>>,
     /// Whether to report a snapshot to openraft.
     pub(crate) has_snapshot: bool,
 }
@@ -76,6 +87,7 @@ impl StateMachine {
             leader_append: log.leader_append.clone(),
             committed: log.committed(),
             apply_lock: Arc::default(),
+            obstacles: watch::Sender::default(),
             has_snapshot: false,
         }
     }

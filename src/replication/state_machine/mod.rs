@@ -11,6 +11,6 @@ mod packs;
 pub(super) mod state;
 mod state_store;
 
-pub(super) use machine::StateMachine;
+pub(super) use machine::{ApplyObstacle, StateMachine};
 pub(super) use state::AppliedState;
 pub(super) use state_store::StateStore;

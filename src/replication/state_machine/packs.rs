@@ -10,7 +10,7 @@ use openraft::EntryPayload;
 use tokio::task;
 use tokio::time::sleep;
 
-use super::machine::StateMachine;
+use super::machine::{ApplyObstacle, StateMachine};
 use crate::proposal::entry::Proposal;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -22,7 +22,7 @@ impl StateMachine {
     pub(super) async fn fetch_pack(&self, proposal: &Proposal, change: &SubclusterChange) {
         let (Some(pack), None) = (change.pack(), proposal.inline_pack(change)) else { return };
         let mut is_logged = false;
-        while !self.has_pack(change).await {
+        while let Some(obstacle) = self.pack_obstacle(change).await {
             if self.peers.fetch_pack(&self.state.members(), pack, &self.inbox).await {
                 return;
             }
@@ -34,6 +34,7 @@ impl StateMachine {
                     change.subcluster,
                 );
             }
+            self.obstacles.send_replace(Some(obstacle));
             sleep(RETRY_INTERVAL).await;
         }
     }
@@ -46,17 +47,24 @@ impl StateMachine {
         let _ = task::spawn_blocking(move || inbox.remove_if_corrupt(&pack)).await;
     }
 
-    async fn has_pack(&self, change: &SubclusterChange) -> bool {
-        let (this, change) = (self.clone(), change.clone());
-        let has = move || {
-            let (Some(pack), Some(transaction)) = (change.pack(), change.transaction()) else {
-                return true;
-            };
-            this.inbox.find(pack).is_some()
-                || repair::has_objects_for(&this.store, &change.subcluster, &transaction.updates)
-                    .unwrap_or(false)
+    /// Returns `None` if the inbox has the change's pack, or the repository has its objects.
+    async fn pack_obstacle(&self, change: &SubclusterChange) -> Option<ApplyObstacle> {
+        let this = self.clone();
+        let change = change.clone();
+        let look_up = move || {
+            let pack = change.pack()?;
+            let updates = &change.transaction()?.updates;
+            if this.inbox.find(pack).is_some() {
+                return None;
+            }
+            match repair::has_objects_for(&this.store, &change.subcluster, updates) {
+                Ok(true) => None,
+                Ok(false) => Some(ApplyObstacle::MissingPack),
+                Err(error) => Some(ApplyObstacle::Local(error.to_string())),
+            }
         };
-        task::spawn_blocking(has).await.unwrap_or(false)
+        let found = task::spawn_blocking(look_up).await;
+        found.unwrap_or_else(|panicked| Some(ApplyObstacle::Local(panicked.to_string())))
     }
 
     /// Publishes the current entry's pack together with the packs of the following entries. Blocks.
