@@ -258,9 +258,10 @@ impl From<import::Error> for Failure {
     fn from(error: import::Error) -> Self {
         match &error {
             import::Error::Corrupt(_) => Self::data(error),
-            import::Error::Rejected(_) | import::Error::NoLiveDirectory { .. } => {
-                Self::usage(error)
-            }
+            import::Error::Undecryptable(_) => Self::data(error),
+            import::Error::Rejected(_)
+            | import::Error::NoLiveDirectory { .. }
+            | import::Error::HasSecrets(_) => Self::usage(error),
             import::Error::Io(cause) => Self::cannot_create(format!("{error}{}", advice(cause))),
             import::Error::Git(_) => Self::system(error),
         }

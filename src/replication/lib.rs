@@ -73,6 +73,6 @@ pub use start::{
 };
 pub use status::LogStatus;
 pub use sync::api_tokens::ApiTokenLog;
-pub use sync::key_file::check_key_file;
+pub use sync::key_file::{check_key_file, stored_secret_keys};
 pub use sync::secret_keys::Keyring;
 pub use transport::MAX_RESPONSE_BYTES;

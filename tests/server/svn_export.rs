@@ -1,6 +1,7 @@
 //! `ecconfigd export-svn` keeps the old repository in sync, revision by revision.
 
-use crate::fixture::{Server, Svn, fails, succeeds};
+use crate::fixture::secrets::{create_key, encrypt, files_containing};
+use crate::fixture::{Server, Svn, fails, succeeds, text};
 
 #[test]
 #[ignore = "needs Subversion"]
@@ -58,4 +59,75 @@ fn subversion_metadata_cannot_go_live_and_is_not_exported_from_history() {
     clone.push_file("default/policy/rules.lua", "return {}\n");
     let dump = succeeds(server.ecconfigd(&["export-svn", "default"], ""));
     assert!(dump.contains("policy/rules.lua") && !dump.to_lowercase().contains(".svn"), "{dump}");
+}
+
+/// Commits `a.key` in revision 2, turns it into a secret in 3, and changes it and adds another one in 4.
+fn server_with_secrets() -> Server {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    clone.push_file("default/a.key", "version one\n");
+    let recipient = create_key(server.curl("/subclusters/default/secret-keys"), None);
+    succeeds(clone.git(&["rm", "default/a.key"]));
+    clone.push_file("default/a.key.age", encrypt(&recipient, "version one\n"));
+    clone.write("default/dkim/b.key.age", encrypt(&recipient, "other key\n"));
+    clone.push_file("default/a.key.age", encrypt(&recipient, "version two\n"));
+    server
+}
+
+#[test]
+fn export_with_secrets_is_refused_unless_they_are_decrypted_or_omitted() {
+    let server = server_with_secrets();
+    let export =
+        |options: &[&str]| server.ecconfigd(&[&["export-svn", "default"], options].concat(), "");
+    let refused = export(&[]);
+    assert!(refused.stdout.is_empty());
+    let printed = fails(refused);
+    assert!(
+        printed.contains("  default/a.key\n") && printed.contains("  default/dkim/b.key\n"),
+        "{printed}"
+    );
+    // Subversion lacks no revision.
+    succeeds(export(&["--after", "4"]));
+
+    let omitted = text(&export(&["--secrets", "omit"]));
+    assert!(omitted.contains("omitted the secret default/dkim/b.key"), "{omitted}");
+    for absent in ["Node-path: boot/default/a.key.age", "version two", "Node-action: delete"] {
+        assert!(!omitted.contains(absent), "{absent}: {omitted}");
+    }
+
+    let decrypted = succeeds(export(&["--secrets", "decrypt"]));
+    assert!(decrypted.contains("version two"), "{decrypted}");
+    assert!(!decrypted.contains("Node-path: boot/default/a.key.age"), "{decrypted}");
+    let plaintext = git2::Oid::hash_object(git2::ObjectType::Blob, b"version two\n").unwrap();
+    let repository = git2::Repository::open_bare(server.repository("default")).unwrap();
+    assert!(!repository.odb().unwrap().exists(plaintext));
+    assert!(files_containing(&server.root, "version two").is_empty());
+}
+
+#[test]
+#[ignore = "needs Subversion"]
+fn old_nodes_keep_a_file_that_has_become_a_secret() {
+    let server = server_with_secrets();
+    for (action, expected) in [("decrypt", "version two\nother key\n"), ("omit", "version one\n")] {
+        let svn = Svn::new("default", "true");
+        let keys = svn.run(&format!(
+            "rm -r $REPO; svnadmin create $REPO
+            $ECCONFIGD --root {:?} export-svn default --secrets {action} 2>/dev/null | svnadmin load -q $REPO
+            svn export -q $URL/boot copy; find copy -name '*.key' | sort | xargs cat",
+            server.root
+        ));
+        assert_eq!(keys, expected, "{action}");
+    }
+}
+
+#[test]
+#[ignore = "needs Subversion"]
+fn imported_file_that_is_named_like_a_secret_is_exported_as_it_is() {
+    let server = Server::start();
+    let svn = Svn::new("default", "echo 1 >boot/own.age; svn add -q boot/own.age; ci");
+    succeeds(server.ecconfigd(&["import-svn", svn.path(), "default"], ""));
+    server.git().clone_of("default").push_file("own.age", "2\n");
+    let load =
+        format!("$ECCONFIGD --root {:?} export-svn default | svnadmin load -q $REPO", server.root);
+    assert_eq!(svn.run(&format!("{load}; svn update -q; cat boot/own.age")), "2\n");
 }

@@ -9,7 +9,7 @@ use ecconfigd_base::print::OutputFormat;
 use ecconfigd_repository::SubclusterName;
 use ecconfigd_validation::ReportFormat;
 
-use super::subversion::{self, ImportOptions, TakeoverOptions};
+use super::subversion::{self, ImportOptions, SecretsAction, TakeoverOptions};
 use crate::daemon::commands::create_token::parse_time;
 
 /// A command that runs instead of the server.
@@ -200,6 +200,9 @@ pub(crate) enum HostCommand {
         /// The latest revision that Subversion already has [default: the last imported revision].
         #[arg(long, value_name = "REVISION")]
         after: Option<u64>,
+        /// What to do with secrets [default: fail if there are any].
+        #[arg(long, value_name = "ACTION", value_enum)]
+        secrets: Option<SecretsAction>,
         /// The subcluster to export.
         #[arg(value_parser = subversion::subcluster_name)]
         name: SubclusterName,

@@ -22,7 +22,9 @@ pub(crate) use self::commands::{
     AccountOptions, HostCommand, MembersCommand, NotifyCommand, PasswdOptions, TokenCommand,
     UsersCommand,
 };
-pub(crate) use self::subversion::{ConversionOptions, ImportOptions, TakeoverOptions};
+pub(crate) use self::subversion::{
+    ConversionOptions, ImportOptions, SecretsAction, TakeoverOptions,
+};
 
 /// The default port, which the original server also uses.
 pub(crate) const PORT: u16 = 2027;

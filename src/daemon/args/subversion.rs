@@ -52,6 +52,9 @@ pub struct TakeoverOptions {
     /// With --undo, export the new commits to this tar archive, as one dump per subcluster.
     #[arg(long, value_name = "FILE", requires = "undo", conflicts_with_all = ["plan", "finish"])]
     pub export: Option<PathBuf>,
+    /// With --export, what to do with secrets [default: fail if there are any].
+    #[arg(long, value_name = "ACTION", value_enum, requires = "export")]
+    pub secrets: Option<SecretsAction>,
     /// With --undo, skip the check for new commits, for example if the new repositories are corrupt. They are kept.
     #[arg(long, requires = "undo", conflicts_with_all = ["plan", "finish", "export"])]
     pub force: bool,
@@ -69,6 +72,15 @@ pub struct TakeoverOptions {
     pub admin: Vec<String>,
     #[command(flatten)]
     pub conversion: ConversionOptions,
+}
+
+/// What an export does with secrets, which nodes that use Subversion cannot decrypt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum SecretsAction {
+    /// Export their plaintexts. Anyone who can read the Subversion repository can then read them
+    Decrypt,
+    /// Leave them out. A file that has become a secret keeps its last version in Subversion
+    Omit,
 }
 
 fn live_directory(text: &str) -> Result<(String, LiveDirectory), &'static str> {

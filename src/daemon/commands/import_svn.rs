@@ -1,15 +1,13 @@
-//! `ecconfigd import-svn` and `export-svn`
+//! `ecconfigd import-svn`
 
 use std::fs;
-use std::io::{BufWriter, IsTerminal, Write, stdout};
 use std::path::Path;
 
 use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::json;
-use ecconfigd_base::layout::Layout;
 use ecconfigd_base::{files, print};
 use ecconfigd_replication as replication;
-use ecconfigd_repository::{ImportedHistory, SubclusterName};
+use ecconfigd_repository::ImportedHistory;
 use ecconfigd_subversion::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
 use ecconfigd_subversion::takeover::is_original_in_place;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
@@ -175,27 +173,4 @@ pub(crate) fn print_result(name: &str, conversion: &Conversion, done: &str) {
         false => format!("{name}: revisions {} to {newest} {done}.", last_imported + 1),
     });
     report.iter().for_each(|line| print::line(format_args!("  {line}")));
-}
-
-/// Writes a dump to standard output.
-///
-/// # Errors
-/// If the subcluster or revision does not exist, or the dump cannot be written.
-pub(crate) fn export(
-    layout: &Layout,
-    name: &SubclusterName,
-    after: Option<u64>,
-) -> Result<(), Failure> {
-    let repository = layout.repositories().join(name.as_str());
-    if !repository.exists() {
-        return Err(Failure::usage(format!("subcluster \"{name}\" does not exist")));
-    }
-    if stdout().is_terminal() {
-        return Err(Failure::usage(
-            "cannot write a dump to a terminal\nhint: redirect it to a file, or pipe it to `svnadmin load`",
-        ));
-    }
-    let mut output = BufWriter::new(stdout());
-    import::export(&repository, after, &mut output)?;
-    Ok(output.flush().map_err(import::Error::Io)?)
 }

@@ -4,6 +4,7 @@ mod audit;
 mod backup;
 mod check;
 pub(super) mod create_token;
+mod export_svn;
 mod import_svn;
 mod local_server;
 mod members;
@@ -65,7 +66,9 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
             backup::restore(layout, file, base, *member, *force_new_cluster)
         }
         HostCommand::ImportSvn(options) => import_svn::import(args, options),
-        HostCommand::ExportSvn { after, name } => import_svn::export(layout, name, *after),
+        HostCommand::ExportSvn { after, secrets, name } => {
+            export_svn::run(layout, name, *after, *secrets)
+        }
         HostCommand::Takeover(options) => takeover::run(args, options),
         HostCommand::Token { command: Some(TokenCommand::Revoke { node }), .. } => {
             create_token::revoke(args, node)

@@ -74,6 +74,17 @@ pub fn check_key_file(path: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::InvalidData, text))
 }
 
+/// The private keys of a subcluster that can be read from a file of keys for secrets. This needs no running server.
+/// Blocks.
+///
+/// # Errors
+/// If the file exists but cannot be read.
+pub fn stored_secret_keys(path: &Path, subcluster: &str) -> io::Result<Vec<SecretKey>> {
+    let (StoredKeys { public, private }, _) = StoredKeys::read(path)?;
+    let records = public.of(subcluster);
+    Ok(records.iter().filter_map(|(recipient, _)| private.get(recipient)?.parse().ok()).collect())
+}
+
 /// The private keys, in memory and on disk. All methods block.
 pub(crate) struct KeyFile {
     path: PathBuf,

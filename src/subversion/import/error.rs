@@ -1,5 +1,6 @@
 //! Import and export errors.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use ecconfigd_momentum::LiveDirectory;
@@ -21,6 +22,12 @@ pub enum Error {
         /// The top-level entries that the revision has.
         found: Vec<String>,
     },
+    /// The revisions to export have these secrets, and the administrator has not said what to do with them.
+    #[error("nodes that use Subversion cannot read secrets, and would lose these files:{}", indented(.0))]
+    HasSecrets(BTreeSet<String>),
+    /// No key fits these secrets of the newest revision.
+    #[error("this server has no key that decrypts these secrets:{}", indented(.0))]
+    Undecryptable(BTreeSet<String>),
     /// A local file cannot be read or written.
     #[error("I/O error: {0}")]
     Io(#[from] io::Error),
@@ -33,4 +40,8 @@ impl Error {
     pub(super) fn corrupt(what: impl Into<String>) -> Self {
         Self::Corrupt(what.into())
     }
+}
+
+fn indented(paths: &BTreeSet<String>) -> String {
+    paths.iter().map(|path| format!("\n  {path}")).collect()
 }

@@ -15,38 +15,111 @@ use md5::{Digest, Md5};
 use super::Error;
 use super::directory::join;
 use super::dump::properties;
+use super::exported_secrets::{SecretFilter, SecretHandling};
 use super::import_tag::ImportTag;
 use super::trees::LINK_PREFIX;
 
-/// Writes the revisions of `boot` that follow `after` (default: the last imported one), and returns their range.
-///
-/// # Errors
-/// [`Error::Rejected`] if loading the dump into the old repository would not preserve the revision numbers.
-pub fn export(
-    repository: &Path,
-    after: Option<u64>,
-    to: &mut dyn Write,
-) -> Result<RangeInclusive<u64>, Error> {
-    let repository = Repository::open_bare(repository)?;
-    let tag = ImportTag::read(&repository)?;
-    let first = tag.as_ref().map_or(0, |tag| tag.revision);
-    let commits = commits_since(&repository, tag.as_ref().map(|tag| tag.commit))?;
-    let (after, newest) = (after.unwrap_or(first), first + commits.len() as u64);
-    if !(first..=newest).contains(&after) {
-        return Err(Error::Rejected(format!(
-            "cannot export after revision {after}: the Subversion repository must be at a revision from \
-             {first} to {newest}"
-        )));
+/// The revisions of `boot` that Subversion lacks. Preparing and writing are separate steps, so that an export that is
+/// refused has written nothing.
+pub struct SvnExport {
+    repository: Repository,
+    tag: Option<ImportTag>,
+    /// The tree of the last imported revision.
+    imported_tree: Option<Oid>,
+    /// All revisions since the import, oldest first.
+    revisions: Vec<ExportedRevision>,
+    /// The last revision that Subversion has.
+    after: u64,
+    /// The secrets that the exported revisions have and that the dump lacks.
+    omitted: BTreeSet<String>,
+}
+
+struct ExportedRevision {
+    number: u64,
+    commit: Oid,
+    /// The commit's tree after the [`SecretFilter`].
+    tree: Oid,
+}
+
+impl SvnExport {
+    /// Selects the revisions that follow `after` (default: the last imported one).
+    ///
+    /// # Errors
+    /// [`Error::Rejected`] if loading the dump into the old repository would not preserve the revision numbers, and
+    /// [`Error::HasSecrets`] or [`Error::Undecryptable`] if its nodes would lose a file.
+    pub fn prepare(
+        repository: &Path,
+        after: Option<u64>,
+        secrets: SecretHandling<'_>,
+    ) -> Result<Self, Error> {
+        let repository = Repository::open_bare(repository)?;
+        // Plaintexts must not reach the repository on disk.
+        repository.odb()?.add_new_mempack_backend(i32::MAX)?;
+        let tag = ImportTag::read(&repository)?;
+        let first = tag.as_ref().map_or(0, |tag| tag.revision);
+        let imported = tag.as_ref().map(|tag| tag.commit);
+        let commits = commits_since(&repository, imported)?;
+        let after = after.unwrap_or(first);
+        let newest = first + commits.len() as u64;
+        if !(first..=newest).contains(&after) {
+            return Err(Error::Rejected(format!(
+                "cannot export after revision {after}: the Subversion repository must be at a revision from \
+                 {first} to {newest}"
+            )));
+        }
+        let tree_of = |commit| repository.find_commit(commit).map(|commit| commit.tree_id());
+        let imported_tree = imported.map(tree_of).transpose()?;
+        let mut filter = SecretFilter::new(&repository, secrets);
+        let mut revisions: Vec<ExportedRevision> = Vec::new();
+        let mut omitted = BTreeSet::new();
+        for (number, commit) in (first + 1..).zip(commits) {
+            let previous = revisions.last().map(|previous| previous.tree).or(imported_tree);
+            let filtered = filter.apply(tree_of(commit)?, previous)?;
+            revisions.push(ExportedRevision { number, commit, tree: filtered.tree });
+            // The key of an older revision may have been destroyed, and nodes need only the newest one.
+            let is_needed = number == newest || !matches!(secrets, SecretHandling::Decrypt(_));
+            if number > after && is_needed {
+                omitted.extend(filtered.omitted);
+            }
+        }
+        match secrets {
+            SecretHandling::Refuse if !omitted.is_empty() => Err(Error::HasSecrets(omitted)),
+            SecretHandling::Decrypt(_) if !omitted.is_empty() => Err(Error::Undecryptable(omitted)),
+            _ => Ok(Self { repository, tag, imported_tree, revisions, after, omitted }),
+        }
     }
-    to.write_all(b"SVN-fs-dump-format-version: 3\n\n")?;
-    let (live, mut empty) = tag.map(|tag| (tag.live, tag.empty_directories)).unwrap_or_default();
-    for (number, commit) in (first + 1..).zip(commits) {
-        // Earlier revisions are replayed to track which directories are still empty.
-        let to: &mut dyn Write = if number > after { to } else { &mut io::sink() };
-        Writer { repository: &repository, live: &live, empty: &mut empty, to }
-            .revision(number, &repository.find_commit(commit)?)?;
+
+    /// The numbers of the revisions in the dump.
+    pub fn revisions(&self) -> RangeInclusive<u64> {
+        self.after + 1..=self.revisions.last().map_or(self.after, |newest| newest.number)
     }
-    Ok(after + 1..=newest)
+
+    /// The paths of the secrets that [`SecretHandling::Omit`] leaves out.
+    pub fn omitted_secrets(&self) -> &BTreeSet<String> {
+        &self.omitted
+    }
+
+    /// Writes the dump.
+    ///
+    /// # Errors
+    /// If the repository cannot be read or the dump cannot be written.
+    pub fn write(self, to: &mut dyn Write) -> Result<(), Error> {
+        to.write_all(b"SVN-fs-dump-format-version: 3\n\n")?;
+        let repository = &self.repository;
+        let (live, mut empty) =
+            self.tag.map(|tag| (tag.live, tag.empty_directories)).unwrap_or_default();
+        let mut previous = self.imported_tree;
+        for ExportedRevision { number, commit, tree } in self.revisions {
+            // Earlier revisions are replayed to track which directories are still empty.
+            let to: &mut dyn Write = if number > self.after { to } else { &mut io::sink() };
+            let mut writer = Writer { repository, live: &live, empty: &mut empty, to };
+            writer.revision_header(number, &repository.find_commit(commit)?)?;
+            let root = |tree| (FileMode::Tree.into(), tree);
+            writer.change("", previous.map(root), Some(root(tree)))?;
+            previous = Some(tree);
+        }
+        Ok(())
+    }
 }
 
 /// The commits after `last`, oldest first.
@@ -77,7 +150,7 @@ struct Writer<'a> {
 type Entry = (i32, Oid);
 
 impl Writer<'_> {
-    fn revision(&mut self, number: u64, commit: &Commit<'_>) -> Result<(), Error> {
+    fn revision_header(&mut self, number: u64, commit: &Commit<'_>) -> Result<(), Error> {
         let date = time::format_utc("%FT%T.000000Z", commit.time().seconds());
         // Subversion rejects other line endings.
         let text = |bytes| String::from_utf8_lossy(bytes).trim_end().replace('\r', "");
@@ -89,9 +162,7 @@ impl Writer<'_> {
         ];
         writeln!(self.to, "Revision-number: {number}")?;
         let values = values.map(|(name, value)| (name.to_owned(), value.into_bytes()));
-        self.content(&properties::encode(&values.into()), b"")?;
-        let tree = |commit: &Commit<'_>| (FileMode::Tree.into(), commit.tree_id());
-        self.change("", commit.parents().next().as_ref().map(tree), Some(tree(commit)))
+        Ok(self.content(&properties::encode(&values.into()), b"")?)
     }
 
     fn change(&mut self, path: &str, old: Option<Entry>, new: Option<Entry>) -> Result<(), Error> {

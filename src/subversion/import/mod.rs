@@ -23,6 +23,7 @@ mod directory;
 mod dump;
 mod error;
 mod export;
+mod exported_secrets;
 mod file_system;
 mod import_tag;
 mod pack_writer;
@@ -35,7 +36,8 @@ mod verify;
 pub use authors::AuthorMap;
 pub use conversion::{Conversion, ImportSettings};
 pub use error::Error;
-pub use export::export;
+pub use export::SvnExport;
+pub use exported_secrets::SecretHandling;
 pub use import_tag::IMPORT_TAG;
 pub use source::DumpSource;
 

@@ -33,8 +33,10 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
     let _one_at_a_time = (!options.plan).then(|| lock(&layout)).transpose()?;
     match TakeoverRecord::read(&layout)? {
         Some(record) if options.undo => {
-            undo::undo(&layout, record, options.export.as_deref(), options.force)
-                .map(|()| json::changed(true))
+            let export = options.export.as_deref();
+            let options =
+                undo::UndoOptions { export, secrets: options.secrets, force: options.force };
+            undo::undo(&layout, record, &options).map(|()| json::changed(true))
         }
         Some(record) if !record.is_complete || package_switch::is_waiting(&layout) => {
             Err(Failure::usage(

@@ -7,19 +7,31 @@ use ecconfigd_base::files::{self, ActingAsOwner, AtomicFile};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_replication as replication;
-use ecconfigd_subversion::import;
+use ecconfigd_subversion::import::{self, SvnExport};
 use ecconfigd_subversion::takeover::TakeoverRecord;
 
 use super::switch;
+use crate::daemon::args::SecretsAction;
+use crate::daemon::commands::export_svn;
 use crate::daemon::failure::Failure;
 use crate::daemon::start::lock;
+
+/// What to do about the commits since the takeover. By default, they prevent the undo.
+#[derive(Default)]
+pub(super) struct UndoOptions<'a> {
+    /// The archive to export them to.
+    pub(super) export: Option<&'a Path>,
+    pub(super) secrets: Option<SecretsAction>,
+    /// Whether to skip looking for them.
+    pub(super) force: bool,
+}
 
 pub(super) fn undo(
     layout: &Layout,
     record: TakeoverRecord,
-    export: Option<&Path>,
-    is_forced: bool,
+    options: &UndoOptions<'_>,
 ) -> Result<(), Failure> {
+    let export = options.export;
     let create =
         |path| AtomicFile::create(path, 0o600).map_err(|error| Failure::cannot_write(path, &error));
     let archive = export.map(create).transpose()?;
@@ -30,8 +42,13 @@ pub(super) fn undo(
             layout.takeover().display()
         )));
     }
-    let to_export =
-        || if is_forced { Ok(Vec::new()) } else { changed(layout, &record, export.is_some()) };
+    let to_export = || -> Result<Vec<Dump>, Failure> {
+        if options.force {
+            return Ok(Vec::new());
+        }
+        let names = changed(layout, &record, export.is_some())?;
+        prepare_dumps(layout, names, options.secrets)
+    };
     to_export()?;
     switch(layout, "stop")?;
     if lock::server_address(layout).is_some() {
@@ -40,8 +57,9 @@ pub(super) fn undo(
         ));
     }
     // Check again, because commits may have arrived before the server stopped.
-    let saved = to_export()
-        .and_then(|names| archive.map_or(Ok(()), |archive| write_archive(layout, &names, archive)));
+    let saved = to_export().and_then(|dumps| {
+        archive.map_or(Ok(()), |archive| write_archive(layout, dumps, options.secrets, archive))
+    });
     if let Err(failure) = saved {
         switch(layout, "start")?;
         return Err(failure);
@@ -92,26 +110,53 @@ fn act_as_service(layout: &Layout) -> Result<Option<ActingAsOwner>, Failure> {
     owner.map_or(Ok(None), |owner| files::act_as_owner(&owner)).map_err(Failure::system)
 }
 
-fn write_archive(layout: &Layout, names: &[String], file: AtomicFile) -> Result<(), Failure> {
+/// The new revisions of one subcluster.
+struct Dump {
+    subcluster: String,
+    export: SvnExport,
+}
+
+fn prepare_dumps(
+    layout: &Layout,
+    subclusters: Vec<String>,
+    secrets: Option<SecretsAction>,
+) -> Result<Vec<Dump>, Failure> {
+    let _owner = act_as_service(layout)?;
+    let prepare = |subcluster: String| {
+        let export = export_svn::prepare(layout, &subcluster, None, secrets)?;
+        Ok(Dump { subcluster, export })
+    };
+    subclusters.into_iter().map(prepare).collect()
+}
+
+fn write_archive(
+    layout: &Layout,
+    dumps: Vec<Dump>,
+    secrets: Option<SecretsAction>,
+    file: AtomicFile,
+) -> Result<(), Failure> {
     let mut archive = tar::Builder::new(file);
     let owner = act_as_service(layout)?;
-    names.iter().try_for_each(|name| add_dump(layout, name, &mut archive))?;
+    for dump in dumps {
+        export_svn::report_secrets(layout, &dump.subcluster, &dump.export, secrets);
+        add_dump(layout, dump, &mut archive)?;
+    }
     drop(owner);
     Ok(archive.into_inner().and_then(AtomicFile::commit).map_err(import::Error::Io)?)
 }
 
 fn add_dump(
     layout: &Layout,
-    name: &str,
+    Dump { subcluster, export }: Dump,
     archive: &mut tar::Builder<impl Write>,
 ) -> Result<(), import::Error> {
-    let mut dump = BufWriter::new(tempfile::tempfile_in(layout.spool())?);
-    let (first, last) =
-        import::export(&layout.repositories().join(name), None, &mut dump)?.into_inner();
-    dump.rewind()?;
-    archive.append_file(format!("{name}.dump"), dump.get_mut())?;
+    let (first, last) = export.revisions().into_inner();
+    let mut file = BufWriter::new(tempfile::tempfile_in(layout.spool())?);
+    export.write(&mut file)?;
+    file.rewind()?;
+    archive.append_file(format!("{subcluster}.dump"), file.get_mut())?;
     print::line(format_args!(
-        "Exported revisions {first} to {last} as {name}.dump in the archive, for `svnadmin load`."
+        "Exported revisions {first} to {last} as {subcluster}.dump in the archive, for `svnadmin load`."
     ));
     Ok(())
 }

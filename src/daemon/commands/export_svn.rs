@@ -1,0 +1,90 @@
+//! `ecconfigd export-svn`, and the export that `takeover --undo` shares with it.
+
+use std::io::{BufWriter, IsTerminal, Write, stdout};
+
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print;
+use ecconfigd_replication::stored_secret_keys;
+use ecconfigd_repository::SubclusterName;
+use ecconfigd_subversion::import::{self, SecretHandling, SvnExport};
+
+use super::audit;
+use crate::daemon::args::SecretsAction;
+use crate::daemon::failure::Failure;
+
+/// Writes a dump to standard output.
+///
+/// # Errors
+/// If the subcluster or revision does not exist, it has secrets and `secrets` is `None`, or the dump cannot be written.
+pub(super) fn run(
+    layout: &Layout,
+    name: &SubclusterName,
+    after: Option<u64>,
+    secrets: Option<SecretsAction>,
+) -> Result<(), Failure> {
+    if !layout.repositories().join(name.as_str()).exists() {
+        return Err(Failure::usage(format!("subcluster \"{name}\" does not exist")));
+    }
+    if stdout().is_terminal() {
+        return Err(Failure::usage(
+            "cannot write a dump to a terminal\nhint: redirect it to a file, or pipe it to `svnadmin load`",
+        ));
+    }
+    let export = prepare(layout, name.as_str(), after, secrets)?;
+    report_secrets(layout, name.as_str(), &export, secrets);
+    let mut output = BufWriter::new(stdout());
+    export.write(&mut output)?;
+    Ok(output.flush().map_err(import::Error::Io)?)
+}
+
+/// Selects the revisions of a subcluster after `after`, and decrypts or omits their secrets. Writes nothing.
+pub(super) fn prepare(
+    layout: &Layout,
+    name: &str,
+    after: Option<u64>,
+    secrets: Option<SecretsAction>,
+) -> Result<SvnExport, Failure> {
+    let keys;
+    let handling = match secrets {
+        None => SecretHandling::Refuse,
+        Some(SecretsAction::Omit) => SecretHandling::Omit,
+        Some(SecretsAction::Decrypt) => {
+            keys = stored_secret_keys(&layout.secret_keys(), name).map_err(Failure::system)?;
+            SecretHandling::Decrypt(&keys)
+        }
+    };
+    let prepared = SvnExport::prepare(&layout.repositories().join(name), after, handling);
+    prepared.map_err(|error| match error {
+        import::Error::HasSecrets(_) => Failure::usage(format!(
+            "cannot export subcluster {name}, because it has secrets\n  \
+             {error}\n\
+             hint: to store them unencrypted in Subversion, add `--secrets decrypt`\n\
+             hint: to leave them out and copy them to those nodes yourself, add `--secrets omit`"
+        )),
+        import::Error::Undecryptable(_) => Failure::data(format!(
+            "cannot export subcluster {name}\n  \
+             {error}\n\
+             hint: to restore the key, see \"Keys for secrets\" in backup.md"
+        )),
+        other => other.into(),
+    })
+}
+
+/// Warns about the secrets that an export omits, and records one that decrypts them in the audit log.
+pub(super) fn report_secrets(
+    layout: &Layout,
+    name: &str,
+    export: &SvnExport,
+    secrets: Option<SecretsAction>,
+) {
+    for path in export.omitted_secrets() {
+        print::warning(format_args!("omitted the secret {path} of subcluster {name}"));
+    }
+    // A job may export every minute, and mostly finds nothing new.
+    if secrets == Some(SecretsAction::Decrypt) && !export.revisions().is_empty() {
+        audit::note(
+            layout,
+            format!("exported subcluster {name} to Subversion with decrypted secrets"),
+        );
+    }
+}
