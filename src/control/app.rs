@@ -1,6 +1,6 @@
 //! The state that all use cases share, and the background tasks that keep it up to date.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ use ecconfigd_repository::active_settings;
 use ecconfigd_repository::{ClusterFacts, RevisionInfo, Store, Subcluster};
 use ecconfigd_settings::ActiveSettings;
 use ecconfigd_tls::ServerTls;
+use tokio::runtime::Handle;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::task;
@@ -140,6 +141,23 @@ impl Default for Quotas {
 }
 
 impl ClusterFacts for App {
+    fn registered_nodes(&self, subcluster: &str) -> Vec<String> {
+        let state = self.log.state();
+        let keys = state.node_keys.valid().filter(|(_, key)| key.own_subcluster() == subcluster);
+        let mut names: Vec<String> = keys.map(|(_, key)| key.node.clone()).collect();
+        names.sort();
+        names
+    }
+
+    fn custom_nodes(&self) -> HashSet<String> {
+        let all = Handle::current().block_on(self.nodes.recent());
+        let with_key = all.reports.iter().filter(|received| received.has_key);
+        let custom = with_key.map(|received| &received.report).filter(|report| {
+            report.search_path.is_some() || report.main_file.is_some() || report.no_reload
+        });
+        custom.map(|report| report.node.clone()).collect()
+    }
+
     fn has_administrator(&self, account: &str) -> bool {
         let found = self.accounts.fresh().with_stamp(account).map(|(account, _)| account.role);
         found == Some(accounts::Role::Administrator)

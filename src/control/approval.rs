@@ -137,7 +137,7 @@ pub fn details(
     let status = status_with_patch(app, caller, &review, true)?;
     Ok(ProposalDetails {
         status: scheduled::with_author_problem(app, &review, status),
-        findings: repository::check_proposal(&app.store, &review, token)?,
+        findings: repository::check_proposal(&app.store, app, &review, token)?,
         effective: repository::compare_proposal(&app.store, &review, &is_visible),
         rejection: rejection.err().map(|rejection| rejection.to_string()),
     })

@@ -108,7 +108,7 @@ fn running_configuration(content: &[u8]) -> Option<Configuration> {
     });
     let inventory = Inventory::new(vec![format!("{GLOBAL}/{MAIN_FILE}")], &BTreeSet::new());
     let [running, _] =
-        Configuration::read(inventory, &[], &|_| false, &mut |_| Some(Arc::clone(&analysis)));
+        Configuration::read(inventory, &[], true, &|_| false, &mut |_| Some(Arc::clone(&analysis)));
     let is_read = running.gaps().all(|gap| gap.include.is_some());
     is_read.then_some(running)
 }

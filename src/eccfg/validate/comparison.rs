@@ -37,6 +37,8 @@ pub struct Comparison<'r> {
     after: FilesByPath<'r>,
     /// Whether the files of `global` are available, even if there are none.
     has_global: bool,
+    /// See [`Self::for_nodes`].
+    nodes: Vec<String>,
     /// The files of both sides, once they are parsed.
     parsed: OnceCell<ParsedFiles>,
 }
@@ -60,7 +62,20 @@ impl<'r> Comparison<'r> {
             .and_then(|part| Some(settings_at(part.repository, part.base?)))
             .unwrap_or_default();
         let (has_global, parsed) = (global.is_some(), OnceCell::new());
-        Self { subcluster: subcluster.to_owned(), settings, before, after, has_global, parsed }
+        Self {
+            subcluster: subcluster.to_owned(),
+            settings,
+            before,
+            after,
+            has_global,
+            nodes: Vec::new(),
+            parsed,
+        }
+    }
+
+    /// Also validates the files for these nodes, which use the default search path and main file.
+    pub fn for_nodes(self, nodes: Vec<String>) -> Self {
+        Self { nodes, ..self }
     }
 
     /// Validates the changed files and their effect on other files.
@@ -74,7 +89,7 @@ impl<'r> Comparison<'r> {
             return self.with_private_keys(Report::default(), &self.before, policy);
         }
         let parsed_files = self.parsed_files()?;
-        let site = |files| site(files, parsed_files);
+        let site = |files| site(files, parsed_files, &self.nodes);
         let report = validate_change(&site(&self.before)?, &site(&self.after)?, policy);
         self.with_private_keys(report, &self.before, policy)
     }
@@ -119,7 +134,7 @@ impl<'r> Comparison<'r> {
         let parsed_files = ParsedFiles::of(&[&self.after])?;
         let changed = self.changed_settings()?.and_then(Result::ok);
         let policy = changed.as_ref().unwrap_or(&self.settings).validation.of(&self.subcluster);
-        let mut report = validate_all(&site(&self.after, &parsed_files)?, policy);
+        let mut report = validate_all(&site(&self.after, &parsed_files, &self.nodes)?, policy);
         // A file that a change did not remove or misspell is most likely in `global`.
         for found in report.diagnostics.iter_mut().filter(|it| !self.has_global && is_missing(it)) {
             found.diagnostic.severity = Severity::Note;
@@ -250,9 +265,13 @@ impl<'r> Comparison<'r> {
     }
 }
 
-fn site(files: &FilesByPath<'_>, parsed_files: &ParsedFiles) -> Result<Site, Error> {
+fn site(
+    files: &FilesByPath<'_>,
+    parsed_files: &ParsedFiles,
+    nodes: &[String],
+) -> Result<Site, Error> {
     let files = ComparisonSide { files, parsed_files, only_node: None };
-    Site::read(&files).map_err(Error::file("the configuration".as_ref()))
+    Site::read_with_nodes(&files, nodes).map_err(Error::file("the configuration".as_ref()))
 }
 
 /// Files by their path in the working copy.

@@ -67,6 +67,16 @@ pub fn reported(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<Nod
     try_nodes(session, working_copy, &working_copy.checkouts[0].subcluster).map(profiles)
 }
 
+/// The names of the subcluster's nodes that have a mail server with the default search path and main file. Empty if no
+/// server responds quickly.
+pub fn with_default_profile(session: &Session, working_copy: &WorkingCopy) -> Vec<String> {
+    let subcluster = &working_copy.checkouts[0].subcluster;
+    let mut rows = try_nodes(session, working_copy, subcluster).unwrap_or_default();
+    rows.retain(|row| row.reload.is_some());
+    let is_default = |node: &NodeProfile| *node == NodeProfile::new(&node.name, None, None);
+    profiles(rows).into_iter().filter(is_default).map(|node| node.name).collect()
+}
+
 /// One profile for each node, from its latest report.
 pub fn profiles(mut rows: Vec<NodeStatus>) -> Vec<NodeProfile> {
     rows.sort_by(|one, other| (&one.node, one.age).cmp(&(&other.node, other.age)));

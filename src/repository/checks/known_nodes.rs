@@ -1,5 +1,5 @@
 //! The nodes that have reported to any member, with their search paths. Anyone who has a node's credentials can forge a
-//! report, so they only affect queries, and neither validation nor the summaries of changes.
+//! report, so these search paths only affect queries, and neither validation nor the summaries of changes.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -8,7 +8,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::evaluate::NodeProfile;
 
 /// Maximum number of known nodes in a subcluster.
-const MAX_KNOWN_NODES: usize = 2_000;
+pub(super) const MAX_KNOWN_NODES: usize = 2_000;
 /// Maximum number of distinct search paths and main files in a subcluster, disregarding the node's own directory.
 const MAX_CUSTOM_PROFILES: usize = 32;
 

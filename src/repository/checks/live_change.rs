@@ -39,6 +39,8 @@ pub(crate) struct LiveChange<'a> {
     pub(crate) other_half: Option<OtherHalf<'a>>,
     /// The API token that receives the findings.
     pub(crate) token: Option<TokenLimits<'a>>,
+    /// Without it, nodes are only inferred from the directories.
+    pub(crate) cluster: Option<&'a dyn ClusterFacts>,
 }
 
 /// The change to `global` that is committed together with a change to a subcluster, or the reverse.
@@ -209,7 +211,7 @@ impl LiveChange<'_> {
         if policy.is_off() && name != GLOBAL {
             return Ok(Default::default());
         }
-        let change = self.store.checks.compare(name, trees, edited, policy)?;
+        let change = self.store.checks.compare(name, self.cluster, trees, edited, policy)?;
         Ok(change.map(|it| (Findings::new(&it.report, &it.files), it.report)).unwrap_or_default())
     }
 
@@ -231,7 +233,7 @@ impl LiveChange<'_> {
             if is_global { [Some(other), Some(this)] } else { [Some(this), Some(other)] }
         });
         let name = if is_global { other.subcluster.name() } else { self.subcluster.name() };
-        let change = self.store.checks.compare(name.as_str(), trees, None, policy)?;
+        let change = self.store.checks.compare(name.as_str(), self.cluster, trees, None, policy)?;
         let Some(SiteChange { mut report, files, .. }) = change else {
             return Ok(Default::default());
         };
@@ -273,7 +275,7 @@ impl LiveChange<'_> {
             let result: Result<(), Error> = subcluster.read(|repository| {
                 let own = RevisionTree::of(repository, head.commit)?;
                 let trees = globals.map(|global| [Some(own), Some(global)]);
-                let change = self.store.checks.compare(name.as_str(), trees, edited, policy)?;
+                let change = self.store.checks.compare(name.as_str(), self.cluster, trees, edited, policy)?;
                 let Some(SiteChange { before, after, files, mut report }) = change else {
                     return Ok(());
                 };

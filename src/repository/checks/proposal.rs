@@ -4,7 +4,7 @@ use ecconfigd_policy::tokens::TokenLimits;
 use git2::Repository;
 
 use super::effective::MAX_WAIT;
-use super::{Findings, LiveChange, OtherHalf};
+use super::{ClusterFacts, Findings, LiveChange, OtherHalf};
 use crate::proposals::{Review, base_of};
 use crate::{Error, Store, active_settings};
 
@@ -15,6 +15,7 @@ use crate::{Error, Store, active_settings};
 /// If a repository or the settings cannot be read.
 pub fn check_proposal(
     store: &Store,
+    cluster: &dyn ClusterFacts,
     review: &Review,
     token: Option<TokenLimits<'_>>,
 ) -> Result<Findings, Error> {
@@ -34,8 +35,17 @@ pub fn check_proposal(
     let mut findings = Findings::default();
     for (index, &OtherHalf { subcluster, repository, old, new }) in halves.iter().enumerate() {
         let (settings, other_half) = (&active.settings, halves.get(1 - index).copied());
-        let change =
-            LiveChange { store, settings, subcluster, repository, old, new, other_half, token };
+        let change = LiveChange {
+            store,
+            settings,
+            subcluster,
+            repository,
+            old,
+            new,
+            other_half,
+            token,
+            cluster: Some(cluster),
+        };
         findings.add(match change.check_settings()? {
             Some(invalid) => invalid,
             None => change.check().unwrap_or_else(|error| change.unchecked(&error)),

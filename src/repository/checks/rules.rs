@@ -12,8 +12,15 @@ use super::AnalysisCache;
 use super::site_files::{RevisionTree, SiteFiles};
 use crate::Error;
 
-/// What the rules depend on outside the repositories.
+/// What the rules and the validation depend on outside the repositories.
 pub trait ClusterFacts: Sync {
+    /// The sorted names of the nodes that have a key for this subcluster.
+    fn registered_nodes(&self, subcluster: &str) -> Vec<String>;
+
+    /// The nodes that have reported their own search path or main file, or that they have no mail server. Blocks while it
+    /// asks the other members.
+    fn custom_nodes(&self) -> HashSet<String>;
+
     /// Whether an administrator has this account name.
     fn has_administrator(&self, account: &str) -> bool;
 
@@ -95,6 +102,14 @@ mod tests {
     struct Upgrading;
 
     impl ClusterFacts for Upgrading {
+        fn registered_nodes(&self, _: &str) -> Vec<String> {
+            Vec::new()
+        }
+
+        fn custom_nodes(&self) -> HashSet<String> {
+            HashSet::new()
+        }
+
         fn has_administrator(&self, account: &str) -> bool {
             account == "admin"
         }

@@ -3,13 +3,15 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use ecconfigd_momentum::config::Severity;
 use ecconfigd_settings::ValidationSettings;
 use ecconfigd_validation::{Report, Site, validate_change};
 use git2::Oid;
 use parking_lot::Mutex;
 
-use super::CheckCaches;
+use super::known_nodes::MAX_KNOWN_NODES;
 use super::site_files::{RevisionTree, SiteFiles};
+use super::{CheckCaches, ClusterFacts};
 use crate::Error;
 
 /// Size limit of the cache of validated revisions, in bytes.
@@ -18,8 +20,13 @@ pub const MAX_SITE_BYTES: usize = 14 << 20;
 /// The revisions of a subcluster and of `global` that make up a site.
 pub(super) type SiteTrees<'a> = [Option<RevisionTree<'a>>; 2];
 
-/// The root trees of the subcluster and of `global`.
-type SiteKey = [Option<Oid>; 2];
+/// What a site is read from.
+#[derive(PartialEq, Eq)]
+struct SiteKey {
+    /// The root trees of the subcluster and of `global`.
+    trees: [Option<Oid>; 2],
+    nodes: Vec<String>,
+}
 
 /// The sites, least recently validated first.
 #[derive(Default)]
@@ -33,8 +40,8 @@ struct CachedSite {
 }
 
 impl SiteCache {
-    fn get(&self, key: SiteKey) -> Option<Arc<Site>> {
-        self.0.lock().iter().find(|it| it.key == key).map(|it| Arc::clone(&it.site))
+    fn get(&self, key: &SiteKey) -> Option<Arc<Site>> {
+        self.0.lock().iter().find(|it| it.key == *key).map(|it| Arc::clone(&it.site))
     }
 
     /// Replaces the subcluster's site, and evicts others until the total fits into `max_bytes`.
@@ -73,29 +80,64 @@ impl CheckCaches {
     /// `edited` lists the changed paths if the change neither adds nor removes one. A site depends only on the paths
     /// and on the files that it analyzes. If none of those is edited, both sites are equal and the result is `None`.
     ///
+    /// The files are checked for each registered node of the subcluster, and for the nodes that the directories suggest.
+    ///
     /// # Errors
     /// If a file cannot be read.
     pub(super) fn compare<'a>(
         &'a self,
         subcluster: &str,
+        cluster: Option<&dyn ClusterFacts>,
+        trees: [SiteTrees<'a>; 2],
+        edited: Option<&[String]>,
+        policy: &ValidationSettings,
+    ) -> Result<Option<SiteChange<'a>>, Error> {
+        let compare_for =
+            |nodes: &[String]| self.compare_for(subcluster, nodes, trees, edited, policy);
+        let Some(cluster) = cluster else { return compare_for(&[]) };
+        let mut nodes = cluster.registered_nodes(subcluster);
+        nodes.truncate(MAX_KNOWN_NODES);
+        let change = compare_for(&nodes)?;
+        let mut found = change.iter().flat_map(|change| &change.report.diagnostics);
+        if nodes.is_empty() || found.all(|found| found.diagnostic.severity == Severity::Note) {
+            return Ok(change);
+        }
+        // A node with its own search path may find what seems to be missing. Only the reports tell, and collecting
+        // them takes too long to do for every change. Such a node is left out instead of being checked with that path,
+        // so that a forged report cannot block a change.
+        let custom = cluster.custom_nodes();
+        if !nodes.iter().any(|node| custom.contains(node)) {
+            return Ok(change);
+        }
+        nodes.retain(|node| !custom.contains(node));
+        compare_for(&nodes)
+    }
+
+    fn compare_for<'a>(
+        &'a self,
+        subcluster: &str,
+        nodes: &[String],
         [old, new]: [SiteTrees<'a>; 2],
         edited: Option<&[String]>,
         policy: &ValidationSettings,
     ) -> Result<Option<SiteChange<'a>>, Error> {
         let list = |[own, global]: SiteTrees<'a>| SiteFiles::list(own, global, &self.analyses);
-        let key = |trees: SiteTrees<'_>| trees.map(|it| it.and_then(|it| it.tree));
-        let before = match self.sites.get(key(old)) {
+        let key = |trees: SiteTrees<'_>| SiteKey {
+            trees: trees.map(|revision| revision?.tree),
+            nodes: nodes.to_vec(),
+        };
+        let before = match self.sites.get(&key(old)) {
             Some(site) => site,
-            None => Arc::new(Site::read(&list(old)?)?),
+            None => Arc::new(Site::read_with_nodes(&list(old)?, nodes)?),
         };
         if edited.is_some_and(|paths| !paths.iter().any(|path| before.is_analyzed(path))) {
             self.sites.insert(subcluster, key(new), before, MAX_SITE_BYTES);
             return Ok(None);
         }
         let files = list(new)?;
-        let after = match self.sites.get(key(new)) {
+        let after = match self.sites.get(&key(new)) {
             Some(site) => site,
-            None => Arc::new(Site::read(&files)?),
+            None => Arc::new(Site::read_with_nodes(&files, nodes)?),
         };
         let report = validate_change(&before, &after, policy);
         self.sites.insert(subcluster, key(new), Arc::clone(&after), MAX_SITE_BYTES);
@@ -134,7 +176,7 @@ mod tests {
             let changed = [&files[..], &[(name, text)]].concat();
             let sites = [trees(&repository, &files), trees(&repository, &changed)];
             let edited = [format!("default/{name}")];
-            let change = caches.compare("west", sites, Some(&edited), &policy).unwrap()?;
+            let change = caches.compare("west", None, sites, Some(&edited), &policy).unwrap()?;
             Some(Vec::from_iter(change.report.diagnostics.iter().map(|it| it.diagnostic.code)))
         };
         assert_eq!(codes("notes.txt", "b"), None::<Vec<Code>>);
@@ -146,8 +188,11 @@ mod tests {
     fn keeps_one_site_for_each_subcluster_within_the_limit() {
         let (cache, site) = (SiteCache::default(), Arc::new(Site::default()));
         let limit = 2 * (size_of::<CachedSite>() + site.size());
-        let key = |number: u8| [Some(Oid::from_bytes(&[number; 20]).unwrap()), None];
-        let cached = || Vec::from_iter((1..=4).filter(|&it| cache.get(key(it)).is_some()));
+        let key = |number: u8| SiteKey {
+            trees: [Some(Oid::from_bytes(&[number; 20]).unwrap()), None],
+            nodes: Vec::new(),
+        };
+        let cached = || Vec::from_iter((1..=4).filter(|&it| cache.get(&key(it)).is_some()));
         for (number, name) in [(1, "west"), (2, "east"), (3, "east")] {
             cache.insert(name, key(number), Arc::clone(&site), limit);
         }

@@ -119,6 +119,7 @@ pub fn check_applied(store: &Store, name: &str, old: Id, new: Id) -> Result<Find
             new,
             other_half: None,
             token: None,
+            cluster: None,
         }
         .check()
     })

@@ -40,7 +40,7 @@ pub struct Pusher<'a> {
     pub force_invalid: Option<&'a str>,
     /// Where the commits come from.
     pub source: ChangeSource<'a>,
-    /// The cluster to compare changed rules with, if there is one.
+    /// The cluster to validate the change against, if there is one.
     pub cluster: Option<&'a dyn crate::ClusterFacts>,
 }
 
@@ -344,8 +344,17 @@ impl PushValidator<'_> {
         let Self { store, repository, subcluster, .. } = *self;
         let (settings, old) = (&self.active.settings, self.before(command)?.into());
         let (new, token) = (command.new, self.pusher.token);
-        let change =
-            LiveChange { store, settings, subcluster, repository, old, new, other_half, token };
+        let change = LiveChange {
+            store,
+            settings,
+            subcluster,
+            repository,
+            old,
+            new,
+            other_half,
+            token,
+            cluster: self.pusher.cluster,
+        };
         let mut findings = change
             .check_settings()?
             .unwrap_or_else(|| change.check().unwrap_or_else(|error| change.unchecked(&error)));

@@ -47,11 +47,12 @@ pub(super) fn directories(known: &[NodeProfile], candidates: &BTreeSet<&str>) ->
 /// The known nodes and the assumed ones.
 ///
 /// A directory that no known node searches is assumed to be a node's if it has the main file, or a file that a node
-/// without a directory would look for. If no node is known, there is also a node without a directory, unless it would
+/// without a directory would look for. With `has_others`, there is also a node without a directory, unless it would
 /// lack a file that such a directory has.
 pub(super) fn with_assumed(
     linker: &mut Linker<'_>,
     known: &[NodeProfile],
+    has_others: bool,
     mut candidates: BTreeSet<&str>,
     main_file: &str,
 ) -> Nodes {
@@ -93,7 +94,7 @@ pub(super) fn with_assumed(
                 && holders(gap.include).next().is_some()
         });
     }
-    if known.is_empty() && !needs_directory {
+    if has_others && !needs_directory {
         names.insert("");
     }
     let mut names = names.into_iter();

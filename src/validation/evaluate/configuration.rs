@@ -142,10 +142,11 @@ pub struct HiddenFile<'c> {
 
 impl Configuration {
     /// Builds the configurations of the mail server and of the cluster manager. `load` is called at most once for each
-    /// file that they read.
+    /// file that they read. `has_others` adds a node without a directory to the `known` ones.
     pub(crate) fn read(
         inventory: Inventory,
         known: &[NodeProfile],
+        has_others: bool,
         is_searched: &dyn Fn(&str) -> bool,
         load: Loader<'_>,
     ) -> [Self; 2] {
@@ -154,8 +155,13 @@ impl Configuration {
         let mut linker = Linker::new(&inventory, load, directories(known, &candidates));
         // Only the mail server's main file can differ between nodes.
         let trees = [None, Some(MANAGER_MAIN_FILE)].map(|fixed| {
-            let nodes =
-                with_assumed(&mut linker, known, candidates.clone(), fixed.unwrap_or(MAIN_FILE));
+            let nodes = with_assumed(
+                &mut linker,
+                known,
+                has_others,
+                candidates.clone(),
+                fixed.unwrap_or(MAIN_FILE),
+            );
             (build(&mut linker, &nodes, fixed, Detail::Everything), nodes)
         });
         let links = Arc::new(linker.resolved);

@@ -77,7 +77,7 @@ fn secrets(paths: &[String]) -> BTreeSet<String> {
 impl Default for Site {
     fn default() -> Self {
         let inventory = Inventory::new(Vec::new(), &BTreeSet::new());
-        let configurations = Configuration::read(inventory, &[], &|_| false, &mut |_| None);
+        let configurations = Configuration::read(inventory, &[], true, &|_| false, &mut |_| None);
         Self::new(BTreeMap::new(), configurations)
     }
 }
@@ -88,7 +88,18 @@ impl Site {
     /// # Errors
     /// If a file cannot be read.
     pub fn read(files: &dyn Files) -> io::Result<Self> {
-        Self::read_with(files, Format::of)
+        let known = files.nodes();
+        Self::read_with(files, &known, known.is_empty(), Format::of)
+    }
+
+    /// Like [`Self::read`], for validation with the names of nodes that certainly exist, and that use the default search
+    /// path and main file. Unlike with [`Files::nodes`], the files are also checked for the nodes that are not named.
+    ///
+    /// # Errors
+    /// If a file cannot be read.
+    pub fn read_with_nodes(files: &dyn Files, names: &[String]) -> io::Result<Self> {
+        let known: Vec<_> = names.iter().map(|name| NodeProfile::new(name, None, None)).collect();
+        Self::read_with(files, &known, true, Format::of)
     }
 
     /// Analyzes only the files that some node reads as configuration. This is enough for everything but validation.
@@ -96,11 +107,17 @@ impl Site {
     /// # Errors
     /// If a file cannot be read.
     pub fn read_configuration(files: &dyn Files) -> io::Result<Self> {
-        Self::read_with(files, |_| None)
+        let known = files.nodes();
+        Self::read_with(files, &known, known.is_empty(), |_| None)
     }
 
     /// `format` selects the files to analyze even if no node reads them.
-    fn read_with(files: &dyn Files, format: fn(&str) -> Option<Format>) -> io::Result<Self> {
+    fn read_with(
+        files: &dyn Files,
+        known: &[NodeProfile],
+        has_others: bool,
+        format: fn(&str) -> Option<Format>,
+    ) -> io::Result<Self> {
         let mut paths = files.paths();
         let secrets = secrets(&paths);
         let checked = paths.iter().filter_map(|path| Some((path.clone(), format(path)?)));
@@ -128,7 +145,7 @@ impl Site {
         let (inventory, is_searched) =
             (Inventory::new(paths, &secrets), |it: &str| files.is_searched(it));
         let configurations =
-            Configuration::read(inventory, &files.nodes(), &is_searched, &mut load);
+            Configuration::read(inventory, known, has_others, &is_searched, &mut load);
         failure.map_or(Ok(()), Err)?;
         // These come last, so that they cannot use up the budget of the files that nodes read.
         for (path, format) in checked {

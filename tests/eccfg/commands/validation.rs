@@ -1,6 +1,6 @@
 //! Validation in `eccfg commit`, and the ways to override it.
 
-use crate::fixture::{Server, eventually};
+use crate::fixture::{Server, eventually, text};
 use crate::machine::Machine;
 
 const UNCLOSED: &str = "ESMTP_Listener {\n  Enable = true\n";
@@ -102,4 +102,29 @@ fn commit_notes_changes_that_need_a_restart() {
     let shown = machine.warns("commit -m Move");
     assert_eq!(count(&shown, "needs-restart"), 1, "{shown}");
     assert!(shown.contains("SpoolBase (default/ecelerity.conf:"), "{shown}");
+}
+
+#[test]
+fn include_that_only_another_node_has_is_reported_for_a_registered_node() {
+    let server = Server::start_with_checks();
+    let settings = "validation { warnings = refuse }\n";
+    server.git().clone_of("global").push_file("ecconfigd.conf", settings);
+    let lacking = Machine::named(&server, "mta1");
+    let machine = Machine::named(&server, "mta2");
+    let main = machine.read("default/ecelerity.conf");
+    machine.write("default/ecelerity.conf", format!("{main}include \"bindings.conf\"\n"));
+    machine.write("mta2/bindings.conf", "Max_Retries = 5\n");
+    machine.ok("add mta2");
+    for command in ["check", "commit -m Bindings"] {
+        let shown = text(&machine.run(command));
+        assert!(shown.contains("error[missing-include]"), "{command}: {shown}");
+        assert!(shown.contains("this affects mta1;"), "{command}: {shown}");
+    }
+    assert_eq!(server.revision("default"), 1);
+
+    // A node with its own search path may find the file.
+    lacking.write_etc("environment", "EC_CONF_SEARCH_PATH=global:mta2:default\n");
+    lacking.ok("pull");
+    machine.ok("check");
+    machine.ok("commit -m Bindings");
 }

@@ -14,7 +14,7 @@ use crate::cli::caller_files::CallerFiles;
 use crate::cli::paths::{is_within, resolve};
 use crate::output::color::Colors;
 use crate::session::Session;
-use crate::validate::{Comparison, GitClone, validate_file};
+use crate::validate::{Comparison, GitClone, nodes, validate_file};
 
 /// The git clone that `--wc` names or that contains the current directory. On a node, a repository found through the
 /// current directory counts only if it is a clone of a subcluster.
@@ -58,6 +58,7 @@ pub fn run(session: &Session, options: &CheckOptions, files: &CallerFiles) -> Re
         resolve(&working_copy, file).ok().filter(|path| working_copy.exists(path))
     })?;
     let comparison = Comparison::of_changes(&working_copy, &working_copy.changes()?)?;
+    let comparison = comparison.for_nodes(nodes::with_default_profile(session, &working_copy));
     check(session, options, &selection, Some(&comparison))
 }
 
