@@ -132,6 +132,33 @@ mod server {
         assert_eq!(printed.matches("error: ").count(), 3, "{printed}");
     }
 
+    const ROOT_COMMANDS: &str = include_str!("ecuser/root-commands.sh");
+
+    #[test]
+    fn every_command_works_for_root() {
+        run_on_host(ROOT_COMMANDS);
+    }
+
+    #[test]
+    fn every_command_is_tested_as_root() {
+        let lines = ROOT_COMMANDS.lines().filter(|line| line.starts_with("root "));
+        let tested: Vec<Vec<String>> =
+            lines.map(|line| shlex::split(line).unwrap().split_off(3)).collect();
+        let is_tested = |command: &[&str]| {
+            tested.iter().any(|words| words.iter().take(command.len()).eq(command))
+        };
+        for command in ecconfigd::daemon::command().get_subcommands() {
+            let name = command.get_name();
+            assert!(is_tested(&[name]), "add `{name}` to root-commands.sh");
+            for subcommand in command.get_subcommands().map(clap::Command::get_name) {
+                assert!(
+                    is_tested(&[name, subcommand]),
+                    "add `{name} {subcommand}` to root-commands.sh"
+                );
+            }
+        }
+    }
+
     #[test]
     fn files_created_by_root_belong_to_ecuser() {
         assert_no_escalation(
