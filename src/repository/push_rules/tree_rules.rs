@@ -4,7 +4,7 @@
 use std::collections::{HashMap, HashSet};
 
 use ecconfigd_git::protocol::Id;
-use ecconfigd_momentum::{MAX_DEPTH, MAX_PATH, name_obstacle};
+use ecconfigd_momentum::{MAX_DEPTH, MAX_PATH, name_obstacle, path_obstacle};
 use git2::{ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
 use crate::Error;
@@ -42,9 +42,9 @@ impl<'a> TreeRules<'a> {
             return Ok(());
         }
         match self.extents.of(tree)? {
-            None => Err(Error::BadPack(format!(
-                "directories are nested more than {MAX_DEPTH} levels deep"
-            ))),
+            None => {
+                Err(Error::BadPack(format!("files are nested more than {MAX_DEPTH} levels deep")))
+            }
             Some(extent) if extent.longest_path > MAX_PATH => {
                 Err(Error::BadPack(format!("commit has a path longer than {MAX_PATH} bytes")))
             }
@@ -70,15 +70,12 @@ impl<'a> TreeRules<'a> {
 
     /// Checks the directory `path`, which is empty for the root.
     pub(super) fn check(&self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
-        if path.iter().filter(|&&byte| byte == b'/').count() >= MAX_DEPTH {
-            return Err(reject_path(path, "is nested too deeply"));
-        }
         let mut last = Vec::new();
         // A file and a directory with the same name need not be adjacent.
         let mut names = HashSet::new();
         for entry in tree.iter() {
             let (name, path) = (entry.name_bytes(), join(path, entry.name_bytes()));
-            if let Some(reason) = name_obstacle(name, &path) {
+            if let Some(reason) = name_obstacle(name, &path).or_else(|| path_obstacle(&path)) {
                 return Err(reject_path(&path, reason));
             }
             check_mode(&entry, &path)?;
@@ -145,7 +142,8 @@ impl<'a> Extents<'a> {
 
     /// Returns `None` if the tree exceeds the depth limit, which also bounds the recursion.
     fn of(&mut self, tree: Oid) -> Result<Option<TreeExtent>, Error> {
-        self.within(tree, MAX_DEPTH)
+        // The name of a file is the last level.
+        self.within(tree, MAX_DEPTH - 1)
     }
 
     fn within(&mut self, tree: Oid, depth: usize) -> Result<Option<TreeExtent>, Error> {
@@ -184,6 +182,31 @@ impl TreeExtent {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A file that only the server accepts would keep every node from updating.
+    #[test]
+    fn depth_limit_is_the_one_that_nodes_apply() {
+        let dir = tempfile::tempdir().unwrap();
+        let repository = Repository::init_bare(dir.path()).unwrap();
+        let mut builder = repository.treebuilder(None).unwrap();
+        builder.insert("a", repository.blob(b"").unwrap(), FILE).unwrap();
+        let innermost = repository.find_tree(builder.write().unwrap()).unwrap();
+        let mut root = innermost.id();
+        let mut rules = TreeRules::new(&repository).unwrap();
+        rules.mark_shared_tree();
+        for depth in 1..=MAX_DEPTH + 1 {
+            builder.insert("a", root, DIRECTORY).unwrap();
+            root = builder.write().unwrap();
+            let directory = vec!["a"; depth].join("/");
+            let is_accepted = path_obstacle(format!("{directory}/a").as_bytes()).is_none();
+            assert_eq!(
+                rules.check(&innermost, directory.as_bytes()).is_ok(),
+                is_accepted,
+                "{depth}"
+            );
+            assert_eq!(rules.check_extent(root).is_ok(), is_accepted, "{depth}");
+        }
+    }
 
     #[test]
     fn empty_directories_count_toward_the_file_limit() {
