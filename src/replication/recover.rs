@@ -11,8 +11,8 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_repository::{Inbox, Snapshot, Store, SubclusterName, repair};
 use ecconfigd_state::State;
 use ecconfigd_tls::{Pair, ServerTls};
-use openraft::Entry;
 use openraft::storage::RaftStateMachine;
+use openraft::{Entry, EntryPayload};
 use tokio::runtime;
 
 use super::log::{Database, LOST, LogStore, wal};
@@ -136,6 +136,15 @@ fn apply_remaining(
 
 /// Applies an entry, or returns the first obstacle instead of retrying.
 async fn apply_once(machine: &mut StateMachine, entry: Entry<Types>) -> Option<ApplyObstacle> {
+    // The state machine would delete a damaged pack to fetch it again, and then report it as never received.
+    if let EntryPayload::Normal(proposal) = &entry.payload {
+        for change in proposal.command.subcluster_changes() {
+            let pack = change.pack().filter(|_| proposal.inline_pack(change).is_none());
+            if let Some(Err(error)) = pack.map(|pack| machine.inbox.verify(pack)) {
+                return Some(ApplyObstacle::Local(error.to_string()));
+            }
+        }
+    }
     let mut obstacles = machine.obstacles.subscribe();
     tokio::select! {
         _ = obstacles.changed() => {}
@@ -203,10 +212,7 @@ fn machine(
     let tls = Arc::new(ServerTls::new(pair).map_err(io::Error::other)?);
     let key = tls.key().map_err(io::Error::other)?.to_string();
     let store = Store::open_for_member(layout.repositories()).map_err(io::Error::other)?;
-    let inbox = Inbox::open(store.dir())?;
-    // This fails if the inbox is unreadable, which would otherwise look as if its packs had never arrived.
-    inbox.sync()?;
-    let log = LogStore::new(0, database, Arc::new(inbox))?;
+    let log = LogStore::new(0, database, Arc::new(Inbox::open(store.dir())?))?;
     let peers = Arc::new(Peers::new(tls, key, layout.spool(), Arc::default()));
     Ok(StateMachine::new(layout, &log, Arc::new(store), state, peers))
 }

@@ -3,11 +3,11 @@
 
 use std::collections::HashMap;
 use std::fs::{self, File};
-use std::io::{self, BufRead};
+use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use ecconfigd_base::files::sync_dir;
+use ecconfigd_base::files::{if_present, sync_dir};
 use parking_lot::Mutex;
 
 use crate::repair::corruption::is_corrupt;
@@ -122,6 +122,27 @@ impl Inbox {
         let is_unusable =
             !index.exists() || is_corrupt(&index)? || is_corrupt(&found.file("pack"))?;
         found.pushed().filter(|_| is_unusable).map_or(Ok(()), |pushed| self.remove_pack(pushed))
+    }
+
+    /// Verifies the checksum of a pack, if the inbox has it, and rebuilds its index if that is missing or corrupt. This is
+    /// for a pack that cannot be fetched again.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`] if the pack itself is corrupt, or another error if a file cannot be read or written.
+    pub fn verify(&self, pack: &str) -> Result<(), Error> {
+        // `find` takes an unreadable directory for an empty one.
+        let Some(pushed) = self.list()?.into_iter().find(|pushed| pushed.pack == pack) else {
+            return Ok(());
+        };
+        let file = |extension| self.dir.join(format!("{}.{extension}", stem(&pushed)));
+        if is_corrupt(&file("pack"))? {
+            return Err(Error::Corrupt(format!("{} has a wrong checksum", file("pack").display())));
+        }
+        if file("idx").exists() && !is_corrupt(&file("idx"))? {
+            return Ok(());
+        }
+        if_present(fs::remove_file(file("idx")))?;
+        self.receive(&pushed, BufReader::new(File::open(file("pack"))?)).map(drop)
     }
 
     /// Whether the inbox is empty. Returns false if it cannot be listed.
