@@ -45,6 +45,8 @@ pub struct Recovered {
     /// The number of trailing log entries that are lost because this server never received the pack of the first one.
     /// `None` if the log is too damaged to tell.
     pub not_applied: Option<usize>,
+    /// The subclusters whose repositories are missing. Their entries were skipped.
+    pub missing: Vec<String>,
     /// Where the old log was moved, if there was one.
     pub old_log: Option<PathBuf>,
 }
@@ -62,6 +64,7 @@ pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
         return Ok(None);
     }
     let mut new_log = None;
+    let mut missing = Vec::new();
     let not_applied = match has_log.then(|| Database::open(&log)) {
         None => None,
         Some(Ok(database)) => {
@@ -69,6 +72,8 @@ pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
             let state = Arc::new(StateStore::open(database.clone(), 0, Vec::new())?);
             let is_complete = database.get::<Option<LogId>>(LOST)?.flatten().is_none();
             let not_applied = apply_remaining(layout, database, state.clone())?;
+            let is_missing = |name: &&String| !layout.repositories().join(name).exists();
+            missing.extend(state.current().subcluster_names().filter(is_missing).cloned());
             restore_accounts_file(layout, &state.current()).map_err(io::Error::other)?;
             // A log that has applied nothing, as after an earlier `recover`, has not loaded the keys from the file yet.
             if state.current().applied.is_some() {
@@ -88,7 +93,7 @@ pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
         fs::rename(new_log, layout.cluster())?;
     }
     sync_dir(&layout.state())?;
-    Ok(Some(Recovered { not_applied, old_log }))
+    Ok(Some(Recovered { not_applied, missing, old_log }))
 }
 
 /// Creates a directory with an empty log and this state, for the next start.
@@ -214,7 +219,8 @@ fn machine(
     let store = Store::open_for_member(layout.repositories()).map_err(io::Error::other)?;
     let log = LogStore::new(0, database, Arc::new(Inbox::open(store.dir())?))?;
     let peers = Arc::new(Peers::new(tls, key, layout.spool(), Arc::default()));
-    Ok(StateMachine::new(layout, &log, Arc::new(store), state, peers))
+    let machine = StateMachine::new(layout, &log, Arc::new(store), state, peers);
+    Ok(StateMachine { is_recovering: true, ..machine })
 }
 
 /// Rewrites the accounts file, which is only a copy of the cluster's accounts and may be damaged.

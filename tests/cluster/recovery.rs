@@ -1,6 +1,7 @@
 //! Recovering a surviving member as a standalone server, and rejoining it.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use crate::fixture::{eventually, fails, succeeds, text};
 use crate::machines::{Machines, column};
@@ -51,19 +52,21 @@ fn member_of_the_old_cluster_can_join_the_survivor() {
     assert_eq!(machines.read(1, "default/boot/some.conf"), "standalone\n");
 }
 
-/// The survivor has the entries in its log, but could not apply them to its repositories.
-#[test]
-fn recovery_applies_all_entries_that_are_only_in_the_log_or_none() {
-    let mut machines = Machines::cluster(3);
+/// A lost cluster whose survivor has entries in its log that it could not apply: one for `global`, then some for
+/// `default`, the last one with a pack in the inbox. Returns the survivor's number.
+fn lose_cluster_with_unapplied_entries(machines: &mut Machines) -> usize {
     let survivor = machines.follower();
     let state = machines.all[survivor].root().join("var/ecconfigd");
     let lock = state.join("repo/global/refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
     let leader = machines.leader();
     succeeds(machines.push(leader, "global", "notes.txt", "first\n"));
-    for value in ["one\n", "two\n", "acknowledged\n"] {
-        succeeds(machines.push(leader, "default", "some.conf", value));
-    }
+    succeeds(machines.push(leader, "default", "notes.txt", "acknowledged\n"));
+    let large: String = (0..8000_u64)
+        .map(|number| format!("{:x}\n", number.wrapping_mul(0x9e37_79b9_7f4a_7c15)))
+        .collect();
+    succeeds(machines.push(leader, "default", "large.txt", &large));
+    eventually("the survivor has the pack", || inbox_file(&state, "pack").is_some());
     // The survivor has the entries once it reports the same log index as the others.
     eventually("the survivor has the log", || {
         let output = text(&machines.ecconfigd(survivor, &["members"]));
@@ -72,6 +75,20 @@ fn recovery_applies_all_entries_that_are_only_in_the_log_or_none() {
     });
     (0..3).for_each(|number| machines.kill(number));
     fs::remove_file(lock).unwrap();
+    survivor
+}
+
+fn inbox_file(state: &Path, extension: &str) -> Option<PathBuf> {
+    let mut files =
+        fs::read_dir(state.join("repo/.inbox")).unwrap().map(|entry| entry.unwrap().path());
+    files.find(|path| path.extension().is_some_and(|found| found == extension))
+}
+
+#[test]
+fn recovery_applies_all_entries_that_are_only_in_the_log_or_none() {
+    let mut machines = Machines::cluster(3);
+    let survivor = lose_cluster_with_unapplied_entries(&mut machines);
+    let state = machines.all[survivor].root().join("var/ecconfigd");
 
     // The entry for `global` can now be applied, but those for `default` cannot.
     let head_of_global = || fs::read(state.join("repo/global/refs/heads/boot")).unwrap();
@@ -88,8 +105,35 @@ fn recovery_applies_all_entries_that_are_only_in_the_log_or_none() {
     fs::remove_file(&packs).unwrap();
     fs::rename(&moved, &packs).unwrap();
 
+    // A corrupt pack is neither published nor dropped, and a lost index is rebuilt.
+    let pack = inbox_file(&state, "pack").unwrap();
+    let intact = fs::read(&pack).unwrap();
+    let replace_pack = |content: &[u8]| {
+        fs::remove_file(&pack).unwrap();
+        fs::write(&pack, content).unwrap();
+    };
+    replace_pack(&intact[..intact.len() - 1]);
+    let output = fails(machines.ecconfigd(survivor, &["recover", "--force-new-cluster"]));
+    assert!(output.contains(".pack has a wrong checksum"), "{output}");
+    replace_pack(&intact);
+    fs::remove_file(inbox_file(&state, "idx").unwrap()).unwrap();
+
     succeeds(machines.ecconfigd(survivor, &["recover", "--force-new-cluster"]));
     machines.start(survivor);
-    assert_eq!(machines.read(survivor, "default/boot/some.conf"), "acknowledged\n");
+    assert_eq!(machines.read(survivor, "default/boot/notes.txt"), "acknowledged\n");
+    assert!(machines.read(survivor, "default/boot/large.txt").starts_with("0\n"));
+    assert_eq!(machines.read(survivor, "global/boot/notes.txt"), "first\n");
+}
+
+#[test]
+fn recovery_without_one_repository_names_it_and_keeps_the_others() {
+    let mut machines = Machines::cluster(3);
+    let survivor = lose_cluster_with_unapplied_entries(&mut machines);
+    let state = machines.all[survivor].root().join("var/ecconfigd");
+    fs::remove_dir_all(state.join("repo/default")).unwrap();
+    let output = machines.ecconfigd(survivor, &["recover", "--force-new-cluster"]);
+    assert!(text(&output).contains("subcluster default is lost"), "{}", text(&output));
+    succeeds(output);
+    machines.start(survivor);
     assert_eq!(machines.read(survivor, "global/boot/notes.txt"), "first\n");
 }

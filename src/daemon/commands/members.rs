@@ -131,7 +131,15 @@ pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
     if let Some(old_log) = &recovered.old_log {
         print::line(format_args!("The replication log was saved in {}.", old_log.display()));
     }
+    for name in &recovered.missing {
+        print::warning(format_args!(
+            "subcluster {name} is lost, because its repository is missing; restore it from a backup or a clone"
+        ));
+    }
     match recovered.not_applied {
+        Some(0) if !recovered.missing.is_empty() => print::line(
+            "All other entries in this server's log are applied. Changes that only other servers had are lost.",
+        ),
         Some(0) => print::line(
             "All entries in this server's log are applied. Changes that only other servers had are lost.",
         ),
@@ -160,7 +168,9 @@ fn recovery_failure(layout: &Layout, error: &RecoveryError) -> Failure {
     Failure::system(format!(
         "cannot recover {}: {error}\n\
          note: {outcome}\n\
-         hint: fix the cause, then run `ecconfigd recover --force-new-cluster` again",
-        layout.cluster().display()
+         hint: fix the cause, then run `ecconfigd recover --force-new-cluster` again\n\
+         hint: to give up a damaged repository or pack, first move it out of {}",
+        layout.cluster().display(),
+        layout.repositories().display()
     ))
 }

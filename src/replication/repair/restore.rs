@@ -103,7 +103,7 @@ impl StateMachine {
             }
         }
         Err(Error::Corrupt(format!(
-            "cannot fetch the missing objects of subcluster {name} from any member ({reason}); retrying; start \
+            "cannot fetch the missing objects of subcluster {name} from any member ({reason}); start \
              the other members, or restore the repository's objects/pack directory from a backup"
         )))
     }

@@ -174,7 +174,9 @@ impl StateMachine {
             let mut error = match done {
                 Ok(Ok(done)) => break Ok(done),
                 // The repository was removed and no other member has a copy. Do not block the other subclusters.
-                Ok(Err(Error::NoSubcluster(name))) if self.is_only_member() => {
+                Ok(Err(Error::NoSubcluster(name)))
+                    if self.is_only_member() || self.is_recovering =>
+                {
                     break Err(CommandResult::Rejected(Rejection::NoSubcluster(name)));
                 }
                 Ok(Err(error)) if attempt.may_abort => {

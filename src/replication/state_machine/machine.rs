@@ -64,6 +64,8 @@ pub(crate) struct StateMachine {
     pub(crate) apply_lock: Arc<Mutex<()>>,
     /// Receives each obstacle before the entry is retried. A server waits for it to pass, but `recover` cannot.
     pub(crate) obstacles: watch::Sender<Option<ApplyObstacle>>,
+    /// Whether `recover` applies the entries, so that the other members are lost.
+    pub(crate) is_recovering: bool,
     /// Whether to report a snapshot to openraft.
     pub(crate) has_snapshot: bool,
 }
@@ -88,6 +90,7 @@ impl StateMachine {
             committed: log.committed(),
             apply_lock: Arc::default(),
             obstacles: watch::Sender::default(),
+            is_recovering: false,
             has_snapshot: false,
         }
     }
