@@ -1,7 +1,7 @@
 //! `ecconfigd export-svn` keeps the old repository in sync, revision by revision.
 
-use crate::fixture::secrets::{create_key, encrypt, files_containing};
-use crate::fixture::{Server, Svn, fails, succeeds, text};
+use crate::fixture::secrets::{create_key, encrypt, files_containing, private_key};
+use crate::fixture::{Server, Svn, eventually, fails, succeeds, text};
 
 #[test]
 #[ignore = "needs Subversion"]
@@ -102,6 +102,31 @@ fn export_with_secrets_is_refused_unless_they_are_decrypted_or_omitted() {
     let repository = git2::Repository::open_bare(server.repository("default")).unwrap();
     assert!(!repository.odb().unwrap().exists(plaintext));
     assert!(files_containing(&server.root, "version two").is_empty());
+
+    // Subversion now has the plaintexts, and only an export that decrypts would delete them.
+    let clone = server.git().clone_of("default");
+    succeeds(clone.git(&["rm", "default/a.key.age", "default/dkim/b.key.age"]));
+    clone.push_file("notes.txt", "no secrets\n");
+    assert!(fails(export(&["--after", "4"])).contains("--secrets decrypt"));
+    assert!(fails(export(&["--after", "4", "--secrets", "omit"])).contains("were exported with"));
+    let deleted = succeeds(export(&["--after", "4", "--secrets", "decrypt"]));
+    assert!(deleted.contains("boot/default/a.key\nNode-action: delete"), "{deleted}");
+}
+
+#[test]
+fn secret_is_not_added_twice_after_its_first_key_is_destroyed() {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    let keys = "/subclusters/default/secret-keys";
+    let old = create_key(server.curl(keys), None);
+    clone.push_file("a.key.age", encrypt(&old, "version one\n"));
+    let new = create_key(server.curl(keys), Some(&old));
+    clone.push_file("a.key.age", encrypt(&new, "version two\n"));
+    server.curl(&format!("{keys}/{old}")).method("DELETE");
+    eventually("the key is erased", || private_key(&server.root, &old).is_none());
+    let export = ["export-svn", "default", "--after", "2", "--secrets", "decrypt"];
+    let dump = succeeds(server.ecconfigd(&export, ""));
+    assert!(dump.contains("boot/a.key\nNode-kind: file\nNode-action: change"), "{dump}");
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! `ecconfigd export-svn`, and the export that `takeover --undo` shares with it.
 
+use std::fs;
 use std::io::{BufWriter, IsTerminal, Write, stdout};
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_base::print;
+use ecconfigd_base::{files, print};
 use ecconfigd_replication::stored_secret_keys;
 use ecconfigd_repository::SubclusterName;
 use ecconfigd_subversion::import::{self, SecretHandling, SvnExport};
@@ -11,6 +12,9 @@ use ecconfigd_subversion::import::{self, SecretHandling, SvnExport};
 use super::audit;
 use crate::daemon::args::SecretsAction;
 use crate::daemon::failure::Failure;
+
+/// The file in a repository that records the value of `--secrets`.
+const ACTION_FILE: &str = "svn-export-secrets";
 
 /// Writes a dump to standard output.
 ///
@@ -31,10 +35,41 @@ pub(super) fn run(
         ));
     }
     let export = prepare(layout, name.as_str(), after, secrets)?;
+    if let Some(action) = secrets {
+        ensure_same_action(layout, name, &export, action)?;
+    }
     report_secrets(layout, name.as_str(), &export, secrets);
     let mut output = BufWriter::new(stdout());
     export.write(&mut output)?;
     Ok(output.flush().map_err(import::Error::Io)?)
+}
+
+/// Records the action for the secrets of a subcluster, and rejects another one while Subversion has the result. A dump
+/// contains only changes, so it would then silently lack a file, or leave a plaintext behind.
+fn ensure_same_action(
+    layout: &Layout,
+    name: &SubclusterName,
+    export: &SvnExport,
+    action: SecretsAction,
+) -> Result<(), Failure> {
+    let path = layout.repositories().join(name.as_str()).join(ACTION_FILE);
+    let word = match action {
+        SecretsAction::Decrypt => "decrypt",
+        SecretsAction::Omit => "omit",
+    };
+    let recorded = files::if_present(fs::read_to_string(&path));
+    let recorded = recorded
+        .map_err(|error| Failure::system(format!("cannot read {}: {error}", path.display())))?;
+    match recorded {
+        Some(earlier) if earlier == word => Ok(()),
+        Some(earlier) if export.continues_secrets() => Err(Failure::usage(format!(
+            "cannot export subcluster {name} with `--secrets {word}`\n  \
+             the revisions that Subversion has were exported with `--secrets {earlier}`\n\
+             hint: to continue, add `--secrets {earlier}` instead"
+        ))),
+        _ => files::replace_private(&path, word)
+            .map_err(|error| Failure::cannot_write(&path, &error)),
+    }
 }
 
 /// Selects the revisions of a subcluster after `after`, and decrypts or omits their secrets. Writes nothing.

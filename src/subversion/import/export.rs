@@ -32,6 +32,8 @@ pub struct SvnExport {
     after: u64,
     /// The secrets that the exported revisions have and that the dump lacks.
     omitted: BTreeSet<String>,
+    /// Whether revision `after` has secrets.
+    continues_secrets: bool,
 }
 
 struct ExportedRevision {
@@ -72,20 +74,36 @@ impl SvnExport {
         let mut filter = SecretFilter::new(&repository, secrets);
         let mut revisions: Vec<ExportedRevision> = Vec::new();
         let mut omitted = BTreeSet::new();
+        let mut continues_secrets = false;
         for (number, commit) in (first + 1..).zip(commits) {
             let previous = revisions.last().map(|previous| previous.tree).or(imported_tree);
-            let filtered = filter.apply(tree_of(commit)?, previous)?;
+            let tree = tree_of(commit)?;
+            let filtered = filter.apply(tree, previous)?;
+            continues_secrets |= number == after && filtered.tree != tree;
             revisions.push(ExportedRevision { number, commit, tree: filtered.tree });
-            // The key of an older revision may have been destroyed, and nodes need only the newest one.
-            let is_needed = number == newest || !matches!(secrets, SecretHandling::Decrypt(_));
-            if number > after && is_needed {
+            let is_relevant = match secrets {
+                // How to remove a secret from Subversion depends on how it got there.
+                SecretHandling::Refuse => number >= after,
+                SecretHandling::Omit => number > after,
+                // The key of an older revision may have been destroyed, and nodes need only the newest one.
+                SecretHandling::Decrypt(_) => number == newest,
+            };
+            if is_relevant && after < newest {
                 omitted.extend(filtered.omitted);
             }
         }
         match secrets {
             SecretHandling::Refuse if !omitted.is_empty() => Err(Error::HasSecrets(omitted)),
             SecretHandling::Decrypt(_) if !omitted.is_empty() => Err(Error::Undecryptable(omitted)),
-            _ => Ok(Self { repository, tag, imported_tree, revisions, after, omitted }),
+            _ => Ok(Self {
+                repository,
+                tag,
+                imported_tree,
+                revisions,
+                after,
+                omitted,
+                continues_secrets,
+            }),
         }
     }
 
@@ -97,6 +115,12 @@ impl SvnExport {
     /// The paths of the secrets that [`SecretHandling::Omit`] leaves out.
     pub fn omitted_secrets(&self) -> &BTreeSet<String> {
         &self.omitted
+    }
+
+    /// Whether an earlier export has decrypted or omitted secrets that this one builds on. The dump is then correct
+    /// only with the same [`SecretHandling`].
+    pub fn continues_secrets(&self) -> bool {
+        self.continues_secrets
     }
 
     /// Writes the dump.

@@ -17,7 +17,7 @@ pub enum SecretHandling<'k> {
     Refuse,
     /// Leave them out. A file that has become a secret keeps its last exported version.
     Omit,
-    /// Export their plaintexts, using these keys.
+    /// Export their plaintexts, using these keys. An old version whose key has been destroyed becomes an empty file.
     Decrypt(&'k [SecretKey]),
 }
 
@@ -89,7 +89,11 @@ impl<'a> SecretFilter<'a> {
                 continue;
             }
             omitted.insert(join(path, &String::from_utf8_lossy(plain_name)));
-            if let Some(kept) =
+            if matches!(self.handling, SecretHandling::Decrypt(_)) {
+                // An earlier export may have had the key. Whether Subversion has the file must not depend on that, or
+                // a later revision would add it twice.
+                filtered.insert(plain_name, repository.blob(b"")?, FileMode::Blob.into())?;
+            } else if let Some(kept) =
                 earlier(plain_name).filter(|kept| kept.kind() == Some(ObjectType::Blob))
             {
                 filtered.insert(plain_name, kept.id(), kept.filemode())?;
