@@ -1,6 +1,6 @@
 //! The state that all use cases share, and the background tasks that keep it up to date.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -12,9 +12,10 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action, Actor};
 use ecconfigd_replication::Log;
 use ecconfigd_repository::active_settings;
-use ecconfigd_repository::{ClusterFacts, RevisionInfo, Store, Subcluster};
+use ecconfigd_repository::{ClusterFacts, RevisionInfo, Store, Subcluster, known_nodes};
 use ecconfigd_settings::ActiveSettings;
 use ecconfigd_tls::ServerTls;
+use ecconfigd_validation::evaluate::NodeProfile;
 use tokio::runtime::Handle;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, Notify, watch};
@@ -149,13 +150,14 @@ impl ClusterFacts for App {
         names
     }
 
-    fn custom_nodes(&self) -> HashSet<String> {
+    fn reported_profiles(&self, subcluster: &str) -> HashMap<String, Option<NodeProfile>> {
         let all = Handle::current().block_on(self.nodes.recent());
         let with_key = all.reports.iter().filter(|received| received.has_key);
-        let custom = with_key.map(|received| &received.report).filter(|report| {
-            report.search_path.is_some() || report.main_file.is_some() || report.no_reload
-        });
-        custom.map(|report| report.node.clone()).collect()
+        let reports = with_key.map(|received| &received.report);
+        let profiles = known_nodes(reports.clone(), subcluster).into_iter();
+        let profiles = profiles.map(|profile| (profile.name.clone(), Some(profile)));
+        let without_mail_server = reports.filter(|report| report.no_reload);
+        profiles.chain(without_mail_server.map(|report| (report.node.clone(), None))).collect()
     }
 
     fn has_administrator(&self, account: &str) -> bool {

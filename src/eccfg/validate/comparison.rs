@@ -38,7 +38,7 @@ pub struct Comparison<'r> {
     /// Whether the files of `global` are available, even if there are none.
     has_global: bool,
     /// See [`Self::for_nodes`].
-    nodes: Vec<String>,
+    nodes: Vec<NodeProfile>,
     /// The files of both sides, once they are parsed.
     parsed: OnceCell<ParsedFiles>,
 }
@@ -73,8 +73,8 @@ impl<'r> Comparison<'r> {
         }
     }
 
-    /// Also validates the files for these nodes, which use the default search path and main file.
-    pub fn for_nodes(self, nodes: Vec<String>) -> Self {
+    /// Also validates the files for these nodes.
+    pub fn for_nodes(self, nodes: Vec<NodeProfile>) -> Self {
         Self { nodes, ..self }
     }
 
@@ -268,7 +268,7 @@ impl<'r> Comparison<'r> {
 fn site(
     files: &FilesByPath<'_>,
     parsed_files: &ParsedFiles,
-    nodes: &[String],
+    nodes: &[NodeProfile],
 ) -> Result<Site, Error> {
     let files = ComparisonSide { files, parsed_files, only_node: None };
     Site::read_with_nodes(&files, nodes).map_err(Error::file("the configuration".as_ref()))

@@ -67,14 +67,12 @@ pub fn reported(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<Nod
     try_nodes(session, working_copy, &working_copy.checkouts[0].subcluster).map(profiles)
 }
 
-/// The names of the subcluster's nodes that have a mail server with the default search path and main file. Empty if no
-/// server responds quickly.
-pub fn with_default_profile(session: &Session, working_copy: &WorkingCopy) -> Vec<String> {
+/// The subcluster's nodes that have a mail server. Empty if no server responds quickly.
+pub fn mail_servers(session: &Session, working_copy: &WorkingCopy) -> Vec<NodeProfile> {
     let subcluster = &working_copy.checkouts[0].subcluster;
     let mut rows = try_nodes(session, working_copy, subcluster).unwrap_or_default();
     rows.retain(|row| row.reload.is_some());
-    let is_default = |node: &NodeProfile| *node == NodeProfile::new(&node.name, None, None);
-    profiles(rows).into_iter().filter(is_default).map(|node| node.name).collect()
+    profiles(rows)
 }
 
 /// One profile for each node, from its latest report.

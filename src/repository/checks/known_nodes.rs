@@ -1,5 +1,5 @@
 //! The nodes that have reported to any member, with their search paths. Anyone who has a node's credentials can forge a
-//! report, so these search paths only affect queries, and neither validation nor the summaries of changes.
+//! report, so validation uses only those that were sent with a node's key, and summaries use none.
 
 use std::collections::{BTreeMap, HashSet};
 

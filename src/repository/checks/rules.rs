@@ -1,11 +1,12 @@
 //! Compares the `writers` and `approval` rules with the cluster: its subclusters, files, accounts and members.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 
 use ecconfigd_base::time::time_zone;
 use ecconfigd_momentum::config::{Code, Diagnostic};
 use ecconfigd_settings::{RuleSurvey, SETTINGS_FILE, Settings};
+use ecconfigd_validation::evaluate::NodeProfile;
 use ecconfigd_validation::{FileDiagnostic, Files};
 
 use super::AnalysisCache;
@@ -17,9 +18,9 @@ pub trait ClusterFacts: Sync {
     /// The sorted names of the nodes that have a key for this subcluster.
     fn registered_nodes(&self, subcluster: &str) -> Vec<String>;
 
-    /// The nodes that have reported their own search path or main file, or that they have no mail server. Blocks while it
-    /// asks the other members.
-    fn custom_nodes(&self) -> HashSet<String>;
+    /// The profiles that the nodes of this subcluster have reported with their keys, by name. `None` for a node without
+    /// a mail server. Blocks while it asks the other members.
+    fn reported_profiles(&self, subcluster: &str) -> HashMap<String, Option<NodeProfile>>;
 
     /// Whether an administrator has this account name.
     fn has_administrator(&self, account: &str) -> bool;
@@ -106,8 +107,8 @@ mod tests {
             Vec::new()
         }
 
-        fn custom_nodes(&self) -> HashSet<String> {
-            HashSet::new()
+        fn reported_profiles(&self, _: &str) -> HashMap<String, Option<NodeProfile>> {
+            HashMap::new()
         }
 
         fn has_administrator(&self, account: &str) -> bool {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ecconfigd_momentum::config::Severity;
 use ecconfigd_settings::ValidationSettings;
+use ecconfigd_validation::evaluate::NodeProfile;
 use ecconfigd_validation::{Report, Site, validate_change};
 use git2::Oid;
 use parking_lot::Mutex;
@@ -25,7 +26,7 @@ pub(super) type SiteTrees<'a> = [Option<RevisionTree<'a>>; 2];
 struct SiteKey {
     /// The root trees of the subcluster and of `global`.
     trees: [Option<Oid>; 2],
-    nodes: Vec<String>,
+    nodes: Vec<NodeProfile>,
 }
 
 /// The sites, least recently validated first.
@@ -93,30 +94,28 @@ impl CheckCaches {
         policy: &ValidationSettings,
     ) -> Result<Option<SiteChange<'a>>, Error> {
         let compare_for =
-            |nodes: &[String]| self.compare_for(subcluster, nodes, trees, edited, policy);
+            |nodes: &[NodeProfile]| self.compare_for(subcluster, nodes, trees, edited, policy);
         let Some(cluster) = cluster else { return compare_for(&[]) };
-        let mut nodes = cluster.registered_nodes(subcluster);
-        nodes.truncate(MAX_KNOWN_NODES);
+        let names = cluster.registered_nodes(subcluster).into_iter().take(MAX_KNOWN_NODES);
+        let nodes: Vec<_> = names.map(|name| NodeProfile::new(&name, None, None)).collect();
         let change = compare_for(&nodes)?;
         let mut found = change.iter().flat_map(|change| &change.report.diagnostics);
         if nodes.is_empty() || found.all(|found| found.diagnostic.severity == Severity::Note) {
             return Ok(change);
         }
-        // A node with its own search path may find what seems to be missing. Only the reports tell, and collecting
-        // them takes too long to do for every change. Such a node is left out instead of being checked with that path,
-        // so that a forged report cannot block a change.
-        let custom = cluster.custom_nodes();
-        if !nodes.iter().any(|node| custom.contains(node)) {
-            return Ok(change);
-        }
-        nodes.retain(|node| !custom.contains(node));
-        compare_for(&nodes)
+        // A node with its own search path may find what seems to be missing. Only the reports have that path, and
+        // collecting them takes too long to do for every change.
+        let mut reported = cluster.reported_profiles(subcluster);
+        let as_reported =
+            |node: &NodeProfile| reported.remove(&node.name).unwrap_or_else(|| Some(node.clone()));
+        let corrected: Vec<_> = nodes.iter().filter_map(as_reported).collect();
+        if corrected == nodes { Ok(change) } else { compare_for(&corrected) }
     }
 
     fn compare_for<'a>(
         &'a self,
         subcluster: &str,
-        nodes: &[String],
+        nodes: &[NodeProfile],
         [old, new]: [SiteTrees<'a>; 2],
         edited: Option<&[String]>,
         policy: &ValidationSettings,

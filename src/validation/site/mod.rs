@@ -92,14 +92,13 @@ impl Site {
         Self::read_with(files, &known, known.is_empty(), Format::of)
     }
 
-    /// Like [`Self::read`], for validation with the names of nodes that certainly exist, and that use the default search
-    /// path and main file. Unlike with [`Files::nodes`], the files are also checked for the nodes that are not named.
+    /// Like [`Self::read`], for validation with nodes that certainly exist. Unlike with [`Files::nodes`], the files are
+    /// also checked for a node without a directory.
     ///
     /// # Errors
     /// If a file cannot be read.
-    pub fn read_with_nodes(files: &dyn Files, names: &[String]) -> io::Result<Self> {
-        let known: Vec<_> = names.iter().map(|name| NodeProfile::new(name, None, None)).collect();
-        Self::read_with(files, &known, true, Format::of)
+    pub fn read_with_nodes(files: &dyn Files, nodes: &[NodeProfile]) -> io::Result<Self> {
+        Self::read_with(files, nodes, true, Format::of)
     }
 
     /// Analyzes only the files that some node reads as configuration. This is enough for everything but validation.

@@ -110,6 +110,8 @@ fn include_that_only_another_node_has_is_reported_for_a_registered_node() {
     let settings = "validation { warnings = refuse }\n";
     server.git().clone_of("global").push_file("ecconfigd.conf", settings);
     let lacking = Machine::named(&server, "mta1");
+    lacking.write_etc("environment", "EC_CONF_SEARCH_PATH=global:edge:default\n");
+    lacking.ok("pull");
     let machine = Machine::named(&server, "mta2");
     let main = machine.read("default/ecelerity.conf");
     machine.write("default/ecelerity.conf", format!("{main}include \"bindings.conf\"\n"));
@@ -122,7 +124,7 @@ fn include_that_only_another_node_has_is_reported_for_a_registered_node() {
     }
     assert_eq!(server.revision("default"), 1);
 
-    // A node with its own search path may find the file.
+    // The node's own search path decides.
     lacking.write_etc("environment", "EC_CONF_SEARCH_PATH=global:mta2:default\n");
     lacking.ok("pull");
     machine.ok("check");

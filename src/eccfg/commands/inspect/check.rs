@@ -58,7 +58,7 @@ pub fn run(session: &Session, options: &CheckOptions, files: &CallerFiles) -> Re
         resolve(&working_copy, file).ok().filter(|path| working_copy.exists(path))
     })?;
     let comparison = Comparison::of_changes(&working_copy, &working_copy.changes()?)?;
-    let comparison = comparison.for_nodes(nodes::with_default_profile(session, &working_copy));
+    let comparison = comparison.for_nodes(nodes::mail_servers(session, &working_copy));
     check(session, options, &selection, Some(&comparison))
 }
 
