@@ -218,3 +218,10 @@ fn every_path_on_the_architecture_page_exists() {
         assert!(Path::new("src").join(path).exists() || Path::new(path).exists(), "{path}");
     }
 }
+
+/// The faults themselves take too long for every run, so nothing else would notice that one tests nothing.
+#[test]
+fn every_fault_for_the_simulation_matches_the_sources() {
+    let output = Command::new("tests/simulation/faults").arg("--check").output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
