@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # Shared by .ci/run and .ci/extended. Test steps run one at a time, because many tests have deadlines.
 
+# A test that lacks root or a tool then fails instead of being skipped.
+export CI=true
+
 logs=target/ci
 mkdir -p "$logs"
 summary=()

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::error::ErrorKind;
+use ecconfigd_base::skip::skip_test;
 
 #[path = "../examples/documents/commands.rs"]
 mod commands;
@@ -425,7 +426,7 @@ fn eccfg_command(line: &str) -> Option<String> {
 #[test]
 fn manual_pages_render_without_groff_warnings() {
     if Command::new("groff").arg("--version").output().is_err() {
-        return eprintln!("skipped: groff is not installed");
+        return skip_test("groff is not installed");
     }
     let dir = tempfile::tempdir().unwrap();
     for (command, handwritten) in commands::all() {

@@ -5,6 +5,8 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
+use ecconfigd_base::skip::skip_test;
+
 const INSTALLED: &str = include_str!("ecuser/installed.sh");
 
 /// The content of root's secret files.
@@ -13,7 +15,7 @@ const SECRET: &str = "S3CRET";
 /// Runs a script in its own namespaces and returns its output, or `None` if not running as root.
 fn run_on_host(script: &str) -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
-        eprintln!("skipped: this needs root");
+        skip_test("this needs root");
         return None;
     }
     let programs = Path::new(env!("CARGO_BIN_EXE_ecconfigd")).parent().unwrap();

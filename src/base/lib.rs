@@ -20,6 +20,7 @@ pub mod package_switch;
 pub mod print;
 pub mod process;
 pub mod secret_path;
+pub mod skip;
 pub mod supervisor;
 pub mod system_error;
 pub mod time;

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use ecconfigd_base::skip::skip_test;
+
 use crate::fixture::Server;
 use crate::machine::Machine;
 
@@ -31,7 +33,7 @@ fn attributes_are_preserved_and_inherited() {
     let (directory, file) = (machine.conf.join("default"), "default/common.conf");
     let changed = machine.conf.join(file);
     if xattr::set(&changed, ACL, &access_control_list()).is_err() {
-        eprintln!("skipped: this file system does not support ACLs");
+        skip_test("this file system does not support ACLs");
         return;
     }
     xattr::set(&changed, NOTE, b"asked for by the auditors").unwrap();

@@ -3,6 +3,7 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
+use ecconfigd_base::skip::skip_test;
 use ecconfigd_client::{Error, Remote};
 use ecconfigd_momentum::Address;
 
@@ -49,7 +50,7 @@ fn every_address_of_a_host_is_tried() {
 #[test]
 fn localhost_covers_ipv4_and_ipv6() {
     let Ok(probe) = TcpListener::bind("[::1]:0") else {
-        return eprintln!("skipped: IPv6 is unavailable");
+        return skip_test("IPv6 is unavailable");
     };
     drop(probe);
     for listen in ["127.0.0.1:0", "[::1]:0"] {

@@ -5,6 +5,8 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use ecconfigd_base::skip::skip_test;
+
 use crate::fixture::{Server, respond_to_prompts, text};
 use crate::machine::Machine;
 
@@ -159,11 +161,12 @@ fn user_logs_in_commits_from_a_checkout_and_logs_out() {
     let own = format!("Path: {}\n", node.conf.display());
     shell.with("ECCFG_SERVER", "elsewhere").expect(0, "info", &own);
     shell.cd("default").expect(0, "info", "home/default\n");
-    if chown(shell.directory.join("default"), Some(65534), None).is_ok() {
-        let printed = text(&shell.cd("default").command("info").output().unwrap());
-        assert!(printed.contains(&own), "{printed}");
-        shell.expect(1, "pull --wc default", "belongs to another user");
+    if chown(shell.directory.join("default"), Some(65534), None).is_err() {
+        return skip_test("only root can give a checkout to another user");
     }
+    let printed = text(&shell.cd("default").command("info").output().unwrap());
+    assert!(printed.contains(&own), "{printed}");
+    shell.expect(1, "pull --wc default", "belongs to another user");
 }
 
 #[test]

@@ -3,6 +3,8 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
+use ecconfigd_base::skip::skip_test;
+
 use crate::fixture::{Options, Server, eventually, run_with_input, succeeds};
 use crate::machine::{ECCFG, Machine};
 
@@ -292,7 +294,7 @@ fn two_machines_with_one_key_are_detected() {
     };
     let as_clone = |line: &str| Command::new("sh").args(["-c", line]).output().unwrap();
     if !as_clone(&format!("{unshare} hostname clone")).status.success() {
-        return eprintln!("skipped: cannot create a UTS namespace here");
+        return skip_test("cannot create a UTS namespace here");
     }
     let server = Server::start();
     let one = node(&server, "mta1");

@@ -4,6 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use ecconfigd_base::skip::skip_test;
+
 use crate::fixture::{Server, private_mounts, succeeds, text};
 use crate::machine::{ECCFG, Machine};
 
@@ -53,7 +55,7 @@ impl Immutable {
     fn new(path: &Path) -> Option<Self> {
         let changed = Command::new("chattr").arg("+i").arg(path).output();
         if !changed.is_ok_and(|output| output.status.success()) {
-            eprintln!("skipped: immutable files are not supported");
+            skip_test("immutable files are not supported");
             return None;
         }
         Some(Self(path.to_owned()))

@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
+use ecconfigd_base::skip::skip_test;
+
 use crate::fixture::{Server, private_mounts, succeeds, text};
 use crate::machine::{ECCFG, Machine};
 
@@ -52,7 +54,7 @@ fn hint_fixes_a_working_copy_in_a_container_image() {
         .output()
         .unwrap();
     if output.status.code() == Some(99) {
-        return eprintln!("skipped: overlay file systems are unavailable: {}", text(&output));
+        return skip_test("overlay file systems are unavailable");
     }
     assert!(output.status.success(), "{}", text(&output));
     assert!(text(&output).contains("is part of a container image"), "{}", text(&output));

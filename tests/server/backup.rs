@@ -7,6 +7,7 @@ use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use ecconfigd_base::skip::skip_test;
 use tempfile::TempDir;
 
 use crate::fixture::{
@@ -465,7 +466,7 @@ fn verify_detects_corruption_in_a_directory() {
 #[test]
 fn files_restored_by_root_belong_to_the_directory_owner() {
     if !nix::unistd::geteuid().is_root() {
-        return eprintln!("skipped: only root can change file owners");
+        return skip_test("only root can change file owners");
     }
     const OWNER: u32 = 54_321;
     let server = Server::start();

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
+use ecconfigd_base::skip::skip_test;
 use ecconfigd_tls::{Names, ensure};
 use nix::sys::signal::Signal;
 use nix::unistd::{User, geteuid};
@@ -74,7 +75,7 @@ fn generated_certificate_has_the_expected_fields() {
 #[test]
 fn curl_accepts_only_this_machines_names() {
     if TcpListener::bind("[::1]:0").is_err() {
-        return eprintln!("skipped: IPv6 is unavailable");
+        return skip_test("IPv6 is unavailable");
     }
     let arguments = vec!["--listen".into(), "[::]:0".into()];
     let server = Server::with(Options { arguments, ..Options::default() });

@@ -158,16 +158,16 @@ fn subversion_repository_is_reported_and_left_untouched() {
 
 #[test]
 fn repository_without_read_permission_is_reported() {
-    if geteuid().is_root() {
-        eprintln!("skipped: root may read everything");
-        return;
-    }
+    // Without these capabilities, file permissions apply to root too.
+    let unprivileged =
+        ["setpriv", "--bounding-set=-dac_override,-dac_read_search"].map(String::from);
+    let wrapper = if geteuid().is_root() { unprivileged.to_vec() } else { Vec::new() };
     let mut server = Server::start();
     server.stop();
     let refs = server.repository("default").join("refs");
     let allow = |mode| fs::set_permissions(&refs, fs::Permissions::from_mode(mode)).unwrap();
     allow(0);
-    let server = server.start_again(Options::default());
+    let server = server.start_again(Options { wrapper, ..Options::default() });
     assert_broken(&server, "without permission");
     assert!(server.log().contains("Permission denied"), "{}", server.log());
     allow(0o755);

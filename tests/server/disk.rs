@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 
+use ecconfigd_base::skip::skip_test;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::statvfs::statvfs;
 
@@ -285,12 +286,13 @@ fn restore_to_a_full_disk_leaves_no_partial_state() {
 /// Runs a test with a server whose root is a small tmpfs. The mount is private, so it always vanishes with the test.
 fn with_small_disk(test: fn(Server)) {
     if !nix::unistd::geteuid().is_root() {
-        eprintln!("skipped: only root can mount a disk");
+        skip_test("only root can mount a disk");
         return;
     }
-    let isolated = thread::spawn(move || {
+    let name = thread::current().name().unwrap_or_default().to_owned();
+    let isolated = thread::Builder::new().name(name).spawn(move || {
         if unshare(CloneFlags::CLONE_NEWNS).is_err() {
-            eprintln!("skipped: private mount namespaces are not available");
+            skip_test("private mount namespaces are not available");
             return;
         }
         run("mount", &["--make-rprivate", "/"]);
@@ -301,7 +303,7 @@ fn with_small_disk(test: fn(Server)) {
         };
         test(Server::with(Options { prepare: Some(prepare), ..Options::default() }));
     });
-    if let Err(panic) = isolated.join() {
+    if let Err(panic) = isolated.unwrap().join() {
         std::panic::resume_unwind(panic);
     }
 }

@@ -10,6 +10,7 @@ use std::sync::{LazyLock, Mutex};
 use std::thread::sleep;
 use std::time::Duration;
 
+use ecconfigd_base::skip::skip_test;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -252,9 +253,10 @@ fn everything_outside_the_root_may_be_read_only() {
          mkdir -p \"$root\" && mount --bind \"$root\" \"$root\" && \
          mount -o remount,bind,ro \"$(stat -c %m \"$root/..\")\" && \
          mount -o remount,bind,ro / && ! touch \"$root/../probe\" && ! touch /var/probe";
-    let Some(mut wrapper) = private_mounts().filter(|_| nix::unistd::geteuid().is_root()) else {
-        return;
-    };
+    if !nix::unistd::geteuid().is_root() {
+        return skip_test("only root can remount /");
+    }
+    let Some(mut wrapper) = private_mounts() else { return };
     wrapper.extend(after_script(READ_ONLY).wrapper);
     let server = Server::with(Options { wrapper, checks: true, ..Options::real_accounts() });
     server.git().clone_of("default").push_file("default/large", vec![b'x'; 2 << 20]);

@@ -8,6 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use ecconfigd_base::skip::skip_test;
 use nix::sys::stat::Mode;
 use nix::unistd::{geteuid, mkfifo};
 
@@ -24,9 +25,10 @@ fn start_on(root: &Path) -> Output {
 
 #[test]
 fn nothing_is_created_below_a_mount_point_that_is_not_mounted_yet() {
-    let Some(unshare) = private_mounts().filter(|_| Path::new("/etc/fstab").exists()) else {
-        return;
-    };
+    if !Path::new("/etc/fstab").exists() {
+        return skip_test("this host has no /etc/fstab");
+    }
+    let Some(unshare) = private_mounts() else { return };
     let dir = tempfile::tempdir().unwrap();
     let (root, fstab) = (dir.path().join("root"), dir.path().join("fstab"));
     let (state, etc) = (root.join("var/ecconfigd"), root.join("opt/msys/ecelerity/etc"));

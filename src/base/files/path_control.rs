@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn root_controls_a_path_unless_another_user_owns_or_can_write_a_component() {
         if !geteuid().is_root() {
-            return;
+            return crate::skip::skip_test("only root can change file owners");
         }
         let dir = tempfile::tempdir().unwrap();
         let at = |path: &str| dir.path().join(path);
