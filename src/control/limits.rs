@@ -154,16 +154,13 @@ mod tests {
     use ecconfigd_git::libgit2::MAX_OBJECT;
     use ecconfigd_http::limits::*;
     use ecconfigd_replication::{MAX_PUSHERS, PUSHER_BYTES};
-    use ecconfigd_repository::{MAX_ANALYSIS_BYTES, MAX_SITE_BYTES, PackLimits};
+    use ecconfigd_repository::{InlinePack, MAX_ANALYSIS_BYTES, MAX_SITE_BYTES, PackLimits};
 
     use super::*;
     use crate::login::REJECTED_BYTES;
 
     /// The base and the result of the largest delta that a node may push.
     const DELTA_BYTES: usize = 2 * PackLimits::NODE.object as usize;
-    const PROPOSED_BYTES: usize = (PackLimits::IN_MEMORY.packed
-        + PackLimits::IN_MEMORY.unpacked
-        + PackLimits::IN_MEMORY.base_memory) as usize;
     const UNIT: &str = include_str!("../../systemd/ecconfigd.service");
 
     /// The worst-case memory use that the limits allow.
@@ -189,7 +186,7 @@ mod tests {
         ("responses", MAX_RESPONSE_BYTES),
         ("small responses", MAX_SMALL_RESPONSE_BYTES),
         ("large files being copied", MAX_CONCURRENT_LARGE_READS * MAX_OBJECT),
-        ("pushes waiting for the log", MAX_PROPOSED_PUSHES * PROPOSED_BYTES),
+        ("pushes waiting for the log", MAX_PROPOSED_PUSHES * InlinePack::MAX_BYTES as usize),
         ("deltas in pushes from nodes", (MAX_CONCURRENT_PUSHES - RESERVED_PUSHES) * DELTA_BYTES),
     ];
 
@@ -220,6 +217,8 @@ mod tests {
     fn worst_case_descriptors_are_below_the_unit_limit() {
         let files = MAX_CONCURRENT_PACKS
             + MAX_CONCURRENT_PUSHES
+            // Each keeps its pack and its index open.
+            + 2 * MAX_PROPOSED_PUSHES
             + MAX_CONCURRENT_READS
             + MAX_CONCURRENT_WRITES;
         assert!(files < RESERVED_DESCRIPTORS as usize);

@@ -7,7 +7,6 @@ use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use sha1::{Digest, Sha1};
 
-use super::incoming::memory_index;
 use super::incoming::pack_check::CheckedPack;
 use super::{InlinePack, PackLimits, Quarantine, ReceiveOptions};
 
@@ -49,14 +48,8 @@ pub fn pack_objects(mut data: &[u8]) {
     if copy.is_ok() {
         let dir = tempfile::tempdir().expect("cannot create a temporary directory");
         let received = Quarantine::receive_standalone(dir.path(), &pack[..]);
-        let odb = git2::Odb::new().expect("cannot create an object database");
-        if let Some((in_memory, _)) = memory_index::index(&pack, &odb) {
-            assert!(merge(&[in_memory.indexed(), in_memory.indexed()]).is_some());
-            if let Ok(Some(from_libgit2)) =
-                received.and_then(|quarantine| InlinePack::of(&quarantine))
-            {
-                assert!(in_memory == from_libgit2);
-            }
+        if let Ok(Some(inline)) = received.and_then(|quarantine| InlinePack::of(&quarantine)) {
+            assert!(merge(&[inline.indexed(), inline.indexed()]).is_some());
         }
     }
 }

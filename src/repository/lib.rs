@@ -10,8 +10,7 @@
 //! 2. [`validate_push`] checks it against the push rules (`push_rules`).
 //! 3. [`Store::apply`] locks the refs, compares their old values, publishes the pack and updates the refs (`changes`).
 //!
-//! Readers see a [`Snapshot`] (`refs`), which is replaced atomically after each change. A change that is already in
-//! the replicated log can become visible before it is written to disk ([`Store::publish_early`]).
+//! Readers see a [`Snapshot`] (`refs`), which is replaced atomically after each change.
 //!
 //! Fetches (`fetch`) are served from *segments* (`segments`). Segments and the revision index are stored in each
 //! repository's `ecconfigd-cache` directory and can be rebuilt at any time. Background maintenance

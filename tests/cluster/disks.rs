@@ -1,4 +1,4 @@
-//! Acknowledged changes are in the logs of a quorum, and may be visible before they reach a member's repository.
+//! Acknowledged changes are in the logs of a quorum, even if they have not reached a member's repository.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -10,19 +10,21 @@ use crate::fixture::{eventually, succeeds};
 use crate::machines::Machines;
 
 #[test]
-fn commit_through_a_member_with_a_locked_repository_is_acknowledged_and_visible() {
+fn member_with_a_locked_repository_serves_the_previous_revision_until_it_is_unlocked() {
     let machines = Machines::cluster(3);
     let stuck = machines.follower();
+    succeeds(machines.push(stuck, "default", "some.conf", "previous\n"));
     let lock = repository(&machines, stuck).join("refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
-    succeeds(machines.push(stuck, "default", "some.conf", "committed\n"));
-    let shown = || machines.curl(stuck, "/config/default/boot/some.conf").send();
-    assert_eq!(shown().text(), "committed\n");
-    // The repository still has the old content when the reload compares it with the log.
+    succeeds(machines.push(machines.leader(), "default", "some.conf", "committed\n"));
     let member = machines.all[stuck].running();
+    member.wait_for_log("cannot apply a committed change");
+    let shown = || machines.curl(stuck, "/config/default/boot/some.conf").send();
+    assert_eq!(shown().text(), "previous\n");
+    // The reload compares the repository with the log, and must not take it for damaged.
     member.signal(Signal::SIGHUP);
     member.wait_for_log("reloaded accounts, certificate and repositories");
-    assert_eq!(shown().text(), "committed\n");
+    assert_eq!(shown().text(), "previous\n");
 
     fs::remove_file(lock).unwrap();
     assert_eq!(machines.read(stuck, "default/boot/some.conf"), "committed\n");
@@ -56,7 +58,7 @@ fn member_replays_the_last_commit_after_a_power_failure() {
 }
 
 #[test]
-fn backlog_is_written_as_one_pack_and_survives_its_loss() {
+fn backlog_survives_the_loss_of_its_packs() {
     let mut machines = Machines::cluster(3);
     let (member, leader) = (machines.follower(), machines.leader());
     let clone = machines.git(leader).clone_of("default");
@@ -74,8 +76,7 @@ fn backlog_is_written_as_one_pack_and_survives_its_loss() {
     machines.kill(member);
 
     let new: Vec<PathBuf> = packs(&machines, member).difference(&before).cloned().collect();
-    // The member may have received the last commits only after the lock was removed.
-    assert!((2..=8).contains(&new.len()), "{new:?}");
+    assert!(!new.is_empty());
     new.iter().for_each(|file| tear(file));
     machines.start(member);
     eventually("the commits are restored", || {

@@ -7,8 +7,8 @@ use crate::fixture::{Options, Server, eventually, succeeds};
 enum Lost {
     Ref,
     Pack,
-    /// A merged pack for several commits, which no log entry names.
-    Batch,
+    /// A pack that replaying the log does not rewrite.
+    OtherPack,
 }
 
 /// Returns false if a checkpoint happened before the kill, in which case nothing can be lost.
@@ -36,12 +36,12 @@ fn simulate_power_loss(branch: &str, lost: &[Lost]) -> bool {
     if checkpoints() > checkpoints_before {
         return false;
     }
-    let batch = ["pack", "idx"]
+    let other_pack = ["pack", "idx"]
         .map(|extension| repository.join(format!("objects/pack/pack-{commit}.{extension}")));
     let files = lost.iter().flat_map(|lost| match lost {
         Lost::Ref => vec![repository.join("refs/heads").join(branch)],
         Lost::Pack => packs().filter(|file| !packs_before.contains(file)).collect(),
-        Lost::Batch => batch.to_vec(),
+        Lost::OtherPack => other_pack.to_vec(),
     });
     for file in files {
         let _ = fs::remove_file(&file);
@@ -52,7 +52,7 @@ fn simulate_power_loss(branch: &str, lost: &[Lost]) -> bool {
     eventually("the commit is served again", || server.curl(&file).send().text() == "after");
     assert_eq!(server.bare("default", &["rev-parse", branch]).trim(), commit);
     push(&server, "later");
-    assert!(batch.iter().all(|file| !file.exists()));
+    assert!(other_pack.iter().all(|file| !file.exists()));
     server.fsck("default");
     true
 }
@@ -72,6 +72,6 @@ fn commit_with_an_empty_ref_and_pack_is_replayed() {
 }
 
 #[test]
-fn empty_batch_pack_is_moved_aside() {
-    assert!((0..20).any(|_| simulate_power_loss("boot", &[Lost::Batch])));
+fn empty_pack_that_is_not_replayed_is_moved_aside() {
+    assert!((0..20).any(|_| simulate_power_loss("boot", &[Lost::OtherPack])));
 }

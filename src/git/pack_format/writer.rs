@@ -74,7 +74,7 @@ pub fn undeltified_entry(kind: ObjectType, content: &[u8]) -> io::Result<Vec<u8>
 }
 
 /// A pack under construction. It must stay below 2 GiB, because the index has no table of 64-bit offsets.
-pub struct PackWriter {
+pub(super) struct PackWriter {
     pack: Vec<u8>,
     /// The ID, checksum and offset of each entry.
     entries: Vec<(Oid, u32, u32)>,
@@ -88,7 +88,7 @@ impl Default for PackWriter {
 
 impl PackWriter {
     /// Appends an object's entry. The object must not already be in the pack.
-    pub fn append(&mut self, id: Oid, entry: &[u8]) {
+    pub(super) fn append(&mut self, id: Oid, entry: &[u8]) {
         let mut checksum = Crc::new();
         checksum.update(entry);
         self.entries.push((id, checksum.sum(), self.pack.len() as u32));
@@ -96,7 +96,7 @@ impl PackWriter {
     }
 
     /// Adds the object count and the checksum, and builds the index.
-    pub fn finish(self) -> IndexedPack {
+    pub(super) fn finish(self) -> IndexedPack {
         let Self { mut pack, mut entries } = self;
         pack[8..HEADER].copy_from_slice(&(entries.len() as u32).to_be_bytes());
         let hash = Sha1::digest(&pack);

@@ -4,13 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::Entry;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::entry_cache::EntryCache;
-use crate::raft::Types;
 
 /// The number of unapplied entries above which new entries are delayed, since they would have to wait anyway.
 const BACKLOG: u64 = 3;
@@ -27,12 +25,6 @@ pub(crate) struct CommittedEntries {
 impl CommittedEntries {
     pub(super) fn new(cache: Arc<Mutex<EntryCache>>) -> Self {
         Self { cache, drained: Arc::default() }
-    }
-
-    /// Up to `count` committed entries starting at this index; empty if they are not cached.
-    pub(crate) fn starting_at(&self, index: u64, count: u64) -> Vec<Entry<Types>> {
-        let cache = self.cache.lock();
-        cache.get(&(index..(index + count).min(cache.committed + 1))).unwrap_or_default()
     }
 
     /// Delays a new entry while a backlog exists after the index `applied`. The delayed entries then proceed together

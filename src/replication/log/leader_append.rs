@@ -67,11 +67,6 @@ impl LeaderAppend {
             .await;
     }
 
-    /// Whether the entry at this index is durable, if it is in the log.
-    pub(crate) fn is_written(&self, index: u64) -> bool {
-        self.range.borrow().is_none_or(|(from, _)| from > index)
-    }
-
     /// Waits until the currently queued entries are durable. It ignores later ones, because the queue may never empty.
     pub(super) async fn wait_all(&self) {
         let range = *self.range.borrow();

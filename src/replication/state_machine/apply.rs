@@ -248,28 +248,11 @@ impl StateMachine {
             }
         }
         let quarantine = match (change.pack(), inline) {
-            (Some(pack), Some(inline)) => {
-                if !is_replay {
-                    self.publish_batch(name, pack);
-                }
-                Some(Quarantine::from_inline(inline, pack)?)
-            }
+            (Some(pack), Some(inline)) => Some(Quarantine::from_inline(inline, pack)?),
             (Some(pack), None) => self.inbox.find(pack),
             (None, _) => None,
         };
         let quarantine = quarantine.as_ref();
-        let respond = |applied| {
-            if is_only_effect {
-                self.pending.resolve(ticket, Ok(CommandResult::Applied(vec![applied])));
-            }
-        };
-        // Errors can be ignored here, because they recur below. A standalone server responds only once its repository
-        // has the change, because administrators inspect that repository directly.
-        if !self.is_only_member()
-            && let Ok(Some(applied)) = self.store.publish_early(change, quarantine)
-        {
-            respond(applied);
-        }
         let applied = match self.store.apply(change, quarantine) {
             // This server stopped after applying the change but before recording that it had.
             Err(Error::Stale { .. }) if self.is_in_history(change)? => {
@@ -289,7 +272,9 @@ impl StateMachine {
             Err(Error::Exists(_)) => self.recreate(change, quarantine)?,
             applied => applied?,
         };
-        respond(applied);
+        if is_only_effect {
+            self.pending.resolve(ticket, Ok(CommandResult::Applied(vec![applied])));
+        }
         Ok(applied)
     }
 
@@ -334,12 +319,14 @@ impl StateMachine {
         Ok(last.map_or(0, |entry| entry.log_id.index))
     }
 
-    /// Whether readers of a subcluster see anything other than the replicated state and the change being applied.
+    /// Whether readers of a subcluster see anything other than the replicated state.
     pub(crate) fn differs_from_log(&self, name: &str) -> bool {
         let Ok(subcluster) = self.store.get(name) else { return true };
-        let (overrides, state) = (&subcluster.snapshot().overrides, self.state.current());
-        *overrides != state.overrides_of(name)
-            || state.refs_of(name).is_some_and(|refs| refs != subcluster.refs_on_disk())
+        let snapshot = subcluster.snapshot();
+        let state = self.state.current();
+        let visible = snapshot.refs().iter().map(|value| (value.name.clone(), value.target));
+        snapshot.overrides != state.overrides_of(name)
+            || state.refs_of(name).is_some_and(|refs| refs != visible.collect())
     }
 
     /// Resets the references of a subcluster to the replicated state. Blocks.

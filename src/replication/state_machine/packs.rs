@@ -1,12 +1,9 @@
-//! The packs of an entry. A large pack must be fetched before its entry is applied. If several commits to a subcluster
-//! are waiting, their small packs are written as one file, but their references still move one at a time.
+//! The packs of an entry. A large pack must be fetched before its entry is applied.
 
 use std::time::Duration;
 
-use ecconfigd_repository::InlinePack;
 use ecconfigd_repository::repair;
-use ecconfigd_state::{Operation, Outcome, State, SubclusterChange};
-use openraft::EntryPayload;
+use ecconfigd_state::SubclusterChange;
 use tokio::task;
 use tokio::time::sleep;
 
@@ -14,8 +11,6 @@ use super::machine::{ApplyObstacle, StateMachine};
 use crate::proposal::entry::Proposal;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// How many entries to look ahead for a batch.
-const MAX_ENTRIES: u64 = 64;
 
 impl StateMachine {
     /// Waits until the pack of one of an entry's changes is available locally.
@@ -65,45 +60,5 @@ impl StateMachine {
         };
         let found = task::spawn_blocking(look_up).await;
         found.unwrap_or_else(|panicked| Some(ApplyObstacle::Local(panicked.to_string())))
-    }
-
-    /// Publishes the current entry's pack together with the packs of the following entries. Blocks.
-    pub(super) fn publish_batch(&self, name: &str, pack: &str) {
-        let Some(Ok(subcluster)) = self.store.get_if_open(name) else { return };
-        if !subcluster.is_batched(pack)
-            && let packs @ [_, _, ..] = &self.next_packs(name)[..]
-        {
-            // Errors can be ignored here, because they recur when each entry publishes its own pack.
-            let _ = subcluster.publish_batch(packs);
-        }
-    }
-
-    /// The packs of the next commits to a subcluster, except rejected commits. The batch ends at any other kind of
-    /// entry, because a later pack may depend on a large pack, or belong to a new repository with the same name.
-    fn next_packs(&self, name: &str) -> Vec<InlinePack> {
-        let current = self.state.current();
-        let (mut state, mut packs) = (State::clone(&current), Vec::new());
-        let next =
-            self.committed.starting_at(current.applied.map_or(0, |id| id.index + 1), MAX_ENTRIES);
-        for entry in
-            next.iter().take_while(|entry| self.leader_append.is_written(entry.log_id.index))
-        {
-            let EntryPayload::Normal(proposal) = &entry.payload else { break };
-            let changes @ [_, ..] = proposal.command.subcluster_changes() else { break };
-            let outcome;
-            (state, outcome, _) =
-                ecconfigd_state::apply(&state, entry.log_id.index, &proposal.command);
-            let Some(change) = changes.iter().find(|change| change.subcluster == name) else {
-                continue;
-            };
-            let (Operation::Move(_), Some(pack)) = (&change.change, proposal.inline_pack(change))
-            else {
-                break;
-            };
-            if outcome == Outcome::Applied {
-                packs.push(pack.clone());
-            }
-        }
-        packs
     }
 }

@@ -32,7 +32,7 @@ impl SubclusterWriter<'_> {
     /// a power loss.
     ///
     /// The steps run in this order so that the loser of a race publishes nothing: lock the refs, compare their old
-    /// values, publish the pack, write the new values. After [`Self::publish_early`], the pack is already published.
+    /// values, publish the pack, write the new values.
     ///
     /// # Errors
     /// [`Error::Stale`] if a ref does not have its expected old value, or another error if the write fails.
@@ -45,9 +45,6 @@ impl SubclusterWriter<'_> {
         self.check_not_in_conflict()?;
         check_name_conflicts(&change.updates, &self.snapshot())?;
         self.write_refs(|repository| self.move_refs(repository, change, author, quarantine))?;
-        if let Some(applied) = self.take_early_result(&change.updates) {
-            return Ok(applied);
-        }
         // The refs are written, so the change must not be reported as failed from here on.
         Ok(self.publish_change(&change.updates, quarantine).unwrap_or_else(|error| {
             tracing::error!(
@@ -69,7 +66,12 @@ impl SubclusterWriter<'_> {
     ) -> Result<(), Error> {
         let updates = &change.updates[..];
         let transaction = self.lock_and_compare(repository, updates)?;
-        self.publish_pack(quarantine)?;
+        if let Some(quarantine) = quarantine
+            && let Some(pack) = quarantine.pack()
+        {
+            quarantine.publish_unsynced(&self.objects())?;
+            self.record_pack(pack);
+        }
         // A libgit2 transaction does not check that a ref's target exists.
         self.read(|repository| {
             let odb = repository.odb()?;
@@ -105,10 +107,9 @@ impl SubclusterWriter<'_> {
     ) -> Result<Transaction<'r>, Error> {
         let result = write_refs::lock_and_compare(repository, updates);
         if let Err(Error::Stale { name }) = &result {
-            let had_early_change = self.discard_early_change();
             let published =
                 self.snapshot().get(name).map_or(Id::ZERO, |reference| reference.target);
-            if had_early_change || ref_on_disk(repository, name)? != published {
+            if ref_on_disk(repository, name)? != published {
                 self.publish_refs_on_disk(repository)?;
             }
         }

@@ -4,11 +4,9 @@
 //! Syncing is deferred (`unsynced`). `overrides` applies the per-subcluster state that administrators set.
 
 mod apply;
-pub(super) mod early_visibility;
 pub(super) mod intent_record;
 mod operations;
 pub(super) mod overrides;
-pub(super) mod pack_batch;
 pub(super) mod unsynced;
 pub(super) mod write_refs;
 

@@ -23,24 +23,6 @@ impl Store {
         }
     }
 
-    /// Publishes a change to readers before [`Store::apply`] writes it to disk. The change must already be in the
-    /// replicated log. Returns `None` if this kind of operation cannot be published early.
-    ///
-    /// # Errors
-    /// Same as [`Store::apply`].
-    pub fn publish_early(
-        &self,
-        entry: &SubclusterChange,
-        quarantine: Option<&Quarantine>,
-    ) -> Result<Option<Applied>, Error> {
-        match &entry.change {
-            Operation::Move(change) => {
-                self.get(&entry.subcluster)?.writer().publish_early(change, quarantine).map(Some)
-            }
-            _ => Ok(None),
-        }
-    }
-
     /// Replaces the overrides of a subcluster.
     ///
     /// # Errors
@@ -63,7 +45,7 @@ impl Store {
 
     /// Marks as unsynced any files that `updates` may have written before a crash, because replay will find the updates
     /// already applied and will not rewrite the files. The first call returns whether a power loss left a pack empty or
-    /// truncated. Replay does not replace such a pack if it held a batch. Blocks.
+    /// truncated, because replay does not rewrite the pack of an update that it finds applied. Blocks.
     ///
     /// # Errors
     /// If the packs cannot be listed.

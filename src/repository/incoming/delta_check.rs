@@ -244,7 +244,7 @@ fn duplicate_object() -> Error {
 }
 
 /// Applies a delta to its base (gitformat-pack(5)). Returns `None` if the delta is invalid.
-pub(super) fn apply_delta(base: &[u8], mut delta: &[u8]) -> Option<Vec<u8>> {
+fn apply_delta(base: &[u8], mut delta: &[u8]) -> Option<Vec<u8>> {
     let delta = &mut delta;
     if read_varint(delta)? != base.len() {
         return None;

@@ -8,10 +8,7 @@ use bytes::Bytes;
 use ecconfigd_git::pack_format::IndexedPack;
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, PackLimits, PushedPack, Quarantine};
-
-/// Maximum size of an inline pack and its index, in bytes. This is enough for a change to a few files.
-const MAX_BYTES: u64 = PackLimits::IN_MEMORY.packed;
+use crate::{Error, PushedPack, Quarantine};
 
 /// A pack and its index in a log entry.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -25,25 +22,14 @@ pub struct InlinePack {
 }
 
 impl InlinePack {
-    /// The pushed part is the first `objects` entries, ending at offset `length`. Returns `None` if the pack is too
-    /// large.
-    pub(super) fn new(
-        IndexedPack { pack, index }: IndexedPack,
-        objects: u32,
-        length: u64,
-    ) -> Option<Self> {
-        Some(Self { objects, length, pack, index })
-            .filter(|inline| inline.bytes() as u64 <= MAX_BYTES)
-    }
+    /// Maximum size of an inline pack and its index, in bytes. This is enough for a change to a few files.
+    pub const MAX_BYTES: u64 = 24 << 10;
 
     /// Loads a quarantined pack, if it is small enough.
     ///
     /// # Errors
     /// If the pack cannot be read or is corrupt.
     pub fn of(quarantine: &Quarantine) -> Result<Option<Self>, Error> {
-        if let Some(inline) = quarantine.inline() {
-            return Ok(Some(inline.clone()));
-        }
         let Some(PushedPack { pack: name, objects, length }) = quarantine.pushed() else {
             return Ok(None);
         };
@@ -60,11 +46,8 @@ impl InlinePack {
 
     /// Whether a quarantined pack is small enough for a log entry.
     pub fn can_inline(quarantine: &Quarantine) -> bool {
-        if quarantine.inline().is_some() {
-            return true;
-        }
         let files = ["pack", "idx"].map(|extension| fs::metadata(quarantine.file(extension)));
-        files.iter().flatten().map(Metadata::len).sum::<u64>() <= MAX_BYTES
+        files.iter().flatten().map(Metadata::len).sum::<u64>() <= Self::MAX_BYTES
     }
 
     /// The size of the pack and its index, in bytes.
@@ -186,7 +169,7 @@ mod tests {
     #[test]
     fn large_pack_is_not_inlined() {
         let dir = tempfile::tempdir().unwrap();
-        let mut noise = vec![0; MAX_BYTES as usize];
+        let mut noise = vec![0; InlinePack::MAX_BYTES as usize];
         getrandom::fill(&mut noise).unwrap();
         assert!(InlinePack::of(&received(dir.path(), &noise)).unwrap().is_none());
     }

@@ -42,16 +42,6 @@ impl PackLimits {
         base_memory: 16 << 20,
         ref_deltas: 4_096,
     };
-    /// The limits for a pack that is indexed in memory. They are lower than the limits of any account.
-    pub const IN_MEMORY: Self = Self {
-        packed: 24 << 10,
-        objects: 256,
-        object: 128 << 10,
-        unpacked: 128 << 10,
-        work: 1 << 20,
-        base_memory: 96 << 10,
-        ref_deltas: 256,
-    };
 }
 
 /// Options for receiving a pack.

@@ -1,14 +1,13 @@
 //! Receives packs from clients and other members.
 //!
 //! A pack is checked while libgit2 indexes it (`pack_check`, `delta_check`), and then stays in a [`Quarantine`] until
-//! its change is applied. Small packs never touch the disk (`memory_index`). In a cluster, the pack of a log entry is
-//! stored in the [`Inbox`], or embedded in the entry if it is small ([`InlinePack`]).
+//! its change is applied. The pack of a log entry is stored in the [`Inbox`], or embedded in the entry if it is small
+//! ([`InlinePack`]).
 
 mod delta_check;
 mod inbox;
 mod inline_pack;
 mod limits;
-pub(super) mod memory_index;
 pub(super) mod pack_check;
 pub(super) mod quarantine;
 

@@ -304,7 +304,7 @@ fn corrupt(reason: &str) -> Error {
 }
 
 /// Converts an input error. An error without an errno comes from the gzip decoder.
-pub(super) fn read_error(error: std::io::Error) -> Error {
+fn read_error(error: std::io::Error) -> Error {
     match error.kind() {
         ErrorKind::UnexpectedEof => corrupt("unexpected end of data"),
         _ if error.raw_os_error().is_none() => corrupt("invalid gzip encoding"),

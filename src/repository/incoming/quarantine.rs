@@ -2,25 +2,21 @@
 //! change is rejected.
 
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufWriter, Read};
+use std::io::{self, BufRead, BufWriter};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ecconfigd_git::pack_intake::{ContentSync, PackFiles, create_incoming_dir};
 use git2::{ErrorClass, Indexer, Odb, Repository};
-use nix::sys::statvfs::statvfs;
-use nix::unistd::{AccessFlags, access};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use super::delta_check;
-use super::memory_index::{self, UnpackedObject};
-use super::pack_check::{CheckedPack, read_error, write_error};
-use crate::prepare::new_objects::MEMORY_PRIORITY;
+use super::pack_check::{CheckedPack, write_error};
 use crate::segments::PushedPack;
 use crate::subclusters::handles::ReadLease;
 use crate::subclusters::store::TEMP_PREFIX;
-use crate::{Error, InlinePack, PackLimits, ReceiveOptions, Subcluster};
+use crate::{Error, InlinePack, ReceiveOptions, Subcluster};
 
 const WRITE_BUFFER: usize = 64 << 10;
 
@@ -44,8 +40,8 @@ enum Location {
     Incoming(TempDir),
     /// At this path, with the extensions `pack` and `idx`. The files are shared and must not be moved.
     Shared(PathBuf),
-    /// In memory, with the unpacked objects if this server has to validate the pack.
-    Memory(InlinePack, Vec<UnpackedObject>),
+    /// In memory, as part of a log entry.
+    Memory(InlinePack),
 }
 
 impl Quarantine {
@@ -67,20 +63,7 @@ impl Quarantine {
     /// If the pack is corrupt or has a different name.
     pub fn from_inline(pack: &InlinePack, name: &str) -> Result<Self, Error> {
         pack.check(name)?;
-        Ok(Self::in_memory(pack.clone(), Vec::new()))
-    }
-
-    fn in_memory(pack: InlinePack, objects: Vec<UnpackedObject>) -> Self {
-        let pushed = pack.pushed();
-        Self::new(Location::Memory(pack, objects), Some(pushed), None)
-    }
-
-    /// The pack, if it is in memory.
-    pub(crate) fn inline(&self) -> Option<&InlinePack> {
-        match &self.location {
-            Location::Memory(pack, _) => Some(pack),
-            _ => None,
-        }
+        Ok(Self::new(Location::Memory(pack.clone()), Some(pack.pushed()), None))
     }
 
     /// Sets which part of the pack was pushed, as reported by the member that received the push.
@@ -122,22 +105,13 @@ impl Quarantine {
     /// another error if the pack cannot be written.
     pub fn receive(
         subcluster: &Subcluster,
-        mut input: impl BufRead,
+        input: impl BufRead,
         options: &ReceiveOptions<'_>,
     ) -> Result<Self, Error> {
         let packs = subcluster.handles.lease();
-        let (mut head, limit) = (Vec::new(), PackLimits::IN_MEMORY.packed);
-        let length = input.by_ref().take(limit).read_to_end(&mut head).map_err(read_error)?;
-        if (length as u64) < limit
-            && has_free_space(&subcluster.objects())
-            && let Some((pack, objects)) =
-                subcluster.read(|repository| Ok(memory_index::index(&head, &repository.odb()?)))?
-        {
-            return Ok(Self { _packs: Some(packs), ..Self::in_memory(pack, objects) });
-        }
         let dir = create_incoming_dir(&subcluster.objects())?;
         subcluster.read(|repository| {
-            Self::receive_in(dir, &repository.odb()?, head.chain(input), Some(packs), options)
+            Self::receive_in(dir, &repository.odb()?, input, Some(packs), options)
         })
     }
 
@@ -189,13 +163,6 @@ impl Quarantine {
     /// A repository without refs that contains both the quarantined objects and the subcluster's.
     pub(crate) fn repository(&self, subcluster: &Subcluster) -> Result<Repository, Error> {
         let odb = Odb::new()?;
-        // Write the objects before adding the disk backends, or libgit2 would first look for each one on disk.
-        if let Location::Memory(_, objects) = &self.location {
-            odb.add_new_mempack_backend(MEMORY_PRIORITY)?;
-            objects
-                .iter()
-                .try_for_each(|object| odb.write(object.kind, &object.content).map(drop))?;
-        }
         add_objects(&odb, &subcluster.objects())?;
         if let Location::Incoming(dir) = &self.location {
             add_objects(&odb, dir.path())?;
@@ -228,46 +195,29 @@ impl Quarantine {
             return Ok(());
         }
         self.sync()?;
-        match self.inline() {
-            Some(pack) => pack.indexed().publish(objects, File::sync_all)?,
-            None => _ = self.publish_early(objects)?,
+        match &self.location {
+            Location::Memory(pack) => pack.indexed().publish(objects, File::sync_all)?,
+            Location::Incoming(_) | Location::Shared(_) => self.publish_unsynced(objects)?,
         }
         Ok(PackFiles::sync_names(objects)?)
     }
 
-    /// Records that the objects were published as part of another pack.
-    pub(crate) fn set_published(&self, objects: PathBuf) {
-        *self.published_in.lock() = Some(objects);
-    }
-
-    /// Publishes the pack without syncing it. The published files outlive the quarantine. Returns false if there was
-    /// nothing to do.
-    pub(crate) fn publish_early(&self, objects: &Path) -> Result<bool, Error> {
-        let Some(pack) = self.pack() else { return Ok(false) };
+    /// Publishes the pack without syncing it. The published files outlive the quarantine. Idempotent.
+    pub(crate) fn publish_unsynced(&self, objects: &Path) -> Result<(), Error> {
+        let Some(pack) = self.pack() else { return Ok(()) };
         let mut published_in = self.published_in.lock();
         if published_in.as_deref() == Some(objects) {
-            return Ok(false);
+            return Ok(());
         }
         let files = PackFiles::new(self.stem(), pack);
         match &self.location {
             Location::Shared(_) => files.publish_by_link(objects)?,
             Location::Incoming(_) => files.publish_by_move(objects)?,
-            Location::Memory(pack, _) => pack.indexed().publish(objects, |_| Ok(()))?,
+            Location::Memory(pack) => pack.indexed().publish(objects, |_| Ok(()))?,
         }
         *published_in = Some(objects.to_owned());
-        Ok(true)
+        Ok(())
     }
-}
-
-/// Whether a small pack could be written to this directory. If not, the push must fail before it is committed.
-fn has_free_space(objects: &Path) -> bool {
-    /// Enough blocks and inodes for a pack, its index, a ref and its reflogs.
-    const NEEDED: u64 = 64;
-    [objects, &objects.join("pack")].iter().all(|dir| access(*dir, AccessFlags::W_OK).is_ok())
-        && statvfs(objects).is_ok_and(|disk| {
-            disk.blocks_available() >= NEEDED
-                && (disk.files() == 0 || disk.files_available() >= NEEDED)
-        })
 }
 
 /// Adds the objects in a directory to an object database.

@@ -182,3 +182,62 @@ impl TreeVisitor for Names<'_> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::{InlinePack, Quarantine};
+
+    /// Builds a pack of files so similar that most are stored as deltas.
+    fn pack_of(ends: &[u8]) -> Vec<u8> {
+        let dir = tempfile::tempdir().unwrap();
+        let repository = git2::Repository::init_bare(&dir).unwrap();
+        let mut builder = repository.packbuilder().unwrap();
+        for end in ends {
+            let content: String = (0..100).chain([*end]).map(|n| format!("line {n}\n")).collect();
+            builder.insert_object(repository.blob(content.as_bytes()).unwrap(), None).unwrap();
+        }
+        let mut pack = git2::Buf::new();
+        builder.write_buf(&mut pack).unwrap();
+        pack.to_vec()
+    }
+
+    fn index_with_libgit2(pack: &[u8]) -> InlinePack {
+        let dir = tempfile::tempdir().unwrap();
+        let quarantine = Quarantine::receive_standalone(dir.path(), pack).unwrap();
+        InlinePack::of(&quarantine).unwrap().unwrap()
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(32))]
+
+        #[test]
+        fn index_of_merged_packs_matches_libgit2(
+            files in prop::collection::vec(prop::collection::vec(0..9u8, 1..7), 1..4),
+        ) {
+            let packs: Vec<_> =
+                files.iter().map(|ends| index_with_libgit2(&pack_of(ends)).indexed()).collect();
+            let merged = merge(&packs).unwrap();
+            let again = index_with_libgit2(&merged.pack);
+            prop_assert!(again.indexed() == merged);
+            let distinct: HashSet<u8> = files.concat().into_iter().collect();
+            prop_assert_eq!(again.pushed().objects as usize, distinct.len());
+        }
+    }
+
+    #[test]
+    fn corrupt_pack_is_not_merged() {
+        let pack = pack_of(&[1, 2]);
+        let mut indexed = index_with_libgit2(&pack).indexed();
+        for at in 0..pack.len() {
+            let mut corrupt = pack.clone();
+            corrupt[at] ^= 1;
+            indexed.pack = corrupt.into();
+            assert!(merge(std::slice::from_ref(&indexed)).is_none(), "{at}");
+        }
+    }
+}

@@ -12,7 +12,7 @@ use crate::fetch::selection::{Selection, Wants};
 use crate::{Error, Quarantine, Snapshot, Subcluster};
 
 /// Higher than the priority of the disk backends, so that libgit2 writes to memory.
-pub(crate) const MEMORY_PRIORITY: i32 = 1000;
+const MEMORY_PRIORITY: i32 = 1000;
 
 /// Redirects this handle's object writes to memory. Do not use it on a pooled handle.
 pub(crate) fn in_memory(repository: Repository) -> Result<Repository, Error> {

@@ -119,8 +119,7 @@ pub fn bring_online(
     let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
     let (path, known) = (store.path(&name), store.last_opened(name.as_str()));
     let mut repaired = {
-        let writer = known.as_ref().map(|known| known.writer());
-        writer.iter().for_each(|writer| _ = writer.discard_early_change());
+        let _writer = known.as_ref().map(|known| known.writer());
         overrides::write(&path, overrides)?;
         set_refs(&libgit2::open(&path)?, refs)?
     };

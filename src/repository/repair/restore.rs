@@ -75,8 +75,7 @@ pub fn restore(
 ) -> Result<(), Error> {
     let subcluster = &*get_or_create(store, name)?;
     {
-        let writer = subcluster.writer();
-        writer.discard_early_change();
+        let _writer = subcluster.writer();
         subcluster.read(|repository| {
             let updates = differences(&published_refs_on_disk(subcluster, repository)?, refs);
             write_updates(repository, &updates)
@@ -156,7 +155,9 @@ mod tests {
         for name in ["refs/heads/a/b", "refs/heads/a", "refs/heads/a/b"] {
             let refs = [(name.to_owned(), commit)];
             repair(&store, &refs);
-            assert_eq!(Vec::from_iter(store.get("west").unwrap().refs_on_disk()), refs);
+            let snapshot = store.get("west").unwrap().snapshot();
+            let published = snapshot.refs().iter().map(|value| (value.name.clone(), value.target));
+            assert_eq!(Vec::from_iter(published), refs);
         }
     }
 

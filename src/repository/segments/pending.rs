@@ -53,8 +53,7 @@ impl Segments {
             };
             if !old_tips.contains(&tip) {
                 let pushed = quarantine.and_then(Quarantine::pushed).cloned();
-                let inline = quarantine.and_then(Quarantine::inline).cloned();
-                pending.insert(tip, Pending { bases, pushed, inline });
+                pending.insert(tip, Pending { bases, pushed });
             }
         }
     }
@@ -143,9 +142,7 @@ impl Segments {
         }
         let table = objects.table(bases, vec![tip]);
         let pushed = match &pending.pushed {
-            Some(pushed) => pushed
-                .segment(repository, &table.bases, &objects, pending.inline.as_ref())
-                .unwrap_or(None),
+            Some(pushed) => pushed.segment(repository, &table.bases, &objects).unwrap_or(None),
             None => None,
         };
         let segment = match pushed {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 
 use super::objects::Objects;
-use crate::{Error, InlinePack};
+use crate::Error;
 
 const HEAD: u64 = 12;
 
@@ -33,22 +33,13 @@ impl PushedPack {
         repository: &Repository,
         bases: &[Oid],
         objects: &Objects,
-        inline: Option<&InlinePack>,
     ) -> Result<Option<impl Read + use<>>, Error> {
         if self.objects as usize != objects.len() {
             return Ok(None);
         }
         let file = repository.path().join(format!("objects/pack/pack-{}", self.pack));
-        let (index, pack): (_, Box<dyn Read>) = match inline.map(InlinePack::indexed) {
-            Some(inline) => {
-                (PackIndex::parse(&inline.index), Box::new(io::Cursor::new(inline.pack)))
-            }
-            None => (
-                Some(PackIndex::read(&file.with_added_extension("idx"))?),
-                Box::new(BufReader::new(File::open(file.with_added_extension("pack"))?)),
-            ),
-        };
-        let Some(index) = index else { return Ok(None) };
+        let index = PackIndex::read(&file.with_added_extension("idx"))?;
+        let pack = BufReader::new(File::open(file.with_added_extension("pack"))?);
         let (pushed, added): (Vec<_>, Vec<_>) =
             index.0.into_iter().partition(|&(_, offset)| offset < self.length);
         let is_exact =
@@ -61,7 +52,7 @@ impl PushedPack {
     }
 
     /// Reads the pushed part as a pack with its own header and trailer.
-    fn entries(&self, mut file: Box<dyn Read>) -> io::Result<impl Read + use<>> {
+    fn entries(&self, mut file: BufReader<File>) -> io::Result<impl Read + use<>> {
         let mut head = *b"PACK\0\0\0\x02\0\0\0\0";
         head[8..].copy_from_slice(&self.objects.to_be_bytes());
         io::copy(&mut file.by_ref().take(HEAD), &mut io::sink())?;

@@ -11,7 +11,6 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::pushed::PushedPack;
 use super::segment_file::{EXTENSION, Segment};
-use crate::InlinePack;
 
 /// The limits on the number and total size of change segments. A node that is further behind gets a custom pack.
 const MAX_UPDATES: usize = 1000;
@@ -48,8 +47,6 @@ pub(super) struct Pending {
     /// The commits that existed before the change.
     pub(super) bases: Vec<Oid>,
     pub(super) pushed: Option<PushedPack>,
-    /// The pushed pack, if it is small. It may never have been written as a file of its own.
-    pub(super) inline: Option<InlinePack>,
 }
 
 impl SegmentStore {

@@ -1,5 +1,6 @@
 //! One subcluster with its open repository.
 
+use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,12 +18,10 @@ use tokio::sync::futures::OwnedNotified;
 
 use super::handles::{Handles, OldReaders};
 use super::maintenance::MaintenanceQueue;
-use crate::changes::early_visibility::{EarlyChange, apply_updates};
-use crate::changes::pack_batch::BatchedPacks;
 use crate::changes::unsynced::UnsyncedFiles;
 use crate::changes::{intent_record, overrides};
 use crate::refs::revisions::Revisions;
-use crate::refs::snapshot::ref_on_disk;
+use crate::refs::snapshot::{RefValue, ref_on_disk};
 use crate::repair::{newest_intact, startup_cleanup};
 use crate::segments::{self, Segments};
 use crate::{
@@ -46,8 +45,6 @@ pub struct Subcluster {
     suspected_corruption: Arc<SuspectedCorruption>,
     writer: Mutex<()>,
     pub(crate) unsynced_files: UnsyncedFiles,
-    pub(crate) batched_packs: BatchedPacks,
-    early_change: Mutex<Option<EarlyChange>>,
     /// Refs that were reset at startup because their objects were missing. Other members may still have the objects.
     restored_refs: Mutex<Vec<String>>,
 }
@@ -74,8 +71,6 @@ impl Subcluster {
             is_held: AtomicBool::default(),
             revisions: RwLock::default(),
             writer: Mutex::default(),
-            batched_packs: BatchedPacks::default(),
-            early_change: Mutex::default(),
             restored_refs: Mutex::default(),
         };
         subcluster.start().map_err(|error| subcluster.unreadable(error))?;
@@ -117,7 +112,6 @@ impl Subcluster {
         let writer = self.writer();
         self.invalidate_handles();
         self.segments.reread();
-        self.batched_packs.clear();
         self.read(|repository| writer.publish_refs_on_disk(repository))
     }
 
@@ -255,10 +249,6 @@ impl Subcluster {
         }
     }
 
-    pub(crate) fn early_change(&self) -> MutexGuard<'_, Option<EarlyChange>> {
-        self.early_change.lock()
-    }
-
     /// Takes the list of refs that were reset at startup, for the repair that restores them.
     pub(crate) fn take_restored_refs(&self) -> Vec<String> {
         std::mem::take(&mut *self.restored_refs.lock())
@@ -284,8 +274,7 @@ impl Deref for SubclusterWriter<'_> {
 impl SubclusterWriter<'_> {
     /// Reloads the refs from disk and publishes them.
     pub(crate) fn publish_refs_on_disk(&self, repository: &Repository) -> Result<(), Error> {
-        let refs =
-            self.with_early_change(repository, Snapshot::read_refs(repository, &self.name)?)?;
+        let refs = Snapshot::read_refs(repository, &self.name)?;
         let mut revisions = Revisions::load(&self.path.join(segments::DIR));
         if let Some(boot) = refs.iter().find(|reference| reference.name == BOOT) {
             revisions.move_to(repository, boot.target.into())?;
@@ -343,4 +332,17 @@ impl SubclusterWriter<'_> {
             .with(work)
             .map_err(|error| self.suspected_corruption.report(&self.name, error))
     }
+}
+
+fn apply_updates(
+    repository: &Repository,
+    mut refs: Vec<RefValue>,
+    updates: &[RefUpdate],
+) -> Result<Vec<RefValue>, Error> {
+    let changed: BTreeSet<&String> = updates.iter().map(|update| &update.name).collect();
+    refs.retain(|reference| !changed.contains(&reference.name));
+    for update in updates.iter().filter(|update| !update.new.is_zero()) {
+        refs.push(RefValue::read(repository, update.name.clone(), update.new)?);
+    }
+    Ok(refs)
 }
