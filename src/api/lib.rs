@@ -54,7 +54,7 @@ pub use members::{
     AdmitRequest, Admitted, Impairment, MemberList, MemberRole, MemberStatus, PasswordRequest,
     SelfReportedStatus,
 };
-pub use nodes::{DeliveryTimes, NodeRemoval, NodeRevocation, NodeState, NodeStatus, RegisteredKey};
+pub use nodes::{NodeRemoval, NodeRevocation, NodeState, NodeStatus, RegisteredKey};
 pub use probe::ProbeRules;
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};
 pub use push::{

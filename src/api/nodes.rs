@@ -1,4 +1,4 @@
-//! `/nodes`, `/node-keys` and `/subclusters/NAME/deliveries`. Times are Unix seconds unless stated otherwise.
+//! `/nodes` and `/node-keys`. Times are Unix seconds unless stated otherwise.
 
 use std::net::IpAddr;
 
@@ -173,27 +173,4 @@ pub struct RegisteredKey {
     pub by: String,
     /// When the key was registered.
     pub when: i64,
-}
-
-/// How long a revision took to reach the nodes. Delays are in milliseconds, and `None` until a node is running it.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct DeliveryTimes {
-    /// The revision number; `None` if `commit` is no longer a revision.
-    pub revision: Option<u64>,
-    /// The commit of the revision.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
-    pub commit: Id,
-    /// When the first server published the revision. Delays are measured from this time.
-    pub known: u64,
-    /// The number of nodes that have reported running the revision.
-    pub nodes: usize,
-    /// The median delay.
-    pub p50: Option<u64>,
-    /// The 95th percentile.
-    pub p95: Option<u64>,
-    /// The longest delay.
-    pub max: Option<u64>,
-    /// The node with the longest delay.
-    pub slowest: Option<String>,
 }

@@ -44,7 +44,6 @@ fn responses_keep_their_format_and_tolerate_unknown_fields() {
     check::<NodeStatus>("node");
     check::<NodeRemoval>("removal");
     check::<RegisteredKey>("key");
-    check::<DeliveryTimes>("delivery");
     check::<MemberList>("members");
     check::<Event>("event");
     check::<NodeReport>("report");

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ecconfigd_api::{MemberStatus, RolloutPhase, RolloutStatus};
 use ecconfigd_control::fleet::{self, FleetRow};
-use ecconfigd_control::node_reports::{AllReports, RevisionDelivery};
+use ecconfigd_control::node_reports::AllReports;
 use ecconfigd_control::{App, Error, rollouts};
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
@@ -24,7 +24,6 @@ use crate::parameters::{Parameters, url};
 pub(crate) enum Need {
     Nodes,
     Members,
-    Deliveries,
 }
 
 /// One request for a page.
@@ -39,7 +38,6 @@ pub(crate) struct Visit {
     pub(crate) host: String,
     pub(crate) reports: Option<Arc<AllReports>>,
     pub(crate) members: Vec<MemberStatus>,
-    pub(crate) deliveries: Vec<RevisionDelivery>,
 }
 
 /// A path in a revision of a subcluster.
@@ -66,24 +64,18 @@ impl Visit {
             host,
             reports: None,
             members: Vec::new(),
-            deliveries: Vec::new(),
         }
     }
 
     pub(crate) async fn fetch_from_members(&mut self, needs: &[Need]) {
         let App { log, nodes, .. } = &*self.app;
         let wants = |need| needs.contains(&need);
-        let name = self.parameters.get("s").to_owned();
         let reports = wants(Need::Nodes).then(|| nodes.recent());
         let members = wants(Need::Members).then(|| log.members().statuses());
-        let deliveries = wants(Need::Deliveries).then(|| nodes.deliveries(name));
-        let (reports, members, deliveries) =
-            tokio::join!(async { Some(reports?.await) }, async { Some(members?.await) }, async {
-                Some(deliveries?.await)
-            },);
+        let (reports, members) =
+            tokio::join!(async { Some(reports?.await) }, async { Some(members?.await) });
         self.reports = reports;
         self.members = members.unwrap_or_default();
-        self.deliveries = deliveries.unwrap_or_default();
     }
 
     /// Renders a page with the navigation. Blocks.

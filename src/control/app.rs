@@ -1,6 +1,5 @@
 //! The state that all use cases share, and the background tasks that keep it up to date.
 
-use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -214,7 +213,6 @@ impl App {
         tokio::spawn(supervisor::task("node report file", self.nodes.local.clone().save_changes()));
         tokio::spawn(supervisor::task("login file", self.clone().save_logins_continuously()));
         tokio::spawn(supervisor::task("node removals", self.clone().apply_node_removals()));
-        tokio::spawn(supervisor::task("deliveries", self.clone().record_publications()));
         tokio::spawn(supervisor::task("settings", self.clone().follow_settings()));
         tokio::spawn(supervisor::task("member list", self.member_list.follow()));
         tokio::spawn(supervisor::task("rollouts", rollouts::drive(self.clone())));
@@ -292,33 +290,6 @@ impl App {
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return,
             }
-        }
-    }
-
-    /// Records when each revision is published, so that its delivery times can be measured.
-    async fn record_publications(self: Arc<Self>) {
-        let heads = || {
-            let names = self.store.names().into_iter().map(|name| name.as_str().to_owned());
-            let head = |name: String| {
-                let subcluster = self.store.get_if_open(&name)?.ok()?;
-                let commit = subcluster.snapshot().head?.commit;
-                Some((name, commit))
-            };
-            names.filter_map(head).collect::<HashMap<_, _>>()
-        };
-        let mut changes = ChangeListener::new(&self, &[]);
-        let mut known = heads();
-        loop {
-            changes.changed().await;
-            // Subscribe before reading, so that no change is missed in between.
-            changes = ChangeListener::new(&self, &[]);
-            let current = heads();
-            for (name, commit) in &current {
-                if known.get(name).is_some_and(|before| before != commit) {
-                    self.nodes.local.record_publication(name, *commit);
-                }
-            }
-            known = current;
         }
     }
 

@@ -49,10 +49,6 @@ pub const MAX_REPORT_BATCH: usize = 500;
 pub const MAX_PLANNER_REQUESTS: usize = 512;
 /// Maximum number of time series that wait to be stored.
 pub const MAX_UNSTORED_SERIES: usize = 200;
-/// Maximum number of revisions for which delivery times are recorded.
-pub const MAX_DELIVERIES: usize = 10;
-/// Memory used per node and revision for those delivery times, in bytes.
-pub const ARRIVAL_BYTES: usize = 128;
 /// A node's report expires after this long without a poll.
 pub const NODE_REPORT_TTL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// The delay between the first unsaved report and writing the reports to disk.
@@ -175,7 +171,6 @@ mod tests {
         ("hashes", MAX_CONCURRENT_HASHES * HASH_BYTES),
         ("node reports and their serialized copy", 2 * MAX_NODES * NODE_BYTES),
         ("traffic series in node reports", MAX_RECEIVED_SERIES * (6 << 10)),
-        ("delivery times", MAX_DELIVERIES * MAX_NODES * ARRIVAL_BYTES),
         ("merged node reports of all members", 3 * MAX_NODES * NODE_BYTES),
         ("the leader's table of nodes", MAX_PLANNED_NODES * NODE_BYTES / 2),
         ("traffic series in that table", ecconfigd_fleet::rollout::MAX_TABLE_SERIES * (6 << 10)),

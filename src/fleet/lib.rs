@@ -16,5 +16,5 @@ pub mod traffic;
 
 pub use node_state::{
     MailServerState, NodeAssessment, NodeAssignment, OFFLINE_AFTER, WaitState, node_state,
-    rejected_commit, runs,
+    rejected_commit,
 };

@@ -1,6 +1,6 @@
 //! Derives the state of a node from its report, its assignment and the current time.
 //!
-//! `eccfg nodes`, `nodes wait`, the console, metrics, notifications, delivery times and rollouts all use this.
+//! `eccfg nodes`, `nodes wait`, the console, metrics, notifications and rollouts all use this.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -149,12 +149,6 @@ pub fn rejected_commit(report: &NodeReport, part: &ReportedSubcluster) -> Option
     (Some(rejected) != part.commit).then_some(rejected)
 }
 
-/// Whether the node has this commit and its mail server runs it.
-pub fn runs(report: &NodeReport, subcluster: &str, commit: Id) -> bool {
-    report.part(subcluster).is_some_and(|part| part.commit == Some(commit))
-        && MailServerState::of(report) == MailServerState::Running
-}
-
 /// A node's progress, for a command that waits until all nodes run a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitState {
@@ -234,6 +228,11 @@ mod tests {
         NodeReport { agent: Some(Box::new(agent)), ..report("") }
     }
 
+    fn runs_new_revision(report: &NodeReport) -> bool {
+        report.part("default").is_some_and(|part| part.commit == Some(NEW.commit))
+            && MailServerState::of(report) == MailServerState::Running
+    }
+
     #[test]
     fn release_that_differs_only_in_global_fails_the_node_until_a_retry() {
         let release = ReleaseId { own: NEW.commit, global: NEW.commit };
@@ -259,7 +258,7 @@ mod tests {
     fn unhealthy_node_is_not_ok() {
         let report = agent_report(|agent| agent.health = NodeHealth::Unhealthy);
         assert_eq!(state(&report, &UNMANAGED, 0), Unconfirmed);
-        assert!(!runs(&report, "default", NEW.commit));
+        assert!(!runs_new_revision(&report));
     }
 
     #[test]
@@ -340,7 +339,7 @@ mod tests {
             let report = NodeReport { was_unhealthy: was_down, ..report(&problems.join("&")) };
             let state = state(&report, &UNMANAGED, age);
             prop_assert_eq!(state == Ok, problems.is_empty() && age <= 900);
-            prop_assert!(state < Drift || runs(&report, "default", NEW.commit));
+            prop_assert!(state < Drift || runs_new_revision(&report));
         }
     }
 }

@@ -71,22 +71,3 @@ fn report(machines: &Machines, member: usize, query: &str) {
 fn names(nodes: &Value) -> Vec<&str> {
     nodes.as_array().unwrap().iter().map(|node| node["node"].as_str().unwrap()).collect()
 }
-
-#[test]
-fn delivery_times_cover_the_nodes_of_all_members() {
-    let machines = Machines::cluster(2);
-    let clone = machines.git(0).clone_of("default");
-    let first = clone.rev("HEAD");
-    (0..2).for_each(|n| report(&machines, n, &format!("node=mta{n}&commit={first}")));
-    let second = clone.push_file("a.conf", "a\n");
-    let deliveries =
-        |member| machines.curl(member, "/subclusters/default/deliveries").send().json();
-    for member in 0..2 {
-        eventually("each member knows the revision", || deliveries(member)[0]["revision"] == 2);
-    }
-    (0..2).for_each(|n| report(&machines, n, &format!("node=mta{n}&commit={second}")));
-    for member in 0..2 {
-        assert_eq!(deliveries(member)[0]["nodes"], 2, "at {member}");
-        assert_eq!(deliveries(member)[0]["slowest"], "mta1", "at {member}");
-    }
-}

@@ -21,7 +21,6 @@ mod copying;
 mod corrupt_repository;
 mod crash;
 mod cross_site;
-mod deliveries;
 mod directories;
 mod disk;
 mod earlier_version;

@@ -183,8 +183,6 @@ fn rollouts(api: &mut Document) {
         .query::<u64>("revision", "Selects an earlier rollout by its revision.")
         .query::<u64>("started", "Selects an earlier rollout by its start, in Unix time.")
         .returns::<Vec<TrafficPoint>>(200, "The time series of the latest rollout with gates.");
-    api.add("listDeliveries", "GET /subclusters/{subcluster}/deliveries", "Show how fast revisions reached the nodes")
-        .returns::<Vec<DeliveryTimes>>(200, "The recent revisions, newest first.");
 }
 
 #[rustfmt::skip]

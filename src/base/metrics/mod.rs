@@ -35,7 +35,6 @@ pub struct Metrics {
     pub log_messages_dropped: Counter,
     pub upload_pack_bytes: Counter,
     pub receive_pack_bytes: Counter,
-    pub propagation: Histogram,
     pub refusals: Counters,
     pub validation: Counters,
 }
@@ -98,12 +97,6 @@ impl Metrics {
                 all,
                 "receive_pack_bytes",
                 "Request bytes received for pushes",
-            ),
-            propagation: add(
-                all,
-                "propagation_seconds",
-                "Time from a commit until a node runs the revision",
-                Histogram::new(exponential_buckets(0.125, 2.0, 16)),
             ),
             refusals: Counters::new(
                 all,

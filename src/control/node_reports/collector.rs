@@ -13,8 +13,7 @@ use tokio::sync::Mutex;
 use tokio::task;
 use tokio::time::sleep;
 
-use super::deliveries::{self, RevisionDelivery};
-use super::exchange::{ReportRequest, read_deliveries, read_reports, respond};
+use super::exchange::{ReportRequest, read_reports, respond};
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
 use crate::shared_keys::SharedKeys;
@@ -48,8 +47,6 @@ pub struct NodeReports {
     log: Arc<Log>,
     /// The start and end of the last query, and its result.
     last: Mutex<Option<(Range<Instant>, Weak<AllReports>)>>,
-    /// Serializes queries for deliveries.
-    deliveries_lock: Mutex<()>,
 }
 
 impl NodeReports {
@@ -58,8 +55,7 @@ impl NodeReports {
         let local = Arc::new(NodeRegistry::load(file));
         let shared = local.clone();
         log.share_node_reports(Box::new(move |request| respond(&shared, request)));
-        let (shared_keys, last, deliveries_lock) = Default::default();
-        Self { local, shared_keys, log, last, deliveries_lock }
+        Self { local, shared_keys: SharedKeys::default(), log, last: Mutex::default() }
     }
 
     /// All reports received before this call by any member that responds within a second.
@@ -95,21 +91,6 @@ impl NodeReports {
             drop(retained);
         });
         all
-    }
-
-    /// The deliveries of a subcluster's recent revisions, from all members that respond within a second.
-    pub async fn deliveries(&self, subcluster: String) -> Vec<RevisionDelivery> {
-        let _one_at_a_time = self.deliveries_lock.lock().await;
-        let own = self.local.deliveries(&subcluster);
-        let others = self.log.node_reports(&json!(ReportRequest::Deliveries(subcluster))).await;
-        let merged = task::spawn_blocking(move || {
-            let others = others
-                .responses
-                .iter()
-                .flat_map(|(received_at, response)| read_deliveries(*received_at, response));
-            deliveries::merge(own.into_iter().chain(others))
-        });
-        merged.await.expect("merging lists does not panic")
     }
 }
 

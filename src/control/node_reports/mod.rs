@@ -4,7 +4,6 @@
 
 mod clock;
 mod collector;
-mod deliveries;
 mod exchange;
 mod received;
 mod registry;
@@ -12,7 +11,6 @@ mod unsent;
 
 pub use clock::now;
 pub use collector::{AllReports, NodeReports};
-pub use deliveries::RevisionDelivery;
 pub use received::ReceivedReport;
 pub use registry::NodeRegistry;
 pub(crate) use unsent::ReportBatch;

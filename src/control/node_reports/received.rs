@@ -6,7 +6,7 @@ use ecconfigd_api::{NodeReport, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Identifies a node. The name is not enough, because a cloned machine may still have the original's name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Sender {
     pub(super) node: String,
     instance: Option<u64>,

@@ -18,7 +18,6 @@ use ecconfigd_api::{NodeReport, Timestamp};
 use ecconfigd_base::files;
 use ecconfigd_fleet::OFFLINE_AFTER;
 use ecconfigd_fleet::rollout::NodeObservation;
-use ecconfigd_git::protocol::Id;
 use ecconfigd_http::network;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -26,7 +25,6 @@ use tokio::task;
 use tokio::time::sleep;
 
 use super::clock::{self, Clock};
-use super::deliveries::{Deliveries, RevisionDelivery};
 use super::received::{ReceivedReport, Sender};
 use super::unsent::{ReportBatch, UnsentReports};
 use crate::limits::{
@@ -51,7 +49,6 @@ struct Reports {
     nodes_of: HashMap<Option<IpAddr>, usize>,
     /// The latest reports that had a traffic series, oldest first.
     series: VecDeque<(Sender, Timestamp)>,
-    deliveries: Deliveries,
     clock: Clock,
     /// `None` while the planner needs no reports.
     unsent: Option<UnsentReports>,
@@ -166,17 +163,6 @@ impl NodeRegistry {
         self.urgent.notified().await;
     }
 
-    /// Records that this server has just published a revision.
-    pub(crate) fn record_publication(&self, subcluster: &str, commit: Id) {
-        let Reports { deliveries, by_sender, .. } = &mut *self.lock();
-        deliveries.begin(subcluster, commit, by_sender.values());
-    }
-
-    /// The deliveries of a subcluster's recent revisions to the nodes that poll this server.
-    pub(super) fn deliveries(&self, subcluster: &str) -> Vec<RevisionDelivery> {
-        self.lock().deliveries.of(subcluster)
-    }
-
     /// Saves the reports shortly after each change.
     pub(crate) async fn save_changes(self: Arc<Self>) {
         loop {
@@ -241,7 +227,6 @@ impl Reports {
                 received.report.failure = before.report.failure.clone();
                 received.report.restart = before.report.restart.clone();
             }
-            self.deliveries.note(&before, &received);
         } else if self.nodes_of.get(&received.from).is_some_and(|nodes| *nodes >= max_per_address) {
             self.evict(received.from);
         } else if self.by_sender.len() >= max
@@ -321,7 +306,6 @@ impl Reports {
             self.by_sender =
                 by_sender.map(|(sender, received)| (sender, received.shifted(step))).collect();
             self.series.iter_mut().for_each(|(_, seen)| *seen = seen.shifted(step));
-            self.deliveries.shift(step);
         }
     }
 

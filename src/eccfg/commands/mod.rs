@@ -165,7 +165,6 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
             Some(NodesCommand::Unhold { node }) => nodes::hold(session, &node, false),
             Some(NodesCommand::Keys) => nodes::list_keys(session),
             Some(NodesCommand::Wait(options)) => nodes::wait(session, &options),
-            Some(NodesCommand::Times(options)) => nodes::times(session, &options),
         },
         EccfgCommand::Drift { wanted } => nodes::drift(session, wanted.as_deref()),
         EccfgCommand::Rollout(options) => rollout::run(session, &options),

@@ -21,7 +21,6 @@ mod merging;
 mod mv;
 mod nodes;
 mod nodes_edited;
-mod nodes_times;
 mod nodes_wait;
 mod options;
 mod parallel;

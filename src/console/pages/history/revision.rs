@@ -97,19 +97,12 @@ fn deployment(visit: &Visit, at: &BrowsedLocation<'_>, info: &RevisionInfo) -> C
     let share = format!("{} of {}", running.len(), counted(rows.len(), "node"));
     let all = url("nodes", &[("s", &at.name)]);
     let all_failed = url("nodes", &[("s", &at.name), ("state", &"failed")]);
-    let delays = visit.deliveries.iter().find(|it| it.commit == info.commit).map(|it| it.delays());
-    let delays = delays.filter(|delays| !delays.is_empty()).map(|delays| {
-        let [half, most, all] = [50, 95, 100]
-            .map(|percent| delays[(delays.len() * percent).div_ceil(100) - 1].0 as f64 / 1e3);
-        format!("half in {half:.1} s, 95 % in {most:.1} s, the last in {all:.1} s")
-    });
     let status = visit.rollout(at.name);
     let is_rolling_out = status.revision == Some(at.revision);
     let reason = status.reason.filter(|_| is_rolling_out);
     let card = Card::new("Deployment").with(FactList::new([
         ("Runs on", Phrase::join(": ", [share.into(), node_links(&running, all)])),
         ("Failed on", node_links(&failed, all_failed)),
-        ("Reached nodes", delays.unwrap_or_default().into()),
         ("Rollout", reason.unwrap_or_default().into()),
     ]));
     let past = rollouts::history(&visit.app, at.name);

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 
 use ecconfigd_api::{FileList, InspectionResult, ListedFile};
-use ecconfigd_base::time::duration;
 use ecconfigd_control::Error;
 use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_momentum::GLOBAL;
@@ -44,19 +43,11 @@ fn revisions_of(visit: &Visit, row: &FleetRow<'_>) -> Result<Vec<(i64, [Phrase; 
     let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
     let installed = revision_of(visit, row);
     let rejected = row.rejected().and_then(|commit| subcluster.revision_of(commit));
-    let deliveries = Handle::current().block_on(visit.app.nodes.deliveries(name.clone()));
-    let arrival = |number| {
-        let delivery =
-            deliveries.iter().find(|it| subcluster.revision_of(it.commit) == Some(number));
-        let (delay, _) = delivery?.delays().into_iter().find(|(_, node)| *node == row.node())?;
-        Some(Phrase::marked("detail", &format!("after {}", duration(delay.div_ceil(1000)))))
-    };
     let revisions = (1..=newest).rev().take(RECENT_REVISIONS).map(|number| {
-        let (revision, arrival) = (browse::revision_info(&subcluster, number)?, arrival(number));
+        let revision = browse::revision_info(&subcluster, number)?;
         let result = match Some(number) {
             it if it == installed => Phrase::badge(Tone::Good, "installed"),
             it if it == rejected => Phrase::badge(Tone::Bad, "rejected"),
-            it if it > installed && arrival.is_some() => Phrase::badge(Tone::Neutral, "reverted"),
             it if it > installed => Phrase::badge(Tone::Pending, "not installed"),
             _ => Phrase::badge(Tone::Neutral, "superseded"),
         };
@@ -64,7 +55,7 @@ fn revisions_of(visit: &Visit, row: &FleetRow<'_>) -> Result<Vec<(i64, [Phrase; 
             revision_link(name, number),
             revision.subject().into(),
             visit.app.author(name, &revision).into(),
-            result + arrival.unwrap_or_default(),
+            result,
             ago(revision.time),
         ];
         Ok((revision.time, cells))

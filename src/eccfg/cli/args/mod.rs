@@ -30,7 +30,7 @@ pub use self::inspect::{
     ListOptions, LogOptions, OutputFormat,
 };
 pub use self::login::{CheckoutOptions, LoginOptions, LogoutOptions};
-pub use self::nodes::{NodesCommand, NodesOptions, TimesOptions, WaitOptions};
+pub use self::nodes::{NodesCommand, NodesOptions, WaitOptions};
 pub use self::proposals::{
     ApproveOptions, ProposalsCommand, ProposalsOptions, ScheduledCommand, ScheduledOptions,
 };

@@ -29,11 +29,6 @@ pub enum NodesCommand {
     /// the revision, or on timeout, and lists the nodes that are not running it.
     #[command(after_help = examples(&["eccfg nodes wait", "eccfg nodes wait 47 west --timeout 300"]))]
     Wait(WaitOptions),
-    /// Show how long recent revisions took to reach the nodes.
-    ///
-    /// Each time runs from the commit until the node's mail server is running the revision.
-    #[command(after_help = examples(&["eccfg nodes times", "eccfg nodes times global"]))]
-    Times(TimesOptions),
     /// Remove a decommissioned node and revoke its key and tokens.
     ///
     /// A node that still polls with the shared password will reappear.
@@ -67,16 +62,6 @@ pub enum NodesCommand {
         /// Name of the node.
         node: String,
     },
-}
-
-#[derive(Debug, Args)]
-pub struct TimesOptions {
-    /// Output format.
-    #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
-    pub format: OutputFormat,
-    /// Subcluster to show [default: the working copy's].
-    #[arg(value_name = "SUBCLUSTER")]
-    pub cluster: Option<String>,
 }
 
 #[derive(Debug, Args)]

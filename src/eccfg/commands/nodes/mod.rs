@@ -7,7 +7,6 @@ mod listed_node;
 mod table;
 #[cfg(test)]
 mod tests;
-mod times;
 mod wait;
 
 use ecconfigd_api::{
@@ -28,7 +27,6 @@ pub use self::drift::drift;
 pub use self::keys::{list_keys, revoke};
 pub use self::listed_node::{ListedNode, duration};
 pub use self::table::{WIDTH, fitted_lines, lines};
-pub use self::times::times;
 pub use self::wait::{awaited_revision, parse_revision, wait};
 
 /// Lists the nodes that the options select, or shows the details of one node.

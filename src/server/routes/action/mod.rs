@@ -114,7 +114,6 @@ fn of_subcluster<'a>(
         },
         SubclusterResource::Leader
         | SubclusterResource::Followers
-        | SubclusterResource::Deliveries
         | SubclusterResource::Proposals => get(Action::ReadStatus),
         SubclusterResource::Rollout => match *method {
             Method::GET | Method::HEAD => Ok(Action::ReadFiles(name)),

@@ -103,7 +103,6 @@ const TABLE: &str = "
       - - x x - x x x x  GET     /subclusters/west/files
       - - x x x x x x x  GET     /subclusters/west/leader
       - - x x x x x x x  GET     /subclusters/west/followers
-      - - x x x x x x x  GET     /subclusters/west/deliveries
       - - x x - x x x x  GET     /subclusters/west/rollout
       - - - - - - x x x  POST    /subclusters/west/rollout
       - - x x - x x x x  GET     /subclusters/west/rollout/history

@@ -2,7 +2,6 @@
 
 mod access;
 mod commits;
-mod deliveries;
 mod event_stream;
 mod inspect;
 mod leader;
@@ -115,7 +114,6 @@ async fn handle_one(
         }
         SubclusterResource::Leader => leader::leader(app, caller, name).await,
         SubclusterResource::Followers => leader::followers(app, caller, name).await,
-        SubclusterResource::Deliveries => deliveries::get(app, caller, name).await,
         SubclusterResource::Rollout => rollout::handle(app, name, caller, request).await,
         SubclusterResource::RolloutHistory => rollout::history(app, name, caller).await,
         SubclusterResource::RolloutTraffic => {

@@ -40,8 +40,6 @@ pub(crate) enum SubclusterResource {
     Leader,
     /// `/subclusters/NAME/followers`
     Followers,
-    /// `/subclusters/NAME/deliveries`
-    Deliveries,
     /// `/subclusters/NAME/rollout`
     Rollout,
     /// `/subclusters/NAME/rollout/history`
@@ -109,7 +107,6 @@ impl SubclusterResource {
             "files" => Some(Self::Files),
             "leader" => Some(Self::Leader),
             "followers" => Some(Self::Followers),
-            "deliveries" => Some(Self::Deliveries),
             "rollout" => Some(Self::Rollout),
             "rollout/history" => Some(Self::RolloutHistory),
             "rollout/traffic" => Some(Self::RolloutTraffic),
@@ -157,7 +154,6 @@ mod tests {
             ("conflict", SubclusterResource::Conflict),
             ("leader", SubclusterResource::Leader),
             ("followers", SubclusterResource::Followers),
-            ("deliveries", SubclusterResource::Deliveries),
             ("rollout", SubclusterResource::Rollout),
             ("rollout/history", SubclusterResource::RolloutHistory),
             ("rollout/traffic", SubclusterResource::RolloutTraffic),
