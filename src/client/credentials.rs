@@ -18,12 +18,8 @@ pub struct Credentials {
 /// Where a password came from, which determines what to do if it is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PasswordSource {
-    /// The command line, the environment, or `--password-file`.
+    /// The command line, the environment, `--password-file`, or a prompt.
     Given,
-    /// A prompt on the terminal.
-    Typed,
-    /// The cache of an earlier login.
-    Cached,
     /// No password: the node authenticates with its TLS key.
     NodeKey,
     /// A one-time token that registers the node.

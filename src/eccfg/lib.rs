@@ -145,7 +145,6 @@ fn run(command_line: CommandLine) -> Result<(), Error> {
     let result = commands::run(&session, command);
     commit::saved::finish(&session, matches!(result, Err(Error::Proposed { .. })));
     let result = commit::schedule::report(&session, result);
-    let result = result.inspect_err(|error| _ = session.discard_rejected_password(error));
     match &session.user {
         Some(user) => result.map_err(|error| user.adapt(error)),
         None => result,

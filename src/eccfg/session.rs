@@ -47,7 +47,7 @@ pub struct Session {
     pub(crate) temporary_checkout: OnceCell<(TempDir, WorkingCopyPaths)>,
     /// The login credentials, loaded on first use.
     pub(crate) credentials: OnceCell<Credentials>,
-    /// The credentials entered after the server rejected a cached password.
+    /// The password that replaces a token in `credentials`, for a request that no token may make.
     pub(crate) retry_credentials: OnceCell<Credentials>,
     /// The key to present to servers instead of the one that belongs to the credentials.
     pub(crate) presented_key: OnceCell<NodePrivateKey>,

@@ -1,9 +1,7 @@
-//! Account selection and password caching.
+//! Account selection and password prompts.
 
 use std::fs;
 use std::process::{Command, Stdio};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_eccfg::password::store_service_password;
@@ -15,8 +13,6 @@ use crate::passwords::{installation, last_login};
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 const CREATE: &str = "subcluster create west";
-/// `editor:old`, encoded for HTTP Basic authentication.
-const OLD: &str = "ZWRpdG9yOm9sZA==";
 const UNAUTHORIZED: &str = "401 Unauthorized";
 
 /// An eccfg command line with no inherited identity. `settings` are variables or options for env(1).
@@ -36,45 +32,14 @@ fn run_with_prompts(command: &str, replies: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn password_is_cached_for_later_commands() {
+fn each_command_prompts_with_or_without_no_auth_cache() {
     let fake = FakeServer::responding_with(json("[]"));
     let dir = installation(&fake);
-    let editor = command_line(&dir, "USER=editor", CREATE);
-    run_with_prompts(&editor, &[("Password for editor: ", "s3cret\n")]);
-    let screen = run_with_prompts(&editor, &[]);
-    assert!(!screen.contains("Password"), "{screen}");
-    assert_eq!(last_login(&fake).1, "s3cret");
-    // Another account gets a prompt, and its password is not cached.
-    let auditor =
-        command_line(&dir, "USER=editor", &format!("--no-auth-cache -u auditor {CREATE}"));
-    for _ in 0..2 {
-        run_with_prompts(&auditor, &[("Password for auditor: ", "other\n")]);
+    for (option, password) in [("", "first"), ("", "second"), ("--no-auth-cache", "third")] {
+        let editor = command_line(&dir, "USER=editor", &format!("{option} {CREATE}"));
+        run_with_prompts(&editor, &[("Password for editor: ", &format!("{password}\n"))]);
+        assert_eq!(last_login(&fake).1, password);
     }
-    run_with_prompts(&editor, &[]);
-    assert_eq!(last_login(&fake), ("editor".to_owned(), "s3cret".to_owned()));
-}
-
-#[test]
-fn rejected_cached_password_prompts_again() {
-    let is_rejected = Arc::new(AtomicBool::new(false));
-    let rejects = is_rejected.clone();
-    let fake = FakeServer::new(move |_, connection| {
-        while let Some(request) = connection.request() {
-            let is_old = String::from_utf8_lossy(&request).contains(OLD);
-            connection.send(&match is_old && rejects.load(Ordering::Relaxed) {
-                true => response(UNAUTHORIZED, &[], "text/plain", "no"),
-                false => json("[]"),
-            });
-        }
-    });
-    let dir = installation(&fake);
-    let editor = command_line(&dir, "USER=editor", CREATE);
-    run_with_prompts(&editor, &[("Password for editor: ", "old\n")]);
-    is_rejected.store(true, Ordering::Relaxed);
-    run_with_prompts(&editor, &[("Password for editor: ", "new\n")]);
-    assert_eq!(last_login(&fake).1, "new");
-    let screen = run_with_prompts(&editor, &[]);
-    assert!(!screen.contains("Password"), "{screen}");
 }
 
 #[test]
@@ -83,7 +48,6 @@ fn account_sources_apply_in_order_and_root_is_prompted() {
     let dir = installation(&fake);
     let root = command_line(&dir, "USER=root", CREATE);
     run_with_prompts(&root, &[("Username: ", "editor\n"), ("Password for editor: ", "s3cret\n")]);
-    run_with_prompts(&command_line(&dir, "USER=auditor", CREATE), &[]);
     assert_eq!(last_login(&fake).0, "editor");
     fs::create_dir_all(dir.path().join("config/eccfg")).unwrap();
     fs::write(dir.path().join("config/eccfg/account"), "own\n").unwrap();

@@ -39,7 +39,7 @@ class Demo(Server):
 
     def approve(self):
         """Approves the proposal, which makes the updated nodes defer mail."""
-        self.eccfg(self.root / "stg02", "--no-auth-cache", "approve", self.proposal())
+        self.eccfg(self.root / "stg02", "approve", self.proposal())
 
     def rollout_state(self, subcluster):
         return self.get(f"/subclusters/{subcluster}/rollout")["state"]

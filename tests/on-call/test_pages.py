@@ -71,7 +71,7 @@ class Matrix(TestCase):
     @classmethod
     def setUpClass(cls):
         cls.server = Demo(cls.addClassCleanup)
-        cls.server.eccfg(cls.server.root / "mta02", "--no-auth-cache", "token", "create", "ci")
+        cls.server.eccfg(cls.server.root / "mta02", "token", "create", "ci")
         cls.names = {"proposal": cls.server.proposal(), "token": cls.server.get("/tokens")[0]["id"]}
 
     def visit(self, browser, page, text):

@@ -104,12 +104,6 @@ impl fmt::Display for ServerRejection {
                     PasswordSource::ApiToken { login: None } => {
                         write!(f, "the token in ECCFG_TOKEN is invalid, expired or revoked")
                     }
-                    PasswordSource::Cached => {
-                        write!(
-                            f,
-                            "the cached password for {name} is no longer valid and was discarded"
-                        )
-                    }
                     _ => write!(f, "wrong username or password for {name}"),
                 }
             }
@@ -173,7 +167,6 @@ impl ServerRejection {
                 PasswordSource::ApiToken { login: None } => {
                     "to create a new one, run `eccfg token create NAME`".to_owned()
                 }
-                PasswordSource::Cached => return Vec::new(),
                 _ => {
                     return vec![
                         "to log in as another user, add `--username NAME`".to_owned(),

@@ -110,7 +110,6 @@ impl Session {
                     self.learn_members(&mut remote);
                     match result {
                         Ok(result) => {
-                            self.cache_login();
                             remote.set_waits_while_busy(true);
                             return Ok((remote, result));
                         }
@@ -123,11 +122,6 @@ impl Session {
                 }
             };
             if !error.is_server_specific() {
-                if self.discard_rejected_password(&error) {
-                    self.output.warn("the cached password is no longer valid");
-                    (others, failures) = (servers, Vec::new());
-                    continue;
-                }
                 return Err(error);
             }
             failures.push(error);

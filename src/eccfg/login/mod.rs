@@ -9,8 +9,7 @@ pub mod registration;
 use std::fs;
 
 use ecconfigd_accounts::SERVICE;
-use ecconfigd_client as client;
-use ecconfigd_client::{Credentials, PasswordSource};
+use ecconfigd_client::Credentials;
 
 use self::identity::NodeIdentity;
 use self::password::{CallingUser, is_account_given};
@@ -66,12 +65,9 @@ impl Session {
         }
     }
 
-    /// The credentials in use, if any. Excludes a cached password that was rejected.
+    /// The credentials in use, if any.
     pub fn known_credentials(&self) -> Option<&Credentials> {
-        let is_usable = |credentials: &&Credentials| {
-            credentials.source != PasswordSource::Cached || !self.caller().is_password_discarded()
-        };
-        self.retry_credentials.get().or_else(|| self.credentials.get().filter(is_usable))
+        self.retry_credentials.get().or_else(|| self.credentials.get())
     }
 
     /// Sets the credentials, unless some are already in use.
@@ -84,24 +80,6 @@ impl Session {
         let login = self.user.as_ref().and_then(|user| user.login.as_ref());
         let account = login.map(|login| login.account.as_str());
         self.caller.get_or_init(|| CallingUser::find(&self.layout, &self.options, account))
-    }
-
-    /// Caches the credentials. Call this once a server has accepted them.
-    pub fn cache_login(&self) {
-        if let Some(credentials) = self.known_credentials() {
-            self.caller().store(credentials);
-        }
-    }
-
-    /// Discards a cached password that this error shows to be invalid. Returns whether to prompt for a new one.
-    pub fn discard_rejected_password(&self, error: &Error) -> bool {
-        let is_rejected = matches!(error, Error::Remote(client::Error::Authentication(_)));
-        let used = self.known_credentials().filter(|_| is_rejected);
-        let is_cached = used.is_some_and(|used| used.source == PasswordSource::Cached);
-        if is_cached {
-            self.caller().discard_password();
-        }
-        is_cached && self.output.can_prompt()
     }
 
     /// The author name for commits, which is the logged-in account.

@@ -17,11 +17,7 @@ fn password_is_prompted_for_once_and_not_echoed() {
     let (code, shown) = machine.interact("commit -m Why", &replies);
     assert_eq!(code, Some(0), "{shown}");
     assert!(shown.contains("Committed revision 2.\n") && !shown.contains(&password), "{shown}");
-    let (code, shown) = machine.interact("rollback 1", &[("Undo these changes? (y/n) ", "y")]);
-    assert_eq!(code, Some(0), "{shown}");
-    assert!(!shown.contains("Password for"), "{shown}");
-    let (code, shown) =
-        machine.interact("pull --no-auth-cache", &[("Password for admin: ", "wrong")]);
+    let (code, shown) = machine.interact("pull", &[("Password for admin: ", "wrong")]);
     assert_eq!(code, Some(3), "{shown}");
 }
 

@@ -80,12 +80,12 @@ pub struct GlobalOptions {
     #[arg(long, global = true)]
     pub debug: bool,
 
-    /// Account to log in as [default: $ECCFG_USERNAME, ~/.config/eccfg/account, the last account used on this
-    /// machine, or $USER unless it is root].
+    /// Account to log in as [default: $ECCFG_USERNAME, ~/.config/eccfg/account, or $USER unless it is root].
     #[arg(short, long, global = true, value_name = "NAME")]
     pub username: Option<String>,
 
-    /// Password [default: $ECCFG_PASSWORD, --password-file, or a prompt].
+    /// Password [default: $ECCFG_PASSWORD, --password-file, or a prompt]. To type it only once, use `eccfg login` and
+    /// `eccfg checkout`.
     #[arg(short, long, global = true, value_name = "PASSWORD", allow_hyphen_values = true)]
     pub password: Option<String>,
 
@@ -93,8 +93,8 @@ pub struct GlobalOptions {
     #[arg(long, global = true, value_name = "FILE", conflicts_with = "password")]
     pub password_file: Option<PathBuf>,
 
-    /// Do not use or update the password cache, which stores a typed password for 15 minutes.
-    #[arg(long, global = true)]
+    /// Has no effect. Scripts that were written for Subversion pass it.
+    #[arg(long, global = true, hide = true)]
     pub no_auth_cache: bool,
 
     /// Sign commits with this SSH key: a private key, or the public key of one in ssh-agent [default:

@@ -61,7 +61,6 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
         plan_first_checkout(session, &mut enrollment.remote, &working_copy, node_name).map_err(
             |error| explain_unknown_subcluster(error, &mut enrollment.remote, &subcluster),
         )?;
-    session.cache_login();
     // Write cluster.boot before the working copy exists, so that an interrupted bootstrap can simply be rerun.
     if !options.singlenode {
         let file = session.layout.cluster_boot();

@@ -36,8 +36,6 @@ impl<'a> Enrollment<'a> {
         files: CallerFiles,
     ) -> Result<Self, Error> {
         trust_server(session, &server, &options.verification, files)?;
-        // A cached password may belong to another cluster.
-        session.caller().discard_password();
         let mut registration = registration(session, &session.paths()?, options)?;
         if let Some(registration) = &mut registration {
             registration.subcluster = subcluster.map(str::to_owned);

@@ -34,8 +34,6 @@ pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Resu
     };
     let server: Address = options.server.parse()?;
     trust_server(session, &server, &options.verification, files)?;
-    // A cached password may belong to another cluster.
-    session.caller().discard_password();
     let mut remote = session.connect_to(&[server], LoginAs::Password)?;
     if !is_other_server(&remote, key)? {
         return Err(Error::refused(
@@ -44,7 +42,6 @@ pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Resu
         ));
     }
     ensure_not_active_member(&mut remote, &own_name(session)?, key)?;
-    session.cache_login();
     join(session, &mut remote, key)
 }
 

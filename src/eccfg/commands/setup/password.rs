@@ -6,7 +6,7 @@ use ecconfigd_accounts::{SERVICE, read_new_password};
 use ecconfigd_api::{Done, PasswordRequest};
 use ecconfigd_base::json;
 use ecconfigd_client as client;
-use ecconfigd_client::{Credentials, PasswordSource};
+use ecconfigd_client::Credentials;
 use ecconfigd_worktree::WorkingCopy;
 use hyper::Method;
 
@@ -54,20 +54,14 @@ pub fn change(session: &Session) -> Result<(), Error> {
     let password = password.ok_or_else(|| {
         Error::usage("the passwords do not match\nnote: the password was not changed", [])
     })?;
-    remote.send::<Done>(
-        Method::PUT,
-        "/password",
-        &PasswordRequest { password: password.clone() },
-    )?;
-    let login = Credentials::new(session.author(), password).with_source(PasswordSource::Typed);
-    session.caller().store(&login);
+    remote.send::<Done>(Method::PUT, "/password", &PasswordRequest { password })?;
     json::changed(true);
     session.output.info("Password changed. It will reach the other servers within seconds.");
     session.output.note(
         "any API tokens of this account are no longer valid, including those of `eccfg login`",
     );
     if let Some(user) = &session.user
-        && user.login.as_ref().is_some_and(|stored| stored.account == login.name)
+        && user.login.as_ref().is_some_and(|stored| stored.account == session.author())
     {
         session.output.info(format_args!("To log in again, run `eccfg login {}`.", user.server));
     }

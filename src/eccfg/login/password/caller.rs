@@ -1,6 +1,5 @@
 //! The credentials of the user who ran eccfg.
 
-use std::cell::Cell;
 use std::env;
 use std::fs::{self, File};
 use std::io::{self, BufRead, IsTerminal, Read, Write};
@@ -8,10 +7,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_client::{Credentials, PasswordSource};
+use ecconfigd_client::Credentials;
 use nix::unistd::{User, getuid};
 
-use super::login_cache::LoginCache;
 use super::{MAX_PASSWORD_FILE, PASSWORD_VARIABLE, first_line};
 use crate::Error;
 use crate::cli::args::GlobalOptions;
@@ -22,36 +20,16 @@ pub(crate) struct CallingUser {
     account: Option<String>,
     /// Whether `account` is merely the Unix user name on the user's own machine, which often differs from the account.
     is_guess: bool,
-    /// `None` without a terminal, or with `--no-auth-cache`.
-    cache: Option<LoginCache>,
-    /// Whether the cached password has been discarded.
-    is_discarded: Cell<bool>,
 }
 
 impl CallingUser {
     /// Must be called before dropping privileges. `logged_in` is the account of the stored login.
     pub(crate) fn find(layout: &Layout, options: &GlobalOptions, logged_in: Option<&str>) -> Self {
-        // The cache belongs to the node's cluster, and must not be sent to another.
-        let may_cache =
-            !layout.is_personal() && !options.no_auth_cache && io::stdin().is_terminal();
-        let cache = may_cache.then(|| LoginCache::open(layout));
-        let cache = cache.and_then(|cache| {
-            cache
-                .inspect_err(|error| tracing::debug!("the login cache is unavailable: {error}"))
-                .ok()
-        });
-        let last = cache.as_ref().and_then(LoginCache::account);
-        let chosen = options.username.clone().or_else(|| default_account(logged_in, last));
+        let chosen = options.username.clone().or_else(|| default_account(logged_in));
         Self {
             is_guess: chosen.is_none() && layout.is_personal(),
             account: chosen.or_else(|| user_name().filter(|name| name != ROOT)),
-            cache,
-            is_discarded: Cell::new(false),
         }
-    }
-
-    pub(crate) fn is_password_discarded(&self) -> bool {
-        self.is_discarded.get()
     }
 
     /// Whether the account is known without prompting.
@@ -63,8 +41,8 @@ impl CallingUser {
         self.account.as_deref() == Some(name)
     }
 
-    /// Takes the password from the first available source: `--password`, [`PASSWORD_VARIABLE`], `--password-file`, the
-    /// login cache, or a prompt.
+    /// Takes the password from the first available source: `--password`, [`PASSWORD_VARIABLE`], `--password-file`, or
+    /// a prompt.
     ///
     /// # Errors
     /// [`Error::Usage`] if no account is given, [`Error::File`] if the password file cannot be read,
@@ -83,37 +61,12 @@ impl CallingUser {
             ));
         }
         let given = options.password.clone().or_else(|| env::var(PASSWORD_VARIABLE).ok());
-        let given = match (given, &options.password_file) {
-            (None, Some(path)) => Some(read_password_file(path)?),
-            (given, _) => given,
+        let password = match (given, &options.password_file) {
+            (Some(password), _) => password,
+            (None, Some(path)) => read_password_file(path)?,
+            (None, None) => prompt(&name)?,
         };
-        if let Some(password) = given {
-            return Ok(Credentials::new(name, password));
-        }
-        let cache = self.cache.as_ref().filter(|_| !self.is_discarded.get());
-        let cached = cache.and_then(|cache| cache.password(&name));
-        let (password, source) = match cached {
-            Some(password) => (password.to_owned(), PasswordSource::Cached),
-            None => (prompt(&name)?, PasswordSource::Typed),
-        };
-        Ok(Credentials::new(name, password).with_source(source))
-    }
-
-    /// Caches accepted credentials, if the password was entered at a prompt.
-    pub(crate) fn store(&self, credentials: &Credentials) {
-        let is_typed = credentials.source == PasswordSource::Typed;
-        let Some(cache) = self.cache.as_ref().filter(|_| is_typed) else { return };
-        if let Err(error) = cache.store(&credentials.name, credentials.password()) {
-            tracing::debug!("cannot cache the login: {error}");
-        }
-    }
-
-    /// Discards the cached password, because it was rejected or must not be sent to a different server.
-    pub(crate) fn discard_password(&self) {
-        self.is_discarded.set(true);
-        if let Some(Err(error)) = self.cache.as_ref().map(LoginCache::discard_password) {
-            tracing::debug!("cannot discard the cached password: {error}");
-        }
+        Ok(Credentials::new(name, password))
     }
 }
 
@@ -190,13 +143,10 @@ const ACCOUNT_VARIABLE: &str = "ECCFG_USERNAME";
 /// Root does not identify an individual, so it is never the default account.
 const ROOT: &str = "root";
 
-/// The default account, from the first available source: [`ACCOUNT_VARIABLE`], the stored login, `eccfg/account` in
-/// the user's configuration directory, or the last login.
-fn default_account(logged_in: Option<&str>, last: Option<&str>) -> Option<String> {
-    variable(ACCOUNT_VARIABLE)
-        .or_else(|| logged_in.map(str::to_owned))
-        .or_else(configured_account)
-        .or_else(|| last.map(str::to_owned))
+/// The default account, from the first available source: [`ACCOUNT_VARIABLE`], the stored login, or `eccfg/account` in
+/// the user's configuration directory.
+fn default_account(logged_in: Option<&str>) -> Option<String> {
+    variable(ACCOUNT_VARIABLE).or_else(|| logged_in.map(str::to_owned)).or_else(configured_account)
 }
 
 /// The first line of the user's account file (XDG Base Directory Specification).

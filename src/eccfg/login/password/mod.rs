@@ -1,7 +1,6 @@
 //! Reads passwords, and keeps them out of the process list.
 
 mod caller;
-mod login_cache;
 mod process_list;
 
 use std::fs::OpenOptions;
