@@ -34,14 +34,14 @@ pub struct CheckReport {
 ///
 /// # Errors
 /// The first problem found.
-pub fn check_archive(from: impl Read, bases: Vec<Box<dyn Read>>) -> Result<CheckReport, Error> {
+pub fn check_archive(from: impl Read) -> Result<CheckReport, Error> {
     let temporary = std::env::temp_dir();
     let dir = tempfile::Builder::new().prefix("ecconfigd-verify-").tempdir_in(&temporary);
     let dir = dir.map_err(Error::file(&temporary))?;
     let mut archive = Archive::new(from);
     let reader = Reader::new(&mut archive)?;
     let format = reader.format.clone();
-    let manifest = reader.extract(dir.path(), bases)?;
+    let manifest = reader.extract(dir.path())?;
     let intact = check_extracted(dir.path(), &manifest.subclusters)?;
     Ok(CheckReport { format: Some(format), intact, problems: Vec::new() })
 }

@@ -16,10 +16,10 @@ use ecconfigd_repository::{
     self as repository, RepositoryFiles, RepositoryState, SubclusterName, pack_ids,
 };
 
+use super::Error;
 use super::file_rules::{self, INTRODUCTION, PLAIN, PRIVATE, STATE, in_repository};
 use super::manifest::{self, ArchiveFormat, ArchivedMember, SubclusterSummary};
 use super::writer::Writer;
-use super::{Error, incremental};
 
 /// Maximum number of passes over the objects of a repository. If it is repacked during a pass, the next pass finds the
 /// new pack.
@@ -39,25 +39,19 @@ pub struct BackupReport {
     pub skipped: Vec<String>,
 }
 
-/// Writes an archive of the server at `layout` without disturbing it. Omits the files that the backup `since`
-/// already contains.
+/// Writes an archive of the server at `layout` without disturbing it.
 ///
 /// # Errors
 /// If a repository is corrupt, or a file cannot be read or written.
-pub fn create(
-    layout: &Layout,
-    since: Option<Box<dyn Read>>,
-    to: impl Write,
-) -> Result<BackupReport, Error> {
+pub fn create(layout: &Layout, to: impl Write) -> Result<BackupReport, Error> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut writer = Writer::new(to, &layout.state(), now.as_secs() as i64)?;
     let format = ArchiveFormat {
-        format: if since.is_some() { manifest::FORMAT } else { manifest::FULL_FORMAT },
+        format: manifest::FORMAT,
         program: env!("CARGO_PKG_VERSION").into(),
         made: now.as_secs() as i64,
         member: member(layout)?,
     };
-    writer.earlier = since.map(incremental::files_of).transpose()?.unwrap_or_default();
     writer.json(file_rules::FORMAT, &format)?;
     for (directory, mode) in [("", 0o755), ("/apache", 0o755), ("/repo", 0o750)] {
         writer.directory(&format!("{STATE}{directory}"), mode)?;

@@ -18,7 +18,6 @@ mod checksum;
 mod create;
 mod error;
 mod file_rules;
-mod incremental;
 mod manifest;
 mod reader;
 mod restore;

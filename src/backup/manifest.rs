@@ -8,9 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::checksum::Checksum;
 
 /// The current format version. Archives with a later version are rejected.
-pub(super) const FORMAT: u32 = 2;
-/// The format version of full backups, which older releases can restore.
-pub(super) const FULL_FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 1;
 
 /// The header: the first file of an archive. Newer versions of the format keep these fields.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -41,9 +39,6 @@ pub(super) struct Manifest {
     pub(super) subclusters: BTreeMap<String, SubclusterSummary>,
     /// All files except the manifest, by their names in the archive.
     pub(super) files: BTreeMap<String, Checksum>,
-    /// The files omitted because an earlier backup contains them.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) inherited: BTreeMap<String, Checksum>,
 }
 
 /// The state of a subcluster.

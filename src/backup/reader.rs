@@ -10,11 +10,11 @@ use ecconfigd_repository::SubclusterName;
 use serde::de::DeserializeOwned;
 use tar::{Archive, Entries, EntryType};
 
+use super::Error;
 use super::checksum::{Checksum, ChecksumReader};
 use super::create::DIRECTORIES;
 use super::file_rules::{self, MAX_ENTRIES, in_repository, rule_for};
 use super::manifest::{self, ArchiveFormat, Manifest};
-use super::{Error, incremental};
 
 const NOT_TAR: &str = "the file is not a tar archive\n\
      hint: if it is compressed, decompress it first, as in `zcat FILE | ecconfigd verify -`";
@@ -59,10 +59,8 @@ impl<'a, R: Read> Reader<'a, R> {
     }
 
     /// Extracts all files below `dir`, which must be empty, and compares them with the manifest.
-    /// `bases` are the backups that an incremental backup depends on.
-    pub(super) fn extract(self, dir: &Path, bases: Vec<Box<dyn Read>>) -> Result<Manifest, Error> {
-        let mut manifest = self.read(Some(dir))?;
-        incremental::supply(dir, std::mem::take(&mut manifest.inherited), bases)?;
+    pub(super) fn extract(self, dir: &Path) -> Result<Manifest, Error> {
+        let manifest = self.read(dir)?;
         for name in manifest.subclusters.keys() {
             let bad =
                 || Error::Corrupt(format!("invalid subcluster name \"{}\"", name.escape_debug()));
@@ -74,8 +72,8 @@ impl<'a, R: Read> Reader<'a, R> {
         Ok(manifest)
     }
 
-    /// Verifies the files against the manifest, and writes them below `dir` if it is given.
-    pub(super) fn read(mut self, dir: Option<&Path>) -> Result<Manifest, Error> {
+    /// Writes the files below `dir`, and verifies them against the manifest.
+    fn read(mut self, dir: &Path) -> Result<Manifest, Error> {
         while let Some(entry) = self.entries.next() {
             let entry = entry.map_err(cannot_read)?;
             self.count += 1;
@@ -105,10 +103,7 @@ impl<'a, R: Read> Reader<'a, R> {
                 return Err(corrupt("appears twice"));
             }
             let length = entry.size();
-            let sum = match dir {
-                Some(dir) => write(&dir.join(&path), entry, length, rule.mode)?,
-                None => copy_with_checksum(entry, length, &mut io::sink(), Path::new(&path))?,
-            };
+            let sum = write(&dir.join(&path), entry, length, rule.mode)?;
             self.files.insert(path, sum);
         }
         Err(Error::Corrupt("the archive is truncated".into()))
@@ -181,7 +176,7 @@ fn copy_with_checksum(
     summing.finish().map_err(|_| Error::Corrupt("the archive is truncated".into()))
 }
 
-pub(super) fn create_dir_with_parents(path: &Path) -> Result<(), Error> {
+fn create_dir_with_parents(path: &Path) -> Result<(), Error> {
     let path: PathBuf = path.components().collect();
     if path.is_dir() {
         return Ok(());

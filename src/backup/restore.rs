@@ -47,7 +47,6 @@ pub enum RestoreMode {
 pub fn restore(
     layout: &Layout,
     from: impl Read,
-    bases: Vec<Box<dyn Read>>,
     mode: RestoreMode,
     host: &str,
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
@@ -59,7 +58,7 @@ pub fn restore(
     check_mode(mode, &reader.format, host)?;
     let unfinished = state.join(UNFINISHED);
     fs::create_dir(&unfinished).map_err(Error::file(&unfinished))?;
-    let restored = extract_checked(reader, bases, &unfinished, mode);
+    let restored = extract_checked(reader, &unfinished, mode);
     if restored.is_err() {
         // Anything left behind is removed at the next start.
         let _ = fs::remove_dir_all(&unfinished);
@@ -75,11 +74,10 @@ pub fn restore(
 
 fn extract_checked(
     reader: Reader<'_, impl Read>,
-    bases: Vec<Box<dyn Read>>,
     dir: &Path,
     mode: RestoreMode,
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
-    let manifest = reader.extract(dir, bases)?;
+    let manifest = reader.extract(dir)?;
     let summaries = check_extracted(dir, &manifest.subclusters)?;
     // A member gets its repositories from the others, and a new cluster has no other members yet.
     let superfluous = match mode {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Cursor, Read, Seek, Write};
+use std::io::{Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -18,9 +18,6 @@ use super::manifest::Manifest;
 pub(super) struct Writer<W: Write> {
     tar: Builder<W>,
     files: BTreeMap<String, Checksum>,
-    /// The files of the base backup.
-    pub(super) earlier: BTreeMap<String, Checksum>,
-    inherited: BTreeMap<String, Checksum>,
     entries: usize,
     /// The header fields that all entries have in common.
     header: Header,
@@ -41,14 +38,7 @@ impl<W: Write> Writer<W> {
         if let Ok(Some(group)) = Group::from_gid(Gid::from_raw(owner.gid())) {
             let _ = header.set_groupname(&group.name);
         }
-        Ok(Self {
-            tar: Builder::new(to),
-            files: BTreeMap::new(),
-            earlier: BTreeMap::new(),
-            inherited: BTreeMap::new(),
-            entries: 0,
-            header,
-        })
+        Ok(Self { tar: Builder::new(to), files: BTreeMap::new(), entries: 0, header })
     }
 
     pub(super) fn directory(&mut self, path: &str, mode: u32) -> Result<(), Error> {
@@ -59,7 +49,7 @@ impl<W: Write> Writer<W> {
     }
 
     pub(super) fn bytes(&mut self, path: &str, content: &[u8]) -> Result<(), Error> {
-        self.stream(path, Cursor::new(content), content.len() as u64).map(drop)
+        self.stream(path, content, content.len() as u64).map(drop)
     }
 
     pub(super) fn json(&mut self, path: &str, content: &impl Serialize) -> Result<(), Error> {
@@ -76,7 +66,7 @@ impl<W: Write> Writer<W> {
     fn stream(
         &mut self,
         path: &str,
-        mut content: impl Read + Seek,
+        content: impl Read,
         length: u64,
     ) -> Result<Option<Vec<u8>>, Error> {
         let rule = rule_for(path)
@@ -86,16 +76,6 @@ impl<W: Write> Writer<W> {
             return Err(Error::Rejected(format!(
                 "{path} is too large for a backup ({length} bytes, the limit is {limit})"
             )));
-        }
-        if let Some(earlier) = self.earlier.remove(path) {
-            let mut read = ChecksumReader::new(&mut content, length);
-            io::copy(&mut read, &mut io::sink()).map_err(Error::file(Path::new(path)))?;
-            let trailer = read.trailer().map(<[u8]>::to_vec);
-            if read.finish().is_ok_and(|sum| sum == earlier) {
-                self.inherited.insert(path.to_owned(), earlier);
-                return Ok(trailer);
-            }
-            content.rewind().map_err(Error::file(Path::new(path)))?;
         }
         let mut header = self.entry(path, rule.mode, length)?;
         header.set_entry_type(EntryType::Regular);
@@ -131,8 +111,7 @@ impl<W: Write> Writer<W> {
         subclusters: BTreeMap<String, super::SubclusterSummary>,
     ) -> Result<W, Error> {
         let files = std::mem::take(&mut self.files);
-        let inherited = std::mem::take(&mut self.inherited);
-        self.json(file_rules::MANIFEST, &Manifest { subclusters, files, inherited })?;
+        self.json(file_rules::MANIFEST, &Manifest { subclusters, files })?;
         let mut to = self.tar.into_inner().map_err(Error::Write)?;
         to.flush().map_err(Error::Write)?;
         Ok(to)

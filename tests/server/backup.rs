@@ -171,7 +171,7 @@ fn backup_reports_success_only_on_a_terminal() {
     let (root, file) = (server.root.display(), file.display());
     let script = format!("exec {BINARY} --root '{root}' backup '{file}'");
     let shown = succeeds(on_terminal(&script).output().unwrap());
-    assert!(shown.contains(&format!("Wrote a full backup to {file}.")), "{shown}");
+    assert!(shown.contains(&format!("Wrote a backup to {file}.")), "{shown}");
 }
 
 #[test]

@@ -48,6 +48,6 @@ fn documented_backup_commands_work() {
         .output()
         .unwrap();
     let printed = succeeds(output);
-    assert_eq!(printed.matches("default          revision 1,").count(), 5, "{printed}");
+    assert_eq!(printed.matches("default          revision 1,").count(), 4, "{printed}");
     assert!(printed.contains("ecelerity.conf"), "{printed}");
 }

@@ -31,7 +31,6 @@ mod health;
 mod host_failures;
 mod hosting;
 mod htdigest;
-mod incremental_backup;
 mod journal;
 mod keep_alive;
 mod leader;

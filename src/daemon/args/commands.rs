@@ -133,14 +133,8 @@ pub(crate) enum HostCommand {
     ///
     /// The server can keep running and accepting changes. The archive is checked for completeness before it gets its
     /// final name. It contains secrets, so only its owner can read it.
-    #[command(after_help = examples(&[
-        "ecconfigd backup /root/full.tar",
-        "ecconfigd backup --since /root/full.tar /root/monday.tar",
-    ]))]
+    #[command(after_help = examples(&["ecconfigd backup /root/ecconfigd.tar"]))]
     Backup {
-        /// Create an incremental backup that omits what this earlier backup contains. A restore needs both.
-        #[arg(long, value_name = "FILE")]
-        since: Option<PathBuf>,
         /// The tar archive to create, or - for standard output.
         #[arg(value_name = "FILE|-")]
         file: PathBuf,
@@ -149,11 +143,8 @@ pub(crate) enum HostCommand {
     ///
     /// Checks every object reachable from branches and tags and, in a backup, each file's checksum. Prints the latest
     /// revision of each subcluster, and changes nothing. Exits with status 65 if anything is corrupt.
-    #[command(after_help = examples(&["ecconfigd verify", "ecconfigd verify /root/full.tar"]))]
+    #[command(after_help = examples(&["ecconfigd verify", "ecconfigd verify /root/ecconfigd.tar"]))]
     Verify {
-        /// An earlier backup that an incremental backup depends on. May be repeated.
-        #[arg(long, value_name = "FILE")]
-        base: Vec<PathBuf>,
         /// A backup, - for standard input, or a state directory [default: this server's state directory].
         #[arg(value_name = "FILE|DIRECTORY")]
         target: Option<PathBuf>,
@@ -163,14 +154,10 @@ pub(crate) enum HostCommand {
     /// The server must be stopped, and its state directory must be empty. The entire backup is verified first. Start
     /// the server afterward.
     #[command(after_help = examples(&[
-        "ecconfigd restore /root/full.tar",
-        "ecconfigd restore --base /root/full.tar /root/monday.tar",
-        "ecconfigd restore --member /root/full.tar",
+        "ecconfigd restore /root/ecconfigd.tar",
+        "ecconfigd restore --member /root/ecconfigd.tar",
     ]))]
     Restore {
-        /// An earlier backup that an incremental backup depends on. May be repeated.
-        #[arg(long, value_name = "FILE")]
-        base: Vec<PathBuf>,
         /// Rejoin a cluster whose other members are still running, and get the current data from them.
         #[arg(long, conflicts_with = "force_new_cluster")]
         member: bool,

@@ -25,7 +25,7 @@ const BUFFER: usize = 1 << 20;
 ///
 /// # Errors
 /// If there is nothing to back up, the archive cannot be written, or it lacks a key for secrets and would replace a file.
-pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Result<(), Failure> {
+pub(crate) fn backup(layout: &Layout, file: &Path) -> Result<(), Failure> {
     system_limits::set_umask();
     if file == Path::new(STREAM) && json::is_requested() {
         return Err(Failure::usage(
@@ -39,19 +39,10 @@ pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Resu
             "cannot back up {state}: {e}\nhint: if the server's files are elsewhere, add `--root DIR`"
         ))
     };
-    if since.is_some_and(|since| {
-        since.canonicalize().is_ok_and(|base| file.canonicalize().ok() == Some(base))
-    }) {
-        return Err(Failure::usage(
-            "the backup would overwrite the one that it depends on\nhint: choose a different file name",
-        ));
-    }
     let cannot_back_up = |error: Error| match error {
         Error::Write(cause) if file != Path::new(STREAM) => Failure::cannot_write(file, &cause),
         error => Failure::from(error),
     };
-    let kind = if since.is_some() { "an incremental" } else { "a full" };
-    let since = since.map(open).transpose()?;
     let mut target = BackupTarget::open(file)?;
     let replaces = file != Path::new(STREAM) && file.exists();
     let report = {
@@ -68,7 +59,7 @@ pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Resu
             Err(problem) => print::warning(format!("keep your earlier backups: {problem}")),
         }
         let mut buffered = BufWriter::with_capacity(BUFFER, &mut target);
-        let report = backup::create(layout, since, &mut buffered).map_err(cannot_back_up)?;
+        let report = backup::create(layout, &mut buffered).map_err(cannot_back_up)?;
         buffered.flush().map_err(Error::Write).map_err(cannot_back_up)?;
         report
     };
@@ -79,7 +70,7 @@ pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Resu
     report.skipped.iter().for_each(print::warning);
     // cron would mail any output.
     if stdout().is_terminal() {
-        print::line(format_args!("Wrote {kind} backup to {}.", file.display()));
+        print::line(format_args!("Wrote a backup to {}.", file.display()));
     }
     Ok(())
 }
@@ -91,7 +82,6 @@ pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Resu
 pub(crate) fn restore(
     layout: &Layout,
     file: &Path,
-    bases: &[PathBuf],
     member: bool,
     force_new_cluster: bool,
 ) -> Result<(), Failure> {
@@ -101,7 +91,7 @@ pub(crate) fn restore(
         (_, true) => RestoreMode::NewCluster,
         _ => RestoreMode::Standalone,
     };
-    let (archive, bases) = (open(file)?, open_all(bases)?);
+    let archive = open(file)?;
     // Open the archive as root, but restore it as the directory's owner so that the files belong to that user.
     user::create_state(layout)?;
     let state = layout.state();
@@ -109,7 +99,7 @@ pub(crate) fn restore(
     let _owner = files::act_as_owner_of(&state).map_err(no_access)?;
     let _lock = lock::acquire(layout)?;
     let host = cluster_name(layout);
-    let summaries = backup::restore(layout, archive, bases, mode, &host)?;
+    let summaries = backup::restore(layout, archive, mode, &host)?;
     audit::note(layout, format!("restored the backup {}", file.display()));
     if mode == RestoreMode::Member {
         print::line(
@@ -153,11 +143,7 @@ fn warn_of_pending_changes(layout: &Layout, subcluster: &str) {
 ///
 /// # Errors
 /// If anything is corrupt or unreadable.
-pub(crate) fn verify(
-    layout: &Layout,
-    target: Option<&Path>,
-    bases: &[PathBuf],
-) -> Result<(), Failure> {
+pub(crate) fn verify(layout: &Layout, target: Option<&Path>) -> Result<(), Failure> {
     system_limits::set_umask();
     let state = layout.state();
     let target = target.unwrap_or(&state);
@@ -174,12 +160,12 @@ pub(crate) fn verify(
             report
         }
         false => {
-            let (archive, bases) = (open(target)?, open_all(bases)?);
+            let archive = open(target)?;
             // Root must not parse a file that another user may have crafted.
             let no_access = |e| Failure::config(format!("cannot read {}: {e}", state.display()));
             let owner = state.is_dir().then(|| files::act_as_owner_of(&state)).transpose();
             let _owner = owner.map_err(no_access)?;
-            backup::check_archive(archive, bases)?
+            backup::check_archive(archive)?
         }
     };
     let CheckReport { format, intact, problems } = checked;
@@ -281,8 +267,4 @@ fn open(path: &Path) -> Result<Box<dyn Read>, Failure> {
         }
         Err(error) => Err(Error::Read(error).into()),
     }
-}
-
-fn open_all(paths: &[PathBuf]) -> Result<Vec<Box<dyn Read>>, Failure> {
-    paths.iter().map(|path| open(path)).collect()
 }

@@ -60,10 +60,10 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
         HostCommand::Members { format, .. } => return members::members(args, *format),
         HostCommand::Check { name, format } => return check::check(layout, name, *format),
         HostCommand::Recover { .. } => members::recover(layout),
-        HostCommand::Backup { file, since } => backup::backup(layout, file, since.as_deref()),
-        HostCommand::Verify { target, base } => backup::verify(layout, target.as_deref(), base),
-        HostCommand::Restore { member, force_new_cluster, file, base } => {
-            backup::restore(layout, file, base, *member, *force_new_cluster)
+        HostCommand::Backup { file } => backup::backup(layout, file),
+        HostCommand::Verify { target } => backup::verify(layout, target.as_deref()),
+        HostCommand::Restore { member, force_new_cluster, file } => {
+            backup::restore(layout, file, *member, *force_new_cluster)
         }
         HostCommand::ImportSvn(options) => import_svn::import(args, options),
         HostCommand::ExportSvn { after, secrets, name } => {
