@@ -45,7 +45,6 @@ mod node_revisions;
 mod node_states;
 mod nodes;
 mod other_clients;
-mod partial;
 mod ping;
 mod pitfalls;
 mod power_loss;

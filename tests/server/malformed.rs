@@ -199,8 +199,8 @@ fn unsatisfiable_fetches_get_an_err_line() {
         (fetch_v2(["want 1111111111111111111111111111111111111111", "done"]), "not our ref"),
         (with_argument("deepen-not nowhere".into()), "deepen-not is not a ref"),
         (with_argument("deepen-since 99999999999".into()), "no commits selected"),
-        (with_argument("filter sparse:oid=x".into()), "not supported"),
-        (with_argument(format!("filter {}", "\u{1}".repeat(65_000))), "invalid filter-spec"),
+        (with_argument("filter blob:none".into()), "partial clone (--filter) is not supported"),
+        (with_argument(format!("filter {}", "\u{1}".repeat(65_000))), "is not supported"),
         (lines(["command=object-info"], "0000"), "is not supported"),
     ] {
         let reply = fetch(&server, "2", &body);

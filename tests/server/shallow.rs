@@ -227,3 +227,23 @@ fn try_clone(git: &Git, option: &str) -> Output {
     let dir = tempfile::tempdir().unwrap();
     git.run_in(dir.path(), &["clone", "--quiet", option, &git.url("default"), "clone"])
 }
+
+#[test]
+fn clone_with_a_filter_is_a_full_clone_with_a_warning() {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    clone.push_file("default/some.conf", "# old\n");
+    let old = clone.rev("HEAD:default/some.conf");
+    clone.push_file("default/some.conf", "# new\n");
+    for git in server.gits(&["0", "2"]) {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().to_str().unwrap();
+        let output = git.run(&["clone", "--filter=blob:none", &git.url("default"), path]);
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        succeeds(output);
+        assert!(stderr.contains("filtering not recognized by server, ignoring"), "{stderr}");
+        // Unlike a lookup of the object, this cannot fetch it.
+        let list = ["-C", path, "cat-file", "--batch-check", "--batch-all-objects"];
+        assert!(succeeds(git.run(&list)).contains(&old));
+    }
+}

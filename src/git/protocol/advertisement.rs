@@ -30,7 +30,7 @@ impl Service {
             Self::UploadPack => {
                 "multi_ack thin-pack side-band side-band-64k ofs-delta shallow deepen-since \
                  deepen-not deepen-relative no-progress include-tag multi_ack_detailed \
-                 allow-tip-sha1-in-want allow-reachable-sha1-in-want no-done filter"
+                 allow-tip-sha1-in-want allow-reachable-sha1-in-want no-done"
             }
             Self::ReceivePack => {
                 "report-status report-status-v2 delete-refs side-band-64k quiet atomic ofs-delta \
@@ -101,7 +101,7 @@ pub fn advertise_v2() -> Vec<u8> {
     pkt::line(&mut out, "version 2");
     pkt::line(&mut out, format_args!("agent={AGENT}"));
     pkt::line(&mut out, "ls-refs=unborn");
-    pkt::line(&mut out, "fetch=shallow wait-for-done filter");
+    pkt::line(&mut out, "fetch=shallow wait-for-done");
     pkt::line(&mut out, "object-format=sha1");
     pkt::flush(&mut out);
     out

@@ -22,11 +22,6 @@ pub enum Error {
         /// The limit.
         limit: usize,
     },
-    /// An invalid or unsupported filter. The message starts with git's own wording.
-    #[error(
-        "{0}; this server supports blob:none, blob:limit=SIZE, tree:DEPTH, object:type=TYPE, and combine:FILTER+FILTER"
-    )]
-    Filter(String),
     /// The server does not support this feature.
     #[error("{0} is not supported by this server")]
     Unsupported(String),

@@ -1,7 +1,7 @@
 //! A fetch request, independent of the protocol version.
 
 use super::limits::{MAX_DEEPEN_NOT, MAX_HAVES, MAX_REF_NAME, MAX_SHALLOWS, MAX_WANTS};
-use super::{Error, Filter, Id, Sideband};
+use super::{Error, Id, Sideband};
 
 /// One request for a pack.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -18,8 +18,6 @@ pub struct FetchRequest {
     pub shallow: Vec<Id>,
     /// The requested shallow boundary.
     pub deepen: Option<Deepen>,
-    /// The partial clone filter.
-    pub filter: Filter,
     /// The client also wants annotated tags of the commits that are sent.
     pub include_tag: bool,
     /// The client wants no progress messages.
@@ -79,14 +77,14 @@ impl FetchRequest {
         push_id(&mut self.haves, hex, line, "haves", MAX_HAVES)
     }
 
-    /// Parses a `shallow`, `filter` or `deepen` line. Any other line is an error.
+    /// Parses a `shallow` or `deepen` line. Any other line is an error.
     pub(super) fn parse_restriction(&mut self, line: &[u8]) -> Result<(), Error> {
         if let Some(hex) = line.strip_prefix(b"shallow ") {
             return push_id(&mut self.shallow, hex, line, "shallow commits", MAX_SHALLOWS);
         }
-        if let Some(spec) = line.strip_prefix(b"filter ") {
-            self.filter = Filter::parse(spec)?;
-            return Ok(());
+        // The capability is not advertised, so git sends no filter, but another client might.
+        if line.starts_with(b"filter ") {
+            return Err(Error::Unsupported("partial clone (--filter)".into()));
         }
         let rest = line.strip_prefix(b"deepen").ok_or_else(|| Error::unexpected(line))?;
         let rest = std::str::from_utf8(rest).map_err(|_| Error::unexpected(line))?;

@@ -19,8 +19,6 @@ pub const MAX_PUSH_OPTIONS: usize = 16;
 pub const MAX_REF_PREFIXES: usize = 65_536;
 /// Maximum number of `deepen-not` refs in a shallow fetch.
 pub const MAX_DEEPEN_NOT: usize = 256;
-/// Maximum length of a filter, in bytes.
-pub const MAX_FILTER: usize = 1_024;
 /// Maximum length of a ref name, in bytes. This is libgit2's limit (`GIT_REFNAME_MAX` in refs.h), and the name must
 /// also fit in a pkt-line of the response.
 pub const MAX_REF_NAME: usize = 1_024;

@@ -4,9 +4,7 @@ use std::collections::HashSet;
 use std::io::Write;
 use std::path::Path;
 
-use ecconfigd_git::protocol::{
-    BatchEnd, FetchRequest, Filter, Negotiated, negotiate_v0, negotiate_v2,
-};
+use ecconfigd_git::protocol::{BatchEnd, FetchRequest, Negotiated, negotiate_v0, negotiate_v2};
 use git2::{Oid, Repository};
 
 use super::negotiator::Negotiator;
@@ -68,10 +66,10 @@ impl Fetch<'_> {
         let boundary =
             shallow::boundary(self.repository, self.request, &wants.commits, self.snapshot)?;
         let negotiated = self.negotiate(&wants, boundary.as_ref(), end)?;
-        let FetchRequest { wants: wanted, haves, shallow, filter, .. } = self.request;
+        let FetchRequest { wants: wanted, haves, shallow, .. } = self.request;
         tracing::trace!(
             subcluster = %self.subcluster.name(),
-            "fetch with {} wants, {} haves ({} common), {} shallow, filter {filter:?}: {}",
+            "fetch with {} wants, {} haves ({} common), {} shallow: {}",
             wanted.len(),
             haves.len(),
             negotiated.common.len(),
@@ -111,7 +109,7 @@ impl Fetch<'_> {
         spool_dir: &Path,
     ) -> Result<Spool, Error> {
         let common: Vec<Oid> = negotiated.common.iter().map(|&id| id.into()).collect();
-        if boundary.is_some() || self.request.filter != Filter::ALL || !wants.has_only_commits() {
+        if boundary.is_some() || !wants.has_only_commits() {
             return self.build(wants, boundary, &common, spool_dir, self.should_continue);
         }
         let build = || self.build(wants, boundary, &common, spool_dir, &|| true);
@@ -151,7 +149,6 @@ impl Fetch<'_> {
             common,
             boundary,
             client_shallow: &client_shallow,
-            filter: self.request.filter,
             include_tag: self.request.include_tag,
         };
         let mut builder = self.repository.packbuilder()?;

@@ -2,7 +2,6 @@
 
 use std::collections::HashSet;
 
-use ecconfigd_git::protocol::Filter;
 use git2::{ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
 use super::shallow::{self, ShallowBoundary};
@@ -143,7 +142,6 @@ pub(crate) struct Selection<'a> {
     pub(crate) common: &'a [Oid],
     pub(crate) boundary: Option<&'a ShallowBoundary>,
     pub(crate) client_shallow: &'a HashSet<Oid>,
-    pub(crate) filter: Filter,
     pub(crate) include_tag: bool,
 }
 
@@ -195,29 +193,21 @@ impl Selection<'_> {
         for &id in self.wants.tags.iter().chain(&self.wants.blobs) {
             add(id, None)?;
         }
-        let unshallowed_parents =
-            self.boundary.iter().flat_map(|boundary| &boundary.unshallowed_parents);
-        let named: HashSet<&Oid> = self.wants.commits.iter().chain(unshallowed_parents).collect();
-        for id in commits.send.iter().filter(|id| self.filter.commits || named.contains(id)) {
-            add(*id, None)?;
+        for &id in &commits.send {
+            add(id, None)?;
         }
-        let mut named = ObjectVisitor::new(repository, self.filter, true, add)?;
+        let mut visitor = ObjectVisitor { add };
         let mut seen = tree_walk::Seen::new();
         for &tree in &self.wants.trees {
-            tree_walk::walk_new(repository, tree, &[], &mut seen, &mut named)?;
+            tree_walk::walk_new(repository, tree, &[], &mut seen, &mut visitor)?;
         }
-        let mut reached = ObjectVisitor::new(repository, self.filter, false, add)?;
-        if reached.depth_limit() == 0 {
-            return Ok(());
-        }
-        seen.clear();
         for &id in &commits.send {
             let commit = repository.find_commit(id)?;
             let available = commit.parent_ids().filter(|&parent| commits.is_available(parent));
             let bases = available
                 .map(|parent| Ok(repository.find_commit(parent)?.tree_id()))
                 .collect::<Result<Vec<_>, Error>>()?;
-            tree_walk::walk_new(repository, commit.tree_id(), &bases, &mut seen, &mut reached)?;
+            tree_walk::walk_new(repository, commit.tree_id(), &bases, &mut seen, &mut visitor)?;
         }
         Ok(())
     }
@@ -241,52 +231,22 @@ pub(super) fn annotated_tags(repository: &Repository, snapshot: &Snapshot) -> Ve
 /// Adds an object to a pack, with its file name if it has one.
 pub(super) type Add<'a> = dyn FnMut(Oid, Option<&str>) -> Result<(), Error> + 'a;
 
-struct ObjectVisitor<'a, 'p, 'f> {
-    odb: Odb<'a>,
-    filter: Filter,
-    /// Whether the root trees are explicit wants, which are always sent and do not count toward the depth.
-    is_explicit_want: bool,
-    add: &'p mut Add<'f>,
+struct ObjectVisitor<'a, 'f> {
+    add: &'a mut Add<'f>,
 }
 
-impl<'a, 'p, 'f> ObjectVisitor<'a, 'p, 'f> {
-    fn new(
-        repository: &'a Repository,
-        filter: Filter,
-        is_explicit_want: bool,
-        add: &'p mut Add<'f>,
-    ) -> Result<Self, Error> {
-        Ok(Self { odb: repository.odb()?, filter, is_explicit_want, add })
-    }
-}
-
-impl TreeVisitor for ObjectVisitor<'_, '_, '_> {
+impl TreeVisitor for ObjectVisitor<'_, '_> {
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
-        match self.filter.trees || self.is_explicit_want && path.is_empty() {
-            // libgit2 uses the name as a hint for choosing delta bases.
-            true => (self.add)(tree.id(), name(path)),
-            false => Ok(()),
-        }
+        // libgit2 uses the name as a hint for choosing delta bases.
+        (self.add)(tree.id(), name(path))
     }
 
     fn file(&mut self, entry: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {
         // The commit of a submodule is not in this repository.
-        if !self.filter.blobs || entry.kind() != Some(ObjectType::Blob) {
+        if entry.kind() != Some(ObjectType::Blob) {
             return Ok(());
         }
-        let limit = self.filter.size_limit;
-        match limit == u64::MAX || (self.odb.read_header(entry.id())?.0 as u64) < limit {
-            true => (self.add)(entry.id(), name(path)),
-            false => Ok(()),
-        }
-    }
-
-    fn depth_limit(&self) -> u16 {
-        let limit = match self.filter {
-            Filter { trees: false, blobs: false, .. } => 0,
-            Filter { depth_limit, .. } => u16::try_from(depth_limit).unwrap_or(u16::MAX),
-        };
-        limit.saturating_add(u16::from(self.is_explicit_want))
+        (self.add)(entry.id(), name(path))
     }
 }
 

@@ -1,7 +1,6 @@
 //! Walks the parts of a tree that differ from other trees.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
+use std::collections::HashSet;
 
 use git2::{ObjectType, Oid, Repository, Sort, Tree, TreeEntry};
 
@@ -20,15 +19,10 @@ pub(crate) trait TreeVisitor {
     fn is_special(&self, _entry: &TreeEntry<'_>) -> bool {
         false
     }
-    /// Entries at this depth or deeper are skipped. The root has depth 0.
-    fn depth_limit(&self) -> u16 {
-        u16::MAX
-    }
 }
 
-/// The visited objects, keyed by ID and whether they are trees. With a depth limit, the value is the depth of the
-/// visit, because a tree that recurs closer to the root must be visited again.
-pub(crate) type Seen = HashMap<(Oid, bool), u16>;
+/// The IDs of the visited objects, each with whether it is a tree.
+pub(crate) type Seen = HashSet<(Oid, bool)>;
 
 /// The order in which commits must be walked; see [`walk_new`].
 pub(crate) const PARENTS_FIRST: Sort = Sort::TOPOLOGICAL.union(Sort::REVERSE);
@@ -45,7 +39,7 @@ pub(crate) fn walk_new(
     seen: &mut Seen,
     visit: &mut impl TreeVisitor,
 ) -> Result<(), Error> {
-    Walk { repository, seen, visit }.tree(tree, bases, &mut Vec::new(), 0)
+    Walk { repository, seen, visit }.tree(tree, bases, &mut Vec::new())
 }
 
 /// The entries of a tree, without the prefix and suffix that it shares with `other`. For one change among thousands of
@@ -72,17 +66,11 @@ struct Walk<'a, V> {
 }
 
 impl<V: TreeVisitor> Walk<'_, V> {
-    fn tree(
-        &mut self,
-        id: Oid,
-        bases: &[Oid],
-        path: &mut Vec<u8>,
-        depth: u16,
-    ) -> Result<(), Error> {
-        if bases.contains(&id) || depth >= self.visit.depth_limit() {
+    fn tree(&mut self, id: Oid, bases: &[Oid], path: &mut Vec<u8>) -> Result<(), Error> {
+        if bases.contains(&id) {
             return Ok(());
         }
-        if !self.is_new((id, true), depth) {
+        if !self.seen.insert((id, true)) {
             self.visit.repeated_tree();
             return Ok(());
         }
@@ -91,20 +79,9 @@ impl<V: TreeVisitor> Walk<'_, V> {
         let bases: Vec<Tree<'_>> =
             bases.iter().map(|&base| self.repository.find_tree(base)).collect::<Result<_, _>>()?;
         for entry in differing_entries(&tree, bases.first()) {
-            self.entry(&entry, &bases, path, depth.saturating_add(1))?;
+            self.entry(&entry, &bases, path)?;
         }
         Ok(())
-    }
-
-    fn is_new(&mut self, object: (Oid, bool), depth: u16) -> bool {
-        let depth = if self.visit.depth_limit() < u16::MAX { depth } else { 0 };
-        match self.seen.entry(object) {
-            Entry::Occupied(seen) if *seen.get() <= depth => false,
-            entry => {
-                entry.insert_entry(depth);
-                true
-            }
-        }
     }
 
     fn entry(
@@ -112,7 +89,6 @@ impl<V: TreeVisitor> Walk<'_, V> {
         entry: &TreeEntry<'_>,
         bases: &[Tree<'_>],
         path: &mut Vec<u8>,
-        depth: u16,
     ) -> Result<(), Error> {
         let previous: Vec<TreeEntry<'_>> =
             bases.iter().filter_map(|base| base.get_name_bytes(entry.name_bytes())).collect();
@@ -132,10 +108,8 @@ impl<V: TreeVisitor> Walk<'_, V> {
         if entry.kind() == Some(ObjectType::Tree) {
             let is_tree = |old: &&TreeEntry<'_>| old.kind() == Some(ObjectType::Tree);
             let bases: Vec<Oid> = previous.iter().filter(is_tree).map(TreeEntry::id).collect();
-            self.tree(entry.id(), &bases, path, depth)?;
-        } else if depth < self.visit.depth_limit()
-            && (self.is_new((entry.id(), false), depth) || self.visit.is_special(entry))
-        {
+            self.tree(entry.id(), &bases, path)?;
+        } else if self.seen.insert((entry.id(), false)) || self.visit.is_special(entry) {
             self.visit.file(entry, path)?;
         }
         path.truncate(length);

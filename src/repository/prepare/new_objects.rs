@@ -4,7 +4,6 @@ use std::collections::HashSet;
 use std::io::BufReader;
 use std::path::Path;
 
-use ecconfigd_git::protocol::Filter;
 use git2::{FileMode, Oid, Repository};
 
 use crate::fetch::response;
@@ -33,7 +32,6 @@ pub(super) fn quarantine(
         common: &Vec::from_iter(parent),
         boundary: None,
         client_shallow: &HashSet::new(),
-        filter: Filter::ALL,
         include_tag: false,
     };
     let mut builder = repository.packbuilder()?;

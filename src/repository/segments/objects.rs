@@ -3,7 +3,6 @@
 use std::collections::HashSet;
 use std::path::Path;
 
-use ecconfigd_git::protocol::Filter;
 use git2::{Oid, Repository};
 
 use super::assemble::{PackPart, join};
@@ -35,7 +34,6 @@ impl Objects {
             common: bases,
             boundary: None,
             client_shallow: &HashSet::new(),
-            filter: Filter::ALL,
             include_tag: false,
         };
         let mut objects = Self::default();

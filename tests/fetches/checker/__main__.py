@@ -59,7 +59,7 @@ def _compare(count, rng, source, home, urls):
         if not pairs or rng.random() < 0.4:
             pair = Pair(home, directory, urls)
             differences = pair.clone(version, operations.clone(rng, source))
-            if pair.can_fetch():
+            if pair.exists():
                 pairs[directory] = pair
         else:
             directory, pair = rng.choice(list(pairs.items()))

@@ -42,11 +42,6 @@ class Pair:
             if not self.exists():
                 return []
             states = list(threads.map(self._state, self._paths))
-        if self._is_partial() and len(self.commands) > 1:
-            # git assumes that a client has all trees and blobs of its commits, even those that a filter omitted,
-            # and so omits them again when they are requested.
-            states[0]["objects"] -= {item for item in states[0]["objects"] if item.startswith(("tree", "blob"))
-                                     and item not in states[1]["objects"]}
         return [
             f"{kind}: {side} has {item}"
             for kind in states[0]
@@ -54,13 +49,6 @@ class Pair:
 
     def exists(self):
         return all(path.exists() for path in self._paths)
-
-    def can_fetch(self):
-        """A clone without commits cannot negotiate a fetch."""
-        return self.exists() and "object:type" not in self.commands[0]
-
-    def _is_partial(self):
-        return "--filter" in self.commands[0]
 
     def is_shallow(self):
         return self._shallow(self._paths[1]) != set()

@@ -6,11 +6,6 @@ own server implements them with `git rev-list`, which stops a few commits after 
 shallow boundary as unreachable. ecconfigd follows all parents.
 """
 
-_FILTERS = [
-    "blob:none", "blob:limit=0", "blob:limit=100", "blob:limit=1k", "tree:0", "tree:1", "tree:2", "tree:4",
-    "object:type=blob", "object:type=tree", "object:type=commit", "object:type=tag",
-    "combine:tree:2+blob:none", "combine:object:type=blob+blob:limit=1k"]
-
 
 def clone(random, source):
     options = random.choice([
@@ -19,8 +14,6 @@ def clone(random, source):
         ["--single-branch", "--branch", _short(random.choice(source.branches() + source.tags()))]])
     if random.random() < 0.4:
         options = [*options, *random.choice([[], ["--no-single-branch"]]), _shallow_option(random, source)]
-    if random.random() < 0.3:
-        options = [*options, f"--filter={random.choice(_FILTERS)}"]
     return options
 
 

@@ -43,7 +43,7 @@ class GitHttpBackend:
     def __init__(self, directory, home):
         self._server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), _Handler)
         self._server.variables = environment(
-            home, uploadpack_allowFilter="true", uploadpack_allowAnySHA1InWant="true",
+            home, uploadpack_allowAnySHA1InWant="true",
         ) | {"GIT_PROJECT_ROOT": str(directory), "GIT_HTTP_EXPORT_ALL": "1"}
         threading.Thread(target=self._server.serve_forever, daemon=True).start()
         self.url = f"http://127.0.0.1:{self._server.server_port}"

@@ -1,7 +1,6 @@
 //! Pitfalls 9 and 10: expensive requests, and requests with too many items.
 
 use std::io::Write;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::fixture::pack::Pack;
 use crate::fixture::post::{fetch_v2, line, lines, post, push_body, request_type};
@@ -39,7 +38,8 @@ fn pitfall_10_full_queue_returns_503_with_retry_after() {
     let fields = [("content-type", TYPE), ("git-protocol", "version=2")];
     let post = frame::post("/config/default/git-upload-pack", authorization, &fields);
     let request = |n: u32| {
-        [frame::open(2 * n + 1, &post), frame::last_data(2 * n + 1, &unique_fetch(&head))].concat()
+        [frame::open(2 * n + 1, &post), frame::last_data(2 * n + 1, &uncached_fetch(&head))]
+            .concat()
     };
     // The queue holds 1024 requests. These fill it before the last of the following requests arrives.
     let _waiting: Vec<Raw> = (0..16)
@@ -167,16 +167,14 @@ fn push_large_history(server: &Server) -> String {
     clone.push_file("large/last", "x\n")
 }
 
-/// A clone request with a unique filter that matches everything, because identical packs are only built once.
-fn unique_fetch(head: &str) -> Vec<u8> {
-    static NEXT: AtomicUsize = AtomicUsize::new(1 << 20);
-    let limit = NEXT.fetch_add(1, Ordering::Relaxed);
-    fetch_v2([format!("want {head}"), format!("filter blob:limit={limit}"), "done".into()])
+/// A shallow clone request, because its pack is built each time, whereas that of a full clone is built only once.
+fn uncached_fetch(head: &str) -> Vec<u8> {
+    fetch_v2([format!("want {head}"), "deepen 1".into(), "done".into()])
 }
 
-/// Sends a unique clone request without waiting for the response.
+/// Sends a shallow clone request without waiting for the response.
 fn request_pack(server: &Server, head: &str) -> Raw {
-    let body = unique_fetch(head);
+    let body = uncached_fetch(head);
     let mut raw = Raw::connect(server);
     raw.send(format!(
         "POST /config/default/git-upload-pack HTTP/1.1\r\nHost: x\r\n{}Content-Type: {TYPE}\r\n\

@@ -115,12 +115,12 @@ async fn fetch(
 
 /// Rejects a well-formed request with an `ERR` line, which git displays. Any other error becomes an HTTP status.
 fn rejection(error: Error) -> Result<Body, Error> {
-    use protocol::Error::{Filter, TooMany, Unsupported};
+    use protocol::Error::{TooMany, Unsupported};
     use repository::Error::{InConflict, NotFound, Protocol};
     match error {
         Error::TooLarge(_)
         | Error::Repository(
-            InConflict(_) | NotFound(_) | Protocol(TooMany { .. } | Unsupported(_) | Filter(_)),
+            InConflict(_) | NotFound(_) | Protocol(TooMany { .. } | Unsupported(_)),
         ) => {
             // An `ERR` line is sent without a side-band, so the hints have to be part of the line.
             let (problem, mut lines) = (error.problem(), Vec::new());
