@@ -3,6 +3,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | `remote`, `heads`, `secrets`, `tokens` | [`Remote`] and its API requests |
+//! | `health` | requests `/livez` and `/readyz` |
 //! | `git` | fetches and pushes packs |
 //! | `http` | connects, sends, retries, and decodes error responses (`problem`) |
 //! | [`trust`] | pinned keys, certificate authorities, and the members learned from a trusted server |
@@ -16,6 +17,7 @@ mod credentials;
 mod error;
 mod git;
 mod heads;
+mod health;
 mod http;
 mod limits;
 mod remote;
@@ -33,6 +35,7 @@ pub use git::joint_push::BootUpdate;
 pub use git::push::PushResult;
 pub use git::small_packs::combine_small_packs;
 pub use heads::{HeadsQuery, HeadsResponse};
+pub use health::{HEALTH_TIMEOUT, Health, check_health};
 pub use http::dial::probe_certificate;
 pub use http::problem::{ServerRejection, ServerRejectionKind};
 pub use http::request::percent_encode;

@@ -21,7 +21,9 @@ use crate::http::HttpClient;
 use crate::http::problem::not_an_ecconfigd;
 use crate::http::request::{HttpRequest, RequestContent, StaticHeaders, percent_encode};
 use crate::http::response::{HttpResponse, interrupted};
-use crate::limits::{MAX_JSON_BYTES, QUICK_RESPONSE_TIMEOUT, SLOW_RESPONSE_TIMEOUT};
+use crate::limits::{
+    MAX_JSON_BYTES, QUICK_RESPONSE_TIMEOUT, RESTART_RETRY_DELAYS, SLOW_RESPONSE_TIMEOUT,
+};
 use crate::{Error, sanitize};
 
 /// A connection to a trusted server.
@@ -44,7 +46,7 @@ impl Remote {
     pub fn connect(addresses: &[Address], tls: ClientConfig) -> Result<Self, Error> {
         let addresses: Vec<Address> = addresses.iter().map(Address::with_default_port).collect();
         Ok(Self {
-            client: HttpClient::connect(&addresses, tls)?,
+            client: HttpClient::connect(&addresses, tls, &RESTART_RETRY_DELAYS)?,
             is_get_only: false,
             push_options: Vec::new(),
             may_rebase: false,

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ecconfigd_momentum::{Address, DEFAULT_PORT};
 use ecconfigd_tls as tls;
@@ -27,13 +27,14 @@ pub(crate) struct TlsConnection {
     pub(crate) presents_key: bool,
 }
 
-/// Connects to the first address that is reachable and trusted. If all fail and a server may be restarting, retries a
-/// few times with backoff.
+/// Connects to the first address that is reachable and trusted. If all fail and a server may be restarting, retries
+/// after each of `retry_delays`.
 pub(crate) async fn dial_any<'a>(
     addresses: &'a [Address],
     tls: &Arc<ClientConfig>,
+    retry_delays: &[Duration],
 ) -> Result<(&'a Address, TlsConnection), Error> {
-    let mut delays = RESTART_RETRY_DELAYS.iter();
+    let mut delays = retry_delays.iter();
     loop {
         let mut failures = Vec::new();
         for address in addresses {
@@ -195,7 +196,8 @@ pub fn probe_certificate(address: &Address) -> Result<CertificateDer<'static>, E
         .build()
         .map_err(|e| Error::io("set up the connection", e))?;
     let config = Arc::new(config);
-    let connection = runtime.block_on(dial_any(std::slice::from_ref(address), &config));
+    let connection =
+        runtime.block_on(dial_any(std::slice::from_ref(address), &config, &RESTART_RETRY_DELAYS));
     let certificate = connection.map(|(_, connection)| connection.certificate);
     runtime.shutdown_background();
     certificate

@@ -28,7 +28,7 @@ use self::connection::HttpConnection;
 use self::dial::dial_any;
 use self::request::{HttpRequest, RequestError, RequestStream, SendError};
 use self::response::HttpResponse;
-use crate::limits::{MAX_BUSY_RETRIES, MAX_RETRY_AFTER};
+use crate::limits::{MAX_BUSY_RETRIES, MAX_RETRY_AFTER, RESTART_RETRY_DELAYS};
 use crate::{Credentials, Error};
 
 pub(crate) struct HttpClient {
@@ -53,14 +53,18 @@ pub(crate) struct HttpClient {
 }
 
 impl HttpClient {
-    /// Connects to the first address that is reachable and trusted.
-    pub(crate) fn connect(addresses: &[Address], tls: ClientConfig) -> Result<Self, Error> {
+    /// Connects to the first address that is reachable and trusted. See [`dial_any`] for `retry_delays`.
+    pub(crate) fn connect(
+        addresses: &[Address],
+        tls: ClientConfig,
+        retry_delays: &[Duration],
+    ) -> Result<Self, Error> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .map_err(|e| Error::io("set up the connection", e))?;
         let tls = Arc::new(tls);
-        let (address, dialed) = runtime.block_on(dial_any(addresses, &tls))?;
+        let (address, dialed) = runtime.block_on(dial_any(addresses, &tls, retry_delays))?;
         let address = address.clone();
         let (certificate, presents_key) = (dialed.certificate.clone(), dialed.presents_key);
         let connection = Some(runtime.block_on(HttpConnection::open(&address, dialed))?);
@@ -165,7 +169,7 @@ impl HttpClient {
                 return Ok(connection);
             }
             let addresses = std::slice::from_ref(&self.address);
-            let (address, dialed) = dial_any(addresses, &self.tls).await?;
+            let (address, dialed) = dial_any(addresses, &self.tls, &RESTART_RETRY_DELAYS).await?;
             HttpConnection::open(address, dialed).await
         })?;
         self.connection = Some(connection);

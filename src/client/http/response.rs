@@ -84,7 +84,8 @@ impl<'a> HttpResponse<'a> {
         value.and_then(|value| value.split(';').next()).unwrap_or_default().trim()
     }
 
-    fn reader(self) -> ResponseReader<'a> {
+    /// The body, whatever the status.
+    pub(crate) fn reader(self) -> ResponseReader<'a> {
         ResponseReader { runtime: self.runtime, body: self.body, chunk: Bytes::new() }
     }
 
