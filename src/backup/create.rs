@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::files::if_present;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::state_format;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_replication as replication;
 use ecconfigd_repository::{
@@ -18,7 +19,7 @@ use ecconfigd_repository::{
 
 use super::Error;
 use super::file_rules::{self, INTRODUCTION, PLAIN, PRIVATE, STATE, in_repository};
-use super::manifest::{self, ArchiveFormat, ArchivedMember, SubclusterSummary};
+use super::manifest::{ArchiveFormat, ArchivedMember, SubclusterSummary};
 use super::writer::Writer;
 
 /// Maximum number of passes over the objects of a repository. If it is repacked during a pass, the next pass finds the
@@ -47,7 +48,7 @@ pub fn create(layout: &Layout, to: impl Write) -> Result<BackupReport, Error> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut writer = Writer::new(to, &layout.state(), now.as_secs() as i64)?;
     let format = ArchiveFormat {
-        format: manifest::FORMAT,
+        format: state_format::FORMAT,
         program: env!("CARGO_PKG_VERSION").into(),
         made: now.as_secs() as i64,
         member: member(layout)?,

@@ -27,17 +27,25 @@ pub enum Error {
     /// The input is not a backup.
     #[error("not an ecconfigd backup: {0}")]
     NotABackup(String),
+    /// The backup is in an older format.
+    #[error(
+        "the backup is in an older format ({format}), which this version cannot read\n\
+         note: it is a tar archive, and its repositories in ecconfigd/repo are plain git\n\
+         hint: to extract them, run `tar -xf FILE ecconfigd/repo`"
+    )]
+    Older {
+        /// The format number.
+        format: u64,
+    },
     /// A newer version of ecconfigd created the backup.
     #[error(
-        "unsupported backup format {format}\n\
-         note: ecconfigd {} reads formats up to {}\n\
-         hint: use ecconfigd {program} or later",
-        env!("CARGO_PKG_VERSION"),
-        super::manifest::FORMAT
+        "the backup was created by a newer ecconfigd (format {format})\n\
+         note: it is a tar archive, and its repositories in ecconfigd/repo are plain git\n\
+         hint: use ecconfigd {program} or later"
     )]
     Newer {
-        /// The format version.
-        format: u32,
+        /// The format number.
+        format: u64,
         /// The version of ecconfigd that created it.
         program: String,
     },
@@ -76,8 +84,8 @@ impl Error {
 
     /// Whether the content is invalid, as opposed to unreadable.
     pub fn is_content_error(&self) -> bool {
-        use Error::{Corrupt, CorruptRepository, Newer, NotABackup};
-        matches!(self, Corrupt(_) | Newer { .. } | NotABackup(_) | CorruptRepository { .. })
+        use Error::{Corrupt, CorruptRepository, NotABackup};
+        matches!(self, Corrupt(_) | NotABackup(_) | CorruptRepository { .. })
     }
 
     /// Whether the disk is full.

@@ -19,7 +19,7 @@ pub(super) const PRIVATE: [&str; 6] = [
 /// The private keys for secrets, below [`STATE`].
 pub(super) const SECRET_KEYS: &str = "secret-keys";
 /// World-readable files below [`STATE`].
-pub(super) const PLAIN: [&str; 2] = ["nodes", "apache/server.crt"];
+pub(super) const PLAIN: [&str; 3] = ["format", "nodes", "apache/server.crt"];
 /// The cluster's member list.
 pub(super) const INTRODUCTION: &str = "cluster/introduction";
 

@@ -7,20 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use super::checksum::Checksum;
 
-/// The current format version. Archives with a later version are rejected.
-pub(super) const FORMAT: u32 = 1;
-
 /// The header: the first file of an archive. Newer versions of the format keep these fields.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ArchiveFormat {
-    /// The format version.
+    /// See [`ecconfigd_base::state_format`].
     pub format: u32,
     /// The version of the program that created the archive.
     pub program: String,
     /// The creation time in Unix seconds.
     pub made: i64,
     /// Set if the server was a cluster member.
-    #[serde(default)]
     pub member: Option<ArchivedMember>,
 }
 

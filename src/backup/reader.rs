@@ -1,11 +1,13 @@
 //! Extracts archives. Writes only allowlisted files, each at most once, into a private directory.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, OpenOptions, Permissions};
 use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::state_format::FORMAT;
 use ecconfigd_repository::SubclusterName;
 use serde::de::DeserializeOwned;
 use tar::{Archive, Entries, EntryType};
@@ -14,10 +16,21 @@ use super::Error;
 use super::checksum::{Checksum, ChecksumReader};
 use super::create::DIRECTORIES;
 use super::file_rules::{self, MAX_ENTRIES, in_repository, rule_for};
-use super::manifest::{self, ArchiveFormat, Manifest};
+use super::manifest::{ArchiveFormat, Manifest};
 
 const NOT_TAR: &str = "the file is not a tar archive\n\
      hint: if it is compressed, decompress it first, as in `zcat FILE | ecconfigd verify -`";
+
+/// Looks only at the two fields that the header has in every format.
+fn check_format(header: &serde_json::Value) -> Result<(), Error> {
+    let Some(format) = header["format"].as_u64() else { return Ok(()) };
+    let program = header["program"].as_str().unwrap_or("?").escape_debug().to_string();
+    match format.cmp(&FORMAT.into()) {
+        Ordering::Less => Err(Error::Older { format }),
+        Ordering::Equal => Ok(()),
+        Ordering::Greater => Err(Error::Newer { format, program }),
+    }
+}
 
 /// An archive whose header file has been read.
 pub(super) struct Reader<'a, R: Read> {
@@ -28,7 +41,7 @@ pub(super) struct Reader<'a, R: Read> {
 }
 
 impl<'a, R: Read> Reader<'a, R> {
-    /// Reads the header file. Fails if the input is not a backup or has a newer format.
+    /// Reads the header file. Fails if the input is not a backup or has another format.
     pub(super) fn new(archive: &'a mut Archive<R>) -> Result<Self, Error> {
         // Each entry's header holds its name and length. Extensions that override them are rejected as unknown entry
         // types.
@@ -46,12 +59,7 @@ impl<'a, R: Read> Reader<'a, R> {
             )));
         }
         let (format, sum) = json::<serde_json::Value>(first, file_rules::FORMAT)?;
-        let version = |name: &str| format.get(name).cloned().unwrap_or_default();
-        if let Some(newer) = version("format").as_u64().filter(|&n| n > u64::from(manifest::FORMAT))
-        {
-            let program = version("program").as_str().unwrap_or("?").escape_debug().to_string();
-            return Err(Error::Newer { format: newer.try_into().unwrap_or(u32::MAX), program });
-        }
+        check_format(&format)?;
         let format = serde_json::from_value(format)
             .map_err(|error| not_a_backup(&format!("{}: {error}", file_rules::FORMAT)))?;
         let files = [(file_rules::FORMAT.to_owned(), sum)].into();

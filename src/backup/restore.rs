@@ -12,6 +12,7 @@ use std::path::Path;
 
 use ecconfigd_base::files::{if_present, sync_dir, sync_tree};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::state_format;
 use ecconfigd_momentum::is_same_node;
 use tar::Archive;
 
@@ -26,7 +27,7 @@ const UNFINISHED: &str = ".restoring";
 /// The directory's name after verification, when all that remains is to move its content into place.
 const EXTRACTED: &str = ".restored";
 /// Names that are ignored when checking that the directory is empty.
-const IGNORED_NAMES: [&str; 4] = ["lock", "lost+found", UNFINISHED, EXTRACTED];
+const IGNORED_NAMES: [&str; 5] = ["format", "lock", "lost+found", UNFINISHED, EXTRACTED];
 
 /// The role of the restored server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +65,8 @@ pub fn restore(
         let _ = fs::remove_dir_all(&unfinished);
     }
     let summaries = restored?;
+    // The files are moved one at a time, and the next start must accept the directory in order to finish that.
+    state_format::record(layout).map_err(Error::file(&layout.state_format()))?;
     let extracted = state.join(EXTRACTED);
     fs::rename(&unfinished, &extracted)
         .and_then(|()| sync_dir(&state))

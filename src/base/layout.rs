@@ -30,6 +30,11 @@ impl Layout {
         self.root.join("var/ecconfigd")
     }
 
+    /// The number of the format that [`Layout::state`] is in: `/var/ecconfigd/format`.
+    pub fn state_format(&self) -> PathBuf {
+        self.state().join("format")
+    }
+
     /// One bare repository for each subcluster: `/var/ecconfigd/repo`.
     pub fn repositories(&self) -> PathBuf {
         self.state().join("repo")
@@ -185,6 +190,7 @@ mod tests {
         let layout = Layout::new("/demo");
         let paths = [
             layout.state(),
+            layout.state_format(),
             layout.repositories(),
             layout.removed(),
             layout.certificates(),

@@ -21,6 +21,7 @@ pub mod print;
 pub mod process;
 pub mod secret_path;
 pub mod skip;
+pub mod state_format;
 pub mod supervisor;
 pub mod system_error;
 pub mod time;

@@ -11,7 +11,7 @@ use ecconfigd_backup as backup;
 use ecconfigd_base::json::{self, JsonError};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
-use ecconfigd_replication::LogFormatError;
+use ecconfigd_base::state_format::StateFormatError;
 use ecconfigd_repository as repository;
 use ecconfigd_subversion::{import, takeover};
 use ecconfigd_tls as tls;
@@ -111,12 +111,7 @@ impl Failure {
 
     /// The replication log in `dir` cannot be used.
     pub(super) fn log_unusable(dir: &Path, error: &io::Error) -> Self {
-        let is_format = error.get_ref().is_some_and(|cause| cause.is::<LogFormatError>());
         match error.kind() {
-            _ if is_format => Self::config(format!(
-                "cannot use the replication log in {}: {error}",
-                dir.display()
-            )),
             ErrorKind::StorageFull
             | ErrorKind::ReadOnlyFilesystem
             | ErrorKind::PermissionDenied => Self::cannot_write(dir, error),
@@ -213,6 +208,12 @@ fn advice(error: &io::Error) -> &'static str {
     }
 }
 
+impl From<StateFormatError> for Failure {
+    fn from(error: StateFormatError) -> Self {
+        Self::config(error)
+    }
+}
+
 impl From<accounts::Error> for Failure {
     fn from(error: accounts::Error) -> Self {
         use accounts::Error::{
@@ -239,7 +240,7 @@ impl From<accounts::Error> for Failure {
 
 impl From<backup::Error> for Failure {
     fn from(error: backup::Error) -> Self {
-        use backup::Error::{File, Rejected, Write};
+        use backup::Error::{File, Newer, Older, Rejected, Write};
         match &error {
             _ if error.is_disk_full() => {
                 Self::cannot_create(format!("{error}{}", advice(&ErrorKind::StorageFull.into())))
@@ -248,6 +249,7 @@ impl From<backup::Error> for Failure {
                 Self::cannot_create(format!("{error}{}", advice(source)))
             }
             Rejected(_) => Self::usage(error),
+            Older { .. } | Newer { .. } => Self::config(error),
             _ if error.is_content_error() => Self::data(error),
             _ => Self::system(error),
         }

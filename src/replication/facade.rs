@@ -62,7 +62,7 @@ impl Log {
     /// in the cluster. Blocks until the repositories contain all acknowledged changes, or until a timeout.
     ///
     /// # Errors
-    /// If the log cannot be opened, is damaged, or has an unsupported format ([`crate::LogFormatError`]).
+    /// If the log cannot be opened or is damaged.
     pub fn start(config: LogConfig, name: String) -> io::Result<Self> {
         let member = config.start(&name)?;
         let runtime = config.runtime.clone();

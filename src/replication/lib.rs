@@ -6,7 +6,7 @@
 //! | module | content |
 //! |---|---|
 //! | `facade` | [`Log`], the API for the rest of the program |
-//! | `member`, `start`, `shutdown` | starting and stopping a member; `start` checks the log format |
+//! | `member`, `start`, `shutdown` | starting and stopping a member |
 //! | `log` | local storage of the entries, the vote and the state, with a write-ahead log |
 //! | `proposal` | entries, their submission to the leader, and pending requests; `v1` reads entries of version 4.2 |
 //! | `state_machine` | performs the effects of commands in the repositories; checkpoints and snapshots |
@@ -68,9 +68,7 @@ pub use leadership::channel::{LeaderCallError, LeaderChannel, LeaderHandler, Lea
 pub use membership::{ClusterMembers, Introduction};
 pub use node_reports::{NodeReportResponses, NodeReportSource};
 pub use recover::{RecoveryError, recover};
-pub use start::{
-    LogConfig, LogFormatError, known_members, move_repositories_aside, restore_membership,
-};
+pub use start::{LogConfig, known_members, move_repositories_aside, restore_membership};
 pub use status::LogStatus;
 pub use sync::api_tokens::ApiTokenLog;
 pub use sync::key_file::{check_key_file, stored_secret_keys};

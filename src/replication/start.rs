@@ -30,33 +30,6 @@ struct Identity {
     /// The log ID. Every new log gets a new ID, so that a member that has lost its disk cannot vote twice.
     id: u64,
     name: String,
-    /// See [`LOG_FORMAT`]; versions up to 4.2 wrote none. The package scripts look for this field in the write-ahead
-    /// log (`packaging/lib/old-cluster`).
-    log_format: Option<u32>,
-}
-
-/// The format of the entries, rows and member requests that this version writes.
-const LOG_FORMAT: u32 = 2;
-
-/// This version does not support the log's format. A restart does not help.
-#[derive(Debug, thiserror::Error)]
-pub enum LogFormatError {
-    /// The log belongs to a cluster of version 4.2 or older, whose members cannot be upgraded one at a time.
-    #[error(
-        "this server belongs to a cluster of ecconfigd 4.2 or older, which cannot be upgraded one member at \
-         a time\n\
-         note: nothing was changed\n\
-         note: recovery keeps repositories, accounts, node keys, audit records and holds\n\
-         hint: stop and upgrade all members, then run `ecconfigd recover --force-new-cluster` on the member \
-         with the newest data and start it\n\
-         hint: on each other member, run `eccfg join HOST` and start it"
-    )]
-    OldCluster,
-    /// The program has been downgraded.
-    #[error(
-        "the log was written by a newer ecconfigd (log format {0})\nhint: reinstall the newer version"
-    )]
-    Newer(u32),
 }
 
 /// The configuration and resources of a [`crate::Log`].
@@ -104,17 +77,8 @@ impl LogConfig {
             identity.id,
             introduction.members.clone(),
         )?);
-        match known.as_ref().map(|known| known.log_format) {
-            Some(None) if is_clustered || !state.current().admissions.is_empty() => {
-                return Err(io::Error::other(LogFormatError::OldCluster));
-            }
-            Some(Some(format)) if format > LOG_FORMAT => {
-                return Err(io::Error::other(LogFormatError::Newer(format)));
-            }
-            _ if known.as_ref() != Some(&identity) => {
-                database.put(&[metadata_row(IDENTITY, &identity)?])
-            }
-            _ => {}
+        if known.as_ref() != Some(&identity) {
+            database.put(&[metadata_row(IDENTITY, &identity)?]);
         }
         let stale_log = StaleLog::check(database.clone())?;
         let inbox = Arc::new(Inbox::open(self.store.dir())?);
@@ -214,7 +178,7 @@ fn identity(
         Some(known) => (known.id, if is_clustered { &known.name } else { name }),
         None => (getrandom::u64().map_err(io::Error::other)?, name),
     };
-    Ok((Identity { id, name: name.to_owned(), log_format: Some(LOG_FORMAT) }, known))
+    Ok((Identity { id, name: name.to_owned() }, known))
 }
 
 /// Removes packs that no entry refers to.

@@ -8,6 +8,8 @@ use clap::{Parser, ValueEnum};
 use ecconfigd_base::audit::{self, AuditNotes};
 use ecconfigd_base::files::{Owner, OwnerError, become_user_by_name, is_controlled_by_root};
 use ecconfigd_base::help::{examples, exit_status};
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::state_format::{self, StateFormatError};
 use ecconfigd_base::{print, process};
 use nix::unistd::geteuid;
 
@@ -68,7 +70,12 @@ fn after_help() -> String {
 /// Runs create_ssl_cert with this process's arguments. Exit codes follow sysexits(3).
 pub fn main() -> ExitCode {
     process::harden();
-    let code = match Arguments::try_parse().map(Arguments::run) {
+    let arguments = Arguments::try_parse();
+    if let Ok(Err(error)) = arguments.as_ref().map(Arguments::check_state_format) {
+        print::error(error);
+        return ExitCode::from(78);
+    }
+    let code = match arguments.map(Arguments::run) {
         Ok(Ok(report)) => {
             print::text(&report);
             0
@@ -99,6 +106,14 @@ fn with_hint(error: &Error) -> String {
 }
 
 impl Arguments {
+    /// Fails if the output directory belongs to a server whose state is in another format.
+    fn check_state_format(&self) -> Result<(), StateFormatError> {
+        let prefix = self.prefix.canonicalize().unwrap_or_default();
+        let mut layouts = prefix.ancestors().map(Layout::new);
+        let server = layouts.find(|layout| layout.certificates() == prefix);
+        server.map_or(Ok(()), |layout| state_format::check(&layout))
+    }
+
     /// Creates the certificate and returns a summary to print.
     fn run(self) -> Result<String, Error> {
         audit::remember_operator();

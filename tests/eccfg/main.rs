@@ -58,5 +58,4 @@ mod trial;
 mod trust;
 mod unusual_locations;
 mod update_stages;
-mod upgrade;
 mod version;

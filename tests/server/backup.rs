@@ -265,21 +265,6 @@ fn corrupt_backup_is_detected_and_not_restored() {
     assert!(found > 20, "{found}");
 }
 
-#[test]
-fn newer_backup_format_is_rejected() {
-    let server = Server::start();
-    let file = backup(&server, "backup.tar");
-    let mut bytes = fs::read(&file).unwrap();
-    let (old, new) = (b"\"format\": 1,", b"\"format\": 7,");
-    let at = bytes.windows(old.len()).position(|window| window == old).unwrap();
-    bytes[at..at + new.len()].copy_from_slice(new);
-    fs::write(&file, &bytes).unwrap();
-    for output in [verify(&file), restore(&file, &[]).1] {
-        assert_eq!(output.status.code(), Some(EX_DATAERR));
-        assert!(text(&output).contains("unsupported backup format 7"), "{}", text(&output));
-    }
-}
-
 /// Each case inserts one malicious entry among valid ones.
 #[test]
 fn malicious_archive_cannot_write_outside_the_state_directory() {
@@ -429,7 +414,8 @@ fn next_start_completes_or_discards_an_interrupted_restore() {
         let mut tar = Command::new("tar");
         succeeds(tar.arg("-C").arg(&leftover).arg("-xf").arg(&file).output().unwrap());
         if is_complete {
-            // Some files have been moved already.
+            // The format is recorded, and some files have been moved already.
+            fs::copy(leftover.join("ecconfigd/format"), server.state("format")).unwrap();
             fs::rename(leftover.join("ecconfigd/accounts"), server.state("accounts")).unwrap();
         }
         let server = server.start_again(Options::default());

@@ -18,8 +18,17 @@ use crate::fixture::{
     BINARY, Options, Random, Server, ecconfigd, eventually, fails, private_mounts, rounds, succeeds,
 };
 
-const STATE: [&str; 8] =
-    ["accounts", "accounts.lock", "apache", "cluster", "initial-passwords", "lock", "repo", "tmp"];
+const STATE: [&str; 9] = [
+    "accounts",
+    "accounts.lock",
+    "apache",
+    "cluster",
+    "format",
+    "initial-passwords",
+    "lock",
+    "repo",
+    "tmp",
+];
 
 #[test]
 fn modes_are_the_same_under_any_umask() {

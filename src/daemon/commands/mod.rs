@@ -16,6 +16,8 @@ mod users;
 
 use std::process::ExitCode;
 
+use ecconfigd_base::state_format;
+
 use super::args::{Args, HostCommand, MembersCommand, NotifyCommand, TokenCommand, UsersCommand};
 use super::failure::Failure;
 use super::start::state_directory;
@@ -23,7 +25,7 @@ use super::start::state_directory;
 /// Runs a command, and returns its exit code.
 ///
 /// # Errors
-/// If the command fails, or the server's files are unreadable or not mounted.
+/// If the command fails, or the server's files are unreadable, not mounted or in another format.
 pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failure> {
     match command {
         HostCommand::Ping { nagios: true, .. } => return Ok(nagios::run(args, nagios::ping)),
@@ -37,6 +39,10 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
     // `ping` needs only the running server.
     if !matches!(command, HostCommand::Ping { .. }) {
         state_directory::check_available(layout)?;
+    }
+    // These two do not use the state directory.
+    if !matches!(command, HostCommand::Ping { .. } | HostCommand::Verify { target: Some(_), .. }) {
+        state_format::check(layout)?;
     }
     let result = match command {
         HostCommand::Passwd(options) => users::passwd(layout, options),

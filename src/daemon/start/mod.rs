@@ -16,6 +16,7 @@ use std::time::SystemTime;
 use ecconfigd_accounts as accounts;
 use ecconfigd_backup as backup;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::state_format;
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_replication::{Log, LogConfig};
 use ecconfigd_repository::Store;
@@ -58,8 +59,11 @@ impl OpenedState {
     pub(crate) fn open(args: &Args) -> Result<Self, Failure> {
         system_limits::check_threads().map_err(Failure::cannot_spawn_thread)?;
         let layout = args.layout();
+        state_format::check(&layout)?;
         first_start::create_state(&layout)?;
         let lock = lock::acquire(&layout)?;
+        state_format::record(&layout)
+            .map_err(|error| Failure::cannot_write(&layout.state_format(), &error))?;
         backup::complete_restore(&layout)?;
         let has_lost_log = first_start::move_repositories_aside(&layout)?;
         first_start::create_directories(&layout)?;

@@ -8,6 +8,7 @@ use std::path::Path;
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::state_format;
 use nix::unistd::{User, geteuid};
 
 use super::first_start;
@@ -63,6 +64,7 @@ pub(crate) fn create_state(layout: &Layout) -> Result<(), Failure> {
 
 /// Creates the directory as root, and makes `user` its owner.
 fn create_state_owned_by(layout: &Layout, user: &User) -> Result<(), Failure> {
+    state_format::check(layout)?;
     first_start::create_state(layout)?;
     let state = layout.state();
     let failed = |e| Failure::cannot_create(format!("cannot use {}: {e}", state.display()));

@@ -4,6 +4,7 @@ use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
 
 use ecconfigd_api::{AdmitRequest, MemberList};
+use ecconfigd_base::state_format;
 use ecconfigd_base::{files, json};
 use ecconfigd_client::{self as client, Remote};
 use ecconfigd_momentum::{Address, is_same_node, peers};
@@ -130,6 +131,7 @@ fn is_configured_server(session: &Session) -> Result<bool, Error> {
 
 /// Requests an introduction from the cluster and stores it for this machine's ecconfigd to read at its next start.
 fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error> {
+    state_format::check(&session.layout).map_err(|error| Error::refused(error, []))?;
     let body = AdmitRequest { name: own_name(session)?, key: key.to_string() };
     // The introduction is opaque to eccfg.
     let introduction: Value = remote.send(Method::POST, "/members", &body)?;

@@ -1,0 +1,98 @@
+//! The format number of a state directory.
+//!
+//! One number covers everything that a server stores, its backups and its messages to other members. Every program
+//! checks it before it writes to the directory, so that data in another format is never misread or overwritten.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::PathBuf;
+
+use crate::files;
+use crate::layout::Layout;
+
+/// The format that this version reads and writes.
+pub const FORMAT: u32 = 3;
+
+/// Names that exist only once a server has run or a backup was restored. Both record the format first. Repositories,
+/// accounts and certificates are not listed, because an administrator or a takeover may supply them before the first
+/// start.
+const SERVER_FILES: [&str; 8] = [
+    "cluster/log",
+    "cluster/journal-1",
+    "cluster/journal-2",
+    "logins",
+    "node-keys",
+    "nodes",
+    "secret-keys",
+    ".restored",
+];
+
+/// Maximum number of bytes that are read from the format file.
+const MAX_LENGTH: u64 = 32;
+
+/// Why this version must not use a state directory.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the message describes each variant and its fields")]
+pub enum StateFormatError {
+    #[error(
+        "{state} is in an older format, which this version cannot read\n\
+         note: nothing was changed\n\
+         note: its repositories in {state}/repo are plain git\n\
+         hint: to start a new server with only those repositories, run `mkdir -m 700 {state}.old && find {state} \
+         -mindepth 1 -maxdepth 1 ! -name lost+found -exec mv -t {state}.old {{}} + && cp -a {state}.old/repo {state}`"
+    )]
+    Older { state: PathBuf },
+    #[error(
+        "{state} was written by a newer ecconfigd (format {format})\n\
+         note: nothing was changed\n\
+         note: its repositories in {state}/repo are plain git\n\
+         hint: reinstall the newer version"
+    )]
+    Newer { state: PathBuf, format: u32 },
+    #[error(
+        "cannot read the format number in {file}: {source}\n\
+         note: nothing was changed\n\
+         hint: if this version wrote the directory, run `echo {FORMAT} >{file}`"
+    )]
+    Unreadable { file: PathBuf, source: io::Error },
+}
+
+/// Checks that the state directory has this version's format, or that no server has used it yet. Writes nothing.
+///
+/// # Errors
+/// If it has another format, or the format file is unreadable.
+pub fn check(layout: &Layout) -> Result<(), StateFormatError> {
+    let state = layout.state();
+    let file = layout.state_format();
+    if !file.exists() {
+        let is_used = SERVER_FILES.iter().any(|name| state.join(name).exists());
+        // A server that is starting for the first time may have written both since the first look.
+        if is_used && !file.exists() {
+            return Err(StateFormatError::Older { state });
+        }
+        return Ok(());
+    }
+    match read(layout) {
+        Ok(FORMAT) => Ok(()),
+        Ok(format) if format > FORMAT => Err(StateFormatError::Newer { state, format }),
+        Ok(_) => Err(StateFormatError::Older { state }),
+        Err(source) => Err(StateFormatError::Unreadable { file, source }),
+    }
+}
+
+fn read(layout: &Layout) -> io::Result<u32> {
+    let text = io::read_to_string(File::open(layout.state_format())?.take(MAX_LENGTH))?;
+    text.trim().parse().map_err(io::Error::other)
+}
+
+/// Durably records the format in a directory that has passed [`check`]. The caller must hold the server's lock.
+///
+/// # Errors
+/// If the file cannot be written.
+pub fn record(layout: &Layout) -> io::Result<()> {
+    let file = layout.state_format();
+    if file.exists() {
+        return Ok(());
+    }
+    files::replace(&file, &format!("{FORMAT}\n"), 0o644, None)
+}

@@ -1,0 +1,149 @@
+//! Data in another format is rejected with exit code 78, and left exactly as it is.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use ecconfigd_base::state_format::FORMAT;
+
+use crate::fixture::{Options, Server, ecconfigd, succeeds, text};
+
+const START: &str = "--listen 127.0.0.1:0";
+const RECOVER: &str = "recover --force-new-cluster";
+
+/// The content of every file below a directory. Directories have none.
+fn contents(directory: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            found.extend(contents(&path));
+        }
+        let content = fs::read(&path).ok();
+        found.insert(path, content);
+    }
+    found
+}
+
+/// Asserts that a command exits with code 78 and changes nothing in `directory`. Returns its output.
+#[track_caller]
+fn rejection(server: &Server, command: &str, directory: &Path) -> String {
+    let before = contents(directory);
+    let mut program = ecconfigd();
+    program.arg("--root").arg(&server.root).args(command.split(' ')).current_dir(&server.root);
+    let output = program.output().unwrap();
+    assert_eq!(output.status.code(), Some(78), "{command}: {}", text(&output));
+    assert!(before == contents(directory), "{command} changed {}", directory.display());
+    text(&output)
+}
+
+/// A stopped server with two revisions in `default`, and its backup in `backup.tar`.
+fn stopped_server() -> Server {
+    let mut server = Server::start();
+    server.git().clone_of("default").push_file("a.conf", "# kept\n");
+    let backup = server.root.join("backup.tar");
+    succeeds(server.ecconfigd(&["backup", backup.to_str().unwrap()], ""));
+    assert!(server.stop().success());
+    server
+}
+
+#[test]
+fn no_command_changes_a_state_directory_in_another_format() {
+    let server = stopped_server();
+    let file = server.state("format");
+    assert_eq!(fs::read_to_string(&file).unwrap(), format!("{FORMAT}\n"));
+    for (content, expected) in [
+        (Some((FORMAT + 1).to_string()), "newer ecconfigd"),
+        (Some((FORMAT - 1).to_string()), "are plain git"),
+        (Some(String::new()), "cannot read the format number"),
+        (None, "are plain git"),
+    ] {
+        match content {
+            Some(content) => fs::write(&file, content).unwrap(),
+            None => fs::remove_file(&file).unwrap(),
+        }
+        for command in [
+            START,
+            RECOVER,
+            "restore backup.tar",
+            "backup other.tar",
+            "passwd admin",
+            "users add auditor",
+            "users delete ecuser",
+            "import-svn west dump",
+            "takeover",
+        ] {
+            let printed = rejection(&server, command, &server.state(""));
+            assert!(printed.contains(expected), "{command}: {printed}");
+        }
+    }
+}
+
+#[test]
+fn other_programs_do_not_write_to_an_older_state_directory() {
+    let leader = Server::start();
+    let server = stopped_server();
+    fs::remove_file(server.state("format")).unwrap();
+    let before = contents(&server.state(""));
+
+    let mut renew = Command::new(env!("CARGO_BIN_EXE_create_ssl_cert"));
+    renew.args(["ecconfigd", "localhost"]).arg(server.state("apache"));
+    assert_eq!(renew.output().unwrap().status.code(), Some(78));
+
+    let fingerprint = ecconfigd_tls::fingerprint(&leader.state("apache")).unwrap().to_string();
+    let mut join = Command::new(env!("CARGO_BIN_EXE_eccfg"));
+    join.arg("--root").arg(&server.root).args(["-u", "admin", "-p", &leader.password("admin")]);
+    join.args(["join", "--fingerprint", &fingerprint, &leader.address.to_string()]);
+    let output = join.output().unwrap();
+    assert!(!output.status.success() && text(&output).contains("older format"), "{output:?}");
+    assert!(before == contents(&server.state("")));
+}
+
+#[test]
+fn hint_for_an_older_state_directory_starts_a_server_with_its_repositories() {
+    let server = stopped_server();
+    fs::remove_file(server.state("format")).unwrap();
+    let printed = rejection(&server, RECOVER, &server.state(""));
+    let hint = printed.split('`').nth(1).unwrap();
+    succeeds(Command::new("sh").args(["-c", hint]).output().unwrap());
+    let server = server.start_again(Options::default());
+    assert_eq!(server.revision("default"), 2);
+    assert!(server.root.join("var/ecconfigd.old/cluster/log").exists());
+}
+
+#[test]
+fn format_is_known_without_the_cluster_directory_and_in_an_unpacked_backup() {
+    let server = stopped_server();
+    fs::remove_dir_all(server.state("cluster")).unwrap();
+    let mut server = server.start_again(Options::default());
+    assert!(server.stop().success());
+
+    fs::remove_dir_all(server.state("")).unwrap();
+    let mut tar = Command::new("tar");
+    tar.args(["-xf", "backup.tar", "-C", "var", "ecconfigd"]).current_dir(&server.root);
+    succeeds(tar.output().unwrap());
+    assert!(server.state("format").exists());
+    assert_eq!(server.start_again(Options::default()).revision("default"), 2);
+}
+
+#[test]
+fn backup_in_another_format_is_not_restored() {
+    let server = stopped_server();
+    fs::remove_dir_all(server.state("")).unwrap();
+    let backups = server.root.join("backups");
+    fs::create_dir(&backups).unwrap();
+    for (format, expected) in [(FORMAT - 1, "older format"), (FORMAT + 1, "newer ecconfigd")] {
+        let header = format!(r#"{{"format": {format}, "program": "99.0.0"}}"#);
+        let mut entry = tar::Header::new_ustar();
+        entry.set_size(header.len() as u64);
+        let mut archive = tar::Builder::new(Vec::new());
+        archive.append_data(&mut entry, "ecconfigd-backup/format.json", header.as_bytes()).unwrap();
+        fs::write(backups.join("other.tar"), archive.into_inner().unwrap()).unwrap();
+        for command in ["restore backups/other.tar", "verify backups/other.tar"] {
+            let printed = rejection(&server, command, &backups);
+            assert!(printed.contains(expected) && printed.contains("are plain git"), "{printed}");
+        }
+    }
+    succeeds(server.ecconfigd(&["restore", server.root.join("backup.tar").to_str().unwrap()], ""));
+}
