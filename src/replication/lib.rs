@@ -8,6 +8,7 @@
 //! | `facade` | [`Log`], the API for the rest of the program |
 //! | `member`, `start`, `shutdown` | starting and stopping a member |
 //! | `log` | local storage of the entries, the vote and the state, with a write-ahead log |
+//! | `newer_log` | tells a log that a newer version has written from a damaged one |
 //! | `proposal` | entries, their submission to the leader, and pending requests; `v1` reads entries of version 4.2 |
 //! | `state_machine` | performs the effects of commands in the repositories; checkpoints and snapshots |
 //! | `sync` | files outside the log: accounts, audit notes, node keys, keys for secrets, and manually changed repositories |
@@ -39,6 +40,7 @@ mod leadership;
 mod log;
 mod member;
 mod membership;
+mod newer_log;
 mod node_reports;
 mod proposal;
 mod raft;
@@ -66,6 +68,7 @@ pub use ecconfigd_state::{
 pub use facade::Log;
 pub use leadership::channel::{LeaderCallError, LeaderChannel, LeaderHandler, LeaderTerm};
 pub use membership::{ClusterMembers, Introduction};
+pub use newer_log::{NewerLog, check_log_is_readable};
 pub use node_reports::{NodeReportResponses, NodeReportSource};
 pub use recover::{RecoveryError, recover};
 pub use start::{LogConfig, known_members, move_repositories_aside, restore_membership};

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use ecconfigd_base::state_format::FORMAT;
+use flate2::Crc;
+use redb::{Database, ReadableTable, TableDefinition};
 
 use crate::fixture::{Options, Server, ecconfigd, succeeds, text};
 
@@ -146,4 +148,76 @@ fn backup_in_another_format_is_not_restored() {
         }
     }
     succeeds(server.ecconfigd(&["restore", server.root.join("backup.tar").to_str().unwrap()], ""));
+}
+
+fn crc32(bytes: &[u8]) -> u32 {
+    let mut crc = Crc::new();
+    crc.update(bytes);
+    crc.sum()
+}
+
+#[track_caller]
+fn assert_log_is_rejected(server: &Server) {
+    for command in [START, RECOVER] {
+        let printed = rejection(server, command, &server.state("cluster"));
+        assert!(printed.contains("newer ecconfigd") && !printed.contains("damaged"), "{printed}");
+    }
+}
+
+#[test]
+fn unknown_entry_in_the_write_ahead_log_of_a_killed_server_is_not_damage() {
+    const KNOWN: &[u8] = b"ChangeSubclusters";
+    let mut server = Server::start();
+    server.kill();
+    let path = server.state("cluster/journal-1");
+    let mut wal = fs::read(&path).unwrap();
+    let name = wal.windows(KNOWN.len()).position(|bytes| bytes == KNOWN).unwrap();
+    wal[name..name + KNOWN.len()].copy_from_slice(b"ChangeOtherThings");
+    // See src/replication/log/wal_record.rs.
+    let start = wal[..name].windows(8).rposition(|bytes| bytes == b"ecclog1\n").unwrap();
+    let record = &mut wal[start..];
+    let length = u32::from_le_bytes(record[16..20].try_into().unwrap()) as usize;
+    let checksum = crc32(&record[12..length]);
+    record[8..12].copy_from_slice(&checksum.to_le_bytes());
+    fs::write(path, wal).unwrap();
+    assert_log_is_rejected(&server);
+}
+
+#[test]
+fn unknown_entry_in_the_database_is_not_damage() {
+    let server = stopped_server();
+    let path = server.state("cluster/log");
+    let database = Database::open(&path).unwrap();
+    let write = database.begin_write().unwrap();
+    let mut log = write.open_table(TableDefinition::<u64, &[u8]>::new("log")).unwrap();
+    let index = log.last().unwrap().unwrap().0.value() + 1;
+    let id = format!(r#"{{"leader_id":{{"term":1,"node_id":1}},"index":{index}}}"#);
+    let fields = format!(r#"{{"log_id":{id},"payload":{{"Normal":{{"command":"Later"}}}}"#);
+    let entry = format!(r#"{fields},"crc32":"{:08x}"}}"#, crc32(fields.as_bytes()));
+    log.insert(index, entry.as_bytes()).unwrap();
+    drop(log);
+    write.commit().unwrap();
+    let as_after_a_crash = fs::read(&path).unwrap();
+    drop(database);
+    assert_log_is_rejected(&server);
+    fs::write(&path, as_after_a_crash).unwrap();
+    assert_log_is_rejected(&server);
+}
+
+#[test]
+fn unknown_row_or_table_of_the_state_is_not_damage() {
+    let server = stopped_server();
+    let path = server.state("cluster/log");
+    let original = fs::read(&path).unwrap();
+    for table in ["accounts", "later"] {
+        let database = Database::open(&path).unwrap();
+        let write = database.begin_write().unwrap();
+        let mut rows = write.open_table(TableDefinition::<&str, &[u8]>::new(table)).unwrap();
+        rows.insert("auditor", br#"{"role":"later","hash":""}"#.as_slice()).unwrap();
+        drop(rows);
+        write.commit().unwrap();
+        drop(database);
+        assert_log_is_rejected(&server);
+        fs::write(&path, &original).unwrap();
+    }
 }

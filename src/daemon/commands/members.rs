@@ -119,6 +119,7 @@ pub(crate) fn unreachable_server(address: SocketAddr, error: &io::Error) -> Fail
 pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
     system_limits::set_umask();
     let _lock = lock::acquire(layout)?;
+    replication::check_log_is_readable(layout).map_err(Failure::config)?;
     let recovered =
         replication::recover(layout).map_err(|error| recovery_failure(layout, &error))?;
     let Some(recovered) = recovered else {

@@ -18,7 +18,7 @@ use ecconfigd_backup as backup;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::state_format;
 use ecconfigd_momentum::ClusterBoot;
-use ecconfigd_replication::{Log, LogConfig};
+use ecconfigd_replication::{Log, LogConfig, check_log_is_readable};
 use ecconfigd_repository::Store;
 use tokio::runtime::{self, Runtime};
 
@@ -62,6 +62,7 @@ impl OpenedState {
         state_format::check(&layout)?;
         first_start::create_state(&layout)?;
         let lock = lock::acquire(&layout)?;
+        check_log_is_readable(&layout).map_err(Failure::config)?;
         state_format::record(&layout)
             .map_err(|error| Failure::cannot_write(&layout.state_format(), &error))?;
         backup::complete_restore(&layout)?;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 pub(crate) use ecconfigd_state::StateRow as Row;
 use redb::{
     Builder, Database, DatabaseError, Error, ReadableDatabase, ReadableTable, TableDefinition,
-    TableError,
+    TableError, TableHandle,
 };
 
 use super::checksum;
@@ -24,7 +24,7 @@ pub(super) const METADATA: &str = "facts";
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// With redb's default of 1 GiB, the entire log would stay in memory.
-const CACHE_BYTES: usize = 2 << 20;
+pub(super) const CACHE_BYTES: usize = 2 << 20;
 
 /// Opens or creates the file, and verifies all of its checksums.
 ///
@@ -131,6 +131,24 @@ pub(super) fn entries(
     let log = database.begin_read()?.open_table(LOG)?;
     let entries = log.range::<u64>(range)?;
     entries.map(|entry| Ok(entry?.1.value().to_vec())).collect()
+}
+
+/// Visits all entries in order, without holding them in memory together.
+pub(super) fn for_each_entry(
+    database: &Database,
+    mut visit: impl FnMut(&[u8]),
+) -> Result<(), Error> {
+    for entry in database.begin_read()?.open_table(LOG)?.iter()? {
+        visit(entry?.1.value());
+    }
+    Ok(())
+}
+
+/// The names of all tables of rows.
+pub(super) fn names(database: &Database) -> Result<Vec<String>, Error> {
+    let read = database.begin_read()?;
+    let names = read.list_tables()?.map(|table| table.name().to_owned());
+    Ok(names.filter(|name| name != LOG.name()).collect())
 }
 
 /// The index and JSON of the last entry.

@@ -10,7 +10,7 @@ use crate::log::{APPLIED, Database, Row};
 use crate::raft::{LogId, Membership};
 
 /// The table and key of the membership row.
-const MEMBERSHIP: (&str, &str) = ("state", "membership");
+pub(crate) const MEMBERSHIP: (&str, &str) = ("state", "membership");
 /// The version of [`SnapshotManifest`].
 pub(crate) const SNAPSHOT_VERSION: u32 = 3;
 /// The version of a snapshot with keys for secrets, which ecconfigd 6.0 must reject instead of dropping the keys.

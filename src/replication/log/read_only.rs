@@ -1,0 +1,114 @@
+//! Reads a log without changing its files. Opening a redb file writes to it, and repairs it after a crash.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use parking_lot::Mutex;
+use redb::{Builder, Database, Error, StorageBackend};
+
+use super::checksum;
+use super::tables::{self, CACHE_BYTES, METADATA, Row};
+use super::wal::WalContent;
+
+/// Passes every intact entry in the database and the WAL to `on_entry`, and returns the intact rows of the state.
+/// Whatever is damaged or unreadable is skipped, because opening the log repairs or reports it. Blocks.
+pub(crate) fn read_intact(path: &Path, mut on_entry: impl FnMut(&[u8])) -> Vec<Row> {
+    let mut rows = read_database(path, &mut on_entry).unwrap_or_default();
+    for record in WalContent::read(path).unwrap_or_default().records {
+        let (change, written, _) = record.parts();
+        for (_, entry) in &change.entries {
+            on_entry(entry);
+        }
+        rows.extend(written);
+    }
+    rows.retain(|row| row.table != METADATA);
+    rows
+}
+
+fn read_database(path: &Path, on_entry: &mut impl FnMut(&[u8])) -> Result<Vec<Row>, Error> {
+    let database = open(path)?;
+    tables::for_each_entry(&database, |entry| {
+        if checksum::check(entry).is_ok() {
+            on_entry(entry);
+        }
+    })?;
+    let mut rows = Vec::new();
+    for table in tables::names(&database)? {
+        for (key, value) in tables::rows(&database, &table)? {
+            rows.push(Row { table: table.clone(), key, value: Some(value) });
+        }
+    }
+    Ok(rows)
+}
+
+fn open(path: &Path) -> Result<Database, Error> {
+    let file = File::open(path)?;
+    let length = file.metadata()?.len();
+    let changes = Changes { length, length_in_file: length, writes: Vec::new() };
+    let mut builder = Builder::new();
+    builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
+    Ok(builder.create_with_backend(Overlay { file, changes: Mutex::new(changes) })?)
+}
+
+/// A file whose changes stay in memory.
+#[derive(Debug)]
+struct Overlay {
+    file: File,
+    changes: Mutex<Changes>,
+}
+
+#[derive(Debug)]
+struct Changes {
+    length: u64,
+    /// How much of the file has never been truncated.
+    length_in_file: u64,
+    /// The offset and content of each write, oldest first.
+    writes: Vec<(u64, Vec<u8>)>,
+}
+
+impl StorageBackend for Overlay {
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.changes.lock().length)
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let changes = self.changes.lock();
+        let end = offset.saturating_add(out.len() as u64);
+        if end > changes.length {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let in_file = end.min(changes.length_in_file).saturating_sub(offset) as usize;
+        self.file.read_exact_at(&mut out[..in_file], offset)?;
+        out[in_file..].fill(0);
+        for (start, data) in &changes.writes {
+            let from = offset.max(*start);
+            let to = end.min(start + data.len() as u64);
+            if from < to {
+                let overlap = &data[(from - start) as usize..(to - start) as usize];
+                out[(from - offset) as usize..(to - offset) as usize].copy_from_slice(overlap);
+            }
+        }
+        Ok(())
+    }
+
+    fn set_len(&self, length: u64) -> io::Result<()> {
+        let mut changes = self.changes.lock();
+        changes.length = length;
+        changes.length_in_file = changes.length_in_file.min(length);
+        for (start, data) in &mut changes.writes {
+            data.truncate(length.saturating_sub(*start) as usize);
+        }
+        Ok(())
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.changes.lock().writes.push((offset, data.to_vec()));
+        Ok(())
+    }
+}

@@ -1,0 +1,69 @@
+//! Tells a log that a newer version has written from a damaged one.
+//!
+//! An entry or a row that matches its checksum is exactly what some version wrote. If this version cannot read it,
+//! repairing the log or recovering without it would lose acknowledged changes.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+
+use ecconfigd_base::layout::Layout;
+use ecconfigd_state::State;
+use openraft::Entry;
+
+use crate::log::{APPLIED, Row, read_intact};
+use crate::raft::{LogId, Membership, Types};
+use crate::state_machine::state::MEMBERSHIP;
+
+/// The log has intact content that this version cannot read. A restart does not help.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "replication log {path} was written by a newer ecconfigd\n\
+     this version cannot read it: {cause}\n\
+     note: the log was not changed\n\
+     hint: reinstall the newer version"
+)]
+pub struct NewerLog {
+    path: PathBuf,
+    cause: io::Error,
+}
+
+/// Checks that this version can read everything in the log that is intact. Call it with the server's lock held, and
+/// before anything opens the log. Writes nothing. Blocks.
+///
+/// # Errors
+/// If an intact entry or row is unknown. Damage is not an error here.
+pub fn check_log_is_readable(layout: &Layout) -> Result<(), NewerLog> {
+    let path = layout.cluster_log();
+    let mut unknown = None;
+    let rows = read_intact(&path, |entry| {
+        if unknown.is_none() {
+            unknown = serde_json::from_slice::<Entry<Types>>(entry).err();
+        }
+    });
+    let checked = match unknown {
+        Some(error) => Err(error.into()),
+        None => check_rows(rows),
+    };
+    checked.map_err(|cause| NewerLog { path, cause })
+}
+
+fn check_rows(rows: Vec<Row>) -> io::Result<()> {
+    let mut tables: BTreeMap<String, Vec<(String, Vec<u8>)>> = BTreeMap::new();
+    for Row { table, key, value } in rows {
+        let Some(value) = value else { continue };
+        match (table.as_str(), key.as_str()) {
+            APPLIED => _ = serde_json::from_slice::<Option<LogId>>(&value)?,
+            MEMBERSHIP => _ = serde_json::from_slice::<Membership>(&value)?,
+            _ => tables.entry(table).or_default().push((key, value)),
+        }
+    }
+    let unread = RefCell::new(tables);
+    State::from_rows(|table| unread.borrow_mut().remove(table).unwrap_or_default())?;
+    // The next snapshot would silently lack such a table.
+    match unread.into_inner().into_keys().next() {
+        Some(table) => Err(io::Error::other(format!("unknown table {table:?}"))),
+        None => Ok(()),
+    }
+}
