@@ -15,6 +15,7 @@ use tempfile::TempDir;
 
 use crate::Error;
 use crate::agent::reload;
+use crate::agent::state::AgentState;
 use crate::cli::args::GlobalOptions;
 use crate::cli::requirement::Requirement;
 use crate::commit::saved::reset_proposed;
@@ -157,6 +158,10 @@ impl Session {
     /// Opens the working copy without locking it, so another eccfg may change it concurrently.
     pub fn working_copy(&self) -> Result<WorkingCopy, Error> {
         let working_copy = self.working_copy_for_names()?;
+        // A user's checkout has no mail server, so nothing depends on its record.
+        if self.user.is_none() {
+            AgentState::ensure_known_format(&working_copy.paths)?;
+        }
         working_copy.secrets().ensure_history_access()?;
         Ok(working_copy)
     }

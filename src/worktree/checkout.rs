@@ -113,6 +113,12 @@ impl Checkout {
         Ok(format!("{server}/config/{}", self.subcluster))
     }
 
+    /// Updates the fetch URL. `server` is the server's base URL.
+    pub(crate) fn set_server(&self, server: &str) -> Result<(), Error> {
+        let origin = format!("{server}/config/{}", self.subcluster);
+        Ok(self.repository.config()?.set_str(ORIGIN_KEY, &origin)?)
+    }
+
     /// Updates the subcluster name and fetch URL in the repository's configuration.
     pub(crate) fn record_subcluster(&self) -> Result<(), Error> {
         let origin = self.origin()?;

@@ -82,6 +82,14 @@ impl WorkingCopy {
         })
     }
 
+    /// Records the URL of the server that the working copy is checked out from.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if the repositories cannot be written.
+    pub fn set_server(&self, _lock: &WorkingCopyLock, server: &str) -> Result<(), Error> {
+        self.checkouts.iter().try_for_each(|checkout| checkout.set_server(server))
+    }
+
     /// An editor for individual files and the index.
     pub fn editor<'a>(&'a self, _lock: &'a WorkingCopyLock) -> TreeEditor<'a> {
         TreeEditor { working_copy: self }

@@ -51,6 +51,7 @@ mod single_directory;
 mod single_file;
 mod small_packs;
 mod snapshots;
+mod state_format;
 mod subclusters;
 mod traffic;
 mod tree_check;

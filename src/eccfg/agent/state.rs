@@ -7,12 +7,12 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use ecconfigd_api::{FailedRelease, NodeFailure, NodeHealth, ProbeRules, ReleaseId};
+use ecconfigd_api::{NodeFailure, ProbeRules, ReleaseId};
 use ecconfigd_base::files;
 use ecconfigd_fleet::agent::AgentMemory;
 use ecconfigd_fleet::traffic::TrafficDemand;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_worktree::{TreeRejection, WorkingCopy};
+use ecconfigd_worktree::{TreeRejection, WorkingCopy, WorkingCopyPaths};
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
@@ -21,8 +21,8 @@ use super::restart::PendingRestart;
 use crate::Error;
 
 const FILE: &str = "state.json";
-/// Adding a field with a default needs no version bump. A record with an unknown version is treated as corrupt.
-const FORMAT: u32 = 2;
+/// The format of this file, and of everything else that eccfg stores for a node's working copy.
+const FORMAT: u32 = 3;
 
 /// The state of a node. Each commit list has one entry per checkout and applies only while those commits are current.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,25 +66,6 @@ pub struct AgentState {
     pub clean_scan: Option<(Vec<Id>, i64)>,
 }
 
-/// The fields of format 1, which eccfg 5 writes, that format 2 stores differently.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Format1 {
-    reload_pending: bool,
-    rejected: Option<Format1Rejection>,
-    confirmed: Vec<Id>,
-    /// The commits that were installed while the mail server was unhealthy.
-    unchecked: Vec<Id>,
-    withdrawn: Vec<Id>,
-}
-
-#[derive(Deserialize)]
-struct Format1Rejection {
-    commits: Vec<Id>,
-    attempts: Vec<u32>,
-    why: TreeRejection,
-}
-
 /// The checked-out commits, in the form stored in the record.
 pub fn checked_out_commits(working_copy: &WorkingCopy) -> Result<Vec<Id>, Error> {
     Ok(working_copy.heads()?.into_iter().flatten().map(Id::from).collect())
@@ -101,6 +82,44 @@ impl AgentState {
     /// revision is then tested again.
     pub fn load(directory: &Path) -> Self {
         Self::read(directory).unwrap_or_else(|_| Self::after_damage())
+    }
+
+    /// The format of the record, if it is intact and this version cannot read it.
+    pub fn other_format(directory: &Path) -> Option<u32> {
+        #[derive(Deserialize)]
+        struct Header {
+            format: u32,
+        }
+        let text = fs::read(directory.join(FILE)).ok()?;
+        let header: Header = serde_json::from_slice(&text).ok()?;
+        (header.format != FORMAT).then_some(header.format)
+    }
+
+    /// Fails if the node has to be set up again, because its state is in another format.
+    ///
+    /// # Errors
+    /// [`Error::Refused`].
+    pub fn ensure_known_format(paths: &WorkingCopyPaths) -> Result<(), Error> {
+        let Some(format) = Self::other_format(&paths.state) else { return Ok(()) };
+        let age = if format < FORMAT { "an older" } else { "a newer" };
+        let tree = paths.tree.display();
+        let option = if paths.is_explicit { format!(" --wc {tree}") } else { String::new() };
+        Err(Error::refused(
+            format!(
+                "the state of {tree} is in {age} format, which this version cannot read\n\
+                 note: nothing was changed"
+            ),
+            [&format!("to set it up again and keep local edits, run `eccfg bootstrap{option}`")],
+        ))
+    }
+
+    /// Replaces the record without reading it.
+    ///
+    /// # Errors
+    /// [`Error::File`] if it cannot be written.
+    pub fn store(&self, directory: &Path) -> Result<(), Error> {
+        let _lock = lock(directory).map_err(Error::file(directory))?;
+        self.write(directory)
     }
 
     /// The record of a new working copy.
@@ -179,39 +198,8 @@ impl AgentState {
         let record: Self = serde_json::from_slice(&text)?;
         match record.format {
             FORMAT => Ok(record),
-            1 => Ok(record.converted(serde_json::from_slice(&text)?)),
             other => Err(io::Error::other(format!("unknown format {other}"))),
         }
-    }
-
-    fn converted(mut self, old: Format1) -> Self {
-        let release =
-            |commits: &[Id]| Some(ReleaseId { own: *commits.first()?, global: *commits.last()? });
-        let (confirmed, unchecked) = (release(&old.confirmed), release(&old.unchecked));
-        // If both are set, it is not known which one is checked out. The files are then checked before a reload.
-        self.memory.installed = confirmed.or(unchecked);
-        self.memory.health = if unchecked.is_none() && confirmed.is_some() {
-            NodeHealth::Healthy
-        } else {
-            NodeHealth::Unknown
-        };
-        self.memory.was_unhealthy = confirmed.is_none() && unchecked.is_some();
-        self.memory.reload_pending = old.reload_pending;
-        self.reverted = release(&old.withdrawn);
-        if let Some(Format1Rejection { commits, attempts, mut why }) = old.rejected
-            && let Some(release) = release(&commits)
-        {
-            let attempt = attempts.into_iter().fold(0, u32::saturating_add);
-            self.memory.failures.push(FailedRelease { release, attempt, generation: 0 });
-            // Only this copy of the failure names the revisions.
-            if let Some(details) =
-                self.failure_details.take_if(|details| !details.revisions.is_empty())
-            {
-                (why.failure, self.failure) = (Some(details), None);
-            }
-            self.causes.push((release, why));
-        }
-        Self { format: FORMAT, ..self }
     }
 
     fn write(&self, directory: &Path) -> Result<(), Error> {
@@ -234,7 +222,7 @@ mod tests {
 
     use super::*;
 
-    const GOLDEN: &str = include_str!("state-2.json");
+    const GOLDEN: &str = include_str!("state.golden.json");
 
     #[test]
     fn format_matches_the_golden_file() {
@@ -245,22 +233,11 @@ mod tests {
     }
 
     #[test]
-    fn format_1_is_converted() {
-        let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join(FILE), include_str!("state-1.json")).unwrap();
-        let mut expected: AgentState = serde_json::from_str(GOLDEN).unwrap();
-        let AgentMemory { installed, failures, .. } = expected.memory;
-        expected.memory =
-            AgentMemory { installed, failures, reload_pending: true, ..AgentMemory::default() };
-        assert_eq!(AgentState::load(dir.path()), AgentState { has_rollouts: false, ..expected });
-    }
-
-    #[test]
     fn damaged_record_confirms_nothing_and_schedules_a_reload() {
         let dir = tempfile::tempdir().unwrap();
-        let newer = GOLDEN.replace("\"format\": 2", "\"format\": 3");
-        for text in ["", "{}", "\0\0", &GOLDEN[..GOLDEN.len() / 2], &newer] {
+        for text in ["", "{}", "\0\0", &GOLDEN[..GOLDEN.len() / 2]] {
             fs::write(dir.path().join(FILE), text).unwrap();
+            assert_eq!(AgentState::other_format(dir.path()), None, "{text}");
             let record = AgentState::load(dir.path());
             assert!(record.memory.reload_pending && record.memory.installed.is_none(), "{text}");
             AgentState::update(dir.path(), |_| {}).unwrap();

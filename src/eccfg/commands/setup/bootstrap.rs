@@ -1,4 +1,5 @@
-//! `eccfg bootstrap`: checks out the configuration for the first time.
+//! `eccfg bootstrap`: checks out the configuration for the first time, or sets up a node again whose state is in
+//! another format.
 
 use ecconfigd_api::{Assignment, AssignmentKind};
 use ecconfigd_base::json;
@@ -18,7 +19,7 @@ use super::{cluster_boot_file, join};
 use crate::Error;
 use crate::agent::assignment::{checked_out, commits_of};
 use crate::agent::check::TreeCheck;
-use crate::agent::heads::{fetch_upstream, head_release};
+use crate::agent::heads::{fetch_commit, head_release};
 use crate::agent::report::{is_node_working_copy, known_name, send_report};
 use crate::agent::secrets;
 use crate::agent::state::AgentState;
@@ -34,9 +35,17 @@ const DEFAULT_SUBCLUSTER: &str = "default";
 pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) -> Result<(), Error> {
     let paths = session.paths()?;
     let boot = session.cluster_boot()?;
-    let subcluster = subcluster(options, boot.as_ref());
-    let server = options.server.as_deref().unwrap_or("localhost").parse()?;
+    let outdated = outdated_working_copy(&paths)?;
+    let subcluster = match &outdated {
+        Some(outdated) => kept_subcluster(outdated, options)?,
+        None => subcluster(options, boot.as_ref()),
+    };
+    let server = match (&options.server, &outdated) {
+        (None, Some(outdated)) => outdated.origin()?,
+        (server, _) => server.as_deref().unwrap_or("localhost").parse()?,
+    };
     if options.if_missing
+        && outdated.is_none()
         && let Some(existing) = WorkingCopy::open(&paths)?
     {
         ensure_is_as_requested(session, &existing, options, &subcluster, &server)?;
@@ -54,7 +63,13 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     let origin = format!("https://{}", enrollment.remote.address());
     // Another eccfg may have bootstrapped while this one waited for the lock.
     ensure_no_working_copy(&paths)?;
-    let mut working_copy = WorkingCopy::create(&lock, &paths, &subcluster, &origin)?;
+    // Only the checked-out commits tell local edits from files that have changed on the server.
+    let outdated = outdated_working_copy(&paths)?;
+    let is_first = outdated.is_none();
+    let mut working_copy = match outdated {
+        Some(outdated) => outdated,
+        None => WorkingCopy::create(&lock, &paths, &subcluster, &origin)?,
+    };
     session.recover(&lock, &mut working_copy)?;
     let node_name = options.enrollment.node_name.as_deref();
     let (plan, assignment) =
@@ -73,6 +88,9 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     let plan = with_secrets(session, &mut enrollment, (&lock, &working_copy), plan)?;
     let had_files = paths.tree.exists();
     let created = working_copy.updater(&lock).apply(plan, Validators::default())?;
+    if !is_first {
+        working_copy.set_server(&lock, &origin)?;
+    }
     if had_files {
         working_copy.secrets().restrict_private_keys()?;
     }
@@ -87,8 +105,10 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     state.has_rollouts =
         assignment.is_some_and(|assignment| assignment.kind != AssignmentKind::Newest);
     // Without rollouts, no update loads these files: the user starts the mail server with them.
-    state.memory.installed = (is_valid && !state.has_rollouts).then_some(current);
-    AgentState::update(&paths.state, |record| *record = state)?;
+    state.memory.installed = (is_first && is_valid && !state.has_rollouts).then_some(current);
+    // A mail server may be running with the previous files.
+    state.memory.reload_pending |= !is_first;
+    state.store(&paths.state)?;
     enrollment.register();
     record_node(session, &subcluster);
     send_report(session, &mut enrollment.remote, &working_copy, enrollment.has_token);
@@ -208,6 +228,29 @@ fn check_files(session: &Session, working_copy: &WorkingCopy) -> bool {
     false
 }
 
+/// The working copy at `paths`, if eccfg's own state is in another format. Its repositories are plain git.
+fn outdated_working_copy(paths: &WorkingCopyPaths) -> Result<Option<WorkingCopy>, Error> {
+    if AgentState::other_format(&paths.state).is_none() {
+        return Ok(None);
+    }
+    Ok(WorkingCopy::open(paths)?)
+}
+
+/// The subcluster of a working copy that is set up again. Its local edits belong to that one.
+fn kept_subcluster(outdated: &WorkingCopy, options: &BootstrapOptions) -> Result<String, Error> {
+    let own = &outdated.checkouts[0].subcluster;
+    match &options.clustername {
+        Some(requested) if requested != own => Err(Error::refused(
+            format!(
+                "the working copy in {} is for subcluster {own}, not {requested}\nnote: nothing was changed",
+                outdated.paths.tree.display()
+            ),
+            ["to set it up again, omit `--clustername`"],
+        )),
+        _ => Ok(own.clone()),
+    }
+}
+
 fn ensure_no_working_copy(paths: &WorkingCopyPaths) -> Result<(), Error> {
     match WorkingCopy::open(paths)? {
         None if paths.tree.join(SVN).exists() => Err(Error::refused(
@@ -215,6 +258,7 @@ fn ensure_no_working_copy(paths: &WorkingCopyPaths) -> Result<(), Error> {
             ["to convert it and keep its local changes, run `eccfg takeover`"],
         )),
         None => Ok(()),
+        Some(_) if AgentState::other_format(&paths.state).is_some() => Ok(()),
         Some(_) => Err(Error::refused(
             format!("a working copy already exists in {}", paths.tree.display()),
             [
@@ -255,7 +299,11 @@ fn plan_first_checkout(
     let assignment = heads.into_iter().find_map(|head| head.assignment);
     let release = assignment.as_ref().map_or(release, |assignment| assignment.release);
     let commits = commits_of(working_copy, release.id());
-    fetch_upstream(session, remote, working_copy, &commits)?;
+    // A server that was set up again too may have an unrelated history.
+    for (checkout, &commit) in working_copy.checkouts.iter().zip(&commits) {
+        fetch_commit(session, remote, checkout, commit)?;
+        checkout.set_upstream(commit)?;
+    }
     let plan = working_copy.plan(&commits, MergeStrategy::Abort)?;
     if plan.conflicts.is_empty() {
         return Ok((plan, assignment));

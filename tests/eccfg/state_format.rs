@@ -1,0 +1,64 @@
+//! A node whose state is in another format is set up again, and keeps its local edits.
+
+use std::fs;
+
+use crate::fixture::Server;
+use crate::machine::Machine;
+
+const STATE: &str = ".eccfg/conf/state.json";
+
+/// A node with a changed and a new file, whose state has this format.
+fn node_with_edits(server: &Server, format: u32) -> Machine {
+    server.git().clone_of("default").push_file("a.conf", "# one\n\n\n\n# two\n");
+    let machine = Machine::named(server, "mta1");
+    machine.write("a.conf", "# mine\n\n\n\n# two\n");
+    machine.write("new.conf", "# new\n");
+    machine.write_etc(STATE, &format!(r#"{{"format": {format}, "memory": "other"}}"#));
+    machine
+}
+
+#[test]
+fn hint_sets_the_node_up_again_with_its_local_edits() {
+    for (format, expected) in [(1, "an older format"), (99, "a newer format")] {
+        let server = Server::start();
+        let machine = node_with_edits(&server, format);
+        server.git().clone_of("default").push_file("a.conf", "# one\n\n\n\n# theirs\n");
+        let state = fs::read(machine.etc(STATE)).unwrap();
+        for command in ["pull", "pull --auto", "status", "commit -m Edit"] {
+            let printed = machine.fails(1, command);
+            assert!(printed.contains(expected), "{command}: {printed}");
+            assert!(printed.contains("run `eccfg bootstrap`"), "{command}: {printed}");
+        }
+        assert_eq!(fs::read(machine.etc(STATE)).unwrap(), state);
+
+        machine.ok("bootstrap");
+        assert_eq!(machine.read("a.conf"), "# mine\n\n\n\n# theirs\n");
+        assert_eq!(machine.ok("status"), "M    a.conf\n?    new.conf\n");
+        machine.ok("pull --auto");
+        assert_eq!(machine.reloads(), 1);
+    }
+}
+
+#[test]
+fn local_edits_survive_a_new_server_with_another_history() {
+    let mut machine = node_with_edits(&Server::start(), 1);
+    let server = Server::start();
+    server.git().clone_of("default").push_file("a.conf", "# one\n\n\n\n# theirs\n");
+    let other = Machine::new(&server);
+    machine.server = other.server;
+    machine.fingerprint = other.fingerprint;
+    machine.password = other.password;
+    machine.bootstrap("");
+    assert_eq!(machine.read("a.conf"), "# mine\n\n\n\n# theirs\n");
+    machine.ok("commit -m Edit a.conf");
+    assert_eq!(server.revision("default"), 3);
+}
+
+#[test]
+fn conflicting_edit_is_left_alone() {
+    let server = Server::start();
+    let machine = node_with_edits(&server, 1);
+    server.git().clone_of("default").push_file("a.conf", "# theirs\n\n\n\n# two\n");
+    assert!(machine.fails(1, "bootstrap").contains("conflict"));
+    assert_eq!(machine.read("a.conf"), "# mine\n\n\n\n# two\n");
+}
