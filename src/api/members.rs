@@ -73,22 +73,12 @@ pub struct SelfReportedStatus {
     /// The index of the last applied entry.
     pub applied: u64,
     /// Whether the member votes but serves no clients.
-    #[serde(alias = "only_votes")]
     pub witness: bool,
     /// Whether the member serves clients but never votes.
-    #[serde(alias = "only_follows")]
     pub read_replica: bool,
     /// Why the member cannot serve clients normally.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impairment: Option<Impairment>,
-}
-
-impl SelfReportedStatus {
-    /// Whether the member's version is older than this major and minor number, or cannot be parsed.
-    pub fn is_before(&self, (major, minor): (u32, u32)) -> bool {
-        let mut numbers = self.version.split('.').map(|number| number.parse::<u32>().ok());
-        (numbers.next().flatten(), numbers.next().flatten()) < (Some(major), Some(minor))
-    }
 }
 
 impl MemberStatus {
@@ -126,11 +116,7 @@ impl MemberStatus {
         };
         let listed = self.listed.as_ref();
         let listed = listed.map(|listed| format!("no response at its listed address {listed}"));
-        // Such a member cannot say this itself. It only keeps waiting.
-        let is_old = self.own.as_ref().is_some_and(|own| own.is_before((6, 3)));
-        let upgrade = (is_old && self.impairment() == Some(Impairment::Joining))
-            .then(|| "upgrade it if a rollout has had gates; it cannot read them".to_owned());
-        let details = [problem, upgrade, listed].into_iter().flatten();
+        let details = [problem, listed].into_iter().flatten();
         details.map(|detail| format!("{}: {detail}", self.name))
     }
 }
@@ -194,7 +180,6 @@ pub struct Admitted {
     /// The server's key, as `sha256//BASE64`.
     pub key: String,
     /// Whether the server has contacted the cluster.
-    #[serde(alias = "came")]
     pub announced: bool,
     /// The server's address in `msgc_server.conf`, if it is listed.
     pub listed: Option<String>,
@@ -329,9 +314,9 @@ mod tests {
     #[test]
     fn table_has_one_status_word_per_row_and_details_below() {
         let members = vec![
-            member("m0", MemberRole::Leader, Some("5.1.0")),
+            member("m0", MemberRole::Leader, Some("1.1.0")),
             member("m1", MemberRole::Follower, None),
-            member("m2", MemberRole::Learner, Some("5.0.0")),
+            member("m2", MemberRole::Learner, Some("1.0.0")),
         ];
         let admitted =
             vec![Admitted { name: "m3".into(), key: String::new(), announced: true, listed: None }];
@@ -346,8 +331,8 @@ mod tests {
             "m2: not enough disk space to accept changes",
             "m3: admitted, but not listed in global/msgc_server.conf",
             "m3: to revoke its admission, run `ecconfigd members remove m3`",
-            "m0: ecconfigd 5.1.0",
-            "m2: ecconfigd 5.0.0",
+            "m0: ecconfigd 1.1.0",
+            "m2: ecconfigd 1.0.0",
         ];
         assert_eq!(MemberList { members, admitted }.to_string(), expected.join("\n"));
     }
@@ -355,35 +340,10 @@ mod tests {
     #[test]
     fn long_addresses_move_below_the_table() {
         let name = "config1.frankfurt.example.com";
-        let members = vec![member(name, MemberRole::Leader, Some("5.1.0"))];
+        let members = vec![member(name, MemberRole::Leader, Some("1.1.0"))];
         let table = MemberList { members, admitted: Vec::new() }.to_string();
         assert!(table.lines().all(|line| line.len() <= TABLE_WIDTH), "{table}");
         assert!(table.contains(&format!("{name}  (below)  leader")), "{table}");
         assert!(table.contains(&format!("{name}: address {name}:2027\n")), "{table}");
-    }
-
-    #[test]
-    fn old_member_that_cannot_join_gets_a_hint() {
-        let has_hint = |version: &str| {
-            let own = SelfReportedStatus {
-                version: version.into(),
-                log: 0,
-                applied: 0,
-                witness: false,
-                read_replica: false,
-                impairment: Some(Impairment::Joining),
-            };
-            let member = MemberStatus {
-                name: "cm3".into(),
-                address: String::new(),
-                key: String::new(),
-                role: MemberRole::Learner,
-                listed: None,
-                own: Some(own),
-                behind: None,
-            };
-            member.details().any(|line| line.contains("upgrade it"))
-        };
-        assert_eq!(["6.2.0", "6.3.0"].map(has_hint), [true, false]);
     }
 }

@@ -29,7 +29,6 @@ pub struct RolloutStatus {
     /// The last release whose rollout completed.
     pub stable: Option<Release>,
     /// The subcluster's revision in `stable`.
-    #[serde(alias = "finished")]
     pub completed: Option<u64>,
     /// The newest release, if it is not `release` and is held back by a stop, a freeze or a maintenance window.
     pub queued: Option<Release>,
@@ -135,7 +134,6 @@ pub enum RolloutPhase {
     /// Stopped because nodes failed or an administrator aborted the rollout.
     Stopped,
     /// The release is stable, and assigned to all nodes that are not held.
-    #[serde(alias = "finished")]
     Complete,
     /// A phase from a later version.
     #[serde(other)]

@@ -1,5 +1,6 @@
 //! The state that all use cases share, and the background tasks that keep it up to date.
 
+use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -162,12 +163,6 @@ impl ClusterFacts for App {
     fn has_administrator(&self, account: &str) -> bool {
         let found = self.accounts.fresh().with_stamp(account).map(|(account, _)| account.role);
         found == Some(accounts::Role::Administrator)
-    }
-
-    fn member_before(&self, version: (u32, u32)) -> Option<String> {
-        let mut members = self.log.members().wait_for_statuses().into_iter();
-        let older = members.find(|it| it.own.as_ref().is_some_and(|own| own.is_before(version)));
-        older.map(|member| member.name)
     }
 }
 

@@ -85,7 +85,7 @@ pub fn prepare(
     }
     let status = JoinTokenStatus {
         node: request.node.clone(),
-        subcluster: Some(subcluster.to_owned()),
+        subcluster: subcluster.to_owned(),
         by: by.clone(),
         expires: until,
     };
@@ -105,25 +105,20 @@ pub fn unused(keys: &NodeKeys) -> Vec<JoinTokenStatus> {
     tokens.sort_by_key(|token| (token.node, token.until));
     Vec::from_iter(tokens.into_iter().map(|token| JoinTokenStatus {
         node: token.node.to_owned(),
-        subcluster: token.subcluster.map(str::to_owned),
+        subcluster: token.subcluster.to_owned(),
         by: token.by.to_owned(),
         expires: token.until,
     }))
 }
 
-/// The changes that revoke a node's unused tokens, but not its key. `list_command` is for the hint.
+/// The change that revokes a node's unused tokens, but not its key. `list_command` is for the hint.
 ///
 /// # Errors
 /// `not-found` if the node has no unused token, which may mean that someone has used it.
-pub fn revocations(
-    keys: &NodeKeys,
-    name: &str,
-    list_command: &str,
-) -> Result<Vec<NodeKeyChange>, Error> {
+pub fn revocation(keys: &NodeKeys, name: &str, list_command: &str) -> Result<NodeKeyChange, Error> {
     let node = node_name(name)?;
-    let changes = keys.token_revocations(&node, unix_now());
-    if !changes.is_empty() {
-        return Ok(changes);
+    if keys.unused_tokens(unix_now()).any(|token| token.node == node) {
+        return Ok(NodeKeyChange::RevokeTokens { node });
     }
     let hint = match keys.is_registered(&node) {
         true => format!(
@@ -170,26 +165,23 @@ pub async fn create(
 pub async fn list(app: &App, caller: &Caller) -> Vec<JoinTokenStatus> {
     let _ = app.log.catch_up().await;
     let mut tokens = unused(&app.log.state().node_keys);
-    tokens.retain(|token| caller.sees(token.subcluster.as_deref().unwrap_or("default")));
+    tokens.retain(|token| caller.sees(&token.subcluster));
     tokens
 }
 
 /// Revokes a node's unused tokens, but not its key.
 ///
 /// # Errors
-/// Same as [`revocations`], and `forbidden` unless the caller controls the subcluster of each token. Also fails if a
+/// Same as [`revocation`], and `forbidden` unless the caller controls the subcluster of each token. Also fails if the
 /// change cannot be committed.
 pub async fn revoke(app: &Arc<App>, caller: &Caller, name: &str) -> Result<(), Error> {
     app.log.catch_up().await?;
     let keys = app.log.state().node_keys.clone();
-    let changes = revocations(&keys, name, "eccfg token list --nodes")?;
+    let change = revocation(&keys, name, "eccfg token list --nodes")?;
     for token in unused(&keys).iter().filter(|token| token.node.eq_ignore_ascii_case(name)) {
-        let subcluster = token.subcluster.as_deref().unwrap_or("default");
-        caller.authorize(app, Action::EvictNode(subcluster)).await?;
+        caller.authorize(app, Action::EvictNode(&token.subcluster)).await?;
     }
-    for change in changes {
-        node_keys::run(app, caller.client, change).await?;
-    }
+    node_keys::run(app, caller.client, change).await?;
     app.log.audit(caller.audit_record(format!("revoked the tokens for node {name}")));
     Ok(())
 }
@@ -214,12 +206,12 @@ pub async fn register(
         let state = app.log.state();
         let (id, subcluster) = state.node_keys.find_token(&hash)?;
         let may_register = |(_, creator)| {
-            let action = Action::RegisterNode(subcluster.unwrap_or("default"));
+            let action = Action::RegisterNode(subcluster);
             login::token::caller_of(app, creator, client).is_ok_and(|it| it.may(app, action))
         };
         let is_valid = state.node_keys.allows(id, key?, unix_now())
             && token.split_once(CREATOR_SEPARATOR).is_none_or(may_register);
-        is_valid.then(|| (id.to_owned(), subcluster.map(str::to_owned)))
+        is_valid.then(|| (id.to_owned(), subcluster.to_owned()))
     };
     // Another member may have created the token a moment ago.
     let throttle = &app.logins.throttle;
@@ -228,11 +220,11 @@ pub async fn register(
     if find().map_or_else(may_be_new, |_| token.contains(CREATOR_SEPARATOR)) {
         let _ = app.log.catch_up().await;
     }
-    let Some((id, subcluster)) = find() else {
+    let Some((id, bound)) = find() else {
         return Err(login::reject_login(app, "a node token", client, digest).into());
     };
     let requested = wanted.subcluster.as_deref().unwrap_or("default");
-    if let Some(bound) = subcluster.filter(|bound| bound != requested) {
+    if bound != requested {
         let node = &wanted.node;
         let message = format!(
             "the node token is for subcluster {bound}, not {requested}\n\

@@ -191,7 +191,7 @@ async fn revoke_if_any(
 ) -> Result<Option<NodeRevocation>, Error> {
     let (node, when, state) = (node.to_ascii_lowercase(), unix_now(), app.log.state());
     let tokens = state.node_keys.unused_tokens(when).filter(|token| token.node == node);
-    let subclusters = Vec::from_iter(tokens.map(|token| token.subcluster.unwrap_or("default")));
+    let subclusters = Vec::from_iter(tokens.map(|token| token.subcluster));
     let only_tokens = !state.node_keys.is_registered(&node);
     if only_tokens {
         if subclusters.is_empty() {

@@ -21,8 +21,8 @@ use ecconfigd_policy::schedule::{
 };
 use ecconfigd_repository::proposals::{OpenProposal, ProposalHalf, Review, ScheduleEntry};
 use ecconfigd_repository::{
-    self as repository, Author, ClusterFacts, Operation, RefTransaction, RefUpdate, Subcluster,
-    SubclusterChange, active_settings,
+    self as repository, Author, Operation, RefTransaction, RefUpdate, Subcluster, SubclusterChange,
+    active_settings,
 };
 use tokio::task;
 use tokio::time::sleep;
@@ -32,9 +32,6 @@ use crate::login::token;
 use crate::push::{Push, PushOptions};
 use crate::subclusters::Administrator;
 use crate::{App, Caller, Error, approval};
-
-/// The first version that deploys scheduled changes.
-const FIRST_VERSION: (u32, u32) = (6, 4);
 /// Maximum number of pending changes per subcluster, and of cancelled ones that are listed.
 const MAX_CHANGES: usize = 100;
 /// How many times a deployment or a cancellation is attempted at once when it races with other changes.
@@ -159,12 +156,6 @@ pub(crate) fn admit(
             utc(expires)
         )));
     }
-    // As the leader, that member would let the time pass.
-    if let Some(member) = app.member_before(FIRST_VERSION) {
-        return Err(reject(&format_args!(
-            "server {member} runs an older version\nhint: upgrade all servers first"
-        )));
-    }
     let (name, snapshot) = (subcluster.name().as_str(), subcluster.snapshot());
     if snapshot.schedules().filter(|entry| entry.cancelled.is_none()).count() >= MAX_CHANGES {
         return Err(reject(&format_args!(
@@ -217,15 +208,15 @@ fn author_of(app: &App, review: &Review, schedule: &Schedule) -> Option<Caller> 
     is_same.then_some(caller)
 }
 
-/// Deploys, cancels and expires changes while this member is responsible for them. It is idle while there are none.
+/// Deploys, cancels and expires changes while this member is the leader. It is idle while there are none.
 pub(crate) async fn run(app: Arc<App>) {
     let mut logged = BTreeSet::new();
     loop {
         let mut changes = ChangeListener::new(&app, &[]);
         let next = agenda(&app).first().map(|(time, ..)| time - unix_now());
         // A new or partitioned leader may not have the latest cancellations, accounts and rules.
-        if let Some(next @ ..=0) = next
-            && is_responsible(&app, -next).await
+        if next.is_some_and(|seconds| seconds <= 0)
+            && app.log.is_leader()
             && app.log.catch_up().await.is_ok()
         {
             let worker = app.clone();
@@ -243,15 +234,6 @@ pub(crate) async fn run(app: Arc<App>) {
             () = sleep(Duration::from_secs(seconds)), if next.is_some() => {}
         }
     }
-}
-
-/// Whether this member processes a change that is `overdue` seconds late. That is the leader's task, but one that runs an
-/// older version ignores it, and may have been down when the change was admitted. Only one member can succeed.
-async fn is_responsible(app: &Arc<App>, overdue: i64) -> bool {
-    let worker = app.clone();
-    let has_older_member = move || worker.member_before(FIRST_VERSION).is_some();
-    app.log.is_leader()
-        || overdue > MAX_SLEEP && task::spawn_blocking(has_older_member).await.unwrap_or(false)
 }
 
 /// When each change is due or expires, with its subcluster and name, in order.

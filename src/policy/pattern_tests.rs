@@ -1,4 +1,4 @@
-//! Compares the rules with those of version 6.0, whose patterns must protect no less now.
+//! A pattern protects every file that it matches, whether or not its first component is read as a subcluster.
 
 use ecconfigd_base::glob;
 use ecconfigd_momentum::GLOBAL;
@@ -10,7 +10,7 @@ use crate::{approval, writers};
 
 const SUBCLUSTERS: [&str; 4] = ["default", "east", "global", "west"];
 
-fn matches_in_6_0(
+fn matches_either_way(
     covers: fn(&str, &str) -> bool,
     pattern: &str,
     subcluster: &str,
@@ -40,7 +40,7 @@ fn files() -> Vec<(&'static str, String)> {
 
 proptest! {
     #[test]
-    fn writers_deny_whatever_they_denied(
+    fn writers_deny_whatever_either_reading_denies(
         patterns in patterns(),
         is_listed in any::<[bool; 4]>(),
         known in subsequence(SUBCLUSTERS.to_vec(), 0..=4),
@@ -53,13 +53,13 @@ proptest! {
         let mut settings = Settings::parse(String::from_iter(rules.iter().map(stanza)).as_bytes()).unwrap();
         settings.subclusters = known.into_iter().map(String::from).collect();
         for (subcluster, path) in files() {
-            let was_denied = [glob::covers, glob::covers_star_only].into_iter().any(|covers| {
-                let last = rules.iter().rfind(|(it, _)| matches_in_6_0(covers, it, subcluster, &path));
+            let is_denied = [glob::covers, glob::covers_star_only].into_iter().any(|covers| {
+                let last = rules.iter().rfind(|(it, _)| matches_either_way(covers, it, subcluster, &path));
                 last.is_some_and(|(_, is_listed)| !is_listed)
             });
             let paths = std::slice::from_ref(&path);
             if writers::check(&settings, subcluster, "postmaster", paths).is_ok() {
-                prop_assert!(!was_denied, "{subcluster}:{path}");
+                prop_assert!(!is_denied, "{subcluster}:{path}");
             } else {
                 prop_assert!(writers::can_deny(&settings, subcluster, "postmaster"), "{subcluster}:{path}");
                 prop_assert!(writers::restricts_anywhere(&settings, "postmaster"));
@@ -68,7 +68,7 @@ proptest! {
     }
 
     #[test]
-    fn approvals_are_required_wherever_they_were(
+    fn approvals_are_required_wherever_either_reading_matches(
         general in patterns(),
         own in prop::option::of(patterns()),
         named in select(SUBCLUSTERS.to_vec()),
@@ -86,7 +86,7 @@ proptest! {
                 true => (own.as_ref().unwrap_or(&general), required),
                 false => (&general, 1),
             };
-            if patterns.iter().any(|it| matches_in_6_0(glob::covers, it, subcluster, &path)) {
+            if patterns.iter().any(|it| matches_either_way(glob::covers, it, subcluster, &path)) {
                 prop_assert!(approval::required(&settings, subcluster, &path) >= required);
                 prop_assert!(required == 0 || approval::protects(&settings, subcluster));
             }

@@ -1,7 +1,7 @@
 //! Decides who may approve a proposal, and which of its approvals still count.
 //!
 //! An approval is bound to the patch that was shown and to the approver's credential. It is never revoked: it stops
-//! matching when either changes, so there is no cleanup that a crash or an older member could skip.
+//! matching when either changes, so there is no cleanup that a crash could skip.
 
 use std::fmt;
 
@@ -73,8 +73,8 @@ pub(crate) fn hash(fields: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String
 pub struct ApprovalRecord {
     /// The approver.
     pub account: String,
-    /// What the approval is bound to, in a form that is valid in a ref name; `None` if version 6.0 recorded it.
-    pub binding: Option<String>,
+    /// What the approval is bound to, in a form that is valid in a ref name.
+    pub binding: String,
 }
 
 impl ApprovalRecord {
@@ -85,17 +85,16 @@ impl ApprovalRecord {
     /// or given a new password. The record does not reveal it.
     pub fn new(account: &str, credential: &str, digest: &PatchDigest) -> Self {
         let stamp = hash([account, credential, &digest.0]);
-        Self { account: account.to_owned(), binding: Some(format!("{digest}-{stamp:.32}")) }
+        Self { account: account.to_owned(), binding: format!("{digest}-{stamp:.32}") }
     }
 
     fn lapse(&self, digest: &PatchDigest, credential: Option<String>) -> Option<LapseReason> {
         let is_current = |it: String| *self == Self::new(&self.account, &it, digest);
-        match self.binding.as_deref() {
-            None => Some(LapseReason::Unbound),
-            Some(Self::SUPERSEDED) => Some(LapseReason::Superseded),
-            Some(binding) if !binding.starts_with(&digest.0) => Some(LapseReason::PatchChanged),
-            Some(_) if credential.is_some_and(is_current) => None,
-            Some(_) => Some(LapseReason::AccountChanged),
+        match self.binding.as_str() {
+            Self::SUPERSEDED => Some(LapseReason::Superseded),
+            binding if !binding.starts_with(&digest.0) => Some(LapseReason::PatchChanged),
+            _ if credential.is_some_and(is_current) => None,
+            _ => Some(LapseReason::AccountChanged),
         }
     }
 }
@@ -104,8 +103,6 @@ impl ApprovalRecord {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the message of each variant documents it")]
 pub enum LapseReason {
-    #[error("version 6.0 did not record which changes were approved")]
-    Unbound,
     #[error("the proposal was updated")]
     Superseded,
     #[error("the proposal now makes other changes than were approved")]
@@ -268,9 +265,9 @@ mod tests {
     fn approval_counts_only_for_its_patch_and_credential() {
         use LapseReason::*;
         let (shown, other) = (digest("west", entry()), digest("east", entry()));
-        let stored = |binding: Option<&str>| ApprovalRecord {
+        let superseded = || ApprovalRecord {
             account: "admin".into(),
-            binding: binding.map(str::to_owned),
+            binding: ApprovalRecord::SUPERSEDED.into(),
         };
         let tally = |records| facts(records).tally(|name| (name != "gone").then(|| "new".into()));
         let valid = ApprovalRecord::new("admin", "new", &shown);
@@ -280,14 +277,13 @@ mod tests {
             (ApprovalRecord::new("gone", "new", &shown), AccountChanged),
             (ApprovalRecord { account: "other".into(), ..valid.clone() }, AccountChanged),
             (ApprovalRecord::new("editor", "new", &shown), Author),
-            (stored(Some(ApprovalRecord::SUPERSEDED)), Superseded),
-            (stored(None), Unbound),
+            (superseded(), Superseded),
         ] {
             let lapsed = vec![(record.account.clone(), reason)];
             assert_eq!(tally(vec![record]), ApprovalTally { approved_by: Vec::new(), lapsed });
         }
         let once = ApprovalTally { approved_by: vec!["admin".into()], lapsed: Vec::new() };
-        assert_eq!(tally(vec![stored(None), valid.clone(), valid, stored(None)]), once);
+        assert_eq!(tally(vec![superseded(), valid.clone(), valid, superseded()]), once);
     }
 
     #[test]

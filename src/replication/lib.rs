@@ -9,7 +9,7 @@
 //! | `member`, `start`, `shutdown` | starting and stopping a member |
 //! | `log` | local storage of the entries, the vote and the state, with a write-ahead log |
 //! | `newer_log` | tells a log that a newer version has written from a damaged one |
-//! | `proposal` | entries, their submission to the leader, and pending requests; `v1` reads entries of version 4.2 |
+//! | `proposal` | entries, their submission to the leader, and pending requests |
 //! | `state_machine` | performs the effects of commands in the repositories; checkpoints and snapshots |
 //! | `sync` | files outside the log: accounts, audit notes, node keys, keys for secrets, and manually changed repositories |
 //! | `membership`, `leadership` | members, their addresses and rights, elections and leadership transfer |

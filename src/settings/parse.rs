@@ -9,7 +9,7 @@ use ecconfigd_momentum::config::{
 
 use crate::declaration::{Declared, invalid, text};
 use crate::rule_warnings::RuleSource;
-use crate::stanzas::{EventKind, MAX_PROBE_ENDPOINTS, MAX_PROBE_RECIPIENTS, NEW_OPTIONS, STANZAS};
+use crate::stanzas::{MAX_PROBE_ENDPOINTS, MAX_PROBE_RECIPIENTS, STANZAS};
 use crate::{
     ApprovalSettings, ClusterSettings, EventChannel, EventReceiver, NodeGroup, NodeSettings,
     PerSubcluster, Settings, SignerSettings, WriterSettings, wave_percent,
@@ -109,7 +109,6 @@ impl Reader<'_> {
             receivers: self.receivers(),
             metrics: self.per_subcluster(Default::default()).all,
             subclusters: BTreeSet::new(),
-            required_version: self.required_version(),
             time_zones: self.time_zones(),
             rule_sources: self.rule_sources(content),
         };
@@ -197,27 +196,6 @@ impl Reader<'_> {
             }
         }
         approval
-    }
-
-    fn required_version(&self) -> Option<((u32, u32), Span)> {
-        let used = NEW_OPTIONS.iter().filter_map(|&(stanza, option, version)| {
-            if option.is_empty() {
-                return Some((version, self.file.stanzas(stanza).next()?.name.span));
-            }
-            let mut options = self.file.stanzas(stanza).flat_map(|it| it.body.options(option));
-            Some((version, options.next()?.name.span))
-        });
-        let receivers = self.file.stanzas("webhook").chain(self.file.stanzas("mail"));
-        let events = receivers.flat_map(|stanza| items(stanza, "events"));
-        let new_events = events.filter_map(|event| {
-            let version = match text(event)?.to_ascii_lowercase().parse().ok()? {
-                EventKind::GateWarning => (6, 3),
-                EventKind::ScheduleCancelled => (6, 4),
-                _ => return None,
-            };
-            Some((version, event.span()))
-        });
-        used.chain(new_events).max()
     }
 
     fn rule_sources(&self, content: &str) -> Vec<RuleSource> {
@@ -565,7 +543,6 @@ mod tests {
             assert!(error.contains(expected), "{options}: {error}");
         }
         assert!(!crate::is_probe_address("a@b\r\nDATA"));
-        assert!(matches!(valid("probe { }").required_version, Some(((6, 3), _))));
     }
 
     #[test]

@@ -48,29 +48,10 @@ pub struct Settings {
     /// The names of the existing and the recently deleted subclusters, which tell whether a pattern begins with a
     /// subcluster or with a directory. They are not part of the file, and only a server knows them.
     pub subclusters: BTreeSet<String>,
-    /// The oldest version that can read the file, as major and minor number, and the option that requires it. `None`
-    /// if every version that can share a cluster with this one can read it.
-    pub required_version: Option<((u32, u32), Span)>,
     /// Each `time_zone` with its position. Only a server can tell whether the zone exists.
     pub time_zones: Vec<(String, Span)>,
     pub(crate) rule_sources: Vec<RuleSource>,
 }
-
-/// The options that the previous version cannot read: the stanza, the option, and the version that added it.
-/// An empty option stands for the whole stanza.
-pub(crate) const NEW_OPTIONS: &[(&str, &str, (u32, u32))] = &[
-    ("validation", "refuse_risks", (6, 2)),
-    ("probe", "", (6, 3)),
-    ("rollout", "gates", (6, 3)),
-    ("rollout", "gate_rejected", (6, 3)),
-    ("rollout", "gate_deferred", (6, 3)),
-    ("rollout", "gate_failed", (6, 3)),
-    ("rollout", "gate_min_messages", (6, 3)),
-    ("rollout", "gate_wait", (6, 3)),
-    ("rollout", "on_inconclusive", (6, 3)),
-    ("rollout", "windows", (6, 4)),
-    ("rollout", "time_zone", (6, 4)),
-];
 
 /// All stanzas, in the order in which the reference lists them.
 pub(crate) const STANZAS: &[StanzaDeclaration] = &[
@@ -182,7 +163,7 @@ stanza! {
         /// How to handle a change that commits a [private key](diagnostics.md#private-key) in clear text.
         "private_keys" => private_keys: ValidationAction = OneOf(ACTIONS, ValidationAction::Warn),
         /// The [risks](diagnostics.md#risks) that reject a change unless a comment acknowledges them, regardless of
-        /// `errors` and `warnings`. Requires version 6.2.
+        /// `errors` and `warnings`.
         "refuse_risks" => refused_risks: Arc<[&'static [Code]]> = RISKS,
         /// Files to exclude from validation, as paths in the working copy. The first matching pattern wins. A pattern
         /// that starts with `!` is an exception.
@@ -280,17 +261,16 @@ stanza! {
         /// Whether new revisions are held back from all nodes, except for an undo or a commit with `--now`.
         "freeze" => is_frozen: bool = OneOf(&[("yes", true), ("no", false)], false),
         /// The [maintenance windows](rollouts.md#maintenance-windows), outside of which no rollout and no wave starts.
-        /// Requires `time_zone` and version 6.4.
+        /// Requires `time_zone`.
         "windows" => windows: Arc<[MaintenanceWindow]> =
             ListOf(MaintenanceWindow::parse, "days and times, such as \"Mon-Fri 22:00-02:00\"", &[]),
-        /// The time zone of `windows`. Requires version 6.4.
+        /// The time zone of `windows`.
         "time_zone" => time_zone: Option<String> = StringOf(
             |name| is_zone_name(name).then(|| name.to_owned()),
             "an IANA time zone, such as \"Europe/Berlin\" or \"UTC\"",
         ),
         /// Whether the [gates](mail-checks.md#gates) compare each wave's mail traffic with that of the other nodes.
-        /// `report` only shows the verdict, and `enforce` stops the rollout if a gate fails. This option and the
-        /// following ones require version 6.3.
+        /// `report` only shows the verdict, and `enforce` stops the rollout if a gate fails.
         "gates" => gates: GateMode = OneOf(
             &[("enforce", GateMode::Enforce), ("report", GateMode::Report), ("off", GateMode::Off)],
             GateMode::Off,
@@ -350,8 +330,7 @@ const RECIPIENTS: ListOf<String> =
 
 stanza! {
     /// `probe ["SUBCLUSTER"] { ... }` has each node [test its mail server by SMTP](mail-checks.md#the-smtp-probe), and
-    /// revert a change that breaks a check. Without this stanza, a missing greeting is only reported. Requires version
-    /// 6.3.
+    /// revert a change that breaks a check. Without this stanza, a missing greeting is only reported.
     "probe" => ProbeSettings {
         /// Up to 16 of the node's own addresses to connect to. If empty, its ESMTP listeners are used. `ECCFG_PROBE` on
         /// a node overrides this option.
@@ -411,8 +390,7 @@ stanza! {
     "writers" => WriterSettings {
         /// The administrators who may change the files or propose a change. Required.
         "accounts" => accounts: Arc<[String]> = texts("account names"),
-        /// The subcluster whose files the pattern matches. The pattern is then only a path in that subcluster. Requires
-        /// version 6.1 on all servers and nodes.
+        /// The subcluster whose files the pattern matches. The pattern is then only a path in that subcluster.
         "subcluster" => subcluster: Option<String> = StringOf(
             |name| {
                 let is_name = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
@@ -526,13 +504,13 @@ pub enum EventKind {
     Commit,
     /// A rollout has stopped.
     RolloutStopped,
-    /// Gates have failed without being enforced, or have paused a rollout. Since version 6.3.
+    /// Gates have failed without being enforced, or have paused a rollout.
     GateWarning,
     /// An update or a reload has failed on nodes.
     NodeFailed,
     /// A proposal awaits approval, or a change was scheduled.
     Proposal,
-    /// A scheduled change was cancelled. Since version 6.4.
+    /// A scheduled change was cancelled.
     ScheduleCancelled,
     /// Nodes have started to report drift.
     Drift,

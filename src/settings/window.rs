@@ -121,12 +121,11 @@ mod tests {
     }
 
     #[test]
-    fn windows_need_a_time_zone_and_version_6_4() {
+    fn windows_need_a_time_zone() {
         let parse = |text: &str| Settings::parse(text.as_bytes()).map_err(|it| it.to_string());
         let west = r#"rollout "west" { windows = ( "01:00-02:00" ) }"#;
         assert!(parse(west).unwrap_err().contains("windows require a time_zone"));
-        let settings = parse(&format!("rollout {{ time_zone = \"UTC\" }} {west}")).unwrap();
-        assert_eq!(settings.required_version.unwrap().0, (6, 4));
+        parse(&format!("rollout {{ time_zone = \"UTC\" }} {west}")).unwrap();
         for zone in ["localtime", "Localtime", "/etc/localtime", "Europe/../x", "+02:00"] {
             let error = parse(&format!("rollout {{ time_zone = \"{zone}\" }}")).unwrap_err();
             assert!(error.contains("IANA"), "{error}");

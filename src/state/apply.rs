@@ -117,14 +117,12 @@ fn change_subcluster(
         Operation::SetRollout(next) if next.serial != before.rollout_serial() + 1 => {
             return Err(Rejection::StaleRollouts(name.clone()));
         }
-        operation => {
+        _ => {
             let mut overrides = before.clone();
             overrides.apply(change);
             if overrides != before {
                 state.set_overrides(name, overrides);
                 state.audit.record_change(index, change);
-            } else if matches!(operation, Operation::SetLegacyRollouts(_)) {
-                return Err(Rejection::StaleRollouts(name.clone()));
             }
             return Ok(());
         }
@@ -184,9 +182,6 @@ fn is_already_applied(state: &State, command: &Command, rejection: &Rejection) -
                 has_new_values(state, name, transaction)
             }
             Operation::SetRollout(next) => overrides.rollout.as_deref() == Some(&**next),
-            Operation::SetLegacyRollouts(next) => {
-                overrides.legacy_rollouts.unwrap_or_default() == *next
-            }
             _ => {
                 let mut after = overrides.clone();
                 after.apply(change);
@@ -211,7 +206,7 @@ fn is_already_applied(state: &State, command: &Command, rejection: &Rejection) -
 #[cfg(test)]
 mod tests {
     use ecconfigd_base::audit::AuditRecord;
-    use ecconfigd_fleet::rollout::{LegacyRollouts, RolloutState};
+    use ecconfigd_fleet::rollout::RolloutState;
     use ecconfigd_git::protocol::Id;
 
     use super::*;
@@ -306,15 +301,6 @@ mod tests {
             let stale = Outcome::Rejected(Rejection::StaleRollouts("west".into()));
             assert_eq!(apply(&state, 4, &step), (state.clone(), stale, Vec::new()));
         }
-    }
-
-    #[test]
-    fn rollout_state_replaces_that_of_version_5() {
-        let legacy = |serial| Operation::SetLegacyRollouts(LegacyRollouts::with_serial(serial));
-        let log = [legacy(4), rollout(1), legacy(5)].map(|change| command([("west", change)]));
-        let state = log.iter().fold(two_subclusters(), |state, next| apply(&state, 2, next).0);
-        let overrides = state.overrides_of("west");
-        assert_eq!((overrides.rollout_serial(), overrides.legacy_rollouts), (1, None));
     }
 
     fn audit(id: u64, what: &str) -> Command {

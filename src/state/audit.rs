@@ -52,7 +52,7 @@ impl AuditLog {
             Operation::EndConflict => format!("resolved the CONFLICT of subcluster {name}"),
             Operation::Pin { node } => format!("pinned the leader of subcluster {name} to {node}"),
             Operation::Resume { .. } => format!("unpinned the leader of subcluster {name}"),
-            Operation::SetRollout(_) | Operation::SetLegacyRollouts(_) => return,
+            Operation::SetRollout(_) => return,
             Operation::Move(transaction) => {
                 let (Some(reason), Some(boot)) = (&transaction.forced, transaction.boot()) else {
                     return;

@@ -38,9 +38,9 @@ pub enum Command {
     ChangeAccount(AccountChange),
     /// Registers or revokes a node's key, or creates a join token.
     ChangeNodeKeys(NodeKeyChange),
-    /// Creates or revokes an API token, or records its use. Version 6.3 cannot read it.
+    /// Creates or revokes an API token, or records its use.
     ChangeApiTokens(crate::ApiTokenChange),
-    /// Creates or destroys a key for secrets. Version 6.0 cannot read it.
+    /// Creates or destroys a key for secrets.
     ChangeSecretKeys(crate::SecretKeyChange),
     /// Adds an audit record for a change that has no command of its own, or whose command names no author.
     RecordAudit {
@@ -51,7 +51,7 @@ pub enum Command {
     },
     /// Queues notifications, or records an attempt to deliver one.
     ChangeNotifications(OutboxChange),
-    /// Stores the time series of a rollout, or a later version of it. Version 6.2 cannot read it.
+    /// Stores the time series of a rollout, or a later version of it.
     RecordTraffic(Arc<TrafficSeries>),
     /// Allows a server to become a member.
     AdmitMember {

@@ -1,8 +1,5 @@
 //! Node keys, and the join tokens that allow registering them. Timestamps come from the member that submitted a
 //! change, so that all members reach the same result.
-//!
-//! A token's subcluster is part of its ID, which applying a change treats as opaque. So members of version 6.0, which
-//! know nothing of the binding, reach the same result too. They cannot look up such a token, and reject its bearer.
 
 use std::collections::BTreeSet;
 
@@ -60,13 +57,12 @@ pub(crate) struct JoinToken {
 pub struct UnusedToken<'a> {
     /// The node that may use the token.
     pub node: &'a str,
-    /// The subcluster that the node must register for; `None` if version 6.0 or older created the token.
-    pub subcluster: Option<&'a str>,
+    /// The subcluster that the node must register for.
+    pub subcluster: &'a str,
     /// The account that created the token.
     pub by: &'a str,
     /// The token's expiry, in Unix time.
     pub until: i64,
-    id: &'a str,
 }
 
 /// The ID of a token with this hex SHA-256 that is bound to this subcluster.
@@ -98,9 +94,14 @@ pub enum NodeKeyChange {
         /// The time of revocation, in Unix time.
         when: i64,
     },
+    /// Revokes a node's unused tokens, and leaves its key valid.
+    RevokeTokens {
+        /// The name of the node, in lower case.
+        node: String,
+    },
     /// Creates a join token for a node.
     AddToken {
-        /// The [`token_id`]. Up to version 6.0, only the hex SHA-256 of the token.
+        /// The [`token_id`].
         hash: String,
         /// The name of the node, in lower case.
         node: String,
@@ -156,7 +157,6 @@ pub enum NodeKeyRejection {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeKeys {
     pub(crate) keys: StateTable<NodeKey>,
-    #[serde(default)]
     pub(crate) tokens: StateTable<JoinToken>,
 }
 
@@ -189,44 +189,19 @@ impl NodeKeys {
         self.keys.iter().filter(|(_, key)| key.revoked.is_none())
     }
 
-    /// The ID of the token with this hex SHA-256, and the subcluster that it is bound to, if any.
-    pub fn find_token(&self, hash: &str) -> Option<(&str, Option<&str>)> {
+    /// The ID of the token with this hex SHA-256, and the subcluster that it is bound to.
+    pub fn find_token(&self, hash: &str) -> Option<(&str, &str)> {
         let id = self.tokens.first_key_from(hash)?;
-        match id.strip_prefix(hash)? {
-            "" => Some((id, None)),
-            rest => Some((id, Some(rest.strip_prefix('/')?))),
-        }
+        Some((id, id.strip_prefix(hash)?.strip_prefix('/')?))
     }
 
     /// The tokens that can still register a node at this time.
     pub fn unused_tokens(&self, now: i64) -> impl Iterator<Item = UnusedToken<'_>> {
         let unused = move |token: &JoinToken| token.used_by.is_none() && now <= token.until;
-        self.tokens.iter().filter(move |(_, token)| unused(token)).map(|(id, token)| UnusedToken {
-            node: &token.node,
-            subcluster: id.split_once('/').map(|(_, subcluster)| subcluster),
-            by: &token.by,
-            until: token.until,
-            id,
+        self.tokens.iter().filter(move |(_, token)| unused(token)).filter_map(|(id, token)| {
+            let (_, subcluster) = id.split_once('/')?;
+            Some(UnusedToken { node: &token.node, subcluster, by: &token.by, until: token.until })
         })
-    }
-
-    /// The changes that end a node's unused tokens and leave its key valid.
-    ///
-    /// They use up each token for the key that the node already has. A new kind of change would be simpler, but could
-    /// not be submitted until every member is upgraded, and a leaked token cannot wait for that.
-    pub fn token_revocations(&self, node: &str, now: i64) -> Vec<NodeKeyChange> {
-        let tokens = self.unused_tokens(now).filter(|token| token.node == node);
-        let Some((key, current)) = self.valid().find(|(_, key)| key.node == node) else {
-            let revoke = |_| NodeKeyChange::Revoke { node: node.to_owned(), when: now };
-            return tokens.take(1).map(revoke).collect();
-        };
-        let use_up = |token: UnusedToken<'_>| NodeKeyChange::Register {
-            key: key.clone(),
-            registration: NodeKey { when: now, ..current.clone() },
-            replaces: None,
-            token: Some(token.id.to_owned()),
-        };
-        tokens.map(use_up).collect()
     }
 
     /// Whether the token with this ID is valid at this time, or was already used for this key.
@@ -252,6 +227,7 @@ impl NodeKeys {
                 self.remove_unused_tokens(node);
                 self.remove_expired(*when);
             }
+            NodeKeyChange::RevokeTokens { node } => self.remove_unused_tokens(node),
             NodeKeyChange::AddToken { hash, node, by, when, until } => {
                 self.remove_expired(*when);
                 if self.tokens.len() >= MAX_TOKENS {
@@ -437,15 +413,14 @@ mod tests {
     fn token_is_found_with_its_subcluster_by_its_whole_hash() {
         let mut keys = NodeKeys::default();
         keys.apply(&add_token(&token_id("aa", "west"), "mta1")).unwrap();
-        keys.apply(&add_token("bb", "mta2")).unwrap();
-        assert_eq!(keys.find_token("aa"), Some(("aa/west", Some("west"))));
-        assert_eq!(keys.find_token("bb"), Some(("bb", None)), "as version 6.0 created it");
+        keys.apply(&add_token(&token_id("bb", "east"), "mta2")).unwrap();
+        assert_eq!(keys.find_token("aa"), Some(("aa/west", "west")));
         for other in ["", "a", "ab", "b", "cc"] {
             assert_eq!(keys.find_token(other), None, "{other}");
         }
-        assert!(!keys.allows("aa", "a", NOW), "version 6.0 cannot ignore the subcluster");
+        assert!(!keys.allows("aa", "a", NOW));
         let listed = keys.unused_tokens(NOW).map(|token| (token.node, token.subcluster));
-        assert_eq!(Vec::from_iter(listed), [("mta1", Some("west")), ("mta2", None)]);
+        assert_eq!(Vec::from_iter(listed), [("mta1", "west"), ("mta2", "east")]);
         assert_eq!(keys.unused_tokens(NOW + 61).count(), 0);
     }
 
@@ -458,9 +433,9 @@ mod tests {
             keys.apply(&add_token(hash, node)).unwrap();
         }
         for node in ["mta1", "mta2"] {
-            let changes = keys.token_revocations(node, NOW);
-            changes.iter().chain(&changes).for_each(|change| keys.apply(change).unwrap());
-            assert_eq!(keys.token_revocations(node, NOW), []);
+            let change = NodeKeyChange::RevokeTokens { node: node.into() };
+            keys.apply(&change).unwrap();
+            keys.apply(&change).unwrap();
         }
         for (hash, node) in [("s", "mta1"), ("t", "mta1"), ("u", "mta2")] {
             keys.apply(&register("b", node, NOW, Some(hash))).unwrap_err();

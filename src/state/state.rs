@@ -46,10 +46,10 @@ pub struct State {
     pub secret_keys: SecretKeyTable,
     /// The notifications.
     pub outbox: Outbox,
-    /// The time series of rollouts. No decision depends on them, so version 6.2 may drop them from a snapshot.
+    /// The time series of rollouts. No decision depends on them.
     #[serde(default, skip_serializing_if = "TrafficTable::is_empty")]
     pub traffic: TrafficTable,
-    /// Facts about the log itself. They are set when it is created, and version 5.1 has none.
+    /// Facts about the log itself. They are set when it is created.
     #[serde(default, skip_serializing_if = "StateTable::is_empty")]
     origin: StateTable<u64>,
 }
@@ -145,7 +145,7 @@ impl State {
 
     /// Sets the epoch of a new log from a random number.
     pub fn begin_epoch(&mut self, random: u64) {
-        // JSON numbers are exact up to 53 bits, and 0 is the epoch of logs that version 5.1 created.
+        // JSON numbers are exact up to 53 bits, and 0 means that no epoch is set.
         self.origin.insert(EPOCH.to_owned(), (random >> 11).max(1));
     }
 

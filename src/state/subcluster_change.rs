@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ecconfigd_fleet::rollout::{LegacyRollouts, RolloutState};
+use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
@@ -46,9 +46,6 @@ pub enum Operation {
     },
     /// Replaces the rollout state. It is rejected unless its serial number is the next one.
     SetRollout(Arc<RolloutState>),
-    /// Replaces the rollout state of version 5.1 if its serial number is higher. This version never submits it.
-    #[serde(rename = "UpdateRollouts")]
-    SetLegacyRollouts(LegacyRollouts),
 }
 
 /// Reference updates that are applied atomically.
@@ -71,7 +68,7 @@ pub struct RefTransaction {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub secret_keys: BTreeSet<String>,
     /// The commit of `global` whose rules authorized the change. The leader does not append the entry if the rules have
-    /// changed since. Applying the entry ignores this, because version 6.0 must reach the same outcome.
+    /// changed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorized_at: Option<Id>,
 }
@@ -109,7 +106,6 @@ pub struct Author {
 
 /// The state of a subcluster other than its content. A copy is stored in a file in its repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Overrides {
     /// Who put the subcluster into CONFLICT. Pulls and commits are rejected until an administrator resolves it.
     pub conflict: Option<Author>,
@@ -118,9 +114,6 @@ pub struct Overrides {
     /// Which release each node should run. Every poll reads it, so it is shared instead of copied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Arc<RolloutState>>,
-    /// The rollout state of version 5.1, until `rollout` replaces it.
-    #[serde(rename = "rollouts", skip_serializing_if = "Option::is_none")]
-    pub legacy_rollouts: Option<LegacyRollouts>,
 }
 
 impl SubclusterChange {
@@ -178,13 +171,7 @@ impl Overrides {
             // A repository may be ahead of an entry that is replayed after a restart.
             Operation::SetRollout(next) => {
                 if next.serial > self.rollout_serial() {
-                    (self.rollout, self.legacy_rollouts) = (Some(next.clone()), None);
-                }
-            }
-            Operation::SetLegacyRollouts(next) => {
-                let serial = self.legacy_rollouts.as_ref().map_or(0, |legacy| legacy.serial);
-                if next.serial > serial && self.rollout.is_none() {
-                    self.legacy_rollouts = Some(next.clone());
+                    self.rollout = Some(next.clone());
                 }
             }
             Operation::Create(_) | Operation::Move(_) => {}
@@ -214,21 +201,4 @@ pub fn check_ref_names<'a>(
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn legacy_rollout_update_is_applied_only_if_its_serial_is_higher() {
-        let mut overrides = Overrides::default();
-        let of = LegacyRollouts::with_serial;
-        for (serial, expected) in [(1, 1), (4, 4), (4, 4), (2, 4), (5, 5)] {
-            let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
-            let change = Operation::SetLegacyRollouts(of(serial));
-            overrides.apply(&SubclusterChange { subcluster: "default".into(), change, author });
-            assert_eq!(overrides.legacy_rollouts, Some(of(expected)));
-        }
-    }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ecconfigd_accounts::{AccountChange, Role, StoredAccount};
 use ecconfigd_api::Event;
 use ecconfigd_base::audit::AuditRecord;
-use ecconfigd_fleet::rollout::{LegacyRollouts, RolloutState};
+use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_git::protocol::Id;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
@@ -54,7 +54,6 @@ fn subcluster_change() -> impl Strategy<Value = SubclusterChange> {
         1 => one_of(HOSTS).prop_map(|node| Operation::Pin { node }),
         2 => one_of(HOSTS).prop_map(|node| Operation::Resume { node }),
         3 => (0..3_u64).prop_map(rollout),
-        1 => (0..4_u64).prop_map(LegacyRollouts::with_serial).prop_map(Operation::SetLegacyRollouts),
     ];
     (one_of(SUBCLUSTERS), operation, one_of(WORDS)).prop_map(|(subcluster, change, who)| {
         SubclusterChange {
@@ -79,6 +78,7 @@ fn node_key_change() -> impl Strategy<Value = NodeKeyChange> {
             }
         ),
         (word(), when()).prop_map(|(node, when)| NodeKeyChange::Revoke { node, when }),
+        word().prop_map(|node| NodeKeyChange::RevokeTokens { node }),
         (word(), word(), when()).prop_map(|(hash, node, when)| {
             NodeKeyChange::AddToken { hash, node, by: "root".into(), when, until: when + 50 }
         }),

@@ -1,7 +1,5 @@
 //! The private keys for secrets reach every member, and are erased from every member.
 
-use serde_json::json;
-
 use crate::fixture::secrets::{create_key, encrypt, files_containing, private_key, read_secret};
 use crate::fixture::{eventually, succeeds};
 use crate::machines::Machines;
@@ -13,11 +11,6 @@ const SECRETS: &str = "/subclusters/default/secrets";
 fn member_that_was_down_gets_the_new_key_and_erases_the_destroyed_one() {
     let mut machines = Machines::cluster(3);
     let (leader, absent) = (machines.leader(), machines.follower());
-    machines.stop(absent);
-    let first = machines.curl(leader, KEYS).json("POST", json!({ "replaces": null }));
-    assert!(first.text().contains("the first key needs all servers"), "{first:?}");
-    machines.start(absent);
-    machines.catch_up(absent);
     let old = create_key(machines.curl(absent, KEYS), None);
     let private = private_key(machines.all[absent].root(), &old).unwrap();
 

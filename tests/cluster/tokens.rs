@@ -33,13 +33,3 @@ fn token_works_and_ends_on_all_members_at_once_and_survives_a_recovery() {
     let status = |token| request(&machines, leader, token, "GET").status;
     assert_eq!([status(&kept), status(&second)], [200, 401]);
 }
-
-#[test]
-#[ignore = "long: run by .ci/extended"]
-fn first_token_needs_all_members() {
-    let mut machines = Machines::cluster(3);
-    let (leader, absent) = (machines.leader(), machines.follower());
-    machines.stop(absent);
-    let reply = machines.curl(leader, "/tokens").json("POST", json!({ "name": "ci" }));
-    assert!(reply.text().contains("cannot create the first API token"), "{reply:?}");
-}

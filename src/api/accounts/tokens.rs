@@ -101,8 +101,8 @@ pub struct JoinTokenRequest {
 pub struct JoinTokenStatus {
     /// The node that may use the token.
     pub node: String,
-    /// The subcluster that the node may join. Tokens of version 6.0 have none.
-    pub subcluster: Option<String>,
+    /// The subcluster that the node may join.
+    pub subcluster: String,
     /// Who created the token.
     pub by: String,
     /// When the token expires.
@@ -124,8 +124,8 @@ impl CreatedJoinToken {
     /// The command that sets up the node with the server at this address.
     pub fn bootstrap_command(&self, server: &str, fingerprint: &str) -> String {
         let JoinTokenStatus { node, subcluster, .. } = &self.status;
-        let subcluster = subcluster.as_deref().unwrap_or("default");
-        let [token, node, subcluster, server] = [&self.token, node, subcluster, server].map(quote);
+        let [token, node, subcluster, server] =
+            [self.token.as_str(), node, subcluster, server].map(quote);
         // Unlike an argument, a variable does not appear in the process list.
         format!(
             "ECCFG_TOKEN={token} eccfg bootstrap --node-name {node} --clustername {subcluster} \
@@ -137,9 +137,8 @@ impl CreatedJoinToken {
     pub fn instructions(&self, server: &str, fingerprint: &str) -> String {
         let JoinTokenStatus { node, subcluster, expires, .. } = &self.status;
         format!(
-            "Created a token for node {node} in subcluster {}. It can be used once, until {} UTC.\n\
+            "Created a token for node {node} in subcluster {subcluster}. It can be used once, until {} UTC.\n\
              To set up the node, run this on it:\n    {}",
-            subcluster.as_deref().unwrap_or("default"),
             format_utc("%F %R", *expires),
             self.bootstrap_command(server, fingerprint),
         )

@@ -42,11 +42,7 @@ pub(crate) async fn drive(app: Arc<App>) {
 
 /// Whether a planning step could change anything without a command.
 pub(super) fn has_work(app: &App) -> bool {
-    let snapshots = app.store.snapshots();
-    let mut legacy = snapshots.iter().filter_map(|(_, it)| it.overrides.legacy_rollouts.as_ref());
-    legacy.any(|legacy| legacy.affects_nodes())
-        || uses_rollouts(&app.settings().settings)
-        || is_managed(app)
+    uses_rollouts(&app.settings().settings) || is_managed(app)
 }
 
 /// Plans after each commit, command and changed report. Returns if the system clock is stepped.

@@ -267,8 +267,8 @@ fn run(app: &App, command: PlannerCommand) -> Result<(), repository::Error> {
 fn unavailable(error: LeaderCallError) -> repository::Error {
     let problem = match error {
         LeaderCallError::Unsupported => {
-            "the leader runs an older version of ecconfigd\n\
-             note: nothing was changed; rollouts and holds work again once all servers are upgraded"
+            "the leader does not support this request, and may run another version of ecconfigd\n\
+             note: nothing was changed"
         }
         _ => "no quorum: cannot reach a majority of the cluster's servers, so nothing was changed",
     };

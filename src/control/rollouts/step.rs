@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_api::{GateVerdict, NumberedCommit, Release, RolloutOutcome, Timestamp};
+use ecconfigd_api::{GateVerdict, Release, RolloutOutcome, Timestamp};
 use ecconfigd_base::events;
 use ecconfigd_fleet::rollout::{
     NodeTable, Planner, PlannerCommand, PlannerInput, PlannerStep, RepositoryHead, RolloutEvent,
@@ -185,7 +185,7 @@ impl LeaderState {
         if newest != snapshots.get(GLOBAL).and_then(|global| global.head) {
             return Ok(StepResult::Outdated);
         }
-        let (states, converted) = self.read_subclusters(app, &snapshots, settings);
+        let states = self.read_subclusters(app, &snapshots);
         let (members, state) = (app.planner.leader.member_keys(), app.log.state());
         if let Some(reports) = &mut self.reports {
             let revoked = state.node_keys.revoked_nodes();
@@ -207,16 +207,13 @@ impl LeaderState {
             requires_keys: state.node_keys.valid().next().is_some(),
             changed_files: &|name, from, to| changed_files(app, name, from, to),
         };
-        let PlannerStep { mut changes, events } = match command {
+        let PlannerStep { changes, events } = match command {
             None => self.planner.step(&input),
             Some(command) => match self.planner.execute(&input, command) {
                 Ok(step) => step,
                 Err(error) => return Ok(StepResult::Rejected(PlannerResponse::Rejected(error))),
             },
         };
-        for (name, state) in states.iter().filter(|(name, _)| converted.contains(*name)) {
-            changes.entry(name.clone()).or_insert_with(|| state.clone()).serial = 1;
-        }
         self.is_rolling_out =
             states.values().any(RolloutState::is_rolling_out) || awaits_window(&states, settings);
         let stored = |name: &str, started| state.traffic.get(name, started);
@@ -237,12 +234,6 @@ impl LeaderState {
                 Err(error) => return Err(error),
             }
         };
-        for name in converted {
-            tracing::info!(
-                subcluster = name,
-                "converted the rollout state of {name} from version 5"
-            );
-        }
         events.iter().for_each(|(name, event)| log_event(name, event));
         Ok(result)
     }
@@ -263,37 +254,27 @@ impl LeaderState {
         zones
     }
 
-    /// Updates the heads. Returns the states, and the names of those that have just been converted from version 5.
+    /// Updates the heads. Returns the stored states.
     fn read_subclusters(
         &mut self,
         app: &App,
         snapshots: &BTreeMap<String, Arc<repository::Snapshot>>,
-        settings: &Settings,
-    ) -> (RolloutStates, BTreeSet<String>) {
+    ) -> RolloutStates {
         let known = std::mem::take(&mut self.heads);
-        let (mut states, mut converted) = (RolloutStates::new(), BTreeSet::new());
+        let mut states = RolloutStates::new();
         for (name, snapshot) in snapshots {
             let Some(repository::Head { commit, revision }) = snapshot.head else { continue };
             let known =
                 known.get(name).filter(|head| head.commit == commit).map(|head| head.content);
             let Some(content) = known.or_else(|| content(app, name, commit)) else { continue };
             self.heads.insert(name.clone(), RepositoryHead { commit, revision, content });
-            let convert = || {
-                let old = view::unconverted(name, snapshot, snapshots.get(GLOBAL)?, settings)?;
-                // A revision that cannot be read differs from all others, so it needs a rollout.
-                let state = old.convert(|name, NumberedCommit { commit, .. }| {
-                    self::content(app, name, commit).unwrap_or(commit)
-                })?;
-                converted.insert(name.clone());
-                Some(state)
-            };
-            let state = snapshot.overrides.rollout.as_deref().cloned().or_else(convert);
+            let state = snapshot.overrides.rollout.as_deref().cloned();
             states.extend(state.map(|state| (name.clone(), state)));
         }
         if !self.heads.contains_key(GLOBAL) {
             return Default::default();
         }
-        (states, converted)
+        states
     }
 }
 

@@ -10,14 +10,13 @@ use ecconfigd_api::{
 use ecconfigd_base::time::time_zone;
 use ecconfigd_fleet::probe;
 use ecconfigd_fleet::rollout::{
-    RolloutState, RolloutStates, TimeZones, UnconvertedSubcluster, has_gates, replicated_status,
+    RolloutState, RolloutStates, TimeZones, has_gates, replicated_status,
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::Snapshot;
 use ecconfigd_settings::Settings;
 
 use crate::app::App;
-use crate::node_reports;
 
 /// One subcluster's rollout state and newest release, read together with those of `global`.
 pub struct SubclusterRollout {
@@ -50,8 +49,8 @@ impl SubclusterRollout {
         let restore_after = nodes.restores_drift.then_some(nodes.restore_after);
         Some(Self {
             newest: newest(own, global)?,
-            state: state(subcluster, own, global, settings)?,
-            global: state(GLOBAL, global, global, settings)?,
+            state: state(own, global)?,
+            global: state(global, global)?,
             epoch: app.log.state().epoch(),
             settings: AssignedSettings {
                 has_gates: has_gates(settings, subcluster),
@@ -130,7 +129,7 @@ fn status_reader(
     let pair = |name: &str| Some((snapshots.get(name)?, snapshots.get(GLOBAL)?));
     let states = snapshots.keys().filter(|name| is_needed(name)).filter_map(|name| {
         let (own, global) = pair(name)?;
-        Some((name.clone(), Arc::unwrap_or_clone(state(name, own, global, settings)?)))
+        Some((name.clone(), Arc::unwrap_or_clone(state(own, global)?)))
     });
     let states: RolloutStates = states.collect();
     move |subcluster| {
@@ -166,30 +165,10 @@ fn newest(own: &Snapshot, global: &Snapshot) -> Option<Release> {
     Some(Release { own: head(own)?, global: head(global)? })
 }
 
-fn state(
-    name: &str,
-    own: &Snapshot,
-    global: &Snapshot,
-    settings: &Settings,
-) -> Option<Arc<RolloutState>> {
-    let preview = || Some(Arc::new(unconverted(name, own, global, settings)?.preview()));
-    own.overrides.rollout.clone().or_else(preview)
-}
-
-/// Describes a subcluster that has no rollout state. Returns `None` if it has no release.
-pub(super) fn unconverted<'a>(
-    name: &'a str,
-    own: &'a Snapshot,
-    global: &'a Snapshot,
-    settings: &'a Settings,
-) -> Option<UnconvertedSubcluster<'a>> {
-    Some(UnconvertedSubcluster {
-        name,
-        newest: newest(own, global)?,
-        own: own.overrides.legacy_rollouts.as_ref(),
-        global: global.overrides.legacy_rollouts.as_ref(),
-        proven_global: global.overrides.rollout.as_ref().and_then(|state| state.proven_global()),
-        settings,
-        now: node_reports::now(),
-    })
+fn state(own: &Snapshot, global: &Snapshot) -> Option<Arc<RolloutState>> {
+    if let Some(stored) = &own.overrides.rollout {
+        return Some(stored.clone());
+    }
+    let proven_global = global.overrides.rollout.as_ref().and_then(|state| state.proven_global());
+    Some(Arc::new(RolloutState::provisional(newest(own, global)?, proven_global)))
 }

@@ -301,9 +301,9 @@ fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), E
     let removed = app.store.open_removed(name)?;
     let (who, client) = (&caller.label(), caller.client);
     let mut prepared = prepare::restore(&app.store, &removed, &app.spool_dir)?;
-    let Overrides { rollout, legacy_rollouts, .. } = removed.snapshot().overrides.clone();
+    let rollout = removed.snapshot().overrides.rollout.clone();
     let rollout = rollout.map(|state| state.undeleted(&state_of(app, GLOBAL), who).into());
-    let overrides = Overrides { rollout, legacy_rollouts, ..Overrides::default() };
+    let overrides = Overrides { rollout, ..Overrides::default() };
     prepared.change.overrides = Some(overrides.into());
     propose(administrator, name, prepared)?;
     tracing::info!(

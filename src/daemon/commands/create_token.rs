@@ -73,9 +73,8 @@ pub(crate) fn list(args: &Args) -> Result<(), Failure> {
     }
     let mut rows = vec![["NODE", "SUBCLUSTER", "EXPIRES (UTC)", "BY"].map(String::from)];
     rows.extend(tokens.iter().map(|token| {
-        let (subcluster, until) =
-            (token.subcluster.as_deref().unwrap_or("(any)"), format_utc("%F %R", token.expires));
-        [&token.node, subcluster, &until, &token.by].map(String::from)
+        let until = format_utc("%F %R", token.expires);
+        [&token.node, &token.subcluster, &until, &token.by].map(String::from)
     }));
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or_default();
     let [node_width, subcluster_width, time_width] = [0, 1, 2].map(width);
@@ -94,9 +93,9 @@ pub(crate) fn list(args: &Args) -> Result<(), Failure> {
 pub(crate) fn revoke(args: &Args, name: &str) -> Result<(), Failure> {
     join_token::node_name(name).map_err(Failure::usage)?;
     let (keys, _) = fetch(args)?;
-    let changes =
-        join_token::revocations(&keys, name, "ecconfigd token list").map_err(Failure::usage)?;
-    changes.into_iter().try_for_each(|change| submit(args, change))?;
+    let change =
+        join_token::revocation(&keys, name, "ecconfigd token list").map_err(Failure::usage)?;
+    submit(args, change)?;
     audit::note(&args.layout(), format!("revoked the tokens for node {name}"));
     print::line(format_args!("Revoked the unused tokens for node {name}."));
     Ok(())

@@ -141,8 +141,7 @@ fn list(session: &Session) -> Result<(), Error> {
 fn list_for_nodes(session: &Session) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let row = |JoinTokenStatus { node, subcluster, by, expires }: &JoinTokenStatus| {
-        let subcluster = subcluster.as_deref().unwrap_or("(any)").to_owned();
-        vec![node.clone(), subcluster, format_utc("%F %R", *expires), by.clone()]
+        vec![node.clone(), subcluster.clone(), format_utc("%F %R", *expires), by.clone()]
     };
     let heading = ["NODE", "SUBCLUSTER", "EXPIRES (UTC)", "BY"];
     let tokens = remote.tokens().list_for_nodes()?;

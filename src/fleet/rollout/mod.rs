@@ -14,11 +14,9 @@
 //! | `command` | what administrators can request |
 //! | `status` | what a rollout is waiting for |
 //! | `series` | the time series of a rollout's traffic |
-//! | `legacy` | the state of version 5.1, and its conversion |
 
 mod command;
 mod gates;
-mod legacy;
 mod nodes;
 mod plan;
 mod planner;
@@ -31,7 +29,6 @@ mod waves;
 mod windows;
 
 pub use command::{CommandError, PlannerCommand};
-pub use legacy::{LegacyRollouts, UnconvertedSubcluster};
 pub use nodes::{MAX_TABLE_SERIES, NodeObservation, NodeTable};
 pub use plan::{Plan, PlanError, PlanRequest, groups_of, has_gates, uses_rollouts};
 pub use planner::{ChangedFiles, Planner, PlannerInput, PlannerStep, RolloutEvent};

@@ -32,8 +32,6 @@ pub struct Plan {
     pub(crate) node_timeout: u32,
     /// Whether updated nodes revert when the rollout stops.
     pub(crate) reverts_on_failure: bool,
-    /// Omitted without gates, so that members of version 6.2 store the same state. The settings can enable gates only
-    /// once there are no such members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) gates: Option<GatePlan>,
 }
@@ -311,12 +309,6 @@ mod tests {
             assert_eq!(gates.traffic_interval, expected);
             assert_eq!(gates.thresholds(), GateThresholds::DEFAULT);
         }
-    }
-
-    #[test]
-    fn gates_cannot_be_enabled_for_members_that_would_not_store_them() {
-        let settings = Settings::parse(b"rollout { gates = report }").unwrap();
-        assert_eq!(settings.required_version.unwrap().0, (6, 3));
     }
 
     #[test]

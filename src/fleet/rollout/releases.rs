@@ -170,7 +170,7 @@ fn undo(draft: &mut Draft<'_>, name: &str, before: ReleaseHeads) {
     let now = draft.input.now;
     let state = draft.state(name);
     let Some(track) = &mut state.track else { return };
-    let (newest, stable) = (track.newest, track.stable());
+    let newest = track.newest;
     let mut changed = vec![
         (&mut track.own, before.own, newest.own),
         (&mut track.global, before.global, newest.global),
@@ -183,9 +183,7 @@ fn undo(draft: &mut Draft<'_>, name: &str, before: ReleaseHeads) {
     changed.into_iter().for_each(|(part, _, newest)| part.advance(newest));
     let (release, rollout) = (track.stable().release(), track.rollout.take());
     // The other half may still have to be rolled out. Its nodes revert too, because they have the undone files.
-    let mut unproven: Vec<ReleaseId> = rollout.iter().flat_map(Rollout::releases).collect();
-    unproven.extend([before.id(), stable.id()]);
-    state.revert_nodes(unproven);
+    state.revert_nodes();
     if let Some(rollout) = &rollout {
         state.record(rollout, now, RolloutOutcome::Superseded, None);
     }
@@ -236,9 +234,6 @@ pub(super) fn start(draft: &mut Draft<'_>, name: &str, is_urgent: bool) {
         superseded,
         verdicts: Vec::new(),
     });
-    state
-        .withdrawn
-        .retain(|commit| ![candidate.own.commit, candidate.global.commit].contains(commit));
     if let Some(before) = &before {
         state.record(before, now, RolloutOutcome::Superseded, None);
     }
@@ -325,7 +320,7 @@ fn end_stopped(
     reason: String,
 ) {
     match rollout.plan.reverts_on_failure {
-        true => state.revert_nodes(rollout.releases()),
+        true => state.revert_nodes(),
         false => _ = state.next_generation(),
     }
     state.record(rollout, now, outcome, Some(reason));

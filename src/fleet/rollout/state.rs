@@ -16,8 +16,6 @@ use super::plan::{Plan, PlanRequest, bucket_of};
 
 /// Maximum number of finished rollouts that are remembered.
 const MAX_HISTORY: usize = 30;
-/// Maximum length of [`RolloutState::withdrawn`].
-const MAX_WITHDRAWN: usize = 32;
 /// How many of a rollout's verdicts keep the figures of gates that did not fail.
 const MAX_DETAILED: usize = 8;
 /// Stands in for an account in [`Track::paused_by`]. Account names contain no spaces.
@@ -65,7 +63,6 @@ impl ReleaseHeads {
 
 /// Which release each node of a subcluster should run. Only the planner changes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct RolloutState {
     /// Incremented by each change, so that a change that is based on an outdated state is rejected.
     pub serial: u64,
@@ -84,8 +81,6 @@ pub struct RolloutState {
     pub(crate) intents: Vec<PushIntent>,
     /// Newest first.
     pub(crate) history: Vec<RolloutRecord>,
-    /// The commits of stopped releases. Nodes of version 5 need this list to revert.
-    pub(crate) withdrawn: Vec<Id>,
 }
 
 /// The releases of a subcluster whose nodes get their assignments from the planner.
@@ -207,6 +202,19 @@ pub struct PushIntent {
 }
 
 impl RolloutState {
+    /// The state of a subcluster for which the leader has not stored one yet. If `global` has a rollout state, the
+    /// nodes get only its [proven](Self::proven_global) revision.
+    pub fn provisional(newest: Release, proven_global: Option<NumberedCommit>) -> Self {
+        let head = |part: NumberedCommit| RepositoryHead {
+            commit: part.commit,
+            revision: part.revision,
+            // Only the planner compares contents, and it never sees this state.
+            content: part.commit,
+        };
+        let stable = |global| ReleaseHeads { own: head(newest.own), global: head(global) };
+        Self { track: proven_global.map(stable).map(Track::new), ..Self::default() }
+    }
+
     /// The assignment of `node`, whose name is case-insensitive. `newest` applies if there are no rollouts. The caller
     /// adds the epoch, the settings and the newest release.
     pub fn assignment(&self, node: &str, newest: Release) -> Assignment {
@@ -338,11 +346,6 @@ impl RolloutState {
         self.rollout().map(Rollout::wave_starts).unwrap_or_default()
     }
 
-    /// The commits that nodes of version 5 must revert.
-    pub fn withdrawn(&self) -> &[Id] {
-        &self.withdrawn
-    }
-
     pub(crate) fn is_paused(&self) -> bool {
         self.track.as_ref().is_some_and(|track| track.paused_by.is_some())
     }
@@ -357,19 +360,10 @@ impl RolloutState {
         2 * self.generation
     }
 
-    /// Tells all nodes to leave unproven releases, of which `releases` are the known ones.
-    pub(crate) fn revert_nodes(&mut self, releases: impl IntoIterator<Item = ReleaseId>) {
+    /// Tells all nodes to leave unproven releases.
+    pub(crate) fn revert_nodes(&mut self) {
         self.next_generation();
         self.reverted_at = self.generation;
-        let stable = self.stable().map(|stable| [stable.own.commit, stable.global.commit]);
-        for commit in releases.into_iter().flat_map(|release| [release.own, release.global]) {
-            if !stable.is_some_and(|stable| stable.contains(&commit))
-                && !self.withdrawn.contains(&commit)
-            {
-                self.withdrawn.insert(0, commit);
-            }
-        }
-        self.withdrawn.truncate(MAX_WITHDRAWN);
     }
 
     /// Adds a rollout that has ended to the history.

@@ -104,7 +104,7 @@ impl LeaderChannel {
         self.0.runtime.block_on(self.0.until_stopped(work))
     }
 
-    /// Appends a rollout's time series to the log. All members must run version 6.3 or later.
+    /// Appends a rollout's time series to the log.
     ///
     /// # Errors
     /// If there is no quorum, or the subcluster no longer exists.

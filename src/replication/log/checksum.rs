@@ -1,5 +1,5 @@
 //! Checksums of the entries in the database, so that a corrupt entry is neither applied nor replicated. The checksum is
-//! the last field of the entry's JSON. Older versions ignore it, and their entries have none.
+//! the last field of the entry's JSON.
 
 use std::io;
 
@@ -17,23 +17,18 @@ pub(super) fn add(entry: &[u8]) -> Vec<u8> {
     [open, BEGIN, sum.as_bytes(), END].concat()
 }
 
-/// Compares an entry with its checksum, if it has one.
+/// Compares an entry with its checksum.
 ///
 /// # Errors
-/// `InvalidData` if they differ.
+/// `InvalidData` if they differ, or it has none.
 pub(super) fn check(entry: &[u8]) -> io::Result<()> {
-    let Some(at) = entry.len().checked_sub(LENGTH) else { return Ok(()) };
-    let (open, end) = entry.split_at(at);
+    let (open, end) = entry.split_at(entry.len().saturating_sub(LENGTH));
     let written = end.strip_prefix(BEGIN).and_then(|end| end.strip_suffix(END));
-    match written {
-        Some(written) if written != format!("{:08x}", crc32(open)).as_bytes() => {
-            Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                "corrupt replication log entry: checksum mismatch",
-            ))
-        }
-        _ => Ok(()),
+    if written == Some(format!("{:08x}", crc32(open)).as_bytes()) {
+        return Ok(());
     }
+    let message = "corrupt replication log entry: checksum mismatch";
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
 #[cfg(test)]
@@ -46,16 +41,10 @@ mod tests {
         check(&sealed).unwrap();
         let read: serde_json::Value = serde_json::from_slice(&sealed).unwrap();
         assert_eq!(read["payload"], "some");
-        for at in 0..sealed.len() - LENGTH {
+        for at in 0..sealed.len() {
             let mut damaged = sealed.clone();
             damaged[at] ^= 1;
             check(&damaged).unwrap_err();
         }
-    }
-
-    #[test]
-    fn entry_without_a_checksum_is_accepted() {
-        check(br#"{"log_id":1,"payload":"some"}"#).unwrap();
-        check(b"7").unwrap();
     }
 }

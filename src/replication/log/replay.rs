@@ -21,7 +21,7 @@ pub(super) fn written(number: u64) -> Row {
     Row { table: METADATA.to_owned(), key: WRITTEN.to_owned(), value }
 }
 
-/// The sequence number of the database's last write; 0 if it predates the WAL.
+/// The sequence number of the database's last write; 0 if it is new.
 pub(super) fn number(database: &Database) -> Result<u64, Error> {
     let number = tables::row(database, METADATA, WRITTEN)?;
     Ok(number.and_then(|number| serde_json::from_slice(&number).ok()).unwrap_or_default())

@@ -38,8 +38,7 @@ pub(super) struct Record {
     /// The key and length of each metadata value that defines this member.
     #[serde(rename = "standing")]
     member_metadata: Vec<(String, usize)>,
-    /// The table, key and length of every other row written; a deletion has no length. Versions without state tables
-    /// skip these rows. That is safe, because the state resumes from its applied index, which is one of these rows.
+    /// The table, key and length of every other row written; a deletion has no length.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     rows: Vec<(String, String, Option<usize>)>,
     #[serde(skip)]

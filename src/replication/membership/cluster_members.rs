@@ -56,11 +56,6 @@ impl<'a> ClusterMembers<'a> {
         }
     }
 
-    /// Like [`Self::statuses`], but blocks.
-    pub fn wait_for_statuses(self) -> Vec<MemberStatus> {
-        self.0.config.runtime.block_on(self.statuses())
-    }
-
     /// Checks that this member has both halves of each joint commit or neither. Never blocks.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! A log entry and its result. The next version must be able to read both, so `tests/formats` pins them.
+//! A log entry and its result. `tests/formats` pins both.
 
 use std::collections::BTreeMap;
 
@@ -7,44 +7,15 @@ use ecconfigd_state::{Command, Rejection, SubclusterChange};
 use serde::{Deserialize, Serialize};
 
 use super::pending::NO_TICKET;
-use super::v1::EntryV1;
 
 /// A command, with the data that members need to apply it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(from = "Versioned", into = "Versioned")]
 pub(crate) struct Proposal {
     pub(crate) command: Command,
     /// The command's small packs, by name. A large pack is sent to the members ahead of the entry.
     pub(crate) packs: BTreeMap<String, InlinePack>,
     /// Identifies the request that waits for the result on the submitting member (`pending`).
     pub(crate) ticket: u64,
-}
-
-/// A [`Proposal`] on disk and on the wire.
-#[derive(Serialize, Deserialize)]
-enum Versioned {
-    #[serde(skip_serializing)]
-    V1(EntryV1),
-    V2 {
-        command: Command,
-        packs: BTreeMap<String, InlinePack>,
-        ticket: u64,
-    },
-}
-
-impl From<Versioned> for Proposal {
-    fn from(entry: Versioned) -> Self {
-        match entry {
-            Versioned::V1(entry) => entry.into(),
-            Versioned::V2 { command, packs, ticket } => Self { command, packs, ticket },
-        }
-    }
-}
-
-impl From<Proposal> for Versioned {
-    fn from(Proposal { command, packs, ticket }: Proposal) -> Self {
-        Self::V2 { command, packs, ticket }
-    }
 }
 
 impl Proposal {

@@ -4,4 +4,3 @@ pub(super) mod entry;
 pub(super) mod fairness;
 pub(super) mod pending;
 pub(super) mod submit;
-mod v1;

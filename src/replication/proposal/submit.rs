@@ -203,8 +203,7 @@ pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Propose
         return Ok(Proposed::Committed { outcome, index });
     }
     let gate = match &proposal.command {
-        // The leader checks this rather than the state machine, where version 6.3 would reach another outcome. The
-        // accounts file of a standalone server has been checked already, and is copied in any order.
+        // The accounts file of a standalone server has been checked already, and is copied in any order.
         Command::ChangeAccount(change)
             if change.removes_administrator() && !local.is_standalone() =>
         {
@@ -216,7 +215,6 @@ pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Propose
             if state.accounts.get(&change.name) == change.from.as_ref()
                 && change.removes_last_administrator(state.accounts.iter())
             {
-                // Every version can read this rejection.
                 let outcome = CommandResult::Rejected(Rejection::StaleAccount(change.name.clone()));
                 return Ok(Proposed::Committed { outcome, index: applied_index() });
             }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_base::state_format::FORMAT;
 use ecconfigd_base::tunable::Tunable;
 use ecconfigd_repository::repair;
 use ecconfigd_repository::{Inbox, SnapshotHold, Store};
@@ -24,7 +25,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::task;
 use tokio::time::sleep;
 
-use super::state::{AppliedState, SECRET_KEYS_VERSION, SNAPSHOT_VERSION, SnapshotManifest};
+use super::state::{AppliedState, SnapshotManifest};
 use super::state_store::StateStore;
 use crate::log::{CommittedEntries, LeaderAppend, LogStore};
 use crate::proposal::entry::CommandResult;
@@ -127,9 +128,7 @@ impl StateMachine {
             last_membership: membership,
             snapshot_id: applied.map_or_else(String::new, |id| id.to_string()),
         };
-        let version =
-            if state.secret_keys.is_empty() { SNAPSHOT_VERSION } else { SECRET_KEYS_VERSION };
-        Snapshot { meta, snapshot: Box::new(SnapshotManifest { version, state }) }
+        Snapshot { meta, snapshot: Box::new(SnapshotManifest { format: FORMAT, state }) }
     }
 
     /// Installs a snapshot whose objects have already been fetched. Blocks.

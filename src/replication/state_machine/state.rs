@@ -11,10 +11,6 @@ use crate::raft::{LogId, Membership};
 
 /// The table and key of the membership row.
 pub(crate) const MEMBERSHIP: (&str, &str) = ("state", "membership");
-/// The version of [`SnapshotManifest`].
-pub(crate) const SNAPSHOT_VERSION: u32 = 3;
-/// The version of a snapshot with keys for secrets, which ecconfigd 6.0 must reject instead of dropping the keys.
-pub(crate) const SECRET_KEYS_VERSION: u32 = 4;
 
 /// The state as of one log entry.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -30,7 +26,8 @@ pub(crate) struct AppliedState {
 /// snapshot is installed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotManifest {
-    pub(crate) version: u32,
+    /// See [`ecconfigd_base::state_format`].
+    pub(crate) format: u32,
     pub(crate) state: State,
 }
 

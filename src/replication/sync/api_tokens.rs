@@ -9,9 +9,6 @@ use crate::Log;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::transport::{CATCH_UP, LinkPurpose};
-
-/// The first version that can read [`Command::ChangeApiTokens`].
-const FIRST_VERSION: (u32, u32) = (6, 4);
 /// How long a member has to confirm that it is up to date.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -28,32 +25,10 @@ impl<'a> ApiTokenLog<'a> {
     /// Submits a change, and returns when this member has applied it.
     ///
     /// # Errors
-    /// If the change is rejected, there is no quorum, or the first token would stop an older member.
+    /// If the change is rejected, or there is no quorum.
     pub async fn change(self, change: ApiTokenChange) -> Result<(), Error> {
         let member: &Member = &self.0.member;
-        if self.0.state().api_tokens.is_empty() {
-            self.require_upgraded().await?;
-        }
         member.until_stopped(submit(member, Command::ChangeApiTokens(change))).await
-    }
-
-    async fn require_upgraded(self) -> Result<(), Error> {
-        for member in self.0.members().statuses().await {
-            let problem = match member.own {
-                Some(own) if own.is_before(FIRST_VERSION) => {
-                    format!("runs version {}", own.version)
-                }
-                Some(_) => continue,
-                None => "is unreachable".to_owned(),
-            };
-            return Err(Error::Unreplicated(format!(
-                "cannot create the first API token: server {} {problem}\n\
-                 note: all members must be up and run version 6.4 or later\n\
-                 hint: to see the members, run `ecconfigd members` on a server",
-                member.name,
-            )));
-        }
-        Ok(())
     }
 
     /// Makes all other members apply the committed changes. Returns the names of those that did not confirm it.

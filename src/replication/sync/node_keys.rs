@@ -15,7 +15,7 @@ use crate::member::Member;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The content of the file. Version 6.3 ignores the API tokens in it.
+/// The content of the file.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CredentialsCopy {
     #[serde(flatten)]

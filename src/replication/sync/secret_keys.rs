@@ -15,7 +15,6 @@ use ecconfigd_repository::Error;
 use ecconfigd_repository::secrets::SubclusterKeys;
 use ecconfigd_secrets::SecretKey;
 use ecconfigd_state::{Author, Command, Refs, SecretKeyChange, SecretKeyOperation};
-use hyper::StatusCode;
 use tokio::task::{self, JoinSet};
 use tokio::time::timeout;
 
@@ -231,12 +230,10 @@ fn call_others(
     others.map(call).collect()
 }
 
-/// Stores a new key here and on a quorum. The cluster's first key must reach every member, which proves that all of
-/// them can read its log entry.
+/// Stores a new key here and on a quorum.
 async fn distribute(local: &Arc<Member>, key: SecretKey) -> Result<(), Error> {
     let request = serde_json::to_vec(&key.expose()).map_err(io::Error::other)?;
     store(local, vec![key]).await?;
-    let is_first = local.machine.state.current().secret_keys.is_empty();
     let mut voters = local.members();
     voters.retain(|_, (_, is_voter)| *is_voter);
     let mut stored = usize::from(voters.iter().any(|(id, (it, _))| is_local(local, *id, it)));
@@ -244,20 +241,9 @@ async fn distribute(local: &Arc<Member>, key: SecretKey) -> Result<(), Error> {
         Error::Unreplicated(format!("cannot create a key for secrets: {reason}\n{MEMBERS_HINT}"))
     };
     // Waiting for all keeps the time short in which the loss of a few disks would lose the key.
-    for (member, is_voter, response) in
-        call_others(local, STORE_SECRET_KEY, &request).join_all().await
-    {
+    for (_, is_voter, response) in call_others(local, STORE_SECRET_KEY, &request).join_all().await {
         match response {
             Ok(_) => stored += usize::from(is_voter),
-            Err(PeerError::Rejected { status: StatusCode::NOT_FOUND, .. }) => {
-                let name = member.name;
-                return Err(failure(format!(
-                    "server {name} must first be upgraded to version 6.1"
-                )));
-            }
-            Err(error) if is_first => {
-                return Err(failure(format!("the first key needs all servers ({error})")));
-            }
             Err(error) => tracing::debug!("cannot send a key for secrets to a member: {error}"),
         }
     }

@@ -1,7 +1,5 @@
 //! Authorizes requests by the key of their connection.
 
-use std::sync::Once;
-
 use ecconfigd_tls::KeyId;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -10,8 +8,8 @@ use serde::de::DeserializeOwned;
 
 use super::server::ErrorResponse;
 use super::wire::{
-    ADMIT, ADMITTED, ANNOUNCE, APPEND, AUDIT, FORMAT_1_PATHS, IMPORT, MAX_REQUEST_BYTES, MEMBERS,
-    NODE_KEY, REVOKE, SNAPSHOT, TOKENS, TRY_ADDRESS, VOTE,
+    ADMIT, ADMITTED, ANNOUNCE, APPEND, AUDIT, IMPORT, MAX_REQUEST_BYTES, MEMBERS, NODE_KEY, REVOKE,
+    SNAPSHOT, TOKENS, TRY_ADDRESS, VOTE,
 };
 use crate::membership::{KeyRight, KeyRights};
 
@@ -42,11 +40,6 @@ impl<'a> AuthorizedRequest<'a> {
         request: &Request<Incoming>,
     ) -> Result<Self, ErrorResponse> {
         let path = request.uri().path();
-        let is_outdated =
-            path.split('/').nth(1).is_some_and(|segment| FORMAT_1_PATHS.contains(&segment));
-        if is_outdated && access.right(&key) != KeyRight::Nothing {
-            return Err(reject_outdated(key));
-        }
         let to_log = path.rsplit_once('/').filter(|(path, _)| LOG_PATHS.contains(path));
         let path = to_log.map_or(path, |(path, _)| path).to_owned();
         let authorized = Self { access, key, path };
@@ -85,17 +78,6 @@ impl<'a> AuthorizedRequest<'a> {
             "the client's key does not belong to a member of this cluster".into(),
         ))
     }
-}
-
-fn reject_outdated(key: KeyId) -> ErrorResponse {
-    // An outdated server retries every second, so warn only once.
-    static WARNING: Once = Once::new();
-    let text = format!(
-        "rejecting the server with key {key}: it runs ecconfigd 4.2 or older; upgrade it before it joins \
-         this cluster"
-    );
-    WARNING.call_once(|| tracing::warn!("{text}"));
-    (StatusCode::UPGRADE_REQUIRED, text)
 }
 
 fn may_request(right: KeyRight, is_own: bool, path: &str) -> bool {

@@ -1,5 +1,6 @@
 //! Receives snapshots from the leader, for a member that needs entries that the leader has purged.
 
+use ecconfigd_base::state_format::FORMAT;
 use ecconfigd_repository::Error;
 use ecconfigd_state::SubclusterState;
 use openraft::{Snapshot, Vote};
@@ -7,7 +8,6 @@ use openraft::{Snapshot, Vote};
 use super::wire::SnapshotRequest;
 use crate::member::Member;
 use crate::raft::MemberInfo;
-use crate::state_machine::state::SECRET_KEYS_VERSION;
 
 /// Fetches a snapshot's objects from the leader that sent it, and passes the snapshot to openraft. Returns this
 /// member's vote.
@@ -19,7 +19,7 @@ pub(super) async fn receive_snapshot(
     sent: SnapshotRequest,
 ) -> Result<Vote<u64>, String> {
     let SnapshotRequest { vote, meta, manifest } = sent;
-    if manifest.version > SECRET_KEYS_VERSION {
+    if manifest.format > FORMAT {
         let text = "cannot catch up with the leader because it runs a newer ecconfigd; upgrade this server";
         tracing::error!("{text}");
         return Err(text.into());

@@ -1,7 +1,6 @@
-//! The paths, bodies and size limits of requests between members. Other versions depend on these names and formats,
-//! and `tests/formats` pins them.
+//! The paths, bodies and size limits of requests between members. `tests/formats` pins them.
 //!
-//! The paths of requests that add a member or change its log begin with the log format version. A server with another
+//! The paths of requests that add a member or change its log begin with the format number. A server with another
 //! format does not recognize them, and so cannot participate.
 
 use std::io;
@@ -17,16 +16,16 @@ use crate::raft::{LogId, MemberInfo};
 use crate::state_machine::state::SnapshotManifest;
 
 /// Log entries and heartbeats. The target's log ID is appended to this path and the next two.
-pub const APPEND: &str = "/v2/append";
+pub const APPEND: &str = "/v3/append";
 /// A request for a vote in an election.
-pub const VOTE: &str = "/v2/vote";
+pub const VOTE: &str = "/v3/vote";
 /// A snapshot for a member that is too far behind.
-pub const SNAPSHOT: &str = "/v2/snapshot";
+pub const SNAPSHOT: &str = "/v3/snapshot";
 /// A change for the leader, as [`Propose`].
-pub const PROPOSE: &str = "/v2/propose";
+pub const PROPOSE: &str = "/v3/propose";
 /// The index that must be applied for a linearizable read.
 pub const READ: &str = "/read";
-/// Makes the member apply every committed entry before it responds. Version 6.3 does not know it.
+/// Makes the member apply every committed entry before it responds.
 pub const CATCH_UP: &str = "/catch-up";
 /// The members and their status.
 pub const MEMBERS: &str = "/members";
@@ -37,13 +36,13 @@ pub const LOG_POSITION: &str = "/promise";
 /// Compares a subcluster's repository with the log, and repairs it.
 pub const COMPARE: &str = "/compare";
 /// A change to a subcluster that is pinned to the responding member, as [`Propose`].
-pub const FORWARD: &str = "/v2/forward";
+pub const FORWARD: &str = "/v3/forward";
 /// Makes the leader transfer leadership to the named member.
 pub const TRANSFER_LEADERSHIP: &str = "/hand-over";
 /// Makes the member start an election, as part of a leadership transfer.
 pub const LEAD: &str = "/lead";
 /// An admitted server announces its log ID, in decimal. The response lists the members.
-pub const ANNOUNCE: &str = "/v2/announce";
+pub const ANNOUNCE: &str = "/v3/announce";
 /// The servers that have been admitted but are not members.
 pub const ADMITTED: &str = "/admitted";
 /// The audit records, oldest first.
@@ -51,10 +50,10 @@ pub const AUDIT: &str = "/audit";
 /// Admits the server with this name and key, from a local subcommand.
 pub const ADMIT: &str = "/admit";
 /// Revokes the admission of the named server.
-pub const REVOKE: &str = "/put-out";
+pub const REVOKE: &str = "/revoke";
 /// A change to the node keys, from a local subcommand.
 pub const NODE_KEY: &str = "/node-key";
-/// The node keys, the join tokens and the names of the subclusters, for a local subcommand. New in version 6.1.
+/// The node keys, the join tokens and the names of the subclusters, for a local subcommand.
 pub const TOKENS: &str = "/tokens";
 /// A Subversion history, from a local subcommand.
 pub const IMPORT: &str = "/import";
@@ -64,9 +63,9 @@ pub const TRY_ADDRESS: &str = "/look-at";
 pub const REMOVE_NODE: &str = "/forget-node";
 /// The node reports that the member has received.
 pub const NODE_REPORTS: &str = "/node-reports";
-/// Changed node reports, rollout commands and status requests for the leader. Version 5.1 does not know it.
+/// Changed node reports, rollout commands and status requests for the leader.
 pub const ROLLOUTS: &str = "/rollouts";
-/// A new private key for secrets, which the member stores before it responds. Version 6.0 does not know it.
+/// A new private key for secrets, which the member stores before it responds.
 pub const STORE_SECRET_KEY: &str = "/store-secret-key";
 /// The private keys for a list of recipients, as far as the member has them.
 pub const FETCH_SECRET_KEYS: &str = "/secret-keys";
@@ -74,9 +73,6 @@ pub const FETCH_SECRET_KEYS: &str = "/secret-keys";
 pub const PACKS: &str = "/packs/";
 /// The objects described by a [`MissingObjects`].
 pub const OBJECTS: &str = "/objects";
-
-/// The first path segments that versions up to 4.2 use for the versioned requests.
-pub const FORMAT_1_PATHS: [&str; 6] = ["append", "vote", "snapshot", "propose", "bring", "came"];
 
 /// The request header that advertises the sender's listening port.
 pub const PORT: &str = "ecconfigd-port";

@@ -1,4 +1,4 @@
-//! Compares the `writers` and `approval` rules with the cluster: its subclusters, files, accounts and members.
+//! Compares the `writers` and `approval` rules with the cluster: its subclusters, files and accounts.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -24,10 +24,6 @@ pub trait ClusterFacts: Sync {
 
     /// Whether an administrator has this account name.
     fn has_administrator(&self, account: &str) -> bool;
-
-    /// The name of a reachable member that runs a version before this major and minor number. Blocks while it asks
-    /// them.
-    fn member_before(&self, version: (u32, u32)) -> Option<String>;
 }
 
 impl fmt::Debug for dyn ClusterFacts + '_ {
@@ -47,19 +43,6 @@ pub(super) fn problems_in(
     };
     let mut found =
         changed.account_warnings(|name| !cluster.has_administrator(name) && !was_listed(name));
-    // That member would keep enforcing the last version that it can read.
-    if let Some((version @ (major, minor), span)) = changed.required_version
-        && before.required_version.is_none_or(|(old, _)| old < version)
-        && let Some(member) = cluster.member_before(version)
-    {
-        let message = format!(
-            "this setting requires version {major}.{minor}, which server {member} does not run"
-        );
-        found.push(
-            Diagnostic::error(span, Code::InvalidSetting, message)
-                .with_help("upgrade all servers first"),
-        );
-    }
     // A zone that has become unreadable must not block other changes to the settings.
     let old_zones: HashSet<&String> = before.time_zones.iter().map(|(name, _)| name).collect();
     for (name, span) in changed.time_zones.iter().filter(|(name, _)| !old_zones.contains(name)) {
@@ -100,9 +83,9 @@ mod tests {
 
     use super::*;
 
-    struct Upgrading;
+    struct OneAdministrator;
 
-    impl ClusterFacts for Upgrading {
+    impl ClusterFacts for OneAdministrator {
         fn registered_nodes(&self, _: &str) -> Vec<String> {
             Vec::new()
         }
@@ -114,30 +97,19 @@ mod tests {
         fn has_administrator(&self, account: &str) -> bool {
             account == "admin"
         }
-
-        fn member_before(&self, version: (u32, u32)) -> Option<String> {
-            ((6, 1) < version).then(|| "cm2".to_owned())
-        }
     }
 
     #[test]
-    fn new_rules_must_suit_the_accounts_and_the_members() {
+    fn new_rules_must_suit_the_accounts() {
         let severities = |before: &str, changed: &str| {
             let [before, changed] =
                 [before, changed].map(|it| Settings::parse(it.as_bytes()).unwrap());
-            let found = problems_in(&Upgrading, &before, &changed);
+            let found = problems_in(&OneAdministrator, &before, &changed);
             Vec::from_iter(found.iter().map(|found| found.diagnostic.severity))
         };
         let typo = r#"writers "*" { accounts = ( admin amdin ) }"#;
         let explicit = r#"writers "*" { subcluster = west  accounts = ( admin ) }"#;
         assert_eq!(severities("", typo), [Severity::Warning]);
-        let event = r#"webhook "chat" { url = "https://example.com/"  events = ( commit drift ) }"#;
-        for readable in [explicit, event, "validation { private_keys = refuse }"] {
-            assert_eq!(severities("", readable), [], "{readable}");
-        }
-        assert_eq!(severities("", &event.replace("drift", "gate_warning")), [Severity::Error]);
-        let new = r#"validation "west" { refuse_risks = ( all ) }"#;
-        assert_eq!(severities(explicit, new), [Severity::Error]);
-        assert!(severities(typo, typo).is_empty() && severities(new, new).is_empty());
+        assert!(severities("", explicit).is_empty() && severities(typo, typo).is_empty());
     }
 }

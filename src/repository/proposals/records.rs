@@ -4,12 +4,11 @@
 //! | branch | points to |
 //! |---|---|
 //! | `proposed-by/ACCOUNT` | the commit that the account pushed last |
-//! | `joint/SUBCLUSTER/ACCOUNT` | the same, if the other half is in that subcluster. Version 6.0 finds no proposer, so it cannot approve one half |
-//! | `scheduled-by/ACCOUNT[/SUBCLUSTER]` | replaces these two in a scheduled change. Version 6.3 finds no proposer, so no approval deploys it early |
+//! | `joint/SUBCLUSTER/ACCOUNT` | the same, if the other half is in that subcluster |
+//! | `scheduled-by/ACCOUNT[/SUBCLUSTER]` | replaces these two in a scheduled change |
 //! | `contributed-by/ACCOUNT/COMMIT` | a commit that the account pushed in another proposal, on which this one builds |
 //! | `pushed-at` | the newest revision at the time of the last push |
 //! | `approved/ACCOUNT/BINDING` | the approved commit. A joint proposal has these in the subcluster, not in `global` |
-//! | `approved-by/ACCOUNT` | the same, written by version 6.0 |
 
 use std::collections::BTreeMap;
 
@@ -50,10 +49,6 @@ pub(super) enum ProposalRecord<'a> {
 impl<'a> ProposalRecord<'a> {
     fn parse(name: &'a str) -> Self {
         let decode = |account: &str| percent_decode_str(account).decode_utf8_lossy().into_owned();
-        let approved = |account, binding: Option<&str>| {
-            let binding = binding.map(str::to_owned);
-            Self::Approved(ApprovalRecord { account: decode(account), binding })
-        };
         let proposed = |account, joint_with, is_scheduled| Self::Proposed {
             account: decode(account),
             joint_with,
@@ -68,8 +63,10 @@ impl<'a> ProposalRecord<'a> {
                 Self::Contributed { account: decode(account), commit }
             }
             ["pushed-at"] => Self::PushedAt,
-            ["approved", account, binding] => approved(account, Some(binding)),
-            ["approved-by", account] => approved(account, None),
+            ["approved", account, binding] => Self::Approved(ApprovalRecord {
+                account: decode(account),
+                binding: binding.to_owned(),
+            }),
             _ => Self::Unknown,
         }
     }
@@ -91,11 +88,8 @@ impl<'a> ProposalRecord<'a> {
                 format!("contributed-by/{}/{commit}", encode(account))
             }
             Self::PushedAt => "pushed-at".to_owned(),
-            Self::Approved(ApprovalRecord { account, binding: Some(binding) }) => {
+            Self::Approved(ApprovalRecord { account, binding }) => {
                 format!("approved/{}/{binding}", encode(account))
-            }
-            Self::Approved(ApprovalRecord { account, binding: None }) => {
-                format!("approved-by/{}", encode(account))
             }
             Self::Unknown => "unknown".to_owned(),
         };
@@ -223,7 +217,7 @@ pub fn records(
         if command.old.is_zero() || command.new.is_zero() {
             values.entry(reference.name.clone()).or_insert(Id::ZERO);
         } else if let ProposalRecord::Approved(approval) = record {
-            let binding = Some(ApprovalRecord::SUPERSEDED.to_owned());
+            let binding = ApprovalRecord::SUPERSEDED.to_owned();
             let superseded = ProposalRecord::Approved(ApprovalRecord { binding, ..approval });
             values.insert(reference.name.clone(), Id::ZERO);
             values.insert(superseded.ref_name(name), reference.target);

@@ -195,7 +195,7 @@ impl ProposalHalf {
     }
 
     /// Whether this half has moved since a joint push, or has lost the other one. That happens if a subcluster is
-    /// deleted, or through a member that runs version 6.0. One that runs version 6.3 can move a scheduled change.
+    /// deleted, or if root moves a branch on the server.
     fn is_torn(&self, halves: &[Self]) -> bool {
         let scheduled = self.snapshot.schedule(&self.proposal.name);
         if scheduled.is_some_and(|entry| entry.commit != self.proposal.commit) {
@@ -279,7 +279,7 @@ impl ProposalHalf {
         let approvals = records.filter_map(|(record, reference)| {
             let ProposalRecord::Approved(mut approval) = record else { return None };
             if reference.target != self.proposal.commit {
-                approval.binding = Some(ApprovalRecord::SUPERSEDED.to_owned());
+                approval.binding = ApprovalRecord::SUPERSEDED.to_owned();
             }
             Some(approval)
         });

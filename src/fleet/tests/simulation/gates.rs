@@ -179,11 +179,3 @@ fn resume_accepts_one_inconclusive_wave() {
     fleet.control(EAST, Resume).wait(LATER).expect(EAST, Paused, &[NEW; 3]);
     fleet.control(EAST, Resume).expect(EAST, Complete, &[NEW; 3]);
 }
-
-#[test]
-fn state_without_gates_has_no_fields_that_version_6_2_lacks() {
-    let mut fleet = Fleet::new();
-    fleet.change(EAST, 0).wait(LATER).change(EAST, 1);
-    let state = serde_json::to_string(fleet.0.servers.view.state(EAST)).unwrap();
-    assert!(!state.contains("gates") && !state.contains("verdicts"), "{state}");
-}
