@@ -31,9 +31,6 @@ const RETIRED: [(&str, &str); 24] = [
     ("waits for news", "long poll"),
 ];
 
-/// Old spellings that must keep working: hidden options, a URL between members, and fields in stored formats.
-const ALIASES: [&str; 4] = ["follow-only", "patience", "put-out", "vote-only"];
-
 const CHECKED: [&str; 12] = [
     "CONTRIBUTING.md",
     "README.md",
@@ -53,10 +50,8 @@ const CHECKED: [&str; 12] = [
 fn no_text_or_name_uses_a_retired_phrase() {
     let mut findings = Vec::new();
     for file in CHECKED.iter().flat_map(|path| files(Path::new(path))) {
-        // Fixtures that older versions wrote, and binary files, are not ours to reword.
-        let is_fixture = file.iter().any(|part| part == "kept" || part == "formats");
         let text = fs::read_to_string(&file).unwrap_or_default();
-        if !is_fixture && file != Path::new(file!()) {
+        if file != Path::new(file!()) {
             let text = format!("{}\n{text}", file.display());
             findings.extend(retired_phrases(&text).map(|(phrase, instead)| {
                 format!("{}: replace \"{phrase}\" with \"{instead}\"", file.display())
@@ -72,15 +67,13 @@ fn phrases_are_found_in_prose_and_in_names() {
     {
         assert_eq!(retired_phrases(text).count(), 1, "{text}");
     }
-    for text in ["amend", "input output", "unjudged=1", r#"alias = "vote-only""#] {
+    for text in ["amend", "input output", "unjudged=1"] {
         assert_eq!(retired_phrases(text).count(), 0, "{text}");
     }
 }
 
 fn retired_phrases(text: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
-    let without_aliases =
-        ALIASES.iter().fold(text.to_owned(), |text, alias| text.replace(&format!("{alias}\""), ""));
-    let words = words(&without_aliases);
+    let words = words(text);
     RETIRED.into_iter().filter(move |(phrase, _)| words.contains(&format!(" {phrase} ")))
 }
 

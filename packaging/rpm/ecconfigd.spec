@@ -38,7 +38,6 @@ number. The package also includes eccfg, which keeps a node up to date.
 
 %postun -f %{scripts}/postun
 
-%posttrans -f %{scripts}/posttrans
 
 %files
 %defattr(-,root,root,-)

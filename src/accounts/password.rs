@@ -51,7 +51,7 @@ fn split_digest(hash: &str) -> Option<(String, &str)> {
 }
 
 /// Returns a different hash of the same password. The optional parameter `keyid` is not an input of argon2, so it can
-/// be set without knowing the password, and older versions accept it.
+/// be set without knowing the password.
 ///
 /// # Errors
 /// [`Error::Hash`] if `hash` is malformed or random numbers are unavailable.

@@ -127,7 +127,7 @@ pub struct AssignedSettings {
     pub confirm: u32,
     /// How long after the last local edit the committed files are restored; `None` if drift is only reported.
     pub restore_after: Option<u32>,
-    /// The `probe` stanza, if there is one. Versions before 6.3 ignore it.
+    /// The `probe` stanza, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probe: Option<Box<ProbeRules>>,
     /// Whether the subcluster's rollouts have gates, so that the node has to keep a baseline of its traffic.
@@ -135,7 +135,7 @@ pub struct AssignedSettings {
     pub has_gates: bool,
 }
 
-/// The part of a node's report that rollouts use. Versions up to 5.1 do not send it.
+/// The part of a node's report that rollouts use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentReport {
     /// The last assignment that the node has acted on. `health` was determined after the node received it.

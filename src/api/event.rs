@@ -26,7 +26,7 @@ pub struct Event {
     pub author: Option<String>,
     /// The affected nodes. A long list is truncated.
     pub nodes: Vec<String>,
-    /// The name of the proposal. Since version 6.2.
+    /// The name of the proposal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proposal: Option<String>,
     /// The short form of the effective diff of a commit or proposal. It is added on delivery, and never stored.

@@ -32,7 +32,7 @@ pub enum FailureStage {
     Probe,
     /// `ECCFG_HOOK`, which runs last.
     Hook,
-    /// A stage recorded by a different version of eccfg.
+    /// No particular step, or one from a later version.
     #[default]
     #[serde(other)]
     Unknown,
@@ -72,7 +72,7 @@ pub struct NodeFailure {
     pub stage: FailureStage,
     /// The new revisions that the node rejected. Empty if it kept the files.
     pub revisions: Vec<SubclusterRevision>,
-    /// The shell command line. Empty if an earlier version recorded the failure.
+    /// The shell command line. Empty if no command failed.
     pub command: String,
     /// The exit status, or `None` if the command was killed or could not be started. It can be 0, because the mail
     /// server reports some errors only in its output.

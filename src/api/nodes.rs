@@ -98,8 +98,7 @@ pub struct NodeStatus {
     pub since: Option<u64>,
     /// The revision that the node rejected or reverted. It is not retried automatically.
     pub rejected: Option<u64>,
-    /// Whether the node has rejected its assigned release or cannot apply it. `None` if the node or the server is older
-    /// than 6.0.
+    /// Whether the node has rejected its assigned release or cannot apply it. `None` if its report does not say.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub update_failed: Option<bool>,
     /// Whether the node is held, regardless of `state`.

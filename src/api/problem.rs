@@ -108,7 +108,7 @@ pub struct Problem {
     pub status: u16,
     /// A one-line description. Sanitize it before printing if it came from the network.
     pub detail: String,
-    /// Suggested next steps, without the `hint:` label. Servers up to 5.0 send none.
+    /// Suggested next steps, without the `hint:` label.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hints: Vec<String>,
     /// The subcluster that is missing, already exists, is in CONFLICT or cannot be read.
@@ -155,7 +155,7 @@ impl Problem {
         Document { r#type, title: self.code.title(), problem: self }
     }
 
-    /// Decodes the body of an error response. This never fails: proxies and older servers send plain text, and for any
+    /// Decodes the body of an error response. This never fails: proxies send plain text, and for any
     /// other body only the status is known.
     pub fn from_response(status: u16, media_type: &str, body: &[u8]) -> Self {
         let problem = match media_type {

@@ -1,6 +1,6 @@
 //! The report that a node sends in the query of its poll. It is untrusted input, so it is validated here.
 //!
-//! Servers also store reports as JSON and exchange them, so no parameter or field may be renamed.
+//! Servers also store reports as JSON and exchange them.
 
 use std::time::{Duration, SystemTime};
 
@@ -48,7 +48,7 @@ pub struct NodeReport {
     pub no_reload: bool,
     /// The last failure since the last successful update, on one line.
     pub error: Option<String>,
-    /// The details of `error`, if a command failed. Versions up to 5.0.0 neither send nor forward them.
+    /// The details of `error`, if a command failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<Box<NodeFailure>>,
     /// Whether the mail server passed its health check with these files. `None` if the node does not report it.
@@ -63,21 +63,21 @@ pub struct NodeReport {
     /// The options whose running values differ from the committed files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub differs: Option<String>,
-    /// The checks of the SMTP probe that are failing, on one line. Versions before 6.3 do not send it.
+    /// The checks of the SMTP probe that are failing, on one line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe: Option<String>,
     /// The version of the node's eccfg, if reported.
     pub version: Option<String>,
-    /// The node's response to its assignment. Versions up to 5.1 do not send it, and do not count in rollouts.
+    /// The node's response to its assignment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub agent: Option<Box<AgentReport>>,
-    /// The mail server's `EC_CONF_SEARCH_PATH`, unless it is the default. Versions up to 6.1 do not send it.
+    /// The mail server's `EC_CONF_SEARCH_PATH`, unless it is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub search_path: Option<String>,
-    /// The mail server's `CONFFILE`, unless it is the default. Versions up to 6.1 do not send it.
+    /// The mail server's `CONFFILE`, unless it is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub main_file: Option<String>,
-    /// The node's mail traffic, if it has counters. Versions up to 6.2 do not send it.
+    /// The node's mail traffic, if it has counters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub traffic: Option<Box<TrafficReport>>,
 }
@@ -91,12 +91,6 @@ pub struct ReportedSubcluster {
     pub commit: Option<Id>,
     /// When this commit was first reported. Set by the server.
     pub since: Timestamp,
-    /// The commit that the node last rejected or reverted. Cleared when it installs another one.
-    #[serde(rename = "refused", default, skip_serializing_if = "Option::is_none")]
-    pub rejected: Option<Id>,
-    /// The retry count of the rollout at the time that `rejected` was rejected.
-    #[serde(default)]
-    pub attempt: u32,
 }
 
 /// The result of a node's last reload.
@@ -119,15 +113,10 @@ impl NodeReport {
     pub fn parse(query: Option<&str>, names: &[String]) -> Result<Option<Self>, Problem> {
         let Some(node) = parameter(query, "node")? else { return Ok(None) };
         let present = commits(query, "commit", names)?;
-        let rejected = commits(query, "refused", names)?;
-        let attempts = parameters(query, "attempt").map(|text| number("attempt", &text?));
-        let attempts: Vec<u64> = attempts.collect::<Result<_, _>>()?;
-        let attempts = attempts.into_iter().chain(std::iter::repeat(0));
-        let parts = names.iter().zip(present).zip(rejected).zip(attempts);
-        let parts = parts.map(|(((name, commit), rejected), attempt)| {
-            let (subcluster, since) = (name.clone(), Timestamp::default());
-            let attempt = u32::try_from(attempt).unwrap_or(u32::MAX);
-            ReportedSubcluster { subcluster, commit, since, rejected, attempt }
+        let parts = names.iter().zip(present).map(|(name, commit)| ReportedSubcluster {
+            subcluster: name.clone(),
+            commit,
+            since: Timestamp::default(),
         });
         let report = Self {
             node: node.to_ascii_lowercase(),
@@ -209,12 +198,6 @@ impl NodeReport {
         let text = |text: &Option<String>| Some(shorten(text.as_ref()?, MAX_TEXT));
         add("instance", self.instance.map(|number| number.to_string()));
         self.parts.iter().for_each(|part| add("commit", hex(part.commit)));
-        if self.parts.iter().any(|part| part.rejected.is_some()) {
-            for part in &self.parts {
-                add("refused", hex(part.rejected));
-                add("attempt", Some(part.attempt.to_string()));
-            }
-        }
         add("reload", self.reload.map(|result| word(result == ReloadResult::Ok, "ok", "failed")));
         add("no_reload", self.no_reload.then(|| "1".into()));
         add("confirmed", self.confirmed.map(|is_confirmed| word(is_confirmed, "yes", "no")));
@@ -373,14 +356,12 @@ mod tests {
     #[test]
     fn parses_all_parameters() {
         let report = parse(&format!(
-            "node=MTA1&instance=7&commit={ID}&commit=&reload=failed&error=no%20way&restart=SpoolBase%20(a:1)&refused=&refused={ID}&edited=a.conf&version=4.1.0&later=x"
+            "node=MTA1&instance=7&commit={ID}&commit=&reload=failed&error=no%20way&restart=SpoolBase%20(a:1)&edited=a.conf&version=4.1.0&later=x"
         ));
-        let part = |subcluster: &str, commit, rejected| ReportedSubcluster {
+        let part = |subcluster: &str, commit| ReportedSubcluster {
             subcluster: subcluster.into(),
             commit,
             since: Timestamp::default(),
-            rejected,
-            attempt: 0,
         };
         let id = Id::from_hex(ID.as_bytes());
         let expected = NodeReport {
@@ -392,7 +373,7 @@ mod tests {
             probe: None,
             node: "mta1".into(),
             instance: Some(7),
-            parts: vec![part("west", id, None), part("global", None, id)],
+            parts: vec![part("west", id), part("global", None)],
             reload: Some(ReloadResult::Failed),
             no_reload: false,
             confirmed: None,
@@ -491,7 +472,6 @@ mod tests {
             "node=a&instance=x",
             "node=a&commit=x",
             "node=a&commit=0123",
-            "node=a&refused=x",
             "node=a&reload=maybe",
             "node=a&version=123456789012345678901234567890123",
             "node=a&error=%0a",

@@ -334,7 +334,7 @@ pub struct RolloutRecord {
     pub started: u64,
     /// When it ended.
     pub ended: u64,
-    /// When each of its waves started. Empty if it had none, or if a version before 6.4 recorded it.
+    /// When each of its waves started. Empty if it had none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub wave_starts: Vec<u64>,
     /// How it ended.

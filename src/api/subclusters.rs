@@ -7,8 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Assignment, is_default};
 
-/// The latest revision of a subcluster, or the revision assigned to the polling node. Nodes of every version rely on
-/// these fields to pull.
+/// The latest revision of a subcluster, or the revision assigned to the polling node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SubclusterHead {
@@ -25,23 +24,9 @@ pub struct SubclusterHead {
     /// Whether the subcluster is in CONFLICT.
     #[serde(default)]
     pub conflict: bool,
-    /// The polling node's assignment. Only present for the node's own subcluster, and since version 6.
+    /// The polling node's assignment. Only present for the node's own subcluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignment: Option<Assignment>,
-    /// Whether `revision` was assigned by a rollout or a hold, in which case newer revisions may exist. This field
-    /// and the next three are for nodes of version 5, which ignore `assignment`.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub in_waves: bool,
-    /// Whether a rollout is waiting for this node's report on `revision`.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub watched: bool,
-    /// The revisions of stopped rollouts, which the node must revert.
-    #[serde(default, skip_serializing_if = "is_default")]
-    #[cfg_attr(test, schemars(with = "Vec<crate::openapi::ObjectId>"))]
-    pub withdrawn: Vec<Id>,
-    /// How many times the rollout of `revision` has been retried.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub attempt: u32,
     /// For the commits in the query: the account that pushed each, if that is not the author.
     #[serde(default, skip_serializing_if = "is_default")]
     #[cfg_attr(test, schemars(with = "Option<BTreeMap<crate::openapi::ObjectId, String>>"))]
@@ -119,7 +104,7 @@ pub struct ProposalStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
     pub global_commit: Option<Id>,
-    /// Identifies what the proposal would change now. Since version 6.1.
+    /// Identifies what the proposal would change now.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
     /// Whether the proposal now makes a change that an earlier patch of the same commit did not show.
@@ -161,10 +146,10 @@ pub struct ProposalStatus {
     /// What `patch` cannot show, or a reviewer could overlook in it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<PatchWarning>,
-    /// The short form of the effective diff, which accompanies `patch`. Since version 6.2.
+    /// The short form of the effective diff, which accompanies `patch`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effective_changes: Vec<String>,
-    /// Set if this is a scheduled change, which no approval deploys. Since version 6.4.
+    /// Set if this is a scheduled change, which no approval deploys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<ScheduleStatus>,
 }
@@ -233,7 +218,7 @@ pub struct ApprovalRequest {
     /// The commit that the administrator has reviewed.
     #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
     pub commit: Id,
-    /// The [digest](ProposalStatus::digest) that came with the reviewed patch. Servers before 6.1 reject it.
+    /// The [digest](ProposalStatus::digest) that came with the reviewed patch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
     /// Push options, as for `git push -o`.

@@ -93,14 +93,8 @@ impl Remote {
     /// # Errors
     /// [`Error::NotFound`] if a subcluster does not exist, or any other request error.
     pub fn poll_heads(&mut self, query: &HeadsQuery<'_>) -> Result<HeadsResponse, Error> {
-        if !query.node_status.is_empty() && !self.is_get_only {
-            let response = self.client.execute(&query.request(Method::POST), &mut |_| {})?;
-            if response.status() != StatusCode::METHOD_NOT_ALLOWED {
-                return read_heads_response(response);
-            }
-            self.is_get_only = true;
-        }
-        read_heads_response(self.client.execute(&query.request(Method::GET), &mut |_| {})?)
+        let method = if query.node_status.is_empty() { Method::GET } else { Method::POST };
+        read_heads_response(self.client.execute(&query.request(method), &mut |_| {})?)
     }
 }
 

@@ -29,8 +29,6 @@ use crate::{Error, sanitize};
 /// A connection to a trusted server.
 pub struct Remote {
     pub(crate) client: HttpClient,
-    /// Whether the server is an older version that accepts [`HeadsQuery`] only by GET.
-    pub(crate) is_get_only: bool,
     /// Git push options to send with each push.
     pub push_options: Vec<String>,
     /// Whether the server may rebase a pushed commit onto newer ones.
@@ -47,7 +45,6 @@ impl Remote {
         let addresses: Vec<Address> = addresses.iter().map(Address::with_default_port).collect();
         Ok(Self {
             client: HttpClient::connect(&addresses, tls, &RESTART_RETRY_DELAYS)?,
-            is_get_only: false,
             push_options: Vec::new(),
             may_rebase: false,
         })

@@ -19,7 +19,7 @@ impl Remote {
     /// Lists the keys of a subcluster, the current one first. Empty if it has never had a key.
     ///
     /// # Errors
-    /// If the request fails or is rejected. A server of version 6.0 responds with [`ErrorCode::NoSuchRoute`].
+    /// If the request fails or is rejected.
     pub fn secret_keys(&mut self, subcluster: &str) -> Result<Vec<SecretKeyStatus>, Error> {
         self.get(&url(subcluster, "secret-keys"))
     }
@@ -103,7 +103,7 @@ fn url(subcluster: &str, resource: &str) -> String {
 }
 
 fn has_no_secrets(error: &Error) -> bool {
-    matches!(error.code(), ErrorCode::NoSecretKey | ErrorCode::NoSuchRoute)
+    error.code() == ErrorCode::NoSecretKey
 }
 
 /// The first paths that fit into one request, and at least one.

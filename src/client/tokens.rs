@@ -15,7 +15,7 @@ impl TokenClient<'_> {
     /// Creates an API token for the account, which must have logged in with its password.
     ///
     /// # Errors
-    /// [`Error::Conflict`] if the name is in use, and [`Error::NotFound`] if the server is older than version 6.4.
+    /// [`Error::Conflict`] if the name is in use.
     pub fn create(self, request: &TokenRequest) -> Result<CreatedToken, Error> {
         self.0.send(Method::POST, "/tokens", request)
     }

@@ -163,7 +163,7 @@ fn status_with_patch(
 ) -> Result<ProposalStatus, Error> {
     let (status, mut patch) =
         (status_of(app, &app.accounts.fresh(), review)?, review.patch(is_masked)?);
-    // Older clients ignore `schedule`, but their users must know what they approve.
+    // The approval covers the time, so the reviewer has to see it with the patch.
     if let Some(ScheduleStatus { at, options, cancelled: None }) = &status.schedule {
         let options: String = options.iter().map(|option| format!(", {option}")).collect();
         let message = format!("this change is scheduled for {}{options}", utc(*at));

@@ -35,8 +35,8 @@ pub struct NodeAssignment<'a> {
 }
 
 impl NodeAssignment<'_> {
-    /// Whether the node has rejected this very release or cannot apply it, as opposed to an earlier one. `None` for a
-    /// node of version 5.
+    /// Whether the node has rejected this very release or cannot apply it, as opposed to an earlier one. `None` if the
+    /// report does not say.
     pub fn has_failed_on(&self, report: &NodeReport) -> Option<bool> {
         let agent = report.agent.as_deref()?;
         let has_rejected = agent.failed.is_some_and(|failed| {
@@ -106,10 +106,7 @@ pub fn node_state<'a>(
 ) -> NodeAssessment<'a> {
     let has = |target: Option<NumberedCommit>| part.commit == target.map(|target| target.commit);
     let agent = report.agent.as_deref();
-    let attempt = match agent {
-        Some(agent) => agent.failed.map(|failed| failed.attempt),
-        None => rejected_commit(report, part).map(|_| part.attempt),
-    };
+    let attempt = agent.and_then(|agent| agent.failed).map(|failed| failed.attempt);
     // `eccfg rollout retry` cancels the rejections of earlier attempts.
     let has_rejected = attempt.is_some_and(|attempt| attempt >= assignment.attempt);
     let obstacle = agent.and_then(|agent| agent.handled?.obstacle);
@@ -141,11 +138,8 @@ pub fn node_state<'a>(
 /// The commit of this subcluster in the release that the node last rejected or reverted. `None` if the node has that
 /// commit, because the release differed only in its other half.
 pub fn rejected_commit(report: &NodeReport, part: &ReportedSubcluster) -> Option<Id> {
-    let rejected = match &report.agent {
-        Some(agent) if part.subcluster == GLOBAL => agent.failed?.release.global,
-        Some(agent) => agent.failed?.release.own,
-        None => part.rejected?,
-    };
+    let release = report.agent.as_ref()?.failed?.release;
+    let rejected = if part.subcluster == GLOBAL { release.global } else { release.own };
     (Some(rejected) != part.commit).then_some(rejected)
 }
 
@@ -213,7 +207,7 @@ mod tests {
         node_state((report, seen), &report.parts[0], assignment, now.into()).state
     }
 
-    /// The report of a node of version 6 that has `NEW` and the `global` revision `OLD`.
+    /// The report of a node that has `NEW` and the `global` revision `OLD`.
     fn agent_report(change: impl FnOnce(&mut AgentReport)) -> NodeReport {
         let mut agent = AgentReport {
             handled: None,
@@ -244,6 +238,19 @@ mod tests {
         let global = ReportedSubcluster { subcluster, commit, ..ReportedSubcluster::default() };
         assert_eq!(rejected_commit(&report, &report.parts[0]), None);
         assert_eq!(rejected_commit(&report, &global), Some(NEW.commit));
+    }
+
+    #[test]
+    fn rejection_counts_until_the_rollout_is_retried_after_it() {
+        let retried = NodeAssignment { attempt: 1, ..UNMANAGED };
+        for (attempt, after_retry) in [(0, Behind), (1, Failed)] {
+            let release = ReleaseId { own: NEW.commit, global: OLD.commit };
+            let failed = FailedRelease { release, attempt, generation: 3 };
+            let mut report = agent_report(|agent| agent.failed = Some(failed));
+            report.parts[0].commit = Some(OLD.commit);
+            assert_eq!(state(&report, &PENDING, 0), Failed);
+            assert_eq!(state(&report, &retried, 0), after_retry);
+        }
     }
 
     #[test]
@@ -293,9 +300,6 @@ mod tests {
             ("reload=failed", [Failed; 5]),
             ("reload=failed&unjudged=1", [Failed; 5]),
             ("error=why", [Failed; 5]),
-            ("commit=OLD&refused=NEW", [Failed, Failed, Failed, Failed, Behind]),
-            ("commit=OLD&refused=NEW&attempt=1", [Failed; 5]),
-            ("refused=NEW", [Ok, Ok, Held, Behind, Ok]),
             ("edited=a.conf&restart=x", [Drift, Drift, Drift, Behind, Drift]),
             ("commit=OLD&differs=x", [Behind, Drift, Drift, Drift, Behind]),
             ("restart=x", [Restart, Restart, Restart, Behind, Restart]),

@@ -73,7 +73,7 @@ pub fn read_tree(repository: &Repository, tree: Option<Oid>) -> Result<TreeFiles
 ///
 /// # Errors
 /// If a tree cannot be read.
-pub fn read_directory(
+fn read_directory(
     repository: &Repository,
     tree: Oid,
     prefix: &[u8],

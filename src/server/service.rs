@@ -147,8 +147,8 @@ impl Handler for Server {
     }
 }
 
-/// Whether an error is sent as problem details. git prints the body of an error only if it is plain text, browsers
-/// may offer other types as a download, and eccfg 4.0, which sends no `Accept`, reads only text.
+/// Whether an error is sent as problem details. git prints the body of an error only if it is plain text, and
+/// browsers may offer other types as a download.
 fn wants_problem<B>(request: &Request<B>) -> bool {
     let accepts = |media_type| accepts(request.headers(), media_type);
     let is_api = request.uri().path().split('/').nth(1) != Some("config");

@@ -53,8 +53,7 @@ impl NodePrivateKey {
         self.0.pem()
     }
 
-    /// Configures a client to present this key to servers that support node keys. Older servers fall back to plain
-    /// HTTP/1.1 without a client certificate.
+    /// Configures a client to present this key.
     ///
     /// # Errors
     /// If the key cannot sign a certificate.

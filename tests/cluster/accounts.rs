@@ -70,7 +70,7 @@ fn account_deleted_on_one_member_is_deleted_on_all() {
     succeeds(second.ecconfigd(&["passwd", "--create", "--force", "editor"], "secret\n"));
     (0..3).for_each(|number| eventually("the account is replicated", || accepts_login(number)));
     let third = machines.all[2].running();
-    succeeds(third.ecconfigd(&["users", "--delete", "editor"], ""));
+    succeeds(third.ecconfigd(&["users", "delete", "editor"], ""));
     (0..3).for_each(|number| eventually("the account is deleted", || !accepts_login(number)));
 }
 

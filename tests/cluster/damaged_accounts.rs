@@ -200,7 +200,7 @@ fn htdigest_accounts_are_accepted_only_if_they_predate_the_cluster() {
     eventually("the account is replicated", || accepts_login(&machines, 1, "editor:old"));
 
     // A deleted account does not return, and names added to the file later are ignored.
-    succeeds(machines.all[1].running().ecconfigd(&["users", "--delete", "editor"], ""));
+    succeeds(machines.all[1].running().ecconfigd(&["users", "delete", "editor"], ""));
     eventually("the account is deleted", || !accepts_login(&machines, 0, "editor:old"));
     fs::write(
         htdigest(&machines, 1),

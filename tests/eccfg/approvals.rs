@@ -106,7 +106,7 @@ fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     clone.write("a.txt", "two\n");
     clone.commit("Two");
     succeeds(clone.git(&["push", "origin", &format!("HEAD:proposals/{name}")]));
-    let forged = format!("HEAD:refs/heads/approvals/{name}/approved-by/second");
+    let forged = format!("HEAD:refs/heads/approvals/{name}/approved/second/any");
     assert!(fails(clone.git(&["push", "origin", &forged])).contains("is reserved for the server"));
     assert!(node.fails(1, &format!("{SECOND} approve {name} --commit {first}")).contains("again"));
     let late = server.curl_anonymous(&format!("/subclusters/default/proposals/{name}"));
@@ -175,7 +175,7 @@ fn approval_does_not_return_with_its_account() {
         &["users", "set-role", "second", "administrator"],
     ];
     let create = ["passwd", "--create", "--force", "--role", "administrator", "second"];
-    for commands in [demote, [&["users", "--delete", "second"], &create]] {
+    for commands in [demote, [&["users", "delete", "second"], &create]] {
         assert!(node.ok(&format!("{SECOND} approve {name}")).contains("1 of 2 (second).\n"));
         for command in commands {
             succeeds(server.ecconfigd(command, "secret\n"));

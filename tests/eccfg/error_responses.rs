@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ecconfigd_client::{Credentials, Error, HeadsQuery, HeadsResponse, TransferProgress};
+use ecconfigd_client::{Credentials, Error, TransferProgress};
 use git2::Oid;
 
 use crate::fake_server::{FakeServer, json, response, text};
@@ -183,42 +183,6 @@ fn busy_server_is_retried_a_limited_number_of_times() {
         assert!(error.to_string().contains("the server is busy"), "{error}");
         assert_eq!(fake.requests().len(), attempts);
     }
-}
-
-#[test]
-fn status_report_falls_back_to_get_on_an_older_server() {
-    let fake = FakeServer::new(|_, connection| {
-        while let Some(request) = connection.request() {
-            connection.send(&match request.starts_with(b"GET ") {
-                true => json("[]"),
-                false => text("405 Method Not Allowed", "only GET, HEAD can be done here"),
-            });
-        }
-    });
-    let mut remote = fake.node().connect_to(&fake.address);
-    let (names, status) = (&["default"][..], "node=mta1&reload=ok");
-    for node_status in [status, status, ""] {
-        let query = HeadsQuery { names, etag: None, wait: Duration::ZERO, node_status };
-        let HeadsResponse::Heads { heads, .. } = remote.poll_heads(&query).unwrap() else {
-            panic!()
-        };
-        assert_eq!(heads, []);
-    }
-    let requests: Vec<String> = fake.requests().iter().map(|head| first_line(head)).collect();
-    let with_status = "/subclusters?name=default&node=mta1&reload=ok HTTP/1.1";
-    assert_eq!(
-        requests,
-        [
-            format!("POST {with_status}"),
-            format!("GET {with_status}"),
-            format!("GET {with_status}"),
-            "GET /subclusters?name=default HTTP/1.1".into(),
-        ]
-    );
-}
-
-fn first_line(head: &str) -> String {
-    head.lines().next().unwrap_or_default().to_owned()
 }
 
 #[test]

@@ -7,7 +7,6 @@ use ecconfigd_git::protocol::{JOINT_PUSH_TYPE, encode_joint_head};
 use ecconfigd_tls::NodePrivateKey;
 use git2::Oid;
 
-use crate::fake_server::{FakeServer, text};
 use crate::fixture::pack::Pack;
 use crate::fixture::post::{post, push_body};
 use crate::fixture::{Server, eventually, succeeds};
@@ -147,14 +146,8 @@ fn only_administrators_may_send_a_joint_push() {
     NodePrivateKey::from_pem(&key).unwrap().configure_client(&mut tls).unwrap();
     let mut remote = Remote::connect(&[address(&server)], tls).unwrap();
     remote.log_in(&Credentials::for_node("mta1"));
-    let error = remote.accepts_joint_push("default").unwrap_err();
+    let error = remote.check_joint_push_access("default").unwrap_err();
     assert!(error.to_string().contains("only administrators"), "{error}");
     succeeds(server.ecconfigd(&["users", "set-role", "ecuser", "reader"], ""));
     eventually("the reader is rejected", || probe("ecuser").text().contains("has the reader role"));
-}
-
-#[test]
-fn older_server_is_recognized() {
-    let fake = FakeServer::responding_with(text("415 Unsupported Media Type", "wrong type"));
-    assert!(!fake.node().connect_to(&fake.address).accepts_joint_push("default").unwrap());
 }

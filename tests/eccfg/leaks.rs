@@ -206,7 +206,7 @@ fn clear_text_keys_and_passwords_are_reported_and_masked() {
     let warning = text(&clone.git(&["push"]));
     assert!(warning.contains("warning[private-key]") && warning.contains("secret add dkim/s1"));
 
-    // An older node does not mask what it saves.
+    // A script may not mask what it saves.
     for (file, content) in
         [("running.conf", options.clone()), ("edits.diff", format!("+{options}"))]
     {

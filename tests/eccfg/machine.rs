@@ -67,7 +67,7 @@ impl Machine {
         machine
     }
 
-    /// Deletes the node's key, as if it had been bootstrapped before nodes had keys.
+    /// Deletes the node's key, as if it had never registered.
     #[track_caller]
     pub fn without_key(self) -> Self {
         fs::remove_file(self.etc(".eccfg/key")).unwrap();

@@ -71,7 +71,6 @@ fn plaintext_is_repaired_and_cannot_be_committed() {
     assert!(!node.has(PATH));
     node.assert_clean();
 
-    // This is also the state of a node that pulled the secret with version 6.0.
     node.remove("default/b.key");
     std::fs::remove_dir_all(node.etc(".eccfg/conf/secrets")).unwrap();
     assert!(node.warns("pull").contains("default/b.key"));

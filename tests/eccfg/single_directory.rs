@@ -3,8 +3,6 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
-use serde_json::json;
-
 use crate::fixture::{Clone, Server, succeeds, text};
 use crate::machine::Machine;
 use crate::tree_check::check_with;
@@ -137,45 +135,5 @@ fn shell_inside_the_tree_is_warned_that_its_directory_was_replaced() {
         publish(&clone, here);
         let output = machine.eccfg(&["pull"]).current_dir(machine.conf.join(here)).output();
         assert!(text(&output.unwrap()).contains("has been invalidated"), "{here}");
-    }
-}
-
-/// Recreates the state that commit 7db2718 leaves if it is killed right after swapping the directory.
-#[test]
-fn interrupted_directory_swap_is_recovered_after_an_upgrade() {
-    for is_trial in [true, false] {
-        let (_server, clone, machine) = site("default");
-        let version = || json!([clone.rev("HEAD:site/mta"), 0o040000]);
-        let before = version();
-        publish(&clone, "second");
-        machine.git(".", &["fetch", "--quiet", clone.path.to_str().unwrap(), "HEAD"]);
-        let replaced = machine.etc(".conf.new/site");
-        fs::create_dir_all(&replaced).unwrap();
-        fs::rename(machine.conf.join("site/mta"), replaced.join("mta")).unwrap();
-        fs::create_dir_all(machine.conf.join("site/mta/inner")).unwrap();
-        CHANGED.iter().for_each(|path| machine.write(path, "second"));
-        machine.write(SAME, "same\n");
-        fs::write(replaced.join("mta/late"), "late\n").unwrap();
-        let link = machine.read(".git");
-        let record = json!({
-            "generation": link.trim_end().chars().last(),
-            "seen": [{"local": "newer eccfg", "untracked": []}],
-            "file": null,
-            "directory": {
-                "part": 0,
-                "path": b"site/mta",
-                "before": before,
-                "after": version(),
-                "target": clone.rev("HEAD"),
-            },
-            "trial": null,
-            "is_return": false,
-            "waiting": is_trial.then(|| inode(&machine, "site/mta")),
-        });
-        fs::write(machine.etc(".eccfg/conf/pending"), record.to_string()).unwrap();
-        succeeds(machine.run("pull"));
-        assert_eq!(content(&machine), "second");
-        assert_eq!(machine.ok("status"), "?    site/mta/late\n");
-        machine.assert_no_leftovers();
     }
 }

@@ -2,6 +2,7 @@
 
 import base64
 import http.client
+import json
 import os
 import re
 import ssl
@@ -98,7 +99,10 @@ class Overview(TestCase):
         until("the webhook fails", lambda: "1 notification receiver is failing" in browser.open("/").text)
         for number, text in enumerate(HOSTILE):
             rejected = server.commit("default", {"a": text}, text, f"a{text}z")
-            server.report(f"mta{number}", commit, refused=rejected, error=text)
+            failed = {"release": {"own": rejected, "global": commit}, "attempt": 0, "generation": 0}
+            agent = {"current": {"own": commit, "global": commit}, "failed": failed, "health": "healthy",
+                     "has_mail_server": True, "updates": "watch"}
+            server.report(f"mta{number}", commit, agent=json.dumps(agent), error=text)
             server.report("drifted", rejected, edited=text)
             self.assertIn(text, browser.open("/").text)
             self.assertEqual(browser.all("#x, [href^=javascript]"), [], text)

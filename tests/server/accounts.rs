@@ -206,7 +206,7 @@ fn deleted_account_is_rejected_immediately() {
     let server = Server::start_with_real_accounts();
     succeeds(passwd(&server, &["editor"], "secret"));
     assert_eq!(login(&server, "editor", "secret").status, 200);
-    succeeds(server.ecconfigd(&["users", "--delete", "editor"], ""));
+    succeeds(server.ecconfigd(&["users", "delete", "editor"], ""));
     eventually("the account is rejected", || login(&server, "editor", "secret").status == 401);
     assert!(!succeeds(server.ecconfigd(&["users"], "")).contains("editor"));
 
@@ -231,7 +231,7 @@ fn request_in_flight_fails_when_its_account_is_deleted() {
             basic.encode().to_str().unwrap()
         ));
         assert_eq!(raw.reply().unwrap().status, 100, "the server did not start reading the body");
-        succeeds(server.ecconfigd(&["users", "--delete", "intruder"], ""));
+        succeeds(server.ecconfigd(&["users", "delete", "intruder"], ""));
         eventually("the account is rejected", || {
             login(&server, "intruder", "secret").status == 401
         });
@@ -243,11 +243,11 @@ fn request_in_flight_fails_when_its_account_is_deleted() {
 #[test]
 fn last_administrator_cannot_be_deleted() {
     let server = Server::start_with_real_accounts();
-    let rejected = server.ecconfigd(&["users", "--delete", "admin"], "");
+    let rejected = server.ecconfigd(&["users", "delete", "admin"], "");
     assert_eq!(rejected.status.code(), Some(64));
     assert!(text(&rejected).contains("account \"admin\" is the only administrator"));
     succeeds(passwd(&server, &["postmaster", "--role", "administrator"], "secret"));
-    succeeds(server.ecconfigd(&["users", "--delete", "admin"], ""));
+    succeeds(server.ecconfigd(&["users", "delete", "admin"], ""));
 }
 
 #[test]
@@ -256,10 +256,10 @@ fn account_listed_in_htdigest_cannot_be_deleted() {
     succeeds(passwd(&server, &["editor"], "secret"));
     let old = server.root.join("var/ecconfigd/repo/svn-auth.htdigest");
     fs::write(&old, format!("editor:ecconfigd repo:{}\n", "0".repeat(32))).unwrap();
-    let rejected = server.ecconfigd(&["users", "--delete", "editor"], "");
+    let rejected = server.ecconfigd(&["users", "delete", "editor"], "");
     assert!(text(&rejected).contains("remove its line from that file first"), "{rejected:?}");
     fs::remove_file(&old).unwrap();
-    succeeds(server.ecconfigd(&["users", "--delete", "editor"], ""));
+    succeeds(server.ecconfigd(&["users", "delete", "editor"], ""));
 }
 
 #[test]

@@ -84,17 +84,15 @@ fn extra_args_apply_to_the_server() {
 }
 
 #[test]
-fn old_and_new_option_names_work_in_extra_args_and_in_the_environment_file() {
-    for option in ["--witness", "--vote-only"] {
-        let dir = installation_with(&format!("EXTRA_ARGS={option}\n"));
-        let from_file = serve(dir.path(), "203.0.113.1:1").output().unwrap();
-        let dir = tempdir().unwrap();
-        let from_environment =
-            serve(dir.path(), "203.0.113.1:1").env("EXTRA_ARGS", option).output().unwrap();
-        for output in [from_file, from_environment] {
-            let log = String::from_utf8(output.stderr).unwrap();
-            assert!(log.contains("--witness is set, but"), "{option}: {log}");
-        }
+fn options_work_in_extra_args_and_in_the_environment_file() {
+    let dir = installation_with("EXTRA_ARGS=--witness\n");
+    let from_file = serve(dir.path(), "203.0.113.1:1").output().unwrap();
+    let dir = tempdir().unwrap();
+    let from_environment =
+        serve(dir.path(), "203.0.113.1:1").env("EXTRA_ARGS", "--witness").output().unwrap();
+    for output in [from_file, from_environment] {
+        let log = String::from_utf8(output.stderr).unwrap();
+        assert!(log.contains("--witness is set, but"), "{log}");
     }
 }
 

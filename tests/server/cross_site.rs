@@ -35,7 +35,7 @@ fn browser_cannot_forge_a_node_report() {
 }
 
 #[test]
-fn nodes_report_with_post_and_old_nodes_with_get() {
+fn nodes_report_with_post_or_get() {
     let server = Server::start();
     let reply = server.curl_as("ecuser", "/subclusters?name=default&node=mta1").method("POST");
     assert_eq!(reply.json(), server.curl("/subclusters?name=default").send().json());

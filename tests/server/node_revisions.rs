@@ -4,6 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
+use crate::fixture::post::rejection_report;
 use crate::fixture::{Options, Server};
 
 #[test]
@@ -13,9 +14,10 @@ fn lists_the_newest_and_the_rejected_revision() {
     let first = clone.rev("HEAD");
     let second = clone.push_file("a.conf", "a\n");
     clone.push_file("a.conf", "b\n");
-    let response = report(&server, &format!("commit={first}&refused={second}&version=4.1.0"));
+    let rejection = rejection_report(&first, &second, &first);
+    let response = report(&server, &format!("commit={first}&{rejection}&version=1.0.0"));
     assert_eq!((&response["revision"], &response["newest"]), (&json!(1), &json!(3)));
-    assert_eq!((&response["rejected"], &response["version"]), (&json!(2), &json!("4.1.0")));
+    assert_eq!((&response["rejected"], &response["version"]), (&json!(2), &json!("1.0.0")));
     let response = report(&server, &format!("commit={second}"));
     assert_eq!((&response["rejected"], &response["version"]), (&Value::Null, &Value::Null));
 }

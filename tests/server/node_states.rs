@@ -1,10 +1,7 @@
 //! The API, the metrics and the console give a node the same state.
 
-use std::fs;
-
-use serde_json::{Value, json};
-
-use crate::fixture::{Options, Server};
+use crate::fixture::Server;
+use crate::fixture::post::rejection_report;
 
 #[test]
 fn every_interface_shows_the_same_state_in_each_subcluster() {
@@ -19,7 +16,7 @@ fn every_interface_shows_the_same_state_in_each_subcluster() {
         (&new, "confirmed=no&no_reload=1", ["ok", "ok"]),
         (&new, "reload=failed", ["failed", "failed"]),
         (&old, "confirmed=yes", ["behind", "ok"]),
-        (&old, &format!("refused={new}&refused={global}"), ["failed", "ok"]),
+        (&old, &rejection_report(&old, &new, &global), ["failed", "failed"]),
         (&new, "edited=a.conf", ["drift", "drift"]),
         (&new, "differs=timeout", ["drift", "drift"]),
         (&new, "restart=SpoolBase", ["restart", "restart"]),
@@ -41,25 +38,4 @@ fn every_interface_shows_the_same_state_in_each_subcluster() {
             assert!(page.contains("node?name=mta1"), "{report}: {page}");
         }
     }
-}
-
-#[test]
-fn reports_stored_by_version_4_0_are_loaded() {
-    let mut server = Server::start();
-    let commit = server.git().clone_of("default").rev("HEAD");
-    assert!(server.stop().success());
-    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
-    let stored = json!([{
-        "node": "mta1", "instance": 7,
-        "parts": [{"subcluster": "default", "commit": commit, "since": now, "attempt": 0}],
-        "reload": "ok", "no_reload": false, "error": null, "confirmed": false, "unjudged": true,
-        "restart": null, "edited": "a.conf", "version": "4.0.0+7db2718",
-        "seen": now, "since": now, "from": "192.0.2.1"
-    }]);
-    fs::write(server.state("nodes"), stored.to_string()).unwrap();
-    let node: Value = server.start_again(Options::default()).curl("/nodes").send().json()[0].take();
-    assert_eq!(
-        [&node["state"], &node["uncommitted"], &node["from"]],
-        ["unconfirmed", "a.conf", "192.0.2.1"]
-    );
 }

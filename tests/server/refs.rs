@@ -173,7 +173,7 @@ fn ambiguous_ref_names_are_rejected() {
         assert!(stderr.contains("reserved or ambiguous ref name"), "{name}: {stderr}");
     }
     assert_eq!(refs(&server), ["heads/boot"]);
-    // A ref that an earlier version accepted can be deleted.
+    // Such a ref that root has created can be deleted.
     server.bare("default", &["update-ref", "refs/tags/boot", &id]);
     let server = server.restart();
     assert_eq!(refs(&server), ["heads/boot", "tags/boot"]);

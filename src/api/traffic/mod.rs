@@ -46,7 +46,7 @@ pub struct TrafficInterval {
     pub queue: Option<u64>,
 }
 
-/// The part of a node's report that describes its traffic. Versions before 6.3 do not send it.
+/// The part of a node's report that describes its traffic.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]

@@ -7,7 +7,6 @@ use ecconfigd_git::protocol::{
     Id, JOINT_PUSH_TYPE, RefCommand, SidebandReader, encode_joint_head, encode_push_head,
 };
 use git2::{Oid, Repository};
-use hyper::StatusCode;
 use tempfile::spooled_tempfile_in;
 
 use super::push::{
@@ -34,7 +33,7 @@ pub struct BootUpdate<'a> {
 }
 
 /// Sends a joint push without content.
-pub(super) fn probe(remote: &mut Remote, subcluster: &str) -> Result<bool, Error> {
+pub(super) fn probe(remote: &mut Remote, subcluster: &str) -> Result<(), Error> {
     let request = HttpRequest {
         headers: HEADERS,
         response_timeout: QUICK_RESPONSE_TIMEOUT,
@@ -42,10 +41,7 @@ pub(super) fn probe(remote: &mut Remote, subcluster: &str) -> Result<bool, Error
         ..receive_pack_request(subcluster, RequestContent::Memory("0000".into()))
     };
     let response = remote.client.execute(&request, &mut |_| {})?;
-    if response.status() == StatusCode::UNSUPPORTED_MEDIA_TYPE {
-        return Ok(false);
-    }
-    response.body_of_type(RECEIVE_PACK_RESULT).map(|_| true)
+    response.body_of_type(RECEIVE_PACK_RESULT).map(drop)
 }
 
 /// Sends a joint push, and fails unless both reports show success. `proposal` is the name of a proposal to create,

@@ -75,11 +75,11 @@ impl Remote {
         }
     }
 
-    /// Whether the server accepts joint pushes to this subcluster. Servers before 6.0 do not.
+    /// Checks that the account may send a joint push to this subcluster, before any pack is built.
     ///
     /// # Errors
     /// [`Error::Authentication`] if the account may not send them, or any other request error.
-    pub fn accepts_joint_push(&mut self, subcluster: &str) -> Result<bool, Error> {
+    pub fn check_joint_push_access(&mut self, subcluster: &str) -> Result<(), Error> {
         joint_push::probe(self, subcluster)
     }
 
@@ -99,8 +99,7 @@ impl Remote {
     /// Like [`Self::push_joint`], but creates one proposal for both updates.
     ///
     /// # Errors
-    /// Same as [`Self::push_joint`]. [`Error::Stale`] means that a proposal with this name exists. Version 6.0 responds
-    /// with [`ErrorCode::InvalidRequest`].
+    /// Same as [`Self::push_joint`]. [`Error::Stale`] means that a proposal with this name exists.
     pub fn propose_joint(
         &mut self,
         name: &str,

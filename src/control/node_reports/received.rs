@@ -33,7 +33,6 @@ pub struct ReceivedReport {
     /// The sender's network.
     pub from: Option<IpAddr>,
     /// Whether the node authenticated with its key.
-    #[serde(default)]
     pub has_key: bool,
     /// Whether the name is registered, and an administrator's password was used instead of its key. That is usually a
     /// second machine with the same name, which must be listed, but cannot speak for the node in a rollout.

@@ -54,8 +54,7 @@ impl PushOptions {
         }
     }
 
-    /// Ensures that a push with `at` only creates one proposal. An older server ignores the option, so nobody must get
-    /// used to sending it with `boot`.
+    /// Ensures that a push with `at` only creates one proposal.
     pub(crate) fn check_commands(&self, commands: &[RefCommand]) -> Result<(), String> {
         let Some(at) = self.at else { return Ok(()) };
         match commands {

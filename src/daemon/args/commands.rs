@@ -35,9 +35,6 @@ pub(crate) enum HostCommand {
     Users {
         #[command(subcommand)]
         command: Option<UsersCommand>,
-        /// Alias for `users delete`.
-        #[arg(long, value_name = "NAME", hide = true)]
-        delete: Option<String>,
     },
     /// List, admit or remove the servers in the cluster.
     ///
@@ -52,19 +49,15 @@ pub(crate) enum HostCommand {
     Members {
         #[command(subcommand)]
         command: Option<MembersCommand>,
-        /// Alias for `members remove`.
-        #[arg(long = "put-out", value_name = "NAME", hide = true)]
-        remove: Option<String>,
         /// Also try this address for member NAME, until the server restarts. Use it when members have moved and cannot
         /// reach each other to commit the new member list.
-        #[arg(long = "address", alias = "at", value_name = "NAME=HOST[:PORT]", value_parser = name_and_address,
-              conflicts_with = "remove")]
+        #[arg(long = "address", value_name = "NAME=HOST[:PORT]", value_parser = name_and_address)]
         addresses: Vec<(String, String)>,
         /// Output format.
         #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
         format: OutputFormat,
         /// Act as a Nagios or Icinga plugin: print one line and exit with status 0 to 3.
-        #[arg(long, conflicts_with_all = ["remove", "addresses", "format"])]
+        #[arg(long, conflicts_with_all = ["addresses", "format"])]
         nagios: bool,
     },
     /// Create, list or revoke tokens for registering nodes.
@@ -346,7 +339,7 @@ impl HostCommand {
     pub(crate) fn reads_state(&self) -> bool {
         matches!(
             self,
-            Self::Users { command: None, delete: None }
+            Self::Users { command: None }
                 | Self::Members { .. }
                 | Self::Audit { .. }
                 | Self::Token { .. }

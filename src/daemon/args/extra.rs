@@ -87,11 +87,8 @@ impl ExtraArgs {
         while let Some(word) = words.next() {
             let text = word.to_string_lossy().into_owned();
             let (name, value) = text.split_once('=').map_or((&*text, None), |(n, v)| (n, Some(v)));
-            let is_match = |option: &&clap::Arg| {
-                let mut names =
-                    option.get_all_aliases().into_iter().flatten().chain(option.get_long());
-                names.any(|known| name.strip_prefix("--") == Some(known))
-            };
+            let long = name.strip_prefix("--");
+            let is_match = |option: &&clap::Arg| long.is_some() && option.get_long() == long;
             match command.get_arguments().find(is_match) {
                 None => others.push(text),
                 Some(option) => {
@@ -143,8 +140,7 @@ mod tests {
             ("-n service1 --log-level 5 -d", "--log-level 5", "-n service1 -d"),
             ("-c ping --log-level=5 --witness users", "--log-level=5 --witness", "-c ping users"),
             ("--debug", "--debug", ""),
-            ("--vote-only", "--vote-only", ""),
-            ("-d --follow-only", "--follow-only", "-d"),
+            ("-d --read-replica", "--read-replica", "-d"),
         ] {
             let mut extra = of(given);
             extra.drop_unknown_options(&Args::command());

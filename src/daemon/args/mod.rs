@@ -65,11 +65,11 @@ pub(crate) struct Args {
 
     /// Run as a witness, which stores all data and votes but serves no clients. A witness lets a cluster with two other
     /// members survive the failure of either.
-    #[arg(long, alias = "vote-only")]
+    #[arg(long)]
     pub(crate) witness: bool,
 
     /// Run as a read replica, which stores all data and serves clients but never votes. Use it for a remote site.
-    #[arg(long, alias = "follow-only", conflicts_with = "witness")]
+    #[arg(long, conflicts_with = "witness")]
     pub(crate) read_replica: bool,
 
     #[command(subcommand)]
@@ -224,25 +224,6 @@ mod tests {
         {
             assert_eq!(argument.get_help_heading(), Some(COMMON_OPTIONS), "{}", argument.get_id());
         }
-    }
-
-    #[test]
-    fn old_spellings_are_hidden_aliases() {
-        let parse = |line: &str| Args::parse_from(format!("ecconfigd {line}").split(' '));
-        for (old, new) in [
-            ("--vote-only", "--witness"),
-            ("--follow-only", "--read-replica"),
-            ("members --at cm2=192.0.2.12", "members --address cm2=192.0.2.12"),
-            ("token --node mta1 --for 2d", "token --node mta1 --ttl 2d"),
-        ] {
-            assert_eq!(format!("{:?}", parse(old)), format!("{:?}", parse(new)));
-        }
-        let command = Args::parse_from(["ecconfigd", "members", "--put-out", "cm3"]).command;
-        assert!(
-            matches!(command, Some(HostCommand::Members { remove: Some(name), .. }) if name == "cm3")
-        );
-        let help = Args::command().render_long_help().to_string();
-        assert!(!help.contains("--vote-only") && !help.contains("--follow-only"), "{help}");
     }
 
     #[test]

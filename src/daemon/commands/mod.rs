@@ -52,14 +52,16 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
         HostCommand::Users { command: Some(UsersCommand::SetRole { name, role }), .. } => {
             users::set_role(layout, name, *role)
         }
-        HostCommand::Users { command: Some(UsersCommand::Delete { name }), .. }
-        | HostCommand::Users { delete: Some(name), .. } => users::delete(layout, name),
+        HostCommand::Users { command: Some(UsersCommand::Delete { name }), .. } => {
+            users::delete(layout, name)
+        }
         HostCommand::Users { .. } => users::users(layout),
         HostCommand::Members { command: Some(MembersCommand::Admit { name, key }), .. } => {
             members::admit(args, name, key)
         }
-        HostCommand::Members { command: Some(MembersCommand::Remove { name }), .. }
-        | HostCommand::Members { remove: Some(name), .. } => members::remove(args, name),
+        HostCommand::Members { command: Some(MembersCommand::Remove { name }), .. } => {
+            members::remove(args, name)
+        }
         HostCommand::Members { addresses, .. } if !addresses.is_empty() => {
             members::add_addresses(args, addresses)
         }

@@ -1,14 +1,12 @@
-//! Reads the node's assignment from a server's response. If there is none, an equivalent one is derived from the heads.
+//! Reads the node's assignment from a server's response. If there is none, the heads are assigned.
 
-use ecconfigd_api::{
-    Assignment, AssignmentKind, NewestRelease, NumberedCommit, Release, ReleaseId,
-};
+use ecconfigd_api::{Assignment, AssignmentKind, Release, ReleaseId};
 use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_fleet::agent::{AgentMemory, NodeFiles};
 use ecconfigd_worktree::{WorkingCopy, revisions};
 use git2::Oid;
 
-use super::heads::{head_release, request_heads};
+use super::heads::head_release;
 use crate::Error;
 
 /// A server's response to a poll.
@@ -22,29 +20,21 @@ pub struct ServerAssignment {
 }
 
 impl ServerAssignment {
-    /// Servers up to 5.1 send no assignment, and no server sends one for a working copy other than the node's own.
-    /// `wants_newest` is set for `eccfg pull --now`.
+    /// The server sends no assignment for a working copy other than the node's own.
     ///
     /// # Errors
     /// If the server reports no revision, or an error, for a subcluster of the working copy.
     pub fn new(
-        remote: &mut Remote,
+        remote: &Remote,
         working_copy: &WorkingCopy,
         heads: Vec<SubclusterHead>,
         memory: &AgentMemory,
-        wants_newest: bool,
     ) -> Result<Self, Error> {
         let release = head_release(working_copy, remote.address(), &heads)?;
         if let Some(assignment) = heads.iter().find_map(|head| head.assignment.clone()) {
             return Ok(Self { assignment, is_derived: false, is_confirmed: false, heads });
         }
-        let mut assignment = derive(&heads, release, checked_out(working_copy)?, memory);
-        if wants_newest && assignment.kind != AssignmentKind::Newest {
-            let newest = request_heads(remote, &working_copy.subclusters())?;
-            let release = head_release(working_copy, remote.address(), &newest)?;
-            let is_stopped = is_withdrawn(&heads, release.id());
-            assignment.newest = Some(NewestRelease { release, is_stopped });
-        }
+        let assignment = derive(release, memory);
         Ok(Self { assignment, is_derived: true, is_confirmed: false, heads })
     }
 
@@ -80,42 +70,21 @@ impl ServerAssignment {
     }
 }
 
-fn derive(
-    heads: &[SubclusterHead],
-    release: Release,
-    current: ReleaseId,
-    memory: &AgentMemory,
-) -> Assignment {
-    let kind = match () {
-        () if heads.iter().any(|head| head.watched) => AssignmentKind::Wave,
-        () if heads.iter().any(|head| head.in_waves) => AssignmentKind::Stable,
-        () => AssignmentKind::Newest,
-    };
-    let unnumbered = |commit| NumberedCommit { commit, revision: 0 };
-    let stable = memory.last_stable.filter(|_| kind == AssignmentKind::Wave);
-    let stable =
-        stable.map(|id| Release { own: unnumbered(id.own), global: unnumbered(id.global) });
-    // Files that were only fetched for editing can stay.
-    let must_revert = memory.installed == Some(current) && is_withdrawn(heads, current);
+fn derive(release: Release, memory: &AgentMemory) -> Assignment {
     let (epoch, generation) =
         memory.seen.as_ref().map_or((0, 0), |seen| (seen.epoch, seen.generation));
     Assignment {
         epoch,
         generation,
         release,
-        kind,
-        stable: stable.unwrap_or(release),
-        reverted_at: memory.reverted_at.saturating_add(must_revert.into()),
-        attempt: heads.iter().fold(0, |sum, head| head.attempt.saturating_add(sum)),
+        kind: AssignmentKind::Newest,
+        stable: release,
+        reverted_at: memory.reverted_at,
+        attempt: 0,
         traffic_interval: None,
         newest: None,
         settings: None,
     }
-}
-
-fn is_withdrawn(heads: &[SubclusterHead], release: ReleaseId) -> bool {
-    let mut withdrawn = heads.iter().flat_map(|head| &head.withdrawn);
-    withdrawn.any(|commit| [release.own, release.global].contains(commit))
 }
 
 /// The checked-out release of a working copy that has been opened.

@@ -175,7 +175,7 @@ pub fn reject(failure: NodeFailure) -> TreeRejection {
     TreeRejection { by, reason: failure.truncated().cause(), failure: Some(Box::new(failure)) }
 }
 
-/// The failure behind a rejection. Versions up to 5.0.0 recorded only a sentence.
+/// The failure behind a rejection. If no command failed, there is only a sentence.
 pub fn failure_of(rejection: &TreeRejection) -> NodeFailure {
     rejection.failure.as_deref().cloned().unwrap_or_else(|| NodeFailure {
         stage: match rejection.by {

@@ -55,12 +55,8 @@ pub fn report_parameters(
     };
     let agent = memory.report(current, reloads, updates);
     let commits = ids(&commits_of(working_copy, current));
-    let part = |(index, commit)| ReportedSubcluster {
-        commit: Some(commit),
-        rejected: agent.failed.map(|failed| [failed.release.own, failed.release.global][index]),
-        attempt: agent.failed.map_or(0, |failed| failed.attempt),
-        ..ReportedSubcluster::default()
-    };
+    let part =
+        |commit| ReportedSubcluster { commit: Some(commit), ..ReportedSubcluster::default() };
     let has_failed = reloads && memory.reload_pending;
     // Without rollouts, the user reloads the mail server after a bootstrap or a commit on this node.
     let rejection = record.rejection_of_commit(current);
@@ -83,7 +79,7 @@ pub fn report_parameters(
     let report = NodeReport {
         node: node.to_owned(),
         instance: Some(paths.instance()?),
-        parts: commits.iter().copied().enumerate().map(part).collect(),
+        parts: commits.iter().copied().map(part).collect(),
         reload: Some(if has_failed { ReloadResult::Failed } else { ReloadResult::Ok }),
         no_reload: !reloads,
         error: error.map(line),

@@ -134,7 +134,6 @@ fn is_denial(error: &client::Error) -> bool {
 fn has_key(remote: &mut Remote, subcluster: &str) -> Result<bool, Error> {
     match remote.secret_keys(subcluster) {
         Ok(keys) => Ok(!keys.is_empty()),
-        Err(error) if error.code() == ErrorCode::NoSuchRoute => Ok(false),
         Err(error) if is_denial(&error) => Ok(true),
         Err(error) => Err(error.into()),
     }

@@ -130,9 +130,7 @@ impl<'a> Update<'a> {
                 None if is_confirmed => confirmed_heads(self.session, remote, working_copy)?,
                 None => newest_heads(self.session, remote, working_copy)?,
             };
-            let wants_newest = self.session.skips_waves.get();
-            let mut response =
-                ServerAssignment::new(remote, working_copy, heads, &state.memory, wants_newest)?;
+            let mut response = ServerAssignment::new(remote, working_copy, heads, &state.memory)?;
             response.is_confirmed = is_confirmed;
             let settings =
                 response.assignment.settings.get_or_insert_with(|| node_settings(working_copy));
@@ -189,9 +187,6 @@ impl<'a> Update<'a> {
 pub fn working_copy_to_update(session: &Session) -> Result<WorkingCopy, Error> {
     session.recover_update()?;
     let mut working_copy = session.working_copy()?;
-    if let Err(error) = working_copy.secrets().restrict_history() {
-        tracing::debug!("cannot restrict access to the history: {error}");
-    }
     follow_cluster_boot(session, session.cluster_boot()?.as_ref(), &mut working_copy)?;
     Ok(working_copy)
 }

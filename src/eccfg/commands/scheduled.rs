@@ -1,6 +1,6 @@
 //! `eccfg scheduled`: lists, shows and cancels the changes that wait for their time.
 
-use ecconfigd_api::{Done, ErrorCode, ProposalStatus, ScheduleStatus};
+use ecconfigd_api::{Done, ProposalStatus, ScheduleStatus};
 use ecconfigd_base::json;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_client as client;
@@ -33,12 +33,6 @@ pub fn run(session: &Session, options: &ScheduledOptions) -> Result<(), Error> {
         for head in subclusters.iter().filter(|head| head.error.is_none()) {
             match remote.get::<Vec<_>>(&format!("{}?consistent", scheduled_path(&head.name))) {
                 Err(error) if only.is_none() && error.code().status() == 403 => {}
-                Err(error) if error.code() == ErrorCode::NoSuchRoute => {
-                    return Err(Error::refused(
-                        "scheduled changes require a server of version 6.4",
-                        [],
-                    ));
-                }
                 listed => all.extend(listed?),
             }
         }

@@ -54,13 +54,7 @@ fn execute(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
             );
         }
         SubclusterCommand::Create { cluster, empty: true, .. } => {
-            match remote.call::<Done>(Method::PUT, &path(cluster, "/empty")) {
-                Err(error) if error.code() == ErrorCode::NoSuchRoute => {
-                    let message = "--empty requires a server of version 6.4 or later";
-                    return Err(Error::refused(message, []));
-                }
-                result => result?,
-            };
+            remote.call::<Done>(Method::PUT, &path(cluster, "/empty"))?;
             info(format!(
                 "Created subcluster {cluster} without revisions. To import a history, run this in its git clone:\n    \
                  git push https://{}/config/{cluster} HEAD:refs/heads/boot",
@@ -68,13 +62,7 @@ fn execute(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
             ));
         }
         SubclusterCommand::Create { cluster, no_templates: true, .. } => {
-            match remote.call::<Done>(Method::PUT, &path(cluster, "/without-templates")) {
-                Err(error) if error.code() == ErrorCode::NoSuchRoute => {
-                    let message = "--no-templates requires a server of version 6.3 or later";
-                    return Err(Error::refused(message, []));
-                }
-                result => result?,
-            };
+            remote.call::<Done>(Method::PUT, &path(cluster, "/without-templates"))?;
             info(format!("Created subcluster {cluster} without files."));
         }
         SubclusterCommand::Create { cluster, no_templates: false, .. } => {

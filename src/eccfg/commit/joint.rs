@@ -1,6 +1,5 @@
 //! Commits to a subcluster and to `global` atomically, so that no node gets half of the change.
 
-use ecconfigd_api::ErrorCode;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{BootUpdate, ConnectionError, PushResult, Remote, SubclusterHead};
@@ -34,8 +33,7 @@ impl<'a> UnpushedCommit<'a> {
 }
 
 /// Like [`super::commit_and_push`] for a subcluster and `global`, in that order. `edit` turns the latest files of both
-/// into the new ones. Returns `None`, with nothing committed, if the halves have to be pushed separately: the server is
-/// too old, or only one half changes anything.
+/// into the new ones. Returns `None`, with nothing committed, if only one half changes anything.
 ///
 /// # Errors
 /// [`Error::Proposed`] if the change became a proposal, an error from `edit` or the server, or [`Error::Refused`] after
@@ -48,9 +46,7 @@ pub fn commit_and_push_both(
     mut edit: impl FnMut(&[TreeFiles; 2]) -> Result<[TreeFiles; 2], Error>,
 ) -> Result<Option<[PushedCommit; 2]>, Error> {
     let names = checkouts.map(|checkout| checkout.subcluster.as_str());
-    if !remote.accepts_joint_push(names[0])? {
-        return Ok(None);
-    }
+    remote.check_joint_push_access(names[0])?;
     for _ in 0..MAX_ATTEMPTS {
         let heads = request_heads(remote, &names)?;
         let mut fetch = |half: usize| fetch_head(session, remote, checkouts[half], &heads);
@@ -68,11 +64,9 @@ pub fn commit_and_push_both(
             Ok(UnpushedCommit { checkout, parent, commit })
         };
         let commits = [create(0)?, create(1)?];
-        let propose = |remote: &mut Remote| match propose_both(session, remote, commits)? {
-            Some(created) => {
-                Err(Error::Proposed { proposals: vec![created], options: String::new() })
-            }
-            None => Ok(None),
+        let propose = |remote: &mut Remote| {
+            let proposals = vec![propose_both(session, remote, commits)?];
+            Err(Error::Proposed { proposals, options: String::new() })
         };
         if must_propose(session) {
             return propose(remote);
@@ -97,9 +91,8 @@ pub fn commit_and_push_both(
     Err(too_many_attempts(&names.join(" or ")))
 }
 
-/// Pushes a commit to a subcluster and one to `global`, in that order. The server, which must
-/// [accept joint pushes](Remote::accepts_joint_push), applies both or neither. If the response is lost, this finds out
-/// which.
+/// Pushes a commit to a subcluster and one to `global`, in that order. The server applies both or neither. If
+/// the response is lost, this finds out which.
 ///
 /// # Errors
 /// [`client::Error::Stale`] if a branch is no longer at its commit's parent, [`client::Error::NeedsApproval`], or
@@ -135,8 +128,7 @@ pub fn push_both(
     })
 }
 
-/// Creates one proposal for a commit to a subcluster and one to `global`, in that order. Returns `None` if the server
-/// is older than 6.1. The session then turns each half that is pushed into a proposal of its own.
+/// Creates one proposal for a commit to a subcluster and one to `global`, in that order.
 ///
 /// # Errors
 /// An error from the server, or [`Error::Worktree`] if the local copy cannot be saved.
@@ -144,32 +136,21 @@ pub fn propose_both(
     session: &Session,
     remote: &mut Remote,
     commits: [UnpushedCommit<'_>; 2],
-) -> Result<Option<CreatedProposal>, Error> {
-    session.proposes.set(true);
-    schedule::prepare(session, remote, &commits[0].checkout.subcluster)?;
+) -> Result<CreatedProposal, Error> {
+    schedule::prepare(session, remote);
     let both = commits.map(|half| half.commit.to_string()).concat();
     let name = format!("{:.7}", Oid::hash_object(ObjectType::Blob, both.as_bytes())?);
     let updates = commits.map(UnpushedCommit::update);
-    let created = with_saved_copy(session, &name, &commits, || {
+    with_saved_copy(session, &name, &commits, || {
         match with_progress(session, |progress| remote.propose_joint(&name, updates, progress)) {
             // Running the same command twice within a second produces the same commits.
             Err(client::Error::Stale { .. }) => Ok(()),
             result => result,
         }
-    });
-    match created {
-        // An invalid push option has the same code, but it also fails the separate proposals.
-        Err(Error::Remote(error))
-            if error.code() == ErrorCode::InvalidRequest
-                && session.scheduled_at.get().is_none() =>
-        {
-            return Ok(None);
-        }
-        created => created?,
-    }
+    })?;
     let [own, global] = updates.map(|update| update.subcluster);
     let approvals = schedule::approvals(session, remote, (own, &name))?;
-    Ok(Some(CreatedProposal { subcluster: format!("{own} and {global}"), name, approvals }))
+    Ok(CreatedProposal { subcluster: format!("{own} and {global}"), name, approvals })
 }
 
 fn is_outcome_unknown(error: &client::Error) -> bool {

@@ -129,7 +129,7 @@ pub fn push_commit(
             pushed => return Ok(pushed?),
         }
     }
-    schedule::prepare(session, remote, &new.checkout.subcluster)?;
+    schedule::prepare(session, remote);
     let name = format!("{commit:.7}");
     let proposal = NewCommit { branch: &format!("proposals/{name}"), ..*new };
     let sent = UnpushedCommit { checkout: new.checkout, parent: parent.unwrap_or(commit), commit };

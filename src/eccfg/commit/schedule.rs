@@ -6,7 +6,6 @@ use ecconfigd_base::time::format_utc;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode};
 use ecconfigd_git::protocol::AT;
-use hyper::Method;
 
 use crate::Error;
 use crate::cli::time::due_time;
@@ -20,23 +19,10 @@ pub fn scheduled_path(subcluster: &str) -> String {
 }
 
 /// With `--at`, adds the push option for the next proposal.
-///
-/// # Errors
-/// If the server would ignore the option, or the request fails.
-pub(super) fn prepare(
-    session: &Session,
-    remote: &mut Remote,
-    subcluster: &str,
-) -> Result<(), Error> {
-    let Some(at) = session.scheduled_at.get() else { return Ok(()) };
-    match remote.get::<Vec<ProposalStatus>>(&scheduled_path(subcluster)) {
-        Err(error) if error.code() == ecconfigd_api::ErrorCode::NoSuchRoute => {
-            return Err(too_old());
-        }
-        result => result?,
-    };
-    remote.push_options.push(format!("{AT}={}", format_utc("%FT%TZ", at)));
-    Ok(())
+pub(super) fn prepare(session: &Session, remote: &mut Remote) {
+    if let Some(at) = session.scheduled_at.get() {
+        remote.push_options.push(format!("{AT}={}", format_utc("%FT%TZ", at)));
+    }
 }
 
 /// The approvals that a new proposal has and requires, if they are known.
@@ -64,19 +50,11 @@ pub(super) fn approvals(
             format!("change {name} is already scheduled for another time"),
             [&format!("to cancel it, run `eccfg scheduled cancel {name}`")],
         )),
-        // The push failed over to an older server, where an approval would deploy it early.
-        None => {
-            remote.call::<ecconfigd_api::Done>(Method::DELETE, &path)?;
-            Err(too_old())
-        }
+        None => Err(Error::refused(
+            format!("cannot schedule the change: it is already open as proposal {name}"),
+            [&format!("to withdraw that proposal, run `eccfg reject {name}`")],
+        )),
     }
-}
-
-fn too_old() -> Error {
-    Error::refused(
-        "cannot schedule the change: the server is older than version 6.4\nnote: nothing was committed",
-        ["upgrade all servers first"],
-    )
 }
 
 /// Reports the proposals of a command with `--at`. They are a success, unless they still need approval.

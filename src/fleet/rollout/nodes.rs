@@ -27,7 +27,7 @@ pub struct NodeObservation {
     pub seen: Timestamp,
     /// Whether the report was authenticated with the node's key.
     pub has_key: bool,
-    /// `None` for a node of version 5.
+    /// `None` if the report lacks it. Such a node does not count.
     pub agent: Option<AgentReport>,
     /// Whether updates reload a mail server.
     pub has_mail_server: bool,

@@ -55,7 +55,6 @@ pub fn add_window(
     let Some(window) = windows::status(rules, &status.subcluster, track, now) else { return };
     if let Some(wait) = status.waiting.as_mut().filter(|wait| wait.reason == WaitReason::Window) {
         wait.until = window.opens;
-        // Clients of version 6.3 show the reason, but know nothing of windows.
         status.reason = Some(format!("the maintenance window {}", window.summary()));
         if !window.is_open && window.opens.is_none() {
             status.state = RolloutPhase::Blocked;

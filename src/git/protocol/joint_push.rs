@@ -7,7 +7,7 @@ use std::io::Read;
 
 use super::{Error, Pkt, PktReader, pkt};
 
-/// The content type of a joint push. Servers before 6.0 reject it with status 415.
+/// The content type of a joint push.
 pub const JOINT_PUSH_TYPE: &str = "application/x-ecconfigd-joint-push-request";
 
 /// The start of a joint push whose first push has `length` bytes. Its own size does not depend on `length`, so it can

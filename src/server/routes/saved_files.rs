@@ -55,7 +55,7 @@ pub(crate) async fn put(
     Ok(json::respond(StatusCode::OK, &SavedCommit { commit }))
 }
 
-/// Nodes up to version 6.0 send their keys and passwords, which could never be removed from the history.
+/// eccfg masks keys and passwords, but a script may not, and they could never be removed from the history.
 fn masked(content: &[u8], is_patch: bool) -> Vec<u8> {
     match is_patch {
         true => mask_patch(&String::from_utf8_lossy(content)).into(),

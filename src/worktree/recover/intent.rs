@@ -11,7 +11,7 @@ use crate::Error;
 use crate::generation::Generation;
 use crate::paths::{WorkingCopyPaths, remove_file};
 use crate::scan::FileStat;
-use crate::tree_files::{DIRECTORY, FileVersion};
+use crate::tree_files::FileVersion;
 
 /// A swap that is about to happen, or a completed swap whose concurrent edits have not been carried over yet.
 #[derive(Clone, Debug)]
@@ -77,23 +77,12 @@ pub struct SingleFileChange {
     pub target: Oid,
 }
 
-impl SingleFileChange {
-    /// Whether the path is a directory, in which case the versions are trees. This occurs only in recovery: eccfg 4.2
-    /// and earlier may have been killed while swapping a directory, and that update must not lose edits.
-    pub fn is_directory(&self) -> bool {
-        self.after.mode == DIRECTORY
-    }
-}
-
-/// The JSON format on disk. Other versions of eccfg read it, so the stored names must not change.
+/// The JSON format on disk.
 #[derive(Serialize, Deserialize)]
 struct IntentRecord {
     generation: char,
     seen: Vec<ScanRecord>,
     file: Option<SingleFileRecord>,
-    /// See [`SingleFileChange::is_directory`].
-    #[serde(skip_serializing)]
-    directory: Option<SingleFileRecord>,
     /// The new tree's files during live validation.
     trial: Option<Vec<ScanRecord>>,
     /// Whether the old tree or file is being restored.
@@ -156,7 +145,6 @@ impl IntentRecord {
             generation: if *generation == Generation::A { 'a' } else { 'b' },
             seen: records(seen),
             file: None,
-            directory: None,
             trial: None,
             is_restore: false,
             spare_inode: None,
@@ -184,7 +172,7 @@ impl IntentRecord {
 
     fn into_intent(self) -> Result<UpdateIntent, git2::Error> {
         let generation = if self.generation == 'a' { Generation::A } else { Generation::B };
-        if let Some(file) = self.file.or(self.directory) {
+        if let Some(file) = self.file {
             let (change, is_restore) = (file.into_change()?, self.is_restore);
             return Ok(match self.spare_inode {
                 Some(spare_inode) => {

@@ -20,24 +20,6 @@ const OWNER_AND_GROUP: u32 = 0o770;
 const MAX_LISTED: usize = 3;
 
 impl TreeSecrets<'_> {
-    /// Restricts the history and the private keys of a working copy from before version 6.1. Otherwise this only
-    /// checks two directories. Needs no lock.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if a repository cannot be read or its permissions cannot be changed.
-    pub fn restrict_history(&self) -> Result<(), Error> {
-        let directories = || self.working_copy.checkouts.iter().map(objects);
-        let is_open = |path: PathBuf| path.metadata().is_ok_and(|it| it.mode() & OTHERS_READ != 0);
-        if !directories().any(is_open) {
-            return Ok(());
-        }
-        // The repositories come last, so that an interrupted run is repeated.
-        self.restrict_private_keys()?;
-        let paths = &self.working_copy.paths;
-        let mut all = [paths.subversion(), paths.leftovers()].into_iter().chain(directories());
-        all.try_for_each(|directory| restrict_directory(&directory))
-    }
-
     /// Restricts the committed private keys that eccfg has not written itself. Their group and ACL keep their access,
     /// because a running mail server may depend on it.
     ///

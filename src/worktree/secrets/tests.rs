@@ -226,9 +226,8 @@ fn private_keys_and_the_history_are_restricted_in_new_and_existing_working_copie
         assert_eq!(objects.metadata().unwrap().mode() & 0o777, 0o700);
     };
     assert_restricted([0o600, 0o600]);
-    fs::set_permissions(&objects, Permissions::from_mode(0o755)).unwrap();
     fs::set_permissions(tree.path("a"), Permissions::from_mode(0o644)).unwrap();
-    tree.working_copy.secrets().restrict_history().unwrap();
+    tree.working_copy.secrets().restrict_private_keys().unwrap();
     // A running mail server may read the key through its group.
     assert_restricted([0o640, 0o600]);
 }

@@ -116,7 +116,7 @@ pub struct TreeRejection {
     pub by: RejectedBy,
     /// A one-line description of the cause.
     pub reason: String,
-    /// The failed command. Versions up to 5.0.0 stored only `reason`.
+    /// The failed command, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Box<NodeFailure>>,
 }

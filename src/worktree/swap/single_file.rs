@@ -25,9 +25,7 @@ use crate::recover::concurrent_edits;
 use crate::recover::intent::{SingleFileChange, UpdateIntent};
 use crate::recover::remove_tree::discard_other_tree;
 use crate::scan::walk;
-use crate::tree_files::{
-    Difference, TreeFiles, difference, is_git_internal, parent_directories, read_directory,
-};
+use crate::tree_files::{Difference, TreeFiles, difference, is_git_internal, parent_directories};
 use crate::{
     Checkout, Error, FileStatus, TreeValidator, UpdatedFiles, Validators, WorkingCopy,
     WorkingCopyPaths, disk,
@@ -104,7 +102,7 @@ impl<'a> FileSwap<'a> {
         let new = self.write_new_file(metadata)?;
         let (generation, repository) = self.git_state();
         // Omit the file's timestamps from the index: they are too recent for git to detect another change.
-        generation.prepare_entries(repository, &self.affected_files()?)?;
+        generation.prepare_entries(repository, &self.affected_files())?;
         generation.prepare_head(repository, self.change.target)?;
         match is_trial {
             true => self.write_trial(false)?,
@@ -195,34 +193,21 @@ impl<'a> FileSwap<'a> {
 
     pub fn carry_over_edit(&self) -> Result<Vec<Vec<u8>>, Error> {
         let SingleFileChange { path, before, .. } = &self.change;
-        let tracked = match self.change.is_directory() {
-            true => {
-                read_directory(&self.checkout.repository, before.id, &[path, &b"/"[..]].concat())?
-            }
-            false => TreeFiles::from([(path.clone(), *before)]),
-        };
+        let tracked = TreeFiles::from([(path.clone(), *before)]);
         let (untracked, plaintexts) = (BTreeMap::new(), BTreeSet::new());
         concurrent_edits::carry_over(self.paths, self.checkout, &tracked, &untracked, &plaintexts)
     }
 
     /// The files that this change affects, by checkout path.
-    fn affected_files(&self) -> Result<Difference, Error> {
+    fn affected_files(&self) -> Difference {
         let SingleFileChange { path, before, after, .. } = &self.change;
-        if !self.change.is_directory() {
-            return Ok(Difference::from([(path.clone(), [Some(*before), Some(*after)])]));
-        }
-        let inside = difference(&self.checkout.repository, [before.id, after.id])?;
-        Ok(inside
-            .into_iter()
-            .map(|(below, sides)| ([path, &below[..]].join(&b'/'), sides))
-            .collect())
+        Difference::from([(path.clone(), [Some(*before), Some(*after)])])
     }
 
     /// Finishes an update that was killed after the swap. Does nothing if the swap had not happened yet.
     pub fn recover(&self) -> Result<Vec<Vec<u8>>, Error> {
         let replaced = self.spare_file();
         let is_exchanged = match disk::metadata(&replaced)? {
-            _ if self.change.is_directory() => true,
             None => false,
             // If someone edited the old file to match the new version, the next update will notice.
             Some(metadata) => disk::version(&replaced, &metadata)? != Some(self.change.after),
@@ -231,7 +216,7 @@ impl<'a> FileSwap<'a> {
             return Ok(Vec::new());
         }
         let (generation, repository) = self.git_state();
-        generation.prepare_entries(repository, &self.affected_files()?)?;
+        generation.prepare_entries(repository, &self.affected_files())?;
         generation.install_index(repository)?;
         generation.set_head(repository, self.change.target)?;
         self.carry_over_edit()

@@ -80,39 +80,6 @@ check "the original's package can be purged" in_host dpkg --purge vendor
 check "our server still responds" in_host /opt/msys/ecelerity/sbin/ecconfigd ping
 host_remove
 
-# Earlier versions had no conflict check. They failed at the init script, after replacing the programs.
-unchecked_version() {
-    local dir=$WORK/unchecked_version
-    dpkg-deb --raw-extract "$(package)" "$dir"
-    rm "$dir/DEBIAN/preinst"
-    sed -i "s/^Version: .*/Version: 0.5/" "$dir/DEBIAN/control"
-    dpkg-deb --root-owner-group -Zgzip -z1 --build "$dir" "$WORK/unchecked_version.deb" >/dev/null
-    echo "$WORK/unchecked_version.deb"
-}
-host_create "$(bare_layer)"
-host_boot
-original_create
-check_code 1 "a version without the check fails halfway over the original" dpkg_install "$(unchecked_version)"
-listing >"$WORK/before"
-check_code 100 "this version aborts before unpacking" apt_install
-cp "$WORK/output" "$WORK/install-output"
-check_same "$WORK/before" "it changes nothing" listing
-check_equal "/etc/cron.d/msys-ecelerity
-/etc/init.d/ecconfigd
-/etc/rc3.d/S85ecconfigd
-/opt/msys/ecelerity/etc/ecconfigd.conf
-/var/ecconfigd/apache/access.log
-/var/ecconfigd/repo/default
-/var/ecconfigd/repo/global
-/var/ecconfigd/repo/svn-auth.htdigest
-/var/log/ecelerity/ecconfigd.log" "$(block 1 | sed "s/^  //" | sort)" "it lists the original's remaining files"
-block 2 >"$host_root/root/away"
-check "the printed commands move those files away" in_host bash -e /root/away
-check "the installation then succeeds" apt_install
-enable_socket
-check_within 10 "the server responds" responds
-host_remove
-
 # Any single part of the original is enough to cause staging.
 host_create "$(bare_layer)"
 host_start_plain

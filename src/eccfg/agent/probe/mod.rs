@@ -41,7 +41,6 @@ pub struct ProbeGuard {
     /// The node's last assignment.
     pub assignment: Assignment,
     /// The boot in which that arrived. While the machine was down, the release may have become stable.
-    #[serde(default)]
     pub boot: String,
 }
 

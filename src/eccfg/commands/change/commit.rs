@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use ecconfigd_base::print::{printable, printable_list, printable_truncated_list};
 use ecconfigd_client::Remote;
-use ecconfigd_policy::{approval, writers};
 use ecconfigd_worktree::{
     BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, TreeFiles, WorkingCopy,
     WorkingCopyLock, blocking_file, with_edits,
@@ -14,7 +13,6 @@ use git2::Oid;
 use crate::Error;
 use crate::agent::assignment::checked_out;
 use crate::agent::check::check_own_commit;
-use crate::agent::heads::fetch_newest;
 use crate::agent::pull::pull;
 use crate::agent::reload::{self, reload_command};
 use crate::agent::report::is_node_working_copy;
@@ -34,7 +32,6 @@ use crate::connection::best_effort::report_status;
 use crate::login::LoginAs;
 use crate::output::diagnostics::print_diagnostics;
 use crate::session::{Session, only_on_node};
-use crate::settings::settings_in;
 use crate::validate::Comparison;
 
 pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
@@ -67,8 +64,7 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     let mut parts: Vec<Vec<&LocalChange>> =
         (0..working_copy.checkouts.len()).map(changes_in).collect();
     parts.retain(|changes| !changes.is_empty());
-    let needs_approval = parts.len() > 1 && check_all_parts(session, &working_copy, &parts)?;
-    session.proposes.set(options.propose || needs_approval);
+    session.proposes.set(options.propose);
     let (mut proposals, mut revisions) = (Vec::new(), Vec::new());
     if let [own, global] = &parts[..] {
         let checkout = &working_copy.checkouts[0];
@@ -149,7 +145,7 @@ fn validate_changes(
     changes: &[LocalChange],
 ) -> Result<(), Error> {
     let comparison = Comparison::of_changes(working_copy, changes)?;
-    // The server rejects this too, but one before 6.0 has by then committed the changes to the other subcluster.
+    // Not even `--force-invalid` commits invalid settings.
     if let Some(report) = comparison.settings_errors()? {
         print_diagnostics(session, &comparison, &report);
         return Err(Error::InvalidSettings);
@@ -217,37 +213,6 @@ fn print_reload_hint(
         ));
     }
     Ok(())
-}
-
-/// Checks a change that spans several checkouts before any part is pushed, because the parts are pushed separately to
-/// an old server. Fails if a part conflicts with newer commits or the account may
-/// not write it. Returns whether any part needs approval, in which case all parts are proposed.
-fn check_all_parts(
-    session: &Session,
-    working_copy: &WorkingCopy,
-    parts: &[Vec<&LocalChange>],
-) -> Result<bool, Error> {
-    let checkout = &working_copy.checkouts[0];
-    let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
-    let newest = fetch_newest(session, &mut remote, working_copy)?;
-    let settings = settings_in(working_copy, &newest);
-    let mut needs_approval = false;
-    for changes in parts {
-        let number = changes[0].checkout;
-        let checkout = &working_copy.checkouts[number];
-        let base = checkout.files(Some(working_copy.head(checkout)?))?;
-        let edits = store_edits(working_copy, changes)?;
-        apply_edits(session, checkout, &base, &checkout.files(Some(newest[number]))?, &edits)?;
-        let subcluster = &checkout.subcluster;
-        let paths: Vec<String> =
-            edits.keys().map(|path| String::from_utf8_lossy(path).into()).collect();
-        if let Err(reason) = writers::check(&settings, subcluster, session.author(), &paths) {
-            return Err(Error::refused(format!("commit aborted: {reason}"), []));
-        }
-        needs_approval |=
-            paths.iter().any(|path| approval::required(&settings, subcluster, path) > 0);
-    }
-    Ok(needs_approval)
 }
 
 /// The commit message to use when there is no terminal for a prompt.

@@ -117,7 +117,7 @@ struct Part<'a> {
     is_named: bool,
 }
 
-/// Pushes the commits, together if possible, and prints the result. Returns the subcluster and number of each revision.
+/// Pushes the commits, together if there are two, and prints the result. Returns the subcluster and number of each revision.
 fn push(
     session: &Session,
     mut remote: Remote,
@@ -127,15 +127,12 @@ fn push(
 ) -> Result<Vec<(String, u64)>, Error> {
     remote.push_options = options.waves.push_options();
     let mut results = Vec::new();
-    if let &[own, global] = commits
-        && remote.accepts_joint_push(&own.checkout.subcluster)?
-    {
+    if let &[own, global] = commits {
+        remote.check_joint_push_access(&own.checkout.subcluster)?;
         match (!must_propose(session)).then(|| push_both(session, &mut remote, [own, global])) {
             None | Some(Err(client::Error::NeedsApproval(_))) => {
-                if let Some(created) = propose_both(session, &mut remote, [own, global])? {
-                    let options = options.waves.to_arguments();
-                    return Err(Error::Proposed { proposals: vec![created], options });
-                }
+                let proposals = vec![propose_both(session, &mut remote, [own, global])?];
+                return Err(Error::Proposed { proposals, options: options.waves.to_arguments() });
             }
             Some(result) => {
                 results.extend(result.map_err(|error| explain_stale_push(error.into()))?)

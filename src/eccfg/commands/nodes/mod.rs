@@ -151,13 +151,8 @@ pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
     let command = if is_held { RolloutAction::Hold } else { RolloutAction::Unhold };
     let was_held = listed.own.held;
     let request = RolloutRequest { command, release: None, node: Some(node.to_owned()) };
-    for row in listed.rows() {
-        let path = format!("/subclusters/{}/rollout", percent_encode(&row.subcluster));
-        // Servers of version 5 report no release, and hold a node in `global` separately.
-        if remote.send::<RolloutStatus>(Method::POST, &path, &request)?.release.is_some() {
-            break;
-        }
-    }
+    let path = format!("/subclusters/{}/rollout", percent_encode(&listed.own.subcluster));
+    remote.send::<RolloutStatus>(Method::POST, &path, &request)?;
     json::changed(was_held != is_held);
     session.output.info(match is_held {
         true => format!("Node {node} is held at its assigned release. To release it, run `eccfg nodes unhold {node}`."),

@@ -78,7 +78,7 @@ fn problems(node: &ListedNode<'_>) -> Vec<String> {
             lines.extend(failure.details().first().map(|detail| line(" ", detail)));
         }
         None => {
-            // Older nodes report a single sentence, with the cause after a colon.
+            // A failure that involves no command is a single sentence, with the cause after a colon.
             let too_long = node.error().filter(|error| name.len() + 2 + error.len() > WIDTH);
             match too_long.and_then(|error| error.split_once(": ")) {
                 Some((summary, cause)) => lines.extend([named(summary), line(" ", cause)]),

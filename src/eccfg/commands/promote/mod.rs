@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 
-use ecconfigd_api::{ErrorCode, SecretComparison, SecretComparisonRequest};
+use ecconfigd_api::{SecretComparison, SecretComparisonRequest};
 use ecconfigd_base::print::printable;
 use ecconfigd_base::{json, secret_path};
 use ecconfigd_client::{Remote, SubclusterHead, TransferProgress, percent_encode};
@@ -134,13 +134,8 @@ fn same_secrets(remote: &mut Remote, sides: [(&str, Oid); 2]) -> Result<BTreeSet
     let [(name, commit), (other, other_commit)] = sides.map(|(name, commit)| (name, commit.into()));
     let request = SecretComparisonRequest { commit, other: other.to_owned(), other_commit };
     let path = format!("/subclusters/{}/secrets/compare", percent_encode(name));
-    let response = remote.send::<SecretComparison>(Method::POST, &path, &request);
-    response.map(|it| it.same.into_iter().collect()).map_err(|error| match error.code() {
-        ErrorCode::NoSuchRoute => {
-            Error::refused("comparing secrets requires a server of version 6.4 or later", [])
-        }
-        _ => error.into(),
-    })
+    let response: SecretComparison = remote.send(Method::POST, &path, &request)?;
+    Ok(response.same.into_iter().collect())
 }
 
 /// The secrets that are in both sets of files.

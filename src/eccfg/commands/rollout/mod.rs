@@ -130,8 +130,7 @@ pub fn request_status(
     remote: &mut Remote,
     subcluster: &str,
 ) -> Result<RolloutStatus, client::Error> {
-    // Servers of version 5 omit the name.
-    Ok(RolloutStatus { subcluster: subcluster.to_owned(), ..remote.get(&path(subcluster))? })
+    remote.get(&path(subcluster))
 }
 
 fn describe(session: &Session, remote: &mut Remote, status: &RolloutStatus) -> String {

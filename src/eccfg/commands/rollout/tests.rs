@@ -510,7 +510,7 @@ fn node_runs_a_change_only_with_both_halves() {
         node("both", [15, 4], ok()),
         node("half", [15, 3], ok()),
         node("unconfirmed", [15, 4], NodeStatus { running: false, ..ok() }),
-        node("failed", [13, 3], rejected(15)),
+        node("failed", [13, 3], NodeStatus { update_failed: Some(true), ..rejected(15) }),
         node("failed-earlier", [13, 3], rejected(14)),
         node("blocked", [13, 3], NodeStatus { update_failed: Some(true), ..rejected(12) }),
         node("fix-untried", [13, 3], NodeStatus { update_failed: Some(false), ..rejected(15) }),

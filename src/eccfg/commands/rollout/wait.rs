@@ -81,9 +81,9 @@ impl AwaitedChange {
 
     /// Whether the whole change is stable, in itself or as part of a later release.
     pub fn is_stable(&self, status: &RolloutStatus) -> bool {
-        // Servers of version 5 report only `completed`.
-        status.completed.unwrap_or_default() >= self.revision
-            && status.stable.is_none_or(|stable| Some(stable.global.revision) >= self.global)
+        status.stable.is_some_and(|stable| {
+            stable.own.revision >= self.revision && Some(stable.global.revision) >= self.global
+        })
     }
 
     /// Whether a stop keeps the change from becoming stable. A status that predates the change says nothing about it.
@@ -122,15 +122,8 @@ impl NodeTally {
             let halves =
                 || [(own, change.revision)].into_iter().chain(node.global.zip(change.global));
             // An earlier failure stays in the report until the node has tried its assigned release.
-            let has_rejected = match own.update_failed {
-                Some(has_failed) => {
-                    has_failed && halves().all(|(row, revision)| row.assigned >= Some(revision))
-                }
-                None => halves().any(|(row, revision)| {
-                    row.revision < Some(revision)
-                        && row.rejected >= row.assigned.max(Some(revision))
-                }),
-            };
+            let has_rejected = own.update_failed == Some(true)
+                && halves().all(|(row, revision)| row.assigned >= Some(revision));
             let has_files =
                 halves().all(|(row, revision)| row.revision >= Some(revision) && !is_undone(row));
             let is_down = has_files && own.reload == Some(ReloadResult::Failed);
@@ -428,11 +421,7 @@ impl<'a> Waiter<'a> {
         change: &AwaitedChange,
         status: &RolloutStatus,
     ) -> Result<(), Error> {
-        // Servers of version 5 report only the commit of the latest revision.
-        let latest =
-            status.commit.zip(status.revision.filter(|_| status.revision == status.completed));
-        let latest = latest.map(|(commit, revision)| NumberedCommit { commit, revision });
-        let stable = [status.stable.map(|it| it.own).or(latest), status.stable.map(|it| it.global)];
+        let stable = [status.stable.map(|it| it.own), status.stable.map(|it| it.global)];
         for ((name, revision), later) in change.halves().zip(stable) {
             if let Some(later) = later
                 && self.is_undone((name, revision), later)?

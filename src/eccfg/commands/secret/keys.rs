@@ -43,16 +43,6 @@ impl KeyOwner {
     }
 }
 
-fn keys_of(remote: &mut Remote, subcluster: &str) -> Result<Vec<SecretKeyStatus>, Error> {
-    remote.secret_keys(subcluster).map_err(|error| match error.code() {
-        ErrorCode::NoSuchRoute => Error::refused(
-            format!("server {} does not support secrets", remote.address()),
-            ["upgrade all servers to version 6.1 or later"],
-        ),
-        _ => error.into(),
-    })
-}
-
 fn recipient_of(remote: &Remote, key: &SecretKeyStatus) -> Result<Recipient, Error> {
     key.recipient.parse().map_err(|_| {
         Error::refused(
@@ -68,12 +58,12 @@ fn short(key: &SecretKeyStatus) -> String {
 
 /// The recipient of a subcluster's current key, which is created if there is none.
 pub fn current_recipient(remote: &mut Remote, subcluster: &str) -> Result<Recipient, Error> {
-    let key = match keys_of(remote, subcluster)?.into_iter().next() {
+    let key = match remote.secret_keys(subcluster)?.into_iter().next() {
         Some(key) => key,
         None => match remote.create_secret_key(subcluster, None) {
             // Another administrator has just created it.
             Err(error) if error.code() == ErrorCode::SecretKeyChanged => {
-                keys_of(remote, subcluster)?.into_iter().next().ok_or(error)?
+                remote.secret_keys(subcluster)?.into_iter().next().ok_or(error)?
             }
             created => created.inspect(|_| json::changed(true))?,
         },
@@ -91,7 +81,7 @@ pub(super) fn print_recipient(session: &Session, owner: KeyOwner) -> Result<(), 
 
 pub(super) fn list(session: &Session, owner: KeyOwner, format: OutputFormat) -> Result<(), Error> {
     let (mut remote, ref subcluster) = owner.connect(session, LoginAs::Reader)?;
-    let keys = keys_of(&mut remote, subcluster)?;
+    let keys = remote.secret_keys(subcluster)?;
     if format == OutputFormat::Json {
         session.output.print_json(&keys);
     } else if keys.is_empty() {
@@ -135,7 +125,7 @@ pub(super) fn rotate(session: &Session, options: &RotateKeyOptions) -> Result<()
         ));
     }
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
-    let Some(old) = keys_of(&mut remote, subcluster)?.into_iter().next() else {
+    let Some(old) = remote.secret_keys(subcluster)?.into_iter().next() else {
         return Err(Error::refused(
             format!("subcluster {subcluster} has no key to rotate"),
             ["to store the first secret, run `eccfg secret add FILE`"],
@@ -200,7 +190,7 @@ pub(super) fn destroy(
     is_confirmed: bool,
 ) -> Result<(), Error> {
     let (mut remote, ref subcluster) = owner.connect(session, LoginAs::Caller)?;
-    let keys = keys_of(&mut remote, subcluster)?;
+    let keys = remote.secret_keys(subcluster)?;
     let is_named =
         |key: &&SecretKeyStatus| prefix.len() >= SHORT && key.recipient.starts_with(prefix);
     let [key] = keys.iter().filter(is_named).collect::<Vec<_>>()[..] else {

@@ -5,7 +5,7 @@ use std::slice;
 use ecconfigd_api::{ErrorCode, MAX_TOKEN_NAME, OWN_TOKEN, TokenRequest};
 use ecconfigd_base::json;
 use ecconfigd_base::time::format_utc;
-use ecconfigd_client::{self as client, Remote, sanitize};
+use ecconfigd_client::{Remote, sanitize};
 use nix::unistd::{User, gethostname, getuid};
 
 use crate::Error;
@@ -40,7 +40,7 @@ pub fn log_in(session: &Session, options: &LoginOptions, files: CallerFiles) -> 
         error => error,
     })?;
     let (account, name) = (session.author(), token_name());
-    let tokens = remote.tokens().list().map_err(|error| explain_old_server(error, &remote))?;
+    let tokens = remote.tokens().list()?;
     let old = tokens.iter().find(|old| old.account == account && old.name == name);
     let is_replacement = old.map(|old| remote.tokens().revoke(&old.id)).transpose()?.is_some();
     let created = remote.tokens().create(&TokenRequest { name, ..TokenRequest::default() })?;
@@ -80,26 +80,6 @@ pub fn log_in(session: &Session, options: &LoginOptions, files: CallerFiles) -> 
 
 fn with_own_hints(error: Error) -> Error {
     Error::WithHints { hints: error.hints(), error: Box::new(error) }
-}
-
-fn explain_old_server(error: client::Error, remote: &Remote) -> Error {
-    match error.code() {
-        ErrorCode::NoSuchRoute => Error::refused(
-            format!(
-                "cannot log in: {} has no API tokens, which need version 6.4 or later\n\
-                 note: its key is trusted now, so other commands work with your password",
-                remote.address()
-            ),
-            [
-                "upgrade all servers, then log in again",
-                &format!(
-                    "to work without a login, run `eccfg checkout --server {} SUBCLUSTER`",
-                    remote.address()
-                ),
-            ],
-        ),
-        _ => error.into(),
-    }
 }
 
 /// `USER@HOST`, so that the users of one machine do not replace each other's tokens.

@@ -18,7 +18,7 @@ pub(crate) enum SubclustersRoute {
 pub(crate) enum SubclusterResource {
     /// `/subclusters/NAME`
     Status,
-    /// `/subclusters/NAME/without-templates`. Not a parameter, which an older server would ignore.
+    /// `/subclusters/NAME/without-templates`
     WithoutTemplates,
     /// `/subclusters/NAME/empty`
     Empty,

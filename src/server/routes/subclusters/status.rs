@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::query::parameters;
-use ecconfigd_api::{Assignment, AssignmentKind, NumberedCommit, ReleaseId, SubclusterHead};
+use ecconfigd_api::{AssignmentKind, NumberedCommit, ReleaseId, SubclusterHead};
 use ecconfigd_control::changes::ChangeListener;
 use ecconfigd_control::rollouts::SubclusterRollout;
 use ecconfigd_control::{App, Error, unreadable};
@@ -27,14 +27,14 @@ const IDLE_REVERT_DELAY: Duration = Duration::from_millis(500);
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct PollingNode {
     pub(super) name: String,
-    /// Whether to include [`Assignment::newest`].
+    /// Whether to include [`ecconfigd_api::Assignment::newest`].
     pub(super) wants_newest: bool,
     /// The release that the node reported in this request.
     pub(super) current: Option<ReleaseId>,
 }
 
 impl PollingNode {
-    /// [`Assignment::reverted_at`], if the node is assigned the stable release and already runs it.
+    /// [`ecconfigd_api::Assignment::reverted_at`], if the node is assigned the stable release and already runs it.
     fn reverted_at_if_idle(&self, heads: &[SubclusterHead]) -> Option<u64> {
         let assignment = heads.iter().find_map(|head| head.assignment.as_ref())?;
         let is_idle = assignment.kind == AssignmentKind::Stable
@@ -69,12 +69,12 @@ fn assign(
     let assigned = |name: &str| {
         let rollout =
             SubclusterRollout::of_snapshots(app, name, snapshot(name)?, snapshot(GLOBAL)?)?;
-        Some((rollout.assignment(&node.name, node.wants_newest), rollout.state))
+        Some(rollout.assignment(&node.name, node.wants_newest))
     };
     let others = heads.iter().filter(|head| head.name != GLOBAL).count();
     let mut shared = None;
     for head in heads.iter_mut().filter(|head| head.name != GLOBAL) {
-        let Some((assignment, state)) = assigned(&head.name) else {
+        let Some(assignment) = assigned(&head.name) else {
             // Without `global` there is no assignment, and the newest revision may be unproven.
             let state = snapshot(&head.name).and_then(|own| own.overrides.rollout.as_ref());
             if snapshot(GLOBAL).is_none() && state.is_some_and(|state| state.is_managed()) {
@@ -82,33 +82,23 @@ fn assign(
             }
             continue;
         };
-        set_revision(head, assignment.release.own, &assignment, state.withdrawn());
+        set_revision(head, assignment.release.own);
         if others == 1 {
             head.assignment = Some(assignment.clone());
-            shared = Some((assignment, state));
+            shared = Some(assignment);
         }
     }
     if let Some(head) = heads.iter_mut().find(|head| head.name == GLOBAL)
-        && let Some((assignment, state)) = shared.or_else(|| assigned(GLOBAL))
+        && let Some(assignment) = shared.or_else(|| assigned(GLOBAL))
     {
-        set_revision(head, assignment.release.global, &assignment, state.withdrawn());
+        set_revision(head, assignment.release.global);
         head.assignment = (others == 0).then_some(assignment);
     }
 }
 
-/// Sets the fields that nodes of version 5 use.
-fn set_revision(
-    head: &mut SubclusterHead,
-    assigned: NumberedCommit,
-    assignment: &Assignment,
-    withdrawn: &[Id],
-) {
-    (head.revision, head.commit) = (Some(assigned.revision), Some(assigned.commit));
-    head.in_waves = assignment.kind != AssignmentKind::Newest;
-    head.watched = assignment.kind == AssignmentKind::Wave;
-    // A node may be held at a release that was stopped later.
-    head.withdrawn = withdrawn.iter().copied().filter(|id| *id != assigned.commit).collect();
-    head.attempt = assignment.attempt;
+fn set_revision(head: &mut SubclusterHead, assigned: NumberedCommit) {
+    head.revision = Some(assigned.revision);
+    head.commit = Some(assigned.commit);
 }
 
 /// The status of a subcluster whose repository cannot be read.

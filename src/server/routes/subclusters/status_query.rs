@@ -51,7 +51,7 @@ impl StatusQuery {
         Ok(Self { names: distinct(names)?, wait, report, node })
     }
 
-    /// Rejects node reports that a web page could have forged. Old versions of eccfg send their reports with GET.
+    /// Rejects node reports that a web page could have forged.
     ///
     /// # Errors
     /// [`Error::Forbidden`].
