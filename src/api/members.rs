@@ -66,7 +66,7 @@ pub enum MemberRole {
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SelfReportedStatus {
-    /// The ecconfigd version, such as `4.1.0+7db2718`.
+    /// The ecconfigd version, such as `1.0.0+7db2718`.
     pub version: String,
     /// The index of the last log entry.
     pub log: u64,

@@ -356,7 +356,7 @@ mod tests {
     #[test]
     fn parses_all_parameters() {
         let report = parse(&format!(
-            "node=MTA1&instance=7&commit={ID}&commit=&reload=failed&error=no%20way&restart=SpoolBase%20(a:1)&edited=a.conf&version=4.1.0&later=x"
+            "node=MTA1&instance=7&commit={ID}&commit=&reload=failed&error=no%20way&restart=SpoolBase%20(a:1)&edited=a.conf&version=1.0.0&later=x"
         ));
         let part = |subcluster: &str, commit| ReportedSubcluster {
             subcluster: subcluster.into(),
@@ -382,7 +382,7 @@ mod tests {
             failure: None,
             restart: Some("SpoolBase (a:1)".into()),
             edited: Some("a.conf".into()),
-            version: Some("4.1.0".into()),
+            version: Some("1.0.0".into()),
         };
         assert_eq!(report, Ok(Some(expected)));
         assert_eq!(parse("commit=x&reload=x"), Ok(None), "no report");

@@ -5,7 +5,7 @@
 
 use std::sync::OnceLock;
 
-/// The release number, such as `4.1.0`.
+/// The release number, such as `1.0.0`.
 pub const NUMBER: &str = env!("CARGO_PKG_VERSION");
 
 static FULL: OnceLock<&str> = OnceLock::new();
@@ -15,7 +15,7 @@ pub fn init(full: &'static str) {
     FULL.get_or_init(|| full);
 }
 
-/// The release number with the commit as SemVer build metadata, such as `4.1.0+7db2718`. Without a commit
+/// The release number with the commit as SemVer build metadata, such as `1.0.0+7db2718`. Without a commit
 /// it is the same as [`NUMBER`].
 pub fn full() -> &'static str {
     FULL.get().copied().unwrap_or(NUMBER)

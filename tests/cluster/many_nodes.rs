@@ -57,7 +57,7 @@ fn report(node: usize, member: usize, commit: &str) -> Value {
         "parts": [part("default", commit), part("global", commit)],
         "reload": "ok",
         "error": null,
-        "version": "4.1.0",
+        "version": "1.0.0",
         "seen": seen,
         "since": seen,
         "from": format!("192.0.2.{}", node % 250),

@@ -15,8 +15,8 @@ new_process_serves() { # PID
     [ "$(unit MainPID)" != "$1" ] && live
 }
 
-old=$(package_of_version 0.9)
-older=$(package_of_version 0.8)
+old=$(package_of_version 0.2)
+older=$(package_of_version 0.1)
 new_version=$(dpkg-deb --field "$(package)" Version)
 host_create "$(bare_layer)"
 host_boot

@@ -33,7 +33,7 @@ list_foreign_files() {
     listing $others
 }
 
-older=$(package_of_version 0.9)
+older=$(package_of_version 0.1)
 host_create "$(bare_layer)"
 host_boot
 check "an older version is installed" dpkg_install "$older"

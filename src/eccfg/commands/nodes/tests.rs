@@ -22,7 +22,7 @@ fn node(name: &str) -> [NodeStatus; 2] {
         seen: 1597,
         age: 3,
         reload: Some(ReloadResult::Ok),
-        version: Some("5.1.0".into()),
+        version: Some("1.0.0".into()),
         ..NodeStatus::default()
     })
 }
@@ -86,7 +86,7 @@ Subcluster:   default
 Revision:     13 by postmaster, installed 10 min ago (latest is 14)
 Global:       3 by postmaster, installed 10 min ago
 Last seen:    3 s ago from 10.0.4.17
-Version:      5.1.0
+Version:      1.0.0
 Error:        revision 14 failed its health check
 Command:      /usr/local/bin/probe-smtp
 Result:       exited with status 1
