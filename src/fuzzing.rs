@@ -20,9 +20,10 @@ use ecconfigd_secrets::{MAX_PLAINTEXT_BYTES, SecretKey};
 pub use ecconfigd_server::fuzzing::http_request;
 use ecconfigd_settings::{Settings, ValidationSettings};
 pub use ecconfigd_subversion::import::svn_dump;
-use ecconfigd_validation::evaluate::{OptionQuery, effective_diff};
+use ecconfigd_validation as validation;
+use ecconfigd_validation::evaluate::OptionQuery;
 use ecconfigd_validation::{
-    self as validation, FileAnalysis, Files, Format, Site, human, validate_all, validate_change,
+    FileAnalysis, Files, Format, Site, effective_diff, human, validate_all, validate_change,
 };
 
 /// Checks that parsed pkt-lines round-trip.

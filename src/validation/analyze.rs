@@ -1,5 +1,7 @@
 //! Analyzes a single file in isolation.
 
+use std::sync::Arc;
+
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span, decode, parse};
 use ecconfigd_momentum::masking::{MASK, masked_ranges};
 use ecconfigd_momentum::peers;
@@ -21,7 +23,7 @@ pub struct FileAnalysis {
     /// The input to the cross-file checks.
     pub(super) outline: Outline,
     /// The statements, for the evaluator.
-    pub(super) source: Source,
+    pub(super) source: Arc<Source>,
     pub(super) acknowledgments: Acknowledgments,
     /// The names that a script refers to.
     pub(super) script: foreign::ScriptNames,
@@ -68,6 +70,7 @@ impl FileAnalysis {
         size_of::<Self>()
             + diagnostics
             + self.outline.size()
+            + size_of::<Source>()
             + self.source.size()
             + self.script.size()
             + self.acknowledgments.size()
@@ -167,6 +170,7 @@ fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -
         true => Source::unreadable(GapCause::SyntaxErrors),
         false => Source::new(text, &syntax.scope),
     };
+    let source = Arc::new(source);
     if diagnostics.iter().any(|found| found.severity == Severity::Error) {
         let may_be_foreign =
             format == Format::Configuration && may_be_foreign(text, &syntax.tokens, &diagnostics);

@@ -1,7 +1,7 @@
 //! Compares a mail server's running configuration with its committed files.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -11,8 +11,8 @@ use ecconfigd_momentum::include_path::IncludeTarget;
 use ecconfigd_momentum::masking::{MASK, mask};
 
 use super::evaluate::{
-    Configuration, Inventory, MAIN_FILE, MergedOption, MergedStanza, NodeProfile, Setting, Source,
-    normalize,
+    Configuration, Configurations, MAIN_FILE, MergedOption, MergedStanza, NodeProfile, Setting,
+    Source, normalize,
 };
 use super::options::specs;
 use super::{FileAnalysis, Files, Format, Site, analyze};
@@ -102,13 +102,10 @@ fn running_configuration(content: &[u8]) -> Option<Configuration> {
     if syntax.diagnostics.iter().any(|found| found.severity == Severity::Error) {
         return None;
     }
-    let analysis = Arc::new(FileAnalysis {
-        source: Source::new(&text, &syntax.scope),
-        ..FileAnalysis::default()
-    });
-    let inventory = Inventory::new(vec![format!("{GLOBAL}/{MAIN_FILE}")], &BTreeSet::new());
-    let [running, _] =
-        Configuration::read(inventory, &[], true, &|_| false, &mut |_| Some(Arc::clone(&analysis)));
+    let source = Arc::new(Source::new(&text, &syntax.scope));
+    let paths = vec![format!("{GLOBAL}/{MAIN_FILE}")];
+    let load = &mut |_: &str| Some(Arc::clone(&source));
+    let running = Configurations::read(paths, &[], true, &|_| false, load).mail_server;
     let is_read = running.gaps().all(|gap| gap.include.is_some());
     is_read.then_some(running)
 }

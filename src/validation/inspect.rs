@@ -11,7 +11,8 @@ use ecconfigd_api::{
 use ecconfigd_momentum::{is_node_name, is_same_node};
 
 use super::evaluate::{
-    Configuration, Gap, GapCause, Location, NodeId, NodeProfile, OptionQuery, QueryError,
+    ChangedFile, ChangedFileKind, Configuration, Gap, GapCause, Location, NodeId, NodeProfile,
+    OptionQuery, QueryError,
 };
 use super::{FileAnalysis, Files, Format, Site};
 
@@ -116,8 +117,7 @@ pub fn inspect_change(
     let node = selected.as_ref().map(|it| it.name.as_str());
     nodes.extend(selected.clone());
     let read = |files| Site::read_configuration(&ForNodes { files, nodes: &nodes, are_all: false });
-    let mut diff =
-        crate::evaluate::effective_diff(&read(sides[0])?, &read(sides[1])?, changed, node);
+    let mut diff = effective_diff(&read(sides[0])?, &read(sides[1])?, changed, node);
     diff.notes.extend(warnings.into_iter().map(|text| DiffNote { code: "node".to_owned(), text }));
     Ok(diff)
 }
@@ -236,6 +236,26 @@ fn problem(cause: GapCause) -> &'static str {
         GapCause::Cycle => "include cycle",
         GapCause::Limit => "too many includes",
     }
+}
+
+/// The effective values that differ between two sites, on all nodes or on one. `changed` lists the paths of all files
+/// that differ.
+pub fn effective_diff(
+    before: &Site,
+    after: &Site,
+    changed: &[String],
+    node: Option<&str>,
+) -> EffectiveDiff {
+    let mut files = Vec::new();
+    for path in changed {
+        let kind = match Format::of(path) {
+            Some(Format::Configuration) => ChangedFileKind::Configuration,
+            Some(Format::Lua) => ChangedFileKind::Script,
+            _ => ChangedFileKind::Other,
+        };
+        files.push(ChangedFile { path, kind });
+    }
+    crate::evaluate::effective_diff(&before.configurations, &after.configurations, &files, node)
 }
 
 #[cfg(test)]

@@ -39,7 +39,9 @@ pub use analyze::{FileAnalysis, analyze, analyze_oversized};
 pub use change::{validate_all, validate_change};
 pub use drift::{DriftedOption, EDITS_FILE, RUNNING_FILE, drifted_options};
 pub use format::Format;
-pub use inspect::{InspectionError, SiteQuery, inspect, inspect_change, origins_to_blame};
+pub use inspect::{
+    InspectionError, SiteQuery, effective_diff, inspect, inspect_change, origins_to_blame,
+};
 pub use private_key::{MAX_KEY_SEARCH, new_private_key};
 pub use render::{Content, ReportFormat, TextStyle, human, human_styled};
 pub use report::{FileDiagnostic, Report, counted};

@@ -24,10 +24,10 @@ use ecconfigd_momentum::config::{
 };
 pub(super) use name::wrong_scope;
 pub(super) use origin::may_be_foreign;
-pub(super) use outline::{Outline, StatementProblem, StatementScope, TopLevel};
+pub(super) use outline::{Outline, StatementProblem, TopLevel};
 
 use self::duplicates::SeenOptions;
-use super::evaluate::normalized_argument;
+use super::evaluate::{StatementScope, normalized_argument};
 use super::options::{OptionScope, OptionSpec, specs};
 
 /// Maximum number of problems reported per file, which bounds the cost of a hostile file.

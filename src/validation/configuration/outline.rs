@@ -2,7 +2,7 @@
 
 use ecconfigd_momentum::config::{Diagnostic, Span};
 
-use crate::options::{OptionScope, OptionSpec};
+use crate::options::OptionSpec;
 
 /// The parts of a file that affect other files or depend on them.
 #[derive(Clone, Debug, Default)]
@@ -31,15 +31,6 @@ pub(crate) struct TopLevel {
     pub problem: Option<Box<(Diagnostic, bool)>>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum StatementScope {
-    /// Inherited from the statements that include the file.
-    TopLevel,
-    Stanza(OptionScope),
-    /// An undocumented stanza.
-    Unknown,
-}
-
 /// Whether this is both a stanza and an option that refers to such a stanza.
 pub(super) fn is_reference(spec: &OptionSpec) -> bool {
     ["binding_group", "pathway"].contains(&spec.name)
@@ -52,31 +43,5 @@ impl Outline {
         const TEXT: usize = 32;
         self.problems.len() * (size_of::<StatementProblem>() + 4 * TEXT)
             + self.top_level.len() * (size_of::<TopLevel>() + TEXT)
-    }
-}
-
-impl StatementScope {
-    /// Whether this is, or is likely to be, a scope of the core server rather than a module.
-    pub(crate) fn is_core(self) -> bool {
-        match self {
-            Self::TopLevel => true,
-            Self::Stanza(scope) => scope.is_core(),
-            Self::Unknown => false,
-        }
-    }
-
-    /// The scope inside a stanza. Modules define their own stanzas, which can share a name with a core stanza.
-    pub(crate) fn of_stanza(self, scope: Option<OptionScope>, known: &[OptionSpec]) -> Self {
-        let Some(scope) = scope else { return Self::Unknown };
-        let parent = match self {
-            Self::TopLevel => OptionScope::Global,
-            Self::Stanza(parent) => parent,
-            Self::Unknown => return Self::Unknown,
-        };
-        let is_documented = known.iter().any(|spec| spec.scopes.contains(&parent));
-        match is_documented || self.is_core() && scope.is_core() {
-            true => Self::Stanza(scope),
-            false => Self::Unknown,
-        }
     }
 }

@@ -12,8 +12,7 @@ use super::tree::{
     Entry, GapData, IncludeData, Instance, InstanceStep, OptionData, ROOT, Read, StanzaData,
     StatementRun, Tree, Walk, tree_key,
 };
-use super::{GapCause, NodeSet, Nodes};
-use crate::configuration::StatementScope;
+use super::{GapCause, NodeSet, Nodes, StatementScope};
 use crate::options::{OptionScope, specs};
 
 /// Maximum nesting depth of includes.

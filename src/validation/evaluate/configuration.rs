@@ -9,14 +9,13 @@ use ecconfigd_momentum::config::Span;
 
 use super::assume::{candidates, directories, with_assumed};
 use super::build::{Detail, build};
-use super::search::{Inventory, Linker, Links, Loader};
+use super::search::{Inventory, Linker, Links};
 use super::source::{Source, narrow};
 use super::tree::{GapData, ROOT, Tree, Walk};
 use super::{
     FileLookup, MAIN_FILE, MANAGER_MAIN_FILE, MergedOption, MergedStanza, NodeId, NodeProfile,
-    NodeSet, Nodes, Setting, TreeKey,
+    NodeSet, Nodes, Setting, StatementScope, TreeKey,
 };
-use crate::configuration::StatementScope;
 
 /// The merged configuration of one program on all nodes.
 #[derive(Debug)]
@@ -140,17 +139,27 @@ pub struct HiddenFile<'c> {
     pub nodes: NodeSet,
 }
 
-impl Configuration {
-    /// Builds the configurations of the mail server and of the cluster manager. `load` is called at most once for each
-    /// file that they read. `has_others` adds a node without a directory to the `known` ones.
+/// The configurations of both programs that read a site's files.
+#[derive(Debug)]
+pub struct Configurations {
+    /// The mail server's configuration on all nodes.
+    pub mail_server: Configuration,
+    /// The cluster manager's configuration, as if every node ran one. It numbers its nodes independently.
+    pub manager: Configuration,
+}
+
+impl Configurations {
+    /// Builds both configurations from the files at `paths`. `load` is called at most once for each file that they
+    /// read. `has_others` adds a node without a directory to the `known` ones. `is_searched` selects the top-level
+    /// directories that could belong to further nodes.
     pub(crate) fn read(
-        inventory: Inventory,
+        paths: Vec<String>,
         known: &[NodeProfile],
         has_others: bool,
         is_searched: &dyn Fn(&str) -> bool,
-        load: Loader<'_>,
-    ) -> [Self; 2] {
-        let inventory = Arc::new(inventory);
+        load: &mut dyn FnMut(&str) -> Option<Arc<Source>>,
+    ) -> Self {
+        let inventory = Arc::new(Inventory::new(paths));
         let candidates = candidates(&inventory, known, is_searched);
         let mut linker = Linker::new(&inventory, load, directories(known, &candidates));
         // Only the mail server's main file can differ between nodes.
@@ -165,14 +174,22 @@ impl Configuration {
             (build(&mut linker, &nodes, fixed, Detail::Everything), nodes)
         });
         let links = Arc::new(linker.resolved);
-        trees.map(|(tree, nodes)| Self {
+        let [mail_server, manager] = trees.map(|(tree, nodes)| Configuration {
             inventory: Arc::clone(&inventory),
             links: Arc::clone(&links),
             tree,
             nodes,
-        })
+        });
+        Self { mail_server, manager }
     }
 
+    /// Whether the mail server or the cluster manager reads this file as configuration on any node.
+    pub fn is_read(&self, path: &str) -> bool {
+        !self.mail_server.readers(path).is_empty() || !self.manager.readers(path).is_empty()
+    }
+}
+
+impl Configuration {
     /// The scope of each stanza into which any node reads a file, with the file's path.
     pub(crate) fn file_scopes(&self) -> impl Iterator<Item = (&str, StatementScope)> {
         let read = self.tree.instances.iter().filter(|instance| !instance.readers.is_empty());

@@ -3,6 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `source`, `value` | the statements of one file, which are cached by content, and their values |
+//! | `scope` | the scope in which a statement takes effect |
 //! | `nodes` | the nodes, their search paths, and sets of nodes |
 //! | `search` | finds files along a search path, and loads those that are read |
 //! | `tree`, `build` | the merged tree, and how it is built within a budget |
@@ -21,6 +22,7 @@ mod configuration;
 mod diff;
 mod nodes;
 mod resolve;
+mod scope;
 mod search;
 mod size;
 mod source;
@@ -30,16 +32,18 @@ mod tests;
 mod tree;
 mod value;
 
-pub use configuration::{Configuration, FileRead, Gap, GapCause, HiddenFile, Location};
-pub use diff::effective_diff;
+pub use configuration::{
+    Configuration, Configurations, FileRead, Gap, GapCause, HiddenFile, Location,
+};
+pub use diff::{ChangedFile, ChangedFileKind, effective_diff};
 pub use nodes::{MAIN_FILE, MANAGER_MAIN_FILE, NodeId, NodeProfile, NodeSet, Nodes};
 pub(crate) use resolve::network;
 pub use resolve::{
     Chain, DomainPattern, Doubt, OptionQuery, PatternError, QueryError, QueryScope, Resolved,
     Resolver, is_throttle,
 };
+pub(crate) use scope::StatementScope;
 pub use search::FileLookup;
-pub(crate) use search::Inventory;
 pub(crate) use source::{Source, normalized_argument};
 pub use stanza::{MergedOption, MergedStanza, Opening, Setting, TreeKey};
 pub use value::{SettingValue, normalize};

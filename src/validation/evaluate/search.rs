@@ -5,13 +5,12 @@ use std::ops::Range;
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use ecconfigd_base::glob::matches_stars;
-use ecconfigd_base::secret_path::SUFFIX;
+use ecconfigd_base::secret_path::{self, SUFFIX};
 use ecconfigd_momentum::include_path::{WORKING_COPY, joined};
 
 use super::nodes::{ETC, absolute};
 use super::source::{Source, narrow};
 use super::{GapCause, NodeProfile};
-use crate::FileAnalysis;
 
 /// Maximum length of a path that is looked up, in bytes.
 const MAX_PATH: usize = 1024;
@@ -37,7 +36,7 @@ pub enum FileLookup<'c> {
 
 /// The files that a node has in its working copy. A file is identified by its index.
 #[derive(Debug)]
-pub(crate) struct Inventory {
+pub(super) struct Inventory {
     /// In alphabetical order. A secret is listed under the name of its plaintext.
     pub(super) paths: Vec<String>,
     contents: Vec<Content>,
@@ -47,19 +46,31 @@ pub(crate) struct Inventory {
     by_inner_path: OnceLock<Vec<u32>>,
 }
 
-/// Analyzes the file at a path as configuration.
-pub(crate) type Loader<'l> = &'l mut dyn FnMut(&str) -> Option<Arc<FileAnalysis>>;
+/// Parses the file at a path as configuration.
+pub(super) type Loader<'l> = &'l mut dyn FnMut(&str) -> Option<Arc<Source>>;
 
 #[derive(Debug)]
 enum Content {
     /// Loaded when a node first reads it.
-    Plain(OnceLock<Option<Arc<FileAnalysis>>>),
+    Plain(OnceLock<Option<Arc<Source>>>),
     Secret,
 }
 
+/// The files that exist but cannot be read: each `PATH.age`, and the `PATH` that a node writes for it. Only a
+/// subcluster without a key can contain both files, and then `PATH` is an ordinary one.
+fn secrets(paths: &[String]) -> BTreeSet<String> {
+    let encrypted = paths.iter().filter(|path| secret_path::decrypted(path.as_bytes()).is_some());
+    let decrypted = encrypted.clone().filter_map(|path| path.strip_suffix(SUFFIX));
+    let mut secrets: BTreeSet<String> = decrypted.map(str::to_owned).collect();
+    paths.iter().for_each(|path| _ = secrets.remove(path));
+    secrets.extend(encrypted.cloned());
+    secrets
+}
+
 impl Inventory {
-    /// `paths`, like `secrets`, has both names of each secret.
-    pub(crate) fn new(mut paths: Vec<String>, secrets: &BTreeSet<String>) -> Self {
+    pub(super) fn new(mut paths: Vec<String>) -> Self {
+        let secrets = secrets(&paths);
+        paths.extend(secrets.iter().cloned());
         paths.retain(|path| !path.strip_suffix(SUFFIX).is_some_and(|it| secrets.contains(it)));
         paths.sort();
         paths.dedup();
@@ -83,9 +94,7 @@ impl Inventory {
         static SECRET: LazyLock<Source> = LazyLock::new(|| Source::unreadable(GapCause::Secret));
         static OTHER: LazyLock<Source> = LazyLock::new(Source::default);
         match &self.contents[file as usize] {
-            Content::Plain(loaded) => {
-                loaded.get().and_then(Option::as_ref).map_or(&OTHER, |it| &it.source)
-            }
+            Content::Plain(loaded) => loaded.get().and_then(Option::as_deref).unwrap_or(&OTHER),
             Content::Secret => &SECRET,
         }
     }

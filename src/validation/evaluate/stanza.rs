@@ -9,8 +9,7 @@ use ecconfigd_momentum::masking::{MASK, mask};
 
 use super::source::{Source, normalized_argument, option_key, stanza_key};
 use super::tree::{Entry, OptionData, StanzaData, tree_key};
-use super::{Configuration, Gap, Location, NodeId, NodeSet, SettingValue};
-use crate::configuration::StatementScope;
+use super::{Configuration, Gap, Location, NodeId, NodeSet, SettingValue, StatementScope};
 use crate::options::{OptionScope, OptionSpec, specs};
 
 /// Identifies a stanza or option by its name and enclosing stanzas, in any revision. It differs between processes, so

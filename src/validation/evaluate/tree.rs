@@ -5,8 +5,7 @@ use std::hash::{BuildHasherDefault, Hasher};
 use std::ops::Range;
 
 use super::search::SearchPath;
-use super::{GapCause, NodeSet};
-use crate::configuration::StatementScope;
+use super::{GapCause, NodeSet, StatementScope};
 
 /// The index of the top level among the stanzas.
 pub(super) const ROOT: u32 = 0;

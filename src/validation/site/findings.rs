@@ -7,8 +7,8 @@ use ecconfigd_momentum::config::{Code, Diagnostic};
 use ecconfigd_settings::ValidationSettings;
 
 use super::Site;
-use crate::configuration::{StatementScope, TopLevel, wrong_scope};
-use crate::evaluate::{MAIN_FILE, MANAGER_MAIN_FILE};
+use crate::configuration::{TopLevel, wrong_scope};
+use crate::evaluate::{MAIN_FILE, MANAGER_MAIN_FILE, StatementScope};
 use crate::foreign::CertificateInfo;
 use crate::options::OptionScope;
 
@@ -37,7 +37,7 @@ impl Site {
         let mut scopes: HashMap<&str, BTreeSet<StatementScope>> =
             HashMap::with_capacity(self.files.len());
         for (file, scope) in
-            self.configuration.file_scopes().chain(self.manager_configuration.file_scopes())
+            self.configuration().file_scopes().chain(self.manager_configuration().file_scopes())
         {
             scopes.entry(file).or_default().insert(scope);
         }

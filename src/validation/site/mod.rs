@@ -16,19 +16,17 @@ pub(crate) mod risks;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
-
-use ecconfigd_base::secret_path;
 
 pub use cross::UnusedFile;
 pub use restarts::{RestartNeeded, may_need_restart, restarts};
 pub use risks::smtp_listeners;
 
 use self::limits::{MAX_ANALYZED_BYTES, skipped};
-use super::evaluate::{Configuration, Inventory, NodeProfile};
+use super::evaluate::{Configuration, Configurations, NodeProfile};
 use super::{FileAnalysis, Format};
 
 /// The files of a revision or a working copy, by working copy path. The files of `global` are under `global/`.
@@ -58,27 +56,14 @@ pub trait Files {
 pub struct Site {
     /// The files that are checked.
     pub(super) files: BTreeMap<String, Arc<FileAnalysis>>,
-    configuration: Configuration,
-    manager_configuration: Configuration,
-}
-
-/// The files that exist but cannot be read: each `PATH.age`, and the `PATH` that a node writes for it. Only a
-/// subcluster without a key can contain both files, and then `PATH` is an ordinary one.
-fn secrets(paths: &[String]) -> BTreeSet<String> {
-    let encrypted = paths.iter().filter(|path| secret_path::decrypted(path.as_bytes()).is_some());
-    let decrypted = encrypted.clone().filter_map(|path| path.strip_suffix(secret_path::SUFFIX));
-    let mut secrets: BTreeSet<String> = decrypted.map(str::to_owned).collect();
-    paths.iter().for_each(|path| _ = secrets.remove(path));
-    secrets.extend(encrypted.cloned());
-    secrets
+    pub(super) configurations: Configurations,
 }
 
 /// A site without files.
 impl Default for Site {
     fn default() -> Self {
-        let inventory = Inventory::new(Vec::new(), &BTreeSet::new());
-        let configurations = Configuration::read(inventory, &[], true, &|_| false, &mut |_| None);
-        Self::new(BTreeMap::new(), configurations)
+        let configurations = Configurations::read(Vec::new(), &[], true, &|_| false, &mut |_| None);
+        Self { files: BTreeMap::new(), configurations }
     }
 }
 
@@ -117,8 +102,7 @@ impl Site {
         has_others: bool,
         format: fn(&str) -> Option<Format>,
     ) -> io::Result<Self> {
-        let mut paths = files.paths();
-        let secrets = secrets(&paths);
+        let paths = files.paths();
         let checked = paths.iter().filter_map(|path| Some((path.clone(), format(path)?)));
         let checked: Vec<_> = checked.collect();
         let mut size = 0;
@@ -138,13 +122,11 @@ impl Site {
             if own != Some(Format::Settings) {
                 analyses.insert(path.to_owned(), Arc::clone(&analysis));
             }
-            Some(analysis)
+            Some(Arc::clone(&analysis.source))
         };
-        paths.extend(secrets.iter().cloned());
-        let (inventory, is_searched) =
-            (Inventory::new(paths, &secrets), |it: &str| files.is_searched(it));
+        let is_searched = |directory: &str| files.is_searched(directory);
         let configurations =
-            Configuration::read(inventory, known, has_others, &is_searched, &mut load);
+            Configurations::read(paths, known, has_others, &is_searched, &mut load);
         failure.map_or(Ok(()), Err)?;
         // These come last, so that they cannot use up the budget of the files that nodes read.
         for (path, format) in checked {
@@ -153,24 +135,17 @@ impl Site {
                 entry.insert(analysis);
             }
         }
-        Ok(Self::new(analyses, configurations))
-    }
-
-    fn new(
-        files: BTreeMap<String, Arc<FileAnalysis>>,
-        [configuration, manager_configuration]: [Configuration; 2],
-    ) -> Self {
-        Self { files, configuration, manager_configuration }
+        Ok(Self { files: analyses, configurations })
     }
 
     /// The mail server's configuration on all nodes.
     pub fn configuration(&self) -> &Configuration {
-        &self.configuration
+        &self.configurations.mail_server
     }
 
     /// The cluster manager's configuration, as if every node ran one. It numbers its nodes independently.
     pub fn manager_configuration(&self) -> &Configuration {
-        &self.manager_configuration
+        &self.configurations.manager
     }
 
     /// Whether the content of this file matters to the checks. For all other files, only the path does.
@@ -180,18 +155,17 @@ impl Site {
 
     /// Whether all files are in `global`, so that a subcluster may have whatever seems to be missing.
     pub(crate) fn has_only_global(&self) -> bool {
-        self.configuration.files().all(|(path, _)| path.starts_with("global/"))
+        self.configuration().files().all(|(path, _)| path.starts_with("global/"))
     }
 
     /// The approximate memory usage, in bytes.
     pub fn size(&self) -> usize {
         let files = self.files.iter().map(|(path, analysis)| 64 + path.len() + analysis.size());
-        files.sum::<usize>() + self.configuration.size() + self.manager_configuration.size()
+        files.sum::<usize>() + self.configuration().size() + self.manager_configuration().size()
     }
 
     /// Whether the mail server or the cluster manager reads this file as configuration on any node.
     pub fn is_read(&self, path: &str) -> bool {
-        !self.configuration().readers(path).is_empty()
-            || !self.manager_configuration().readers(path).is_empty()
+        self.configurations.is_read(path)
     }
 }

@@ -32,8 +32,7 @@ use ecconfigd_api::{AffectedNames, EffectiveDiff, StanzaChange, ValueChange};
 
 use self::sides::Sides;
 use self::units::Units;
-use super::{MergedOption, NodeSet};
-use crate::Site;
+use super::{Configurations, MergedOption, NodeSet};
 
 /// Maximum number of changed values, and of stanzas, that are listed.
 const MAX_LISTED: usize = 500;
@@ -41,18 +40,38 @@ const MAX_LISTED: usize = 500;
 /// A set of units or targets. It needs the same operations as a set of nodes.
 type IndexSet = NodeSet;
 
+/// A file that differs between two revisions.
+#[derive(Clone, Copy, Debug)]
+pub struct ChangedFile<'a> {
+    /// The path in the working copy.
+    pub path: &'a str,
+    /// What its name suggests, for the note if no node reads it.
+    pub kind: ChangedFileKind,
+}
+
+/// What a file is meant to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChangedFileKind {
+    /// A part of the mail server's configuration.
+    Configuration,
+    /// A Lua script.
+    Script,
+    /// Anything else.
+    Other,
+}
+
 /// The effective values that differ between two revisions, on all nodes or on one.
 ///
-/// `changed` lists the paths of all files that differ. Those that cannot be compared get a note.
+/// `changed` lists all files that differ. Those that cannot be compared get a note.
 pub fn effective_diff(
-    before: &Site,
-    after: &Site,
-    changed: &[String],
+    before: &Configurations,
+    after: &Configurations,
+    changed: &[ChangedFile<'_>],
     node: Option<&str>,
 ) -> EffectiveDiff {
     let sites = [before, after];
-    let mut diff = compare_all(&Sides::new(sites.map(Site::configuration), node));
-    let managers = sites.map(Site::manager_configuration);
+    let mut diff = compare_all(&Sides::new(sites.map(|site| &site.mail_server), node));
+    let managers = sites.map(|site| &site.manager);
     let has_manager = managers.iter().any(|it| it.files().any(|(_, nodes)| !nodes.is_empty()));
     if node.is_none() && has_manager {
         add_manager(&mut diff, compare_all(&Sides::new(managers, None)));

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, HashSet};
 use ecconfigd_api::DiffNote;
 use ecconfigd_base::secret_path::SUFFIX;
 
-use super::describe::{self, listed, shown};
+use super::describe::{listed, shown};
 use super::sides::Sides;
 use super::units::Family;
-use crate::evaluate::{GapCause, NodeId, NodeSet};
+use super::{ChangedFile, ChangedFileKind, describe};
+use crate::evaluate::{Configurations, GapCause, NodeId, NodeSet};
 use crate::options::OptionScope;
-use crate::{Format, Site};
 
 /// Maximum number of notes.
 const MAX_NOTES: usize = 50;
@@ -113,12 +113,12 @@ pub(super) fn add_reordered_scripts(sides: &Sides<'_>, notes: &mut Vec<DiffNote>
 /// Adds the changed files whose statements were not compared.
 pub(super) fn add_files(
     notes: &mut Vec<DiffNote>,
-    sites: [&Site; 2],
-    changed: &[String],
+    sites: [&Configurations; 2],
+    changed: &[ChangedFile<'_>],
     node: Option<&str>,
 ) {
-    let configurations = sites.map(Site::configuration);
-    let managers = sites.map(Site::manager_configuration);
+    let configurations = sites.map(|site| &site.mail_server);
+    let managers = sites.map(|site| &site.manager);
     let gaps = configurations.iter().chain(&managers).flat_map(|it| it.gaps());
     let unreadable: HashSet<_> = gaps.map(|gap| gap.path).collect();
     // A node does not use the directory of another one, unless its search path says so.
@@ -129,19 +129,19 @@ pub(super) fn add_files(
         Some(own != other && !is_searched)
     };
     let mut kinds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for path in changed.iter().filter(|path| is_of_other_node(path) != Some(true)) {
+    for &ChangedFile { path, kind } in
+        changed.iter().filter(|file| is_of_other_node(file.path) != Some(true))
+    {
         let is_read = sites.iter().any(|site| site.is_read(path));
-        let kind = match Format::of(path) {
+        let kind = match kind {
             _ if path.ends_with(SUFFIX) => "changed secrets, which were not compared",
-            _ if is_read && unreadable.contains(path.as_str()) => {
-                "changed files that cannot be read"
-            }
+            _ if is_read && unreadable.contains(path) => "changed files that cannot be read",
             _ if is_read => continue,
-            Some(Format::Lua) => "changed scripts, which were not compared",
-            Some(Format::Configuration) => "changed files that no node is known to include",
-            _ => "other changed files, which were not compared",
+            ChangedFileKind::Script => "changed scripts, which were not compared",
+            ChangedFileKind::Configuration => "changed files that no node is known to include",
+            ChangedFileKind::Other => "other changed files, which were not compared",
         };
-        kinds.entry(kind).or_default().push(path.clone());
+        kinds.entry(kind).or_default().push(path.to_owned());
     }
     notes
         .extend(kinds.iter().map(|(kind, paths)| note(FILE, format!("{kind}: {}", listed(paths)))));

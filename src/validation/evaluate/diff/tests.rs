@@ -6,18 +6,26 @@ use ecconfigd_api::{AffectedNames, EffectiveDiff, ValueChange};
 use proptest::prelude::*;
 
 use super::sides::Sides;
-use super::{compare_all, effective_diff};
-use crate::Site;
-use crate::evaluate::{NodeProfile, QueryScope, Resolver};
+use super::{ChangedFile, ChangedFileKind, compare_all, effective_diff};
+use crate::evaluate::tests::TestSources;
+use crate::evaluate::{Configurations, NodeProfile, QueryScope, Resolver};
 use crate::options::OptionScope;
-use crate::tests::TestFiles;
 
 const MAIN: &str = "default/ecelerity.conf";
 
 fn diff_of(before: &[(&str, &str)], edits: &[(&str, &str)]) -> EffectiveDiff {
-    let before = TestFiles::new(before);
-    let changed: Vec<_> = edits.iter().map(|(path, _)| (*path).to_owned()).collect();
+    let before = TestSources::new(before);
+    let changed: Vec<_> = edits.iter().map(|(path, _)| changed_file(path)).collect();
     effective_diff(&before.site(), &before.with(edits).site(), &changed, None)
+}
+
+fn changed_file(path: &str) -> ChangedFile<'_> {
+    let kind = match path.rsplit_once('.') {
+        Some((_, "conf")) => ChangedFileKind::Configuration,
+        Some((_, "lua")) => ChangedFileKind::Script,
+        _ => ChangedFileKind::Other,
+    };
+    ChangedFile { path, kind }
 }
 
 /// The whole result for a change to the main file. `max` abbreviates `max_outbound_connections`.
@@ -192,13 +200,13 @@ fn large_site_is_not_enumerated() {
     let domains = (0..500).map(|it| format!("Domain d{it}.test {{ {} }}\n", set(4)));
     let shared: String = bindings.chain(domains).collect();
     let main = |value| format!("{} include shared.conf include node.conf", set(value));
-    let mut files = TestFiles::new(&[(MAIN, &main(24)), ("default/shared.conf", &shared)]);
+    let mut files = TestSources::new(&[(MAIN, &main(24)), ("default/shared.conf", &shared)]);
     for node in 0..20 {
         let text = format!("Binding local{node} {{ {} }}", set(node));
         files = files.with(&[(&format!("mta{node}/node.conf"), &text)]);
     }
     let sites = [files.site(), files.with(&[(MAIN, &main(30))]).site()];
-    let sides = Sides::new(sites.each_ref().map(Site::configuration), None);
+    let sides = Sides::new(sites.each_ref().map(|site| &site.mail_server), None);
     let [change] = &compare_all(&sides).changes[..] else { panic!("expected one change") };
     assert!(change.extent().starts_with("for 1001 bindings (b0, ...), all domains except d0.test"));
     assert!(sides.work() < 200_000, "{}", sides.work());
@@ -225,7 +233,7 @@ type Statement = (usize, usize, usize, usize, usize);
 /// The statements, the group of each binding, and whether the first endpoint selects the pathway.
 type Model = (Vec<Statement>, [usize; 3], bool);
 
-fn site((statements, groups, has_pathway): &Model) -> Site {
+fn site((statements, groups, has_pathway): &Model) -> Configurations {
     let in_group = |binding: usize, body: &str| {
         let stanza = format!("Binding {} {{ {body} }}", BINDINGS[binding]);
         match groups[binding] {
@@ -264,7 +272,7 @@ fn site((statements, groups, has_pathway): &Model) -> Site {
     }
     let main = format!("{} include node.conf {}", files[0], files[3]);
     let files = [(MAIN, &*main), ("mta1/node.conf", &files[1]), ("mta2/node.conf", &files[2])];
-    TestFiles::new(&files)
+    TestSources::new(&files)
         .with_nodes(NODES.map(|it| NodeProfile::new(it, None, None)).into())
         .site()
 }
@@ -336,11 +344,11 @@ proptest! {
     fn result_matches_resolving_every_combination(models in models()) {
         let sites = models.each_ref().map(site);
         let diff = effective_diff(&sites[0], &sites[1], &[], None);
-        let resolvers = sites.each_ref().map(|site| Resolver::new(site.configuration()));
+        let resolvers = sites.each_ref().map(|site| Resolver::new(&site.mail_server));
         let mut confirmed = BTreeSet::new();
         let names = |set: &Option<AffectedNames>| set.as_ref().map_or(Vec::new(), |it| it.names.clone());
         for ((scope, unit, targets), node) in queries().iter().flat_map(|it| NODES.map(|node| (it, node))) {
-            let id = sites[0].configuration().nodes().find(node).unwrap();
+            let id = sites[0].mail_server.nodes().find(node).unwrap();
             let chains = resolvers.each_ref().map(|resolver| resolver.chain(scope, id));
             let count = if scope.host.is_some() { 2 } else { 3 };
             for &option in if scope.listener.is_some() { &OPTIONS[3..] } else { &OPTIONS[..count] } {

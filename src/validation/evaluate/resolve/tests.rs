@@ -4,12 +4,12 @@ use ecconfigd_api::{EffectiveValue, Evaluation, EvaluationNoteKind as Kind, Valu
 
 use super::*;
 use crate::evaluate::NodeProfile;
-use crate::tests::TestFiles;
+use crate::evaluate::tests::TestSources;
 
 const MAIN: &str = "default/ecelerity.conf";
 
 /// A site for the twelve worked examples of the fallback rules.
-fn example() -> TestFiles {
+fn example() -> TestSources {
     let main = "Message_Expiration = 50000\nMax_Outbound_Connections = 24\n\
                 include domains.conf\ninclude bindings.conf\ninclude site.conf\ninclude node.conf";
     let domains = r#"Domain "/(^|[.])a[.]test$/" {
@@ -33,7 +33,7 @@ fn example() -> TestFiles {
           Max_Outbound_Connections = 6
           Outbound_Throttle_Messages = "20/1"
         }"#;
-    let files = TestFiles::new(&[
+    let files = TestSources::new(&[
         (MAIN, main),
         ("default/domains.conf", domains),
         ("default/bindings.conf", bindings),
@@ -45,23 +45,23 @@ fn example() -> TestFiles {
     files.with_nodes(["mta1", "mta2", "mta3"].map(|it| NodeProfile::new(it, None, None)).into())
 }
 
-fn single(text: &str) -> TestFiles {
-    TestFiles::new(&[(MAIN, text)])
+fn single(text: &str) -> TestSources {
+    TestSources::new(&[(MAIN, text)])
 }
 
 /// An empty `node` means all nodes.
-fn query(files: &TestFiles, node: &str, words: &str) -> Result<Evaluation, QueryError> {
+fn query(files: &TestSources, node: &str, words: &str) -> Result<Evaluation, QueryError> {
     let site = files.site();
-    let nodes = site.configuration().nodes();
+    let nodes = site.mail_server.nodes();
     let nodes = match node {
         "" => nodes.all().clone(),
         name => nodes.find(name).into_iter().collect(),
     };
     let words: Vec<_> = words.split_whitespace().collect();
-    OptionQuery::parse(&words)?.answer(site.configuration(), &nodes)
+    OptionQuery::parse(&words)?.answer(&site.mail_server, &nodes)
 }
 
-fn value(files: &TestFiles, node: &str, words: &str) -> EffectiveValue {
+fn value(files: &TestSources, node: &str, words: &str) -> EffectiveValue {
     let mut values = query(files, node, words).expect(words).values;
     assert_eq!(values.len(), 1, "{words}: {values:?}");
     values.remove(0)
@@ -83,13 +83,13 @@ fn brief(value: &EffectiveValue) -> String {
 }
 
 #[track_caller]
-fn assert_answers(files: &TestFiles, node: &str, cases: &[(&str, &str)]) {
+fn assert_answers(files: &TestSources, node: &str, cases: &[(&str, &str)]) {
     for (words, expected) in cases {
         assert_eq!(brief(&value(files, node, words)), *expected, "{words}");
     }
 }
 
-fn has_note(files: &TestFiles, words: &str, kind: Kind) -> bool {
+fn has_note(files: &TestSources, words: &str, kind: Kind) -> bool {
     let answer = query(files, "", words).expect(words);
     let mut notes = answer.notes.iter().chain(answer.values.iter().flat_map(|it| &it.notes));
     notes.any(|note| note.kind == kind)
@@ -264,7 +264,7 @@ fn the_default_group_is_an_alternative_for_bindings_outside_of_groups() {
     assert_answers(&files, "", &cases);
 }
 
-fn inbound() -> TestFiles {
+fn inbound() -> TestSources {
     single(
         r#"Relay_Hosts = ( "192.0.2.1" )
         ESMTP_Listener {
@@ -332,7 +332,7 @@ fn a_listener_selects_a_pathway_and_replaces_the_relay_hosts() {
 #[test]
 fn the_chain_of_a_stanza_is_that_of_its_words() {
     let site = inbound().site();
-    let configuration = site.configuration();
+    let configuration = &site.mail_server;
     let (resolver, node) =
         (Resolver::new(configuration), configuration.nodes().all().first().unwrap());
     for stanza in configuration.stanzas() {
@@ -445,7 +445,7 @@ fn errors_suggest_a_correction() {
 fn a_query_that_takes_too_many_steps_is_rejected() {
     let list = format!("Relay_Domains = (a{}b)\n", " ".repeat(900_000));
     let main = "include list.conf\ninclude node.conf";
-    let mut files = TestFiles::new(&[(MAIN, main), ("default/list.conf", &list)]);
+    let mut files = TestSources::new(&[(MAIN, main), ("default/list.conf", &list)]);
     for node in 0..1500 {
         files = files.with(&[(&format!("mta{node}/node.conf"), "# empty")]);
     }

@@ -1,8 +1,10 @@
 //! How files become a tree.
 
+mod files;
+
+pub use self::files::TestSources;
 use super::*;
 use crate::options::OptionScope;
-use crate::tests::TestFiles;
 
 const MAIN: &str = "default/ecelerity.conf";
 
@@ -10,9 +12,9 @@ fn node(configuration: &Configuration, name: &str) -> NodeId {
     configuration.nodes().find(name).expect("the node exists")
 }
 
-fn names(files: &TestFiles) -> Vec<String> {
+fn names(files: &TestSources) -> Vec<String> {
     let site = files.site();
-    let nodes = site.configuration().nodes();
+    let nodes = site.mail_server.nodes();
     nodes.all().iter().map(|node| nodes[node].name.clone()).collect()
 }
 
@@ -33,7 +35,7 @@ fn known(names: &[&str]) -> Vec<NodeProfile> {
 
 #[test]
 fn last_setting_wins_on_each_node() {
-    let files = TestFiles::new(&[
+    let files = TestSources::new(&[
         (MAIN, "a = 1\ninclude \"site.conf\"\ninclude \"node.conf\"\nb = 1"),
         ("default/site.conf", "c = 1"),
         ("mta1/site.conf", "c = 2"),
@@ -41,7 +43,7 @@ fn last_setting_wins_on_each_node() {
         ("mta2/node.conf", "# empty"),
     ]);
     let site = files.with_nodes(known(&["mta1", "mta2", "mta3", "mta4"])).site();
-    let it = site.configuration();
+    let it = &site.mail_server;
     let winners = |name| {
         let winners = it.root().option(name).unwrap().winners().into_iter();
         Vec::from_iter(
@@ -70,9 +72,9 @@ fn stanzas_merge_by_name_and_argument() {
     let other = "binding B { } domain \"a.test\" { y = 1 } domain \"/\\d/\" { }\n\
                  esmtp_listener { listen \":25\" { } }";
     let site =
-        TestFiles::new(&[(MAIN, main), ("default/a.conf", other), ("default/in.conf", "z = 1")])
+        TestSources::new(&[(MAIN, main), ("default/a.conf", other), ("default/in.conf", "z = 1")])
             .site();
-    let root = site.configuration().root();
+    let root = site.mail_server.root();
     let arguments = Vec::from_iter(root.children().map(|it| it.argument().unwrap_or_default()));
     assert_eq!(arguments, ["B", "a.test", "/\\d/", "", "b", "/\\D/"]);
     assert_eq!(root.child("DOMAIN", Some("a.TEST")).unwrap().options().count(), 2);
@@ -84,7 +86,7 @@ fn stanzas_merge_by_name_and_argument() {
 
 #[test]
 fn global_hides_the_main_file_unless_the_node_has_another_profile() {
-    let files = TestFiles::new(&[
+    let files = TestSources::new(&[
         (MAIN, "a = 1"),
         ("global/ecelerity.conf", "a = 2"),
         ("peers/east/main.cfg", "include \"more\""),
@@ -94,7 +96,7 @@ fn global_hides_the_main_file_unless_the_node_has_another_profile() {
     let path = "/opt/msys/ecelerity/etc/conf/peers/east/:default";
     let nodes = [known(&["mta1"]), vec![NodeProfile::new("mta2", Some(path), Some("main.cfg"))]];
     let site = files.with_nodes(nodes.concat()).site();
-    let it = site.configuration();
+    let it = &site.mail_server;
     assert_eq!(reads(it, "mta1"), ["global/ecelerity.conf"]);
     assert_eq!(reads(it, "mta2"), ["peers/east/main.cfg", "default/more"]);
     assert_eq!(it.root().get("a", node(it, "mta2")).unwrap().normalized(), "3");
@@ -104,7 +106,7 @@ fn global_hides_the_main_file_unless_the_node_has_another_profile() {
 
 #[test]
 fn directory_is_read_in_order_and_local_changes_last() {
-    let site = TestFiles::new(&[
+    let site = TestSources::new(&[
         (MAIN, "Local_Changes_File = \"local\"\ninclude \"d\"\na = 1"),
         ("default/local", "a = 2"),
         ("default/d/b.conf.bak", "a = 3"),
@@ -114,7 +116,7 @@ fn directory_is_read_in_order_and_local_changes_last() {
         ("default/d/old/a.conf", "a = 6"),
     ])
     .site();
-    let it = site.configuration();
+    let it = &site.mail_server;
     let expected =
         [MAIN, "default/d/a.conf", "default/d/b.conf.bak", "default/d/c", "default/local"];
     assert_eq!(reads(it, ""), expected);
@@ -128,8 +130,8 @@ fn directory_is_read_in_order_and_local_changes_last() {
 #[test]
 fn gap_affects_only_its_stanza() {
     let main = "a { include \"/etc/a\" b { } } c { include \"bad.conf\" } d { include \"ecelerity.conf\" } e { }";
-    let site = TestFiles::new(&[(MAIN, main), ("default/bad.conf", "a = (")]).site();
-    let it = site.configuration();
+    let site = TestSources::new(&[(MAIN, main), ("default/bad.conf", "a = (")]).site();
+    let it = &site.mail_server;
     let expected = [
         "/etc/a is outside the repository [a] all nodes",
         "default/bad.conf has syntax errors [c] all nodes",
@@ -142,7 +144,7 @@ fn gap_affects_only_its_stanza() {
 
 #[test]
 fn only_directories_with_files_that_nodes_look_for_are_assumed_to_be_nodes() {
-    let files = TestFiles::new(&[
+    let files = TestSources::new(&[
         (MAIN, "include \"../shared/a.conf\""),
         ("shared/a.conf", "include \"b.conf\""),
         ("shared/b.conf", "a = 1"),
@@ -160,15 +162,15 @@ fn only_directories_with_files_that_nodes_look_for_are_assumed_to_be_nodes() {
     assert_eq!(names(&local), ["mta1"]);
     assert_eq!(names(&local.with_nodes(known(&["mta9"]))), ["mta1", "mta9"]);
     let site = files.with(&[(MAIN, "")]).site();
-    assert_eq!(gaps(site.configuration()), ["ecelerity.conf is not found [] all nodes"]);
+    assert_eq!(gaps(&site.mail_server), ["ecelerity.conf is not found [] all nodes"]);
 }
 
 #[test]
 fn other_files_are_found_along_the_search_path() {
     let files =
-        TestFiles::new(&[(MAIN, "a = 1"), ("mta1/a.lua", "--"), ("global/k/a.key.age", "?")]);
+        TestSources::new(&[(MAIN, "a = 1"), ("mta1/a.lua", "--"), ("global/k/a.key.age", "?")]);
     let site = files.clone().with_nodes(known(&["mta1", "mta2"])).site();
-    let it = site.configuration();
+    let it = &site.mail_server;
     let found =
         |path| Vec::from_iter(it.lookup_all(it.nodes().all(), path).into_iter().map(|it| it.0));
     assert_eq!(found("a.lua"), [FileLookup::File("mta1/a.lua"), FileLookup::Missing]);
@@ -182,15 +184,15 @@ fn other_files_are_found_along_the_search_path() {
         [const { FileLookup::Unknown }; 2]
     );
     let site = files.site();
-    let it = site.configuration();
+    let it = &site.mail_server;
     assert_eq!(it.lookup(node(it, ""), "a.lua"), FileLookup::Possible("mta1/a.lua"));
 }
 
 #[test]
 fn values_are_compared_by_meaning_and_masked() {
     let forms = |text: &str| {
-        let site = TestFiles::new(&[(MAIN, text)]).site();
-        let setting = site.configuration().options().next().unwrap().winners()[0].0;
+        let site = TestSources::new(&[(MAIN, text)]).site();
+        let setting = site.mail_server.options().next().unwrap().winners()[0].0;
         (setting.normalized(), setting.masked())
     };
     for (one, other, is_same) in [
@@ -206,8 +208,8 @@ fn values_are_compared_by_meaning_and_masked() {
     assert_eq!(forms("password = word").1, "\"********\"");
 }
 
-fn site_of(files: &[(String, String)]) -> TestFiles {
-    TestFiles::new(&Vec::from_iter(files.iter().map(|(path, text)| (&**path, &**text))))
+fn site_of(files: &[(String, String)]) -> TestSources {
+    TestSources::new(&Vec::from_iter(files.iter().map(|(path, text)| (&**path, &**text))))
 }
 
 #[test]
@@ -221,8 +223,8 @@ fn include_bombs_end_in_a_gap() {
         let files = site_of(&Vec::from_iter((0..30).map(file)));
         let site =
             files.with(&[(MAIN, "include \"0.conf\" z = 1"), ("default/30.conf", "#")]).site();
-        assert!(site.configuration().gaps().any(|gap| gap.cause == GapCause::Limit));
-        assert!(site.configuration().root().option("z").is_some());
+        assert!(site.mail_server.gaps().any(|gap| gap.cause == GapCause::Limit));
+        assert!(site.mail_server.root().option("z").is_some());
     }
 }
 
@@ -236,39 +238,27 @@ fn large_site_is_complete() {
     for (name, text) in [("node.conf", "a = 1"), ("ecelerity.conf", "include \"d\" a = 1")] {
         let own = (0..200).map(|n| (format!("mta{n}/{name}"), text.to_owned()));
         let site = site_of(&Vec::from_iter(shared.iter().cloned().chain(own))).site();
-        let it = site.configuration();
+        let it = &site.mail_server;
         assert_eq!(it.root().option("a").unwrap().winners().len(), 200);
         assert!(it.gaps().all(|gap| gap.cause == GapCause::Missing));
     }
 }
 
 #[test]
-fn files_are_loaded_as_configuration_when_a_node_reads_them() {
-    let files = TestFiles::new(&[
-        (MAIN, "include \"a.json\""),
-        ("default/a.json", "a = 1"),
-        ("default/unread.conf", "b = 1"),
-    ]);
-    let site = crate::Site::read_configuration(&files).unwrap();
-    assert_eq!(Vec::from_iter(site.files.keys()), ["default/a.json", MAIN]);
-    assert!(site.configuration().root().option("a").is_some());
-}
-
-#[test]
 fn stanza_that_is_read_twice_keeps_its_first_position_and_its_last_value() {
     let main = "include \"a\" second { } first { x = 2 } include \"a\"";
-    let site = TestFiles::new(&[(MAIN, main), ("default/a", "first { x = 1 } only { }")]).site();
-    let (root, node) = (site.configuration().root(), node(site.configuration(), ""));
+    let site = TestSources::new(&[(MAIN, main), ("default/a", "first { x = 1 } only { }")]).site();
+    let (root, node) = (site.mail_server.root(), node(&site.mail_server, ""));
     let [first, only, second] = ["first", "only", "second"].map(|it| root.child(it, None).unwrap());
     assert!(only.position(node) < second.position(node));
     assert_eq!(first.get("x", node).unwrap().normalized(), "1");
-    assert_eq!(reads(site.configuration(), ""), [MAIN, "default/a", "default/a"]);
+    assert_eq!(reads(&site.mail_server, ""), [MAIN, "default/a", "default/a"]);
 }
 
 #[test]
 fn long_value_that_is_included_many_times_ends_in_a_gap() {
     let main = String::from_iter((0..1100).map(|n| format!("s {n} {{ include \"long\" }}\n")));
     let long = format!("a = \"{}\"", "x".repeat(64 << 10));
-    let site = TestFiles::new(&[(MAIN, &main), ("default/long", &long)]).site();
-    assert!(site.configuration().gaps().any(|gap| gap.cause == GapCause::Limit));
+    let site = TestSources::new(&[(MAIN, &main), ("default/long", &long)]).site();
+    assert!(site.mail_server.gaps().any(|gap| gap.cause == GapCause::Limit));
 }

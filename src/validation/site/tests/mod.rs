@@ -3,7 +3,7 @@
 use ecconfigd_settings::ValidationSettings;
 
 use crate::tests::TestFiles;
-use crate::{Format, analyze, may_need_restart, restarts, validate_all, validate_change};
+use crate::{Format, Site, analyze, may_need_restart, restarts, validate_all, validate_change};
 
 const ROOT: &str = "default/ecelerity.conf";
 const UNREAD: &str = "note unread-file FILE, line 1, column 1: no node reads this file; if it is meant for the mail \
@@ -303,4 +303,16 @@ fn packaged_samples_have_no_diagnostics() {
         ("global/msgc_server.conf", sample!("default/msgc_server.conf").1),
     ]);
     assert_eq!(site.diagnostics(), [""; 0]);
+}
+
+#[test]
+fn files_are_loaded_as_configuration_when_a_node_reads_them() {
+    let files = TestFiles::new(&[
+        ("default/ecelerity.conf", "include \"a.json\""),
+        ("default/a.json", "a = 1"),
+        ("default/unread.conf", "b = 1"),
+    ]);
+    let site = Site::read_configuration(&files).unwrap();
+    assert_eq!(Vec::from_iter(site.files.keys()), ["default/a.json", "default/ecelerity.conf"]);
+    assert!(site.configuration().root().option("a").is_some());
 }
