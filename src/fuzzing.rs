@@ -8,6 +8,7 @@ use std::io;
 use std::sync::{Arc, LazyLock};
 
 use ecconfigd_api::NodeReport;
+use ecconfigd_evaluate::OptionQuery;
 use ecconfigd_fleet::traffic::{CounterReading, TrafficHistory};
 use ecconfigd_git::protocol::{
     self, Id, ObjectLookup, Pkt, PktReader, PushRequest, ShallowUpdate, pkt,
@@ -21,7 +22,6 @@ pub use ecconfigd_server::fuzzing::http_request;
 use ecconfigd_settings::{Settings, ValidationSettings};
 pub use ecconfigd_subversion::import::svn_dump;
 use ecconfigd_validation as validation;
-use ecconfigd_validation::evaluate::OptionQuery;
 use ecconfigd_validation::{
     FileAnalysis, Files, Format, Site, effective_diff, human, validate_all, validate_change,
 };

@@ -23,6 +23,7 @@
 //! | | `policy` (pure) | who may do what: roles, writers, approvals, signatures |
 //! | | `fleet` (pure) | the state of a node, and the waves of a rollout |
 //! | | `state` (pure) | the replicated state, and how each command changes it |
+//! | | `evaluate` | builds each node's configuration as the mail server does; the option table |
 //! | | `validation` | checks of the mail server's configuration |
 //! | | `notify` | delivers an event by webhook or mail |
 //! | foundations | `momentum` | the vendor's syntax and files |

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use ecconfigd_evaluate::{GapCause, Source};
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span, decode, parse};
 use ecconfigd_momentum::masking::{MASK, masked_ranges};
 use ecconfigd_momentum::peers;
 use ecconfigd_settings::{InvalidSettings, Settings};
 
 use super::configuration::{Outline, may_be_foreign, outline};
-use super::evaluate::{GapCause, Source};
 use super::site::risks::Acknowledgments;
 use super::{Format, foreign};
 

@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use ecconfigd_evaluate::{GapCause, MAIN_FILE};
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span};
 use ecconfigd_settings::{SETTINGS_FILE, ValidationAction, ValidationSettings};
 
-use super::evaluate::{GapCause, MAIN_FILE};
 use super::site::{RestartNeeded, limits, restarts};
 use super::{FileDiagnostic, Report, Site};
 

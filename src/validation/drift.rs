@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::{fmt, io};
 
+use ecconfigd_evaluate::options::specs;
+use ecconfigd_evaluate::{
+    Configuration, Configurations, MAIN_FILE, MergedOption, MergedStanza, NodeProfile, Setting,
+    Source, normalize,
+};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::{Severity, decode, parse};
 use ecconfigd_momentum::include_path::IncludeTarget;
 use ecconfigd_momentum::masking::{MASK, mask};
 
-use super::evaluate::{
-    Configuration, Configurations, MAIN_FILE, MergedOption, MergedStanza, NodeProfile, Setting,
-    Source, normalize,
-};
-use super::options::specs;
 use super::{FileAnalysis, Files, Format, Site, analyze};
 
 /// Maximum number of files and directories that are listed.

@@ -8,12 +8,12 @@ use ecconfigd_api::{
     DiffNote, EffectiveDiff, FileList, Inspection, InspectionResult, ListedFile, UnusedPath,
     ValueOrigin,
 };
-use ecconfigd_momentum::{is_node_name, is_same_node};
-
-use super::evaluate::{
+use ecconfigd_evaluate::{
     ChangedFile, ChangedFileKind, Configuration, Gap, GapCause, Location, NodeId, NodeProfile,
     OptionQuery, QueryError,
 };
+use ecconfigd_momentum::{is_node_name, is_same_node};
+
 use super::{FileAnalysis, Files, Format, Site};
 
 /// Maximum number of files that are listed for a node. Includes can multiply a few files to many.
@@ -255,7 +255,7 @@ pub fn effective_diff(
         };
         files.push(ChangedFile { path, kind });
     }
-    crate::evaluate::effective_diff(&before.configurations, &after.configurations, &files, node)
+    ecconfigd_evaluate::effective_diff(&before.configurations, &after.configurations, &files, node)
 }
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! Validates the mail server's configuration, with the same result for `eccfg check`, commits, pushes and editors.
 //!
+//! It reads the configuration as `ecconfigd_evaluate` builds it.
+//!
 //! | file | content |
 //! |---|---|
 //! | `format` | determines a file's format from its path |
-//! | `options` | the options and stanzas that the vendor's manuals document |
 //! | `configuration`, `foreign` | checks of the mail server's configuration files, and of other formats |
 //! | `analyze` | analyzes one file in isolation; the result can be cached by content |
-//! | `evaluate` | builds each node's configuration as the mail server does |
 //! | `inspect` | the queries of `eccfg eval` and `eccfg files` |
 //! | `site` | cross-file checks of a subcluster together with `global`, as a node sees them |
 //! | `change` | reports the problems that a change introduces |
@@ -23,11 +23,9 @@ mod analyze;
 mod change;
 mod configuration;
 mod drift;
-pub mod evaluate;
 mod foreign;
 mod format;
 mod inspect;
-pub mod options;
 mod private_key;
 mod render;
 mod report;

@@ -6,11 +6,11 @@ use ecconfigd_api::{
     EffectiveValue, Evaluation, EvaluationNote, Inspection, InspectionResult, ValueOrigin,
 };
 use ecconfigd_control::Error;
+use ecconfigd_evaluate::options::ValueType;
+use ecconfigd_evaluate::{NodeProfile, OptionQuery, options};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository::{InspectionRequest, known_nodes, scope_names};
-use ecconfigd_validation::evaluate::{NodeProfile, OptionQuery};
-use ecconfigd_validation::options::{self, ValueType};
 use ecconfigd_validation::{InspectionError, SiteQuery, counted};
 use hyper::StatusCode;
 use tokio::runtime::Handle;

@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 
 use ecconfigd_api::EffectiveDiff;
 use ecconfigd_base::secret_path;
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_git::file_history::CommittedFile;
 use ecconfigd_momentum::config::Severity;
 use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE, Settings, ValidationSettings};
-use ecconfigd_validation::evaluate::NodeProfile;
 use ecconfigd_validation::{
     Format, MAX_KEY_SEARCH, Report, RestartNeeded, Site, inspect_change, new_private_key, restarts,
     smtp_listeners, validate_all, validate_change,

@@ -1,8 +1,8 @@
 //! The search path and main file of this node and of the others.
 
 use ecconfigd_api::NodeStatus;
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::Environment;
-use ecconfigd_validation::evaluate::NodeProfile;
 use ecconfigd_worktree::WorkingCopy;
 
 use crate::Error;

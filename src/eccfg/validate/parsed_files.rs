@@ -7,7 +7,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::{io, thread};
 
-use ecconfigd_validation::evaluate::NodeProfile;
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_validation::{self as validation, FileAnalysis, Format, analyze};
 use git2::Oid;
 

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{Inspection, ValueOrigin};
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_validation::evaluate::NodeProfile;
 use ecconfigd_validation::{InspectionError, Site, SiteQuery, inspect, origins_to_blame};
 
 use super::site_files::{RevisionTree, SiteFiles, with_global};

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, HashSet};
 
 use ecconfigd_api::NodeReport;
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_validation::evaluate::NodeProfile;
 
 /// Maximum number of known nodes in a subcluster.
 pub(super) const MAX_KNOWN_NODES: usize = 2_000;

@@ -4,9 +4,9 @@ use std::collections::{HashMap, HashSet};
 use std::fmt;
 
 use ecconfigd_base::time::time_zone;
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::config::{Code, Diagnostic};
 use ecconfigd_settings::{RuleSurvey, SETTINGS_FILE, Settings};
-use ecconfigd_validation::evaluate::NodeProfile;
 use ecconfigd_validation::{FileDiagnostic, Files};
 
 use super::AnalysisCache;

@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::config::Severity;
 use ecconfigd_settings::ValidationSettings;
-use ecconfigd_validation::evaluate::NodeProfile;
 use ecconfigd_validation::{Report, Site, validate_change};
 use git2::Oid;
 use parking_lot::Mutex;

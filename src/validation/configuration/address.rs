@@ -2,11 +2,11 @@
 
 use std::net::Ipv6Addr;
 
+use ecconfigd_evaluate::options::{OptionScope, OptionSpec};
 use ecconfigd_momentum::config::{Code, Diagnostic, OptionAssignment, Word};
 
 use super::StatementScope;
 use super::value::{is_interpolated, words};
-use crate::options::{OptionScope, OptionSpec};
 
 /// A message and its help.
 type Problem = (&'static str, &'static str);

@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
+use ecconfigd_evaluate::options::{OptionSpec, ValueType};
 use ecconfigd_momentum::config::{Code, Diagnostic, OptionAssignment};
 
 use super::hash_of;
-use crate::options::{OptionSpec, ValueType};
 
 /// The options seen so far.
 #[derive(Default)]

@@ -26,9 +26,10 @@ pub(super) use name::wrong_scope;
 pub(super) use origin::may_be_foreign;
 pub(super) use outline::{Outline, StatementProblem, TopLevel};
 
+use ecconfigd_evaluate::options::{OptionScope, OptionSpec, specs};
+use ecconfigd_evaluate::{StatementScope, normalized_argument};
+
 use self::duplicates::SeenOptions;
-use super::evaluate::{StatementScope, normalized_argument};
-use super::options::{OptionScope, OptionSpec, specs};
 
 /// Maximum number of problems reported per file, which bounds the cost of a hostile file.
 const MAX_PROBLEMS: usize = 100;

@@ -1,9 +1,9 @@
 //! Checks that an option or stanza exists and is valid in its scope.
 
+use ecconfigd_evaluate::options::{OptionScope, OptionSpec, match_case, similar, similar_option};
 use ecconfigd_momentum::config::{Code, Diagnostic, Span, Value, Word};
 
 use super::value;
-use crate::options::{OptionScope, OptionSpec, match_case, similar, similar_option};
 
 /// Options that every module accepts.
 const COMMON_TO_MODULES: [&str; 2] = ["enabled", "debug_level"];

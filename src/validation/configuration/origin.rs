@@ -1,8 +1,7 @@
 //! Tells the mail server's files from the `.conf` files of other programs by their content.
 
+use ecconfigd_evaluate::options::{OptionScope, OptionSpec, ValueType, specs};
 use ecconfigd_momentum::config::{Code, Diagnostic, Kind, Token};
-
-use crate::options::{OptionScope, OptionSpec, ValueType, specs};
 
 /// Whether a file with these syntax errors may be a valid file of another program.
 pub(crate) fn may_be_foreign(text: &str, tokens: &[Token], errors: &[Diagnostic]) -> bool {

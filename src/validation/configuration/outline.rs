@@ -1,8 +1,7 @@
 //! The summary of a file that the cross-file checks work on.
 
+use ecconfigd_evaluate::options::OptionSpec;
 use ecconfigd_momentum::config::{Diagnostic, Span};
-
-use crate::options::OptionSpec;
 
 /// The parts of a file that affect other files or depend on them.
 #[derive(Clone, Debug, Default)]

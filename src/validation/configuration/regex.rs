@@ -3,11 +3,11 @@
 //! The mail server uses PCRE, whose syntax no Rust library accepts in full. This check therefore looks only for what
 //! PCRE certainly rejects, in one pass and without compiling the pattern.
 
+use ecconfigd_evaluate::options::{OptionScope, OptionSpec};
+use ecconfigd_evaluate::{DomainPattern, PatternError};
 use ecconfigd_momentum::config::{Code, Diagnostic, OptionAssignment, Word};
 
 use super::value::words;
-use crate::evaluate::{DomainPattern, PatternError};
-use crate::options::{OptionScope, OptionSpec};
 
 /// Checks the regular expressions in an option's value.
 pub(super) fn option(

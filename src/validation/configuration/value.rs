@@ -1,9 +1,9 @@
 //! Checks the format of option values.
 
+use ecconfigd_evaluate::options::{OptionSpec, ValueType, similar, specs};
 use ecconfigd_momentum::config::{Code, Diagnostic, Value, Word};
 
 use super::outline::is_reference;
-use crate::options::{OptionSpec, ValueType, similar, specs};
 
 /// The boolean keywords. The manuals document the first eight, and some default values use the last two.
 const BOOLEANS: [&str; 10] =

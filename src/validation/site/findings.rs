@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use ecconfigd_base::time::{format_utc, unix_now};
+use ecconfigd_evaluate::options::OptionScope;
+use ecconfigd_evaluate::{MAIN_FILE, MANAGER_MAIN_FILE, StatementScope};
 use ecconfigd_momentum::config::{Code, Diagnostic};
 use ecconfigd_settings::ValidationSettings;
 
 use super::Site;
 use crate::configuration::{TopLevel, wrong_scope};
-use crate::evaluate::{MAIN_FILE, MANAGER_MAIN_FILE, StatementScope};
 use crate::foreign::CertificateInfo;
-use crate::options::OptionScope;
 
 /// The files that belong at the top level, even if no node reads them.
 const TOP_LEVEL_FILES: [&str; 3] = [MAIN_FILE, MANAGER_MAIN_FILE, "ecelerity-cluster.conf"];

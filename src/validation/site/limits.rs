@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, LazyLock};
 
+use ecconfigd_evaluate::{Configuration, GapCause};
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span};
 use ecconfigd_settings::ValidationSettings;
 
 use super::Site;
-use crate::evaluate::{Configuration, GapCause};
 use crate::{FileAnalysis, FileDiagnostic};
 
 /// The memory that the analyses of a site's files may take, in bytes. An analysis can be 20 times as large as its file,

@@ -25,8 +25,9 @@ pub use cross::UnusedFile;
 pub use restarts::{RestartNeeded, may_need_restart, restarts};
 pub use risks::smtp_listeners;
 
+use ecconfigd_evaluate::{Configuration, Configurations, NodeProfile};
+
 use self::limits::{MAX_ANALYZED_BYTES, skipped};
-use super::evaluate::{Configuration, Configurations, NodeProfile};
 use super::{FileAnalysis, Format};
 
 /// The files of a revision or a working copy, by working copy path. The files of `global` are under `global/`.

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use ecconfigd_evaluate::options::{OptionScope, specs};
+use ecconfigd_evaluate::{
+    Configuration, Gap, GapCause, Location, MergedOption, MergedStanza, NodeId, NodeSet, Setting,
+    TreeKey, normalize,
+};
 use ecconfigd_momentum::config::Span;
 
 use super::Site;
 use crate::FileAnalysis;
-use crate::evaluate::{
-    Configuration, Gap, GapCause, Location, MergedOption, MergedStanza, NodeId, NodeSet, Setting,
-    TreeKey, normalize,
-};
-use crate::options::{OptionScope, specs};
 
 /// A changed option that the mail server does not apply on reload.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,11 +4,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ecconfigd_evaluate::OptionQuery;
 use ecconfigd_momentum::config::{Code, Severity};
 use ecconfigd_settings::Settings;
 
 use super::TestFiles;
-use crate::evaluate::OptionQuery;
 use crate::{FileAnalysis, Files, Format, Site, analyze, validate_change};
 
 const MAIN: &str = "default/ecelerity.conf";

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_settings::ValidationSettings;
 
-use super::evaluate::NodeProfile;
 use super::{FileAnalysis, Files, Format, Report, Site, analyze, validate_all, validate_change};
 
 /// In-memory files by path. Each version is analyzed once, so unchanged files share their analysis.

@@ -1,9 +1,9 @@
 //! How a node's files and running options differ from its release.
 
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::include_path::IncludeTarget;
 use ecconfigd_momentum::masking::mask_patch;
 use ecconfigd_repository::{BrowsedPath, MAX_TEXT, PathContent, browse};
-use ecconfigd_validation::evaluate::NodeProfile;
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
 use super::machine::NodeMachine;

@@ -1,8 +1,8 @@
 //! `eccfg diff --effective`: shows which effective values change, for which scopes and nodes.
 
 use ecconfigd_api::{ComparedValue, EffectiveDiff};
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::is_same_node;
-use ecconfigd_validation::evaluate::NodeProfile;
 use ecconfigd_worktree::read_tree;
 use git2::Commit;
 

@@ -7,9 +7,9 @@ use ecconfigd_base::json;
 use ecconfigd_base::message::shorten;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::include_path::IncludeTarget;
-use ecconfigd_validation::evaluate::NodeProfile;
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
 use super::listed_node::ListedNode;

@@ -8,8 +8,8 @@ use ecconfigd_base::json;
 use ecconfigd_base::print::{self, printable, printable_truncated_list};
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::is_same_node;
-use ecconfigd_validation::evaluate::NodeProfile;
 use ecconfigd_worktree::{GLOBAL, TreeFiles};
 
 use super::{

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use ecconfigd_api::query::{parameter, parameters};
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_evaluate::OptionQuery;
 use ecconfigd_http::response::{Body, JSON, full, new_response};
 use ecconfigd_repository::{InspectionRequest, known_nodes};
-use ecconfigd_validation::evaluate::OptionQuery;
 use ecconfigd_validation::{InspectionError, SiteQuery};
 use hyper::{Response, StatusCode};
 

@@ -3,6 +3,8 @@
 
 use std::collections::HashMap;
 
+use ecconfigd_evaluate::options::OptionScope;
+use ecconfigd_evaluate::{MergedStanza, NodeSet, Setting, normalize};
 use ecconfigd_momentum::config::Code;
 
 use super::survey::Survey;
@@ -10,8 +12,6 @@ use super::{
     Change, MAX_REPORTED, Problem, file_name, is_global, is_node_specific, shown, split_top,
 };
 use crate::FileDiagnostic;
-use crate::evaluate::{MergedStanza, NodeSet, Setting, normalize};
-use crate::options::OptionScope;
 
 /// The budget for comparisons, in settings and blocks visited. Further options are not compared.
 const MAX_WORK: usize = 20_000_000;

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use ecconfigd_evaluate::options::similar;
+use ecconfigd_evaluate::{Gap, GapCause, NodeSet};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::{Code, Severity};
 
 use super::survey::Survey;
 use super::{Change, MAX_REPORTED, MAX_SUGGESTIONS, Origin, Problem, file_name, split_top};
-use crate::evaluate::{Gap, GapCause, NodeSet};
-use crate::options::similar;
 use crate::{FileDiagnostic, Format};
 
 /// Maximum number of includes that cannot be followed that are compared between revisions.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_evaluate::{MergedStanza, NodeSet, Setting, TreeKey};
 use ecconfigd_momentum::config::Code;
 use ecconfigd_momentum::include_path::WORKING_COPY;
 
 use super::survey::{FileUse, Survey};
 use super::{Change, MAX_REPORTED, Origin, shown};
 use crate::FileDiagnostic;
-use crate::evaluate::{MergedStanza, NodeSet, Setting, TreeKey};
 
 /// The modules that sign with the file in their option `key`.
 const SIGNERS: [&str; 4] = ["opendkim", "dkim_sign", "dk_sign", "openarc"];

@@ -31,10 +31,11 @@ use ecconfigd_settings::ValidationSettings;
 
 pub use unused::UnusedFile;
 
+use ecconfigd_evaluate::{Location, NodeId, NodeSet};
+
 use self::survey::Survey;
 use super::Site;
 use crate::FileDiagnostic;
-use crate::evaluate::{Location, NodeId, NodeSet};
 
 /// Maximum number of problems that one check reports.
 const MAX_REPORTED: usize = 100;

@@ -3,13 +3,13 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 
+use ecconfigd_evaluate::options::{OptionScope, similar};
+use ecconfigd_evaluate::{Gap, GapCause, MergedStanza, NodeSet};
 use ecconfigd_momentum::config::{Code, Severity};
 
 use super::survey::Survey;
 use super::{Change, MAX_REPORTED, Origin, Problem, shown};
 use crate::FileDiagnostic;
-use crate::evaluate::{Gap, GapCause, MergedStanza, NodeSet};
-use crate::options::{OptionScope, similar};
 
 /// Maximum number of new references that are examined. Each one is compared with all names of its kind.
 const MAX_EXAMINED: usize = 200;

@@ -3,13 +3,13 @@
 use std::cell::LazyCell;
 use std::collections::HashSet;
 
+use ecconfigd_evaluate::options::similar;
 use ecconfigd_momentum::config::Code;
 use ecconfigd_momentum::include_path::WORKING_COPY;
 
 use super::survey::{FileUse, Survey};
 use super::{Change, MAX_REPORTED, MAX_SUGGESTIONS, Problem, file_name, shown};
 use crate::FileDiagnostic;
-use crate::options::similar;
 
 /// The help for a file that has no likely replacement.
 const ADD_IT: &str = "add the file or fix the path, or add the path to `node_local` in global/ecconfigd.conf if the \

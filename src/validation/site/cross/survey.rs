@@ -4,16 +4,16 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use ecconfigd_base::glob::matches_stars;
+use ecconfigd_evaluate::options::OptionScope;
+use ecconfigd_evaluate::{
+    Configuration, FileLookup, MAIN_FILE, MANAGER_MAIN_FILE, MergedOption, NodeId, NodeSet, Setting,
+};
 use ecconfigd_momentum::include_path::WORKING_COPY;
 
 use super::names::{NameKind, NameUse};
 use super::{Origin, file_name, is_node_specific, keys, split_top};
 use crate::Site;
-use crate::evaluate::{
-    Configuration, FileLookup, MAIN_FILE, MANAGER_MAIN_FILE, MergedOption, NodeId, NodeSet, Setting,
-};
 use crate::foreign::Mentioned;
-use crate::options::OptionScope;
 
 /// The budget for finding files, in lookups along one search path. Further references are not checked.
 const MAX_WORK: usize = 300_000;

@@ -1,8 +1,8 @@
 //! Each test breaks a site that has no diagnostics.
 
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_settings::ValidationSettings;
 
-use crate::evaluate::NodeProfile;
 use crate::tests::TestFiles;
 
 const MAIN: &str = "default/ecelerity.conf";

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use ecconfigd_evaluate::GapCause;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::{Code, Severity};
 
 use super::survey::Survey;
 use super::{Change, MAX_REPORTED, Origin, file_name, is_global, is_node_specific, split_top};
-use crate::evaluate::GapCause;
 use crate::{FileDiagnostic, Format, Site};
 
 /// Maximum number of notes about unread files.

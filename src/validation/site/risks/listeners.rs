@@ -3,14 +3,15 @@
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use ecconfigd_evaluate::options::OptionScope;
+use ecconfigd_evaluate::options::OptionScope::*;
+use ecconfigd_evaluate::{
+    Chain, Configuration, Location, MergedStanza, NodeSet, Resolver, Setting, network,
+};
 use ecconfigd_momentum::config::Code;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::{Risk, label, openings, turned_off};
-use crate::evaluate::{
-    Chain, Configuration, Location, MergedStanza, NodeSet, Resolver, Setting, network,
-};
-use crate::options::OptionScope::{self, *};
 
 /// Maximum number of stanzas and list items to visit. Endpoints, peers and nodes multiply.
 const MAX_STEPS: usize = 2_000_000;

@@ -24,9 +24,10 @@ use ecconfigd_momentum::config::{Code, Diagnostic};
 
 pub(crate) use self::acknowledgments::Acknowledgments;
 pub use self::listeners::smtp_listeners;
+use ecconfigd_evaluate::{Configuration, Location, MergedStanza, NodeId, NodeSet, TreeKey};
+
 use super::Site;
 use crate::FileDiagnostic;
-use crate::evaluate::{Configuration, Location, MergedStanza, NodeId, NodeSet, TreeKey};
 
 /// Maximum number of warnings with one code.
 const MAX_REPORTED: usize = 50;

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use ecconfigd_evaluate::options::OptionScope::{Binding, BindingGroup, Listen};
+use ecconfigd_evaluate::{Configuration, Location, MergedStanza, NodeSet};
 use ecconfigd_momentum::config::Code::{self, NoListener, RemovedFeature};
 use ecconfigd_momentum::config::Span;
 
 use super::{Change, Risk, label, listeners, openings, turned_off};
-use crate::evaluate::{Configuration, Location, MergedStanza, NodeSet};
-use crate::options::OptionScope::{Binding, BindingGroup, Listen};
 
 /// Maximum number of unreadable includes that are considered for one binding.
 const MAX_GAPS: usize = 16;

@@ -4,15 +4,15 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::path::Path;
 
+use ecconfigd_evaluate::{
+    Configuration, MergedOption, MergedStanza, NodeSet, Setting, network, normalize,
+};
 use ecconfigd_momentum::config::Code::{self, BlockedMail, ExtremeValue, LostMail, WeakSecurity};
 
 use self::Reach::{AllMail, Anywhere, SomeMail};
 use self::Values::{Between, Is, Lacks, Loopback, OneOf, Where, WithoutGateway};
 use super::listeners::huge_network;
 use super::{Change, Risk, label};
-use crate::evaluate::{
-    Configuration, MergedOption, MergedStanza, NodeSet, Setting, network, normalize,
-};
 
 /// Where a value is dangerous.
 #[derive(Clone, Copy)]

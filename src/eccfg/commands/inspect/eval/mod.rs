@@ -4,7 +4,7 @@ mod text;
 mod versions;
 
 use ecconfigd_api::Inspection;
-use ecconfigd_validation::evaluate::{NodeProfile, OptionQuery};
+use ecconfigd_evaluate::{NodeProfile, OptionQuery};
 use ecconfigd_validation::{Files, InspectionError, SiteQuery, inspect};
 use ecconfigd_worktree::WorkingCopy;
 

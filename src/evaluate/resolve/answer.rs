@@ -1,0 +1,305 @@
+//! Answers a query for a set of nodes.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashMap};
+
+use ecconfigd_api::{EffectiveValue, Evaluation, EvaluationNoteKind, ValueOrigin};
+
+use super::chain::{Chain, ChainStep, OptionRule};
+use super::locate::{Located, check_option, locate};
+use super::notes::{Notes, could_change, gaps_of};
+use super::sharing::Sharing;
+use super::{OptionQuery, QueryError, QueryScope, Resolved, Resolver};
+use crate::options::{OptionScope, specs};
+use crate::{Configuration, MergedOption, MergedStanza, NodeSet, Nodes, Setting, SettingValue};
+
+/// Maximum number of statements that a value lists as overridden, and as hidden.
+const MAX_OTHERS: usize = 20;
+/// Maximum number of stanzas and statements that are examined for one answer.
+pub(super) const MAX_STEPS: usize = 20_000_000;
+/// What it costs to describe one value, in steps.
+const VALUE_STEPS: usize = 200;
+/// Maximum total length of the values in one answer.
+const MAX_BYTES: usize = 16 * 1024 * 1024;
+
+/// Nodes whose chains have the same stanzas.
+struct Class<'c> {
+    /// The chain of the first node.
+    chain: Chain<'c>,
+    nodes: NodeSet,
+    /// The nodes by search path.
+    groups: Vec<NodeSet>,
+}
+
+/// The nodes on which one statement, or the default, takes effect.
+struct Draft<'c> {
+    value: Resolved<'c>,
+    step: Option<ChainStep<'c>>,
+    chain: Vec<MergedStanza<'c>>,
+    needs_restart: bool,
+    overrides: Vec<Setting<'c>>,
+    hides: Vec<Setting<'c>>,
+    notes: Notes,
+    nodes: NodeSet,
+}
+
+struct Evaluator<'a, 'c> {
+    resolver: &'a Resolver<'c>,
+    scope: &'a QueryScope,
+    nodes: &'a NodeSet,
+    /// Whether the query names an option.
+    is_detailed: bool,
+    steps: usize,
+    bytes: usize,
+}
+
+impl OptionQuery {
+    /// The effective values on these nodes, without revisions and authors. Nodes that lack the binding or another
+    /// stanza of the query are left out with a note.
+    ///
+    /// # Errors
+    ///
+    /// If none of the nodes has these stanzas, if the option is unknown or not valid in the scope, or if the answer
+    /// exceeds the limits.
+    pub fn answer(
+        &self,
+        configuration: &Configuration,
+        nodes: &NodeSet,
+    ) -> Result<Evaluation, QueryError> {
+        let resolver = Resolver::new(configuration);
+        let Located { query, nodes: found } = locate(&resolver, self, nodes)?;
+        let (scope, root) = (&query.scope, configuration.root());
+        let option = query.option.as_deref().map(str::to_ascii_lowercase);
+        let mut evaluator = Evaluator {
+            resolver: &resolver,
+            scope,
+            nodes: &found,
+            is_detailed: option.is_some(),
+            steps: 0,
+            bytes: 0,
+        };
+        let mut notes = Notes::default();
+        if found != *nodes {
+            let text = format!("{scope} is not defined");
+            notes.add(EvaluationNoteKind::Scope, text, &(nodes - &found));
+        }
+        notes.fatal_gaps(root, nodes);
+        notes.of_scripts(root, scope, &found);
+        let classes = evaluator.classes(&mut notes)?;
+        let mut options = BTreeSet::from_iter(option.clone());
+        match &query.option {
+            Some(name) => {
+                check_option(classes.iter().map(|it| &it.chain), root, OptionRule::of(name))?
+            }
+            None => {
+                for class in &classes {
+                    evaluator.spend(class.chain.stanzas().map(|it| it.options().count()).sum())?;
+                    options.extend(class.chain.candidates());
+                }
+            }
+        }
+        let mut values = Vec::new();
+        for option in &options {
+            values.extend(evaluator.values(&classes, OptionRule::of(option))?);
+        }
+        let names = configuration.nodes();
+        Ok(Evaluation {
+            scope: scope.to_string(),
+            option,
+            nodes: names.names(&found).into_iter().map(str::to_owned).collect(),
+            values,
+            notes: notes.finish(names, &found),
+        })
+    }
+}
+
+impl<'c> Evaluator<'_, 'c> {
+    fn spend(&mut self, steps: usize) -> Result<(), QueryError> {
+        self.steps += steps;
+        match self.steps + self.resolver.steps.get() > MAX_STEPS || self.bytes > MAX_BYTES {
+            true => Err(QueryError::invalid("the answer is too large")
+                .note("a query for one node and one option has a smaller answer")),
+            false => Ok(()),
+        }
+    }
+
+    fn classes(&mut self, notes: &mut Notes) -> Result<Vec<Class<'c>>, QueryError> {
+        let mut classes: Vec<Class<'c>> = Vec::new();
+        for group in self.resolver.root.configuration().groups() {
+            let group = group & self.nodes;
+            let Some(node) = group.first() else { continue };
+            let chain = self.resolver.chain(self.scope, node);
+            notes.of_scope(self.resolver, self.scope, &chain, &group);
+            let gaps = if self.is_detailed { Vec::new() } else { gaps_of(&chain) };
+            self.spend(chain.steps.len() + classes.len() + gaps.len() * VALUE_STEPS)?;
+            gaps.into_iter().for_each(|(_, gap)| notes.gap(gap, "these values", &group));
+            let is_same = |it: &Chain<'c>| it.steps == chain.steps && it.levels == chain.levels;
+            match classes.iter_mut().find(|class| is_same(&class.chain)) {
+                Some(class) => {
+                    class.nodes |= &group;
+                    class.groups.push(group);
+                }
+                None => classes.push(Class { chain, nodes: group.clone(), groups: vec![group] }),
+            }
+        }
+        Ok(classes)
+    }
+
+    fn values(
+        &mut self,
+        classes: &[Class<'c>],
+        rule: OptionRule<'_>,
+    ) -> Result<Vec<EffectiveValue>, QueryError> {
+        let mut drafts = Vec::new();
+        for class in classes {
+            let stanzas = || class.chain.steps.iter().map(|step| step.stanza);
+            let options = |name| stanzas().filter_map(move |stanza| stanza.option(name));
+            // Most options are set once for all nodes, so one node can stand for the class.
+            let is_uniform = !self.is_detailed
+                && !class.chain.is_host()
+                && options(rule.name).chain(options("adaptive_enabled")).all(|option| {
+                    option.settings().len() == 1 && class.nodes.is_subset(&option.nodes())
+                });
+            let settings: usize =
+                options(rule.name).flat_map(MergedOption::settings).map(cost).sum();
+            let parts = if is_uniform { std::slice::from_ref(&class.nodes) } else { &class.groups };
+            let mut chain = class.chain.clone();
+            for nodes in parts {
+                self.spend(VALUE_STEPS + settings + chain.steps.len() + drafts.len())?;
+                chain.node = nodes.first().unwrap_or(chain.node);
+                self.add(&mut drafts, &chain, rule, nodes)?;
+            }
+        }
+        drafts.sort_by_key(|draft| (Reverse(draft.nodes.len()), draft.nodes.first()));
+        let (resolver, scope) = (self.resolver, self.scope);
+        let mut sharing = Sharing { resolver, scope, rule, users: HashMap::new() };
+        let names = resolver.root.configuration().nodes();
+        let mut values = Vec::new();
+        for draft in drafts {
+            let value = EffectiveValue {
+                option: rule.name.to_owned(),
+                nodes: names_unless_all(names, &draft.nodes, self.nodes),
+                value: draft.value.masked(),
+                origin: draft.value.setting().map(origin),
+                overrides: draft.overrides.into_iter().map(origin).collect(),
+                hides: draft.hides.into_iter().map(origin).collect(),
+                chain: draft.chain.into_iter().map(label).collect(),
+                sharing: sharing.describe(draft.value, draft.step, &draft.nodes),
+                needs_restart: draft.needs_restart,
+                notes: draft.notes.finish(names, &draft.nodes),
+            };
+            let origins = value.origin.iter().chain(&value.overrides).chain(&value.hides);
+            self.bytes += origins.map(|it| it.value.len() + it.stanza.len()).sum::<usize>();
+            self.bytes += value.chain.iter().map(String::len).sum::<usize>();
+            self.spend(value.sharing.as_ref().map_or(0, |it| it.binding_count))?;
+            values.push(value);
+        }
+        Ok(values)
+    }
+
+    /// Adds the value that the chain's node has, for all of `nodes`.
+    fn add(
+        &mut self,
+        drafts: &mut Vec<Draft<'c>>,
+        chain: &Chain<'c>,
+        rule: OptionRule<'_>,
+        nodes: &NodeSet,
+    ) -> Result<(), QueryError> {
+        let mut found = chain.found(rule).filter(|(step, _)| step.doubt.is_none());
+        let winner = found.next();
+        let is_read = |step: &ChainStep<'_>| step.stanza.get(rule.name, chain.node).is_some();
+        if !self.is_detailed && !chain.steps.iter().any(is_read) {
+            return Ok(());
+        }
+        let value = chain.resolve(rule.name);
+        let searched = chain.steps.iter().filter(|step| {
+            self.is_detailed && step.doubt.is_none() && chain.admits_step(rule, step)
+        });
+        let searched: Vec<_> = searched.map(|step| step.stanza).collect();
+        let known = drafts.iter().position(|it| it.value == value && it.chain == searched);
+        let index = known.unwrap_or(drafts.len());
+        if known.is_none() {
+            drafts.push(Draft {
+                value,
+                step: winner.map(|(step, _)| step),
+                chain: searched,
+                needs_restart: needs_restart(chain, rule, value),
+                overrides: Vec::new(),
+                hides: Vec::new(),
+                notes: Notes::default(),
+                nodes: NodeSet::default(),
+            });
+        }
+        let draft = &mut drafts[index];
+        draft.nodes |= nodes;
+        if let Some((_, setting)) = winner {
+            extend(&mut draft.overrides, setting.option().overridden(chain.node));
+        }
+        extend(&mut draft.hides, found.map(|(_, setting)| setting));
+        draft.notes.of_value(self.resolver, self.scope, chain, rule, nodes);
+        let gaps = if self.is_detailed { gaps_of(chain) } else { Vec::new() };
+        self.spend(gaps.len() * VALUE_STEPS)?;
+        for (step, gap) in gaps {
+            if could_change(chain, rule, (step, gap), winner) {
+                draft.notes.gap(gap, "the value", nodes);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The steps for examining a setting, which depend on the length of its value.
+fn cost(setting: Setting<'_>) -> usize {
+    let span = setting.value().location().span;
+    1 + (span.end - span.start) / 64
+}
+
+fn extend<'c>(list: &mut Vec<Setting<'c>>, settings: impl IntoIterator<Item = Setting<'c>>) {
+    for setting in settings {
+        if list.len() < MAX_OTHERS && !list.contains(&setting) {
+            list.push(setting);
+        }
+    }
+}
+
+/// Whether the option, or everything in a stanza around it, takes effect only at a restart.
+fn needs_restart(chain: &Chain<'_>, rule: OptionRule<'_>, value: Resolved<'_>) -> bool {
+    let is_fixed = |stanza: MergedStanza<'_>| {
+        let outer: Option<OptionScope> = stanza.parent().and_then(MergedStanza::scope);
+        let mut specs = specs(stanza.name()).iter();
+        specs.any(|spec| spec.needs_restart && outer.is_some_and(|it| spec.scopes.contains(&it)))
+    };
+    let stanza = value.setting().map(Setting::stanza).or_else(|| chain.stanzas().next());
+    chain.spec(rule).is_some_and(|spec| spec.needs_restart)
+        || stanza.is_some_and(|stanza| stanza.ancestors().any(is_fixed))
+}
+
+fn label(stanza: MergedStanza<'_>) -> String {
+    stanza.parent().map_or_else(|| "global".to_owned(), |_| stanza.to_string())
+}
+
+pub(super) fn origin(setting: Setting<'_>) -> ValueOrigin {
+    fn last_part(value: &SettingValue<'_>) -> u32 {
+        let last = match value.is_list() {
+            true => value.items().last(),
+            false => value.entries().last().map(|(_, it)| it),
+        };
+        last.as_ref().map_or(value.location().line, last_part)
+    }
+    let location = setting.location();
+    ValueOrigin {
+        value: setting.masked(),
+        file: location.file.to_owned(),
+        line: location.line,
+        last_line: last_part(&setting.value()),
+        stanza: label(setting.stanza()),
+        revision: None,
+        author: None,
+    }
+}
+
+/// The labels of `some`, or nothing if they are `all`.
+pub(super) fn names_unless_all(nodes: &Nodes, some: &NodeSet, all: &NodeSet) -> Vec<String> {
+    let names = if some == all { Vec::new() } else { nodes.names(some) };
+    names.into_iter().map(str::to_owned).collect()
+}

@@ -1,0 +1,287 @@
+//! The stanzas that apply to a scope, and the value that an option gets from them.
+
+use std::collections::BTreeSet;
+
+use crate::options::{OptionScope, OptionSpec, ValueType, specs};
+use crate::{MergedStanza, NodeId, Setting, normalize};
+
+/// The one option that falls back from a host to the binding and domain, and that skips groups.
+const CLUSTER_CONNECTIONS: &str = "cluster_max_outbound_connections";
+
+/// The rank of a stanza in a chain, most specific first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Level {
+    BindingHost,
+    GroupHost,
+    Host,
+    BindingDomain,
+    GroupDomain,
+    Binding,
+    Group,
+    Domain,
+    ListenPeer,
+    ListenerPeer,
+    Listen,
+    Listener,
+    Pathway,
+    PathwayGroup,
+    /// A module's stanza, or another one without rules of its own.
+    Own,
+    /// A stanza around that one.
+    Enclosing,
+    Global,
+}
+
+/// A reading of the manuals under which an option has another value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Doubt {
+    /// The knowledge base ranks a binding above its group's `Domain` stanza. The manual does the opposite.
+    BindingBeforeGroupDomain,
+    /// A binding outside of groups may inherit from the group `default`.
+    DefaultGroup,
+    /// A `Listen` stanza may rank above a `Peer` stanza of the listener.
+    ListenBeforePeer,
+    /// A `Peer` stanza may inherit from one with a shorter prefix.
+    WiderPeer,
+    /// A pathway may rank above the listener that selects it.
+    PathwayBeforeListener,
+    /// A regular expression that cannot be evaluated may match.
+    UnknownPattern,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ChainStep<'c> {
+    pub stanza: MergedStanza<'c>,
+    pub level: Level,
+    /// The reading under which the stanza applies, unless it always does.
+    pub doubt: Option<Doubt>,
+}
+
+/// The stanzas in which one node looks for the options of a scope.
+#[derive(Clone, Debug)]
+pub struct Chain<'c> {
+    pub(super) node: NodeId,
+    /// Ordered by level.
+    pub(super) steps: Vec<ChainStep<'c>>,
+    /// The levels that the scope has, in order, whether or not a stanza exists for them.
+    pub(super) levels: Vec<(Level, Option<OptionScope>)>,
+    /// Whether there are more regular expressions than were considered.
+    pub(super) is_truncated: bool,
+}
+
+/// Where an option gets its value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resolved<'c> {
+    /// From a statement.
+    Set(Setting<'c>),
+    /// From its documented default.
+    Default(&'static str),
+    /// The option is not set and has no documented default.
+    Unset,
+}
+
+impl<'c> Resolved<'c> {
+    /// The statement that sets the value.
+    pub fn setting(self) -> Option<Setting<'c>> {
+        match self {
+            Self::Set(setting) => Some(setting),
+            _ => None,
+        }
+    }
+
+    /// The value as a boolean, in any of its spellings.
+    pub fn as_bool(self) -> Option<bool> {
+        match self {
+            Self::Set(setting) => setting.value().as_bool(),
+            Self::Default("0") => Some(false),
+            Self::Default("1") => Some(true),
+            Self::Default(text) => normalize("", text).parse().ok(),
+            Self::Unset => None,
+        }
+    }
+
+    /// The value in a form for comparisons. It is not masked.
+    pub fn normalized(self, option: &str) -> Option<String> {
+        match self {
+            Self::Set(setting) => Some(setting.normalized()),
+            Self::Default(text) => Some(normalize(option, text)),
+            Self::Unset => None,
+        }
+    }
+
+    /// The value for display, with passwords and private keys masked.
+    pub fn masked(self) -> Option<String> {
+        match self {
+            Self::Set(setting) => Some(setting.masked()),
+            Self::Default(text) if normalize("", text).starts_with('"') && !text.contains('(') => {
+                Some(format!("\"{text}\""))
+            }
+            Self::Default(text) => Some(text.to_owned()),
+            Self::Unset => None,
+        }
+    }
+}
+
+/// An option's name and its documentation, which is looked up once.
+#[derive(Clone, Copy)]
+pub(super) struct OptionRule<'o> {
+    pub name: &'o str,
+    pub specs: &'static [OptionSpec],
+}
+
+impl<'o> OptionRule<'o> {
+    pub(super) fn of(name: &'o str) -> Self {
+        Self { name, specs: specs(name) }
+    }
+
+    pub(super) fn is(self, name: &str) -> bool {
+        self.name.eq_ignore_ascii_case(name)
+    }
+
+    fn spec(self, scope: Option<OptionScope>) -> Option<&'static OptionSpec> {
+        self.specs.iter().find(|spec| scope.is_some_and(|scope| spec.scopes.contains(&scope)))
+    }
+
+    /// Whether the option may be valid in the scope. Only the core scopes are documented completely.
+    pub(super) fn is_valid(self, scope: Option<OptionScope>) -> bool {
+        self.specs.is_empty()
+            || !scope.is_some_and(OptionScope::is_core)
+            || self.spec(scope).is_some()
+            || self.specs.iter().any(|spec| spec.is_example && spec.is_core())
+    }
+}
+
+impl<'c> Chain<'c> {
+    /// The stanzas, most specific first. An option skips those in which it is not valid.
+    pub fn stanzas(&self) -> impl Iterator<Item = MergedStanza<'c>> {
+        self.steps.iter().filter(|step| step.doubt.is_none()).map(|step| step.stanza)
+    }
+
+    /// The effective value of an option.
+    pub fn resolve(&self, option: &str) -> Resolved<'c> {
+        let rule = OptionRule::of(option);
+        match self.found(rule).find(|(step, _)| step.doubt.is_none()) {
+            Some((_, setting)) => Resolved::Set(setting),
+            None => self.default(rule).map_or(Resolved::Unset, Resolved::Default),
+        }
+    }
+
+    /// The setting that takes effect, then those that it hides.
+    pub fn settings(&self, option: &str) -> Vec<Setting<'c>> {
+        let certain = self.found(OptionRule::of(option)).filter(|(step, _)| step.doubt.is_none());
+        certain.map(|(_, setting)| setting).collect()
+    }
+
+    /// The settings that take effect under another reading of the manuals and have another value.
+    pub fn alternatives(&self, option: &str) -> Vec<(Setting<'c>, Doubt)> {
+        let mut found = self.found(OptionRule::of(option));
+        let mut others = Vec::new();
+        let mut winner = None;
+        for (step, setting) in found.by_ref() {
+            let Some(doubt) = step.doubt else {
+                winner = Some(step.level);
+                break;
+            };
+            if doubt == Doubt::UnknownPattern || others.iter().all(|&(_, seen)| seen != doubt) {
+                others.push((setting, doubt));
+            }
+        }
+        for (step, setting) in found.filter(|(step, _)| step.doubt.is_none()) {
+            let doubt = match (winner, step.level) {
+                (Some(Level::GroupDomain), Level::Binding) => Doubt::BindingBeforeGroupDomain,
+                (Some(Level::ListenerPeer), Level::Listen) => Doubt::ListenBeforePeer,
+                (Some(level), Level::Pathway | Level::PathwayGroup) if level < Level::Pathway => {
+                    Doubt::PathwayBeforeListener
+                }
+                _ => continue,
+            };
+            if others.iter().all(|&(_, seen)| seen != doubt) {
+                others.push((setting, doubt));
+            }
+        }
+        if !others.is_empty() {
+            let value = self.resolve(option).normalized(option);
+            others.retain(|(setting, _)| Some(setting.normalized()) != value);
+        }
+        others
+    }
+
+    /// The options that are set for this scope, in lower case and sorted. Those that are valid only at the top level
+    /// belong to the global scope alone.
+    pub fn options(&self) -> Vec<String> {
+        let mut names = self.candidates();
+        names.retain(|name| self.resolve(name).setting().is_some());
+        names.into_iter().collect()
+    }
+
+    /// Like [`Self::options`], for any node with these stanzas and under any reading of the manuals.
+    pub(super) fn candidates(&self) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for step in &self.steps {
+            for rule in step.stanza.options().map(|option| OptionRule::of(option.name())) {
+                let is_inherited = |&(level, scope): &(Level, _)| {
+                    level != Level::Global && rule.spec(scope).is_some()
+                };
+                let is_of_scope = step.level != Level::Global
+                    || self.levels.len() == 1
+                    || self.levels.iter().any(is_inherited);
+                let is_misplaced = !rule.is_valid(step.stanza.scope());
+                if is_of_scope && (self.admits_step(rule, step) || is_misplaced) {
+                    names.insert(rule.name.to_ascii_lowercase());
+                }
+            }
+        }
+        names
+    }
+
+    /// The settings of the option in the steps that admit it, including doubtful steps.
+    pub(super) fn found(
+        &self,
+        rule: OptionRule<'_>,
+    ) -> impl Iterator<Item = (ChainStep<'c>, Setting<'c>)> {
+        let steps = self.steps.iter().filter(move |step| self.admits_step(rule, step));
+        steps.filter_map(move |&step| Some((step, step.stanza.get(rule.name, self.node)?)))
+    }
+
+    pub(super) fn admits_step(&self, rule: OptionRule<'_>, step: &ChainStep<'_>) -> bool {
+        self.admits(rule, step.level, step.stanza.scope())
+    }
+
+    /// Whether the option is looked up at this level.
+    pub(super) fn admits(
+        &self,
+        rule: OptionRule<'_>,
+        level: Level,
+        scope: Option<OptionScope>,
+    ) -> bool {
+        match (self.levels.first(), level) {
+            (_, Level::Own) => true,
+            // A module's option is unrelated to a core option of the same name.
+            (Some(&(Level::Own, own)), _) => {
+                !scope.is_some_and(OptionScope::is_core) && level != Level::Global
+                    || rule.spec(own).is_some_and(|spec| rule.spec(scope) == Some(spec))
+            }
+            (_, Level::GroupHost | Level::GroupDomain) if rule.is(CLUSTER_CONNECTIONS) => false,
+            _ if self.is_host() && level > Level::Host && !rule.is(CLUSTER_CONNECTIONS) => false,
+            _ => rule.is_valid(scope),
+        }
+    }
+
+    pub(super) fn is_host(&self) -> bool {
+        self.levels.first().is_some_and(|&(level, _)| level <= Level::Host)
+    }
+
+    /// The documentation of the option for this scope.
+    pub(super) fn spec(&self, rule: OptionRule<'_>) -> Option<&'static OptionSpec> {
+        let levels = self.levels.iter().filter(|&&(level, scope)| self.admits(rule, level, scope));
+        levels.filter_map(|&(_, scope)| rule.spec(scope)).next()
+    }
+
+    pub(super) fn default(&self, rule: OptionRule<'_>) -> Option<&'static str> {
+        if self.is_host() && rule.is("max_outbound_connections") {
+            return Some("-1");
+        }
+        let spec = self.spec(rule).filter(|spec| spec.value_type != ValueType::Stanza)?;
+        Some(spec.default).filter(|default| !default.is_empty())
+    }
+}

@@ -1,0 +1,245 @@
+//! Checks that the stanzas and the option of a query exist.
+
+use super::chain::{Chain, OptionRule};
+use super::query::KEYWORDS;
+use super::{DEFAULT, OptionQuery, QueryError, QueryScope, Resolver};
+use crate::options::{OptionScope, OptionSpec, ValueType, similar, similar_option};
+use crate::{MergedStanza, NodeSet};
+
+/// Maximum number of names in a list for users.
+const MAX_LISTED: usize = 5;
+
+/// A query with the groups and the listener filled in.
+pub(super) struct Located {
+    pub query: OptionQuery,
+    /// Those of the requested nodes that have the stanzas. There is at least one.
+    pub nodes: NodeSet,
+}
+
+pub(super) fn locate(
+    resolver: &Resolver<'_>,
+    query: &OptionQuery,
+    nodes: &NodeSet,
+) -> Result<Located, QueryError> {
+    let root = resolver.root;
+    let mut located = Located { query: query.clone(), nodes: nodes.clone() };
+    let is_stanza =
+        |name: &str| root.option(name).is_none() && root.children().any(|it| it.is(name));
+    let is_global = query.scope == QueryScope::default();
+    if !query.scope.stanzas.is_empty()
+        || is_global && query.option.as_deref().is_some_and(is_stanza)
+    {
+        let words: Vec<_> =
+            query.scope.words().into_iter().chain(query.option.as_deref()).collect();
+        located.follow(resolver, &words)?;
+        return Ok(located);
+    }
+    let scope = &query.scope;
+    located.query.scope.binding_group =
+        located.member(resolver, OptionScope::Binding, &scope.binding_group, &scope.binding)?;
+    located.query.scope.pathway_group =
+        located.member(resolver, OptionScope::Pathway, &scope.pathway_group, &scope.pathway)?;
+    if let Some(kind) = resolver.listener(scope) {
+        located.query.scope.listener = Some(kind);
+        let listener = located.child(root, kind.label(), None)?;
+        if scope.listen.is_some() {
+            located.child(listener, "listen", scope.listen.as_deref())?;
+        }
+    }
+    Ok(located)
+}
+
+impl Located {
+    /// Checks a binding or pathway and its group, and returns the group if it is the same on all nodes.
+    fn member(
+        &mut self,
+        resolver: &Resolver<'_>,
+        scope: OptionScope,
+        group: &Option<String>,
+        name: &Option<String>,
+    ) -> Result<Option<String>, QueryError> {
+        let (root, kind) = (resolver.root, scope.label().to_ascii_lowercase());
+        let group_kind = format!("{kind}_group");
+        let is_implicit = |name: &str| scope == OptionScope::Binding && name == DEFAULT;
+        if let Some(group) = group.as_deref().filter(|group| !is_implicit(group)) {
+            self.child(root, &group_kind, Some(group))?;
+        }
+        let Some(name) = name else { return Ok(group.clone()) };
+        let mut defined = resolver.definitions(scope, name);
+        defined.retain(|it| it.nodes().intersects(&self.nodes));
+        let Some(&first) = defined.first() else {
+            if is_implicit(name) {
+                return Ok(group.clone());
+            }
+            let all = root.configuration().stanzas().filter(|it| it.scope() == Some(scope));
+            return Err(self.undefined(root, &kind, Some(name), all.collect()));
+        };
+        if let Some(group) = group {
+            let parent = root.child(&group_kind, Some(group));
+            defined.retain(|it| it.parent() == parent);
+            if defined.is_empty() {
+                let summary = format!("{kind} \"{name}\" is not in {group_kind} \"{group}\"");
+                return Err(
+                    QueryError::not_found(summary).note(format!("it is defined as {first}"))
+                );
+            }
+        }
+        if !is_implicit(name) {
+            let mut nodes = NodeSet::default();
+            defined.iter().for_each(|it| nodes |= it.nodes());
+            self.nodes = &self.nodes & &nodes;
+        }
+        Ok(match defined[..] {
+            [only] if self.nodes.is_subset(only.nodes()) => {
+                only.parent().and_then(MergedStanza::argument).map(str::to_owned)
+            }
+            _ => group.clone(),
+        })
+    }
+
+    /// Splits the words into stanzas and an option, according to the stanzas that exist.
+    fn follow(&mut self, resolver: &Resolver<'_>, words: &[&str]) -> Result<(), QueryError> {
+        let (mut stanza, mut rest) = (resolver.root, words);
+        self.query = OptionQuery::default();
+        while let [name, tail @ ..] = rest {
+            let next = tail.first().copied();
+            let same: Vec<_> = stanza.children().filter(|it| it.is(name)).take(2).collect();
+            if tail.is_empty() && (same.is_empty() || stanza.option(name).is_some()) {
+                self.query.option = Some((*name).to_owned());
+                break;
+            }
+            let named = next.and_then(|next| match name.eq_ignore_ascii_case("binding") {
+                true if stanza == resolver.root => {
+                    resolver.definitions(OptionScope::Binding, next).first().copied()
+                }
+                _ => stanza.child(name, Some(next)),
+            });
+            let is_inside = |it: MergedStanza<'_>, word: &str| {
+                it.option(word).is_some()
+                    || it.children().any(|child| child.is(word))
+                    || !OptionRule::of(word).specs.is_empty()
+            };
+            // The name of the only instance can be left out.
+            let unnamed = stanza.child(name, None).or(match same[..] {
+                [only] if next.is_none_or(|next| is_inside(only, next)) => Some(only),
+                _ => None,
+            });
+            rest = if named.is_some() { &tail[1..] } else { tail };
+            stanza = match named.or(unnamed).filter(|it| it.nodes().intersects(&self.nodes)) {
+                Some(found) => found,
+                None => self.child(stanza, name, next.filter(|_| !same.is_empty()))?,
+            };
+            self.nodes = &self.nodes & stanza.nodes();
+        }
+        let path = stanza.ancestors().filter(|it| it.parent().is_some());
+        let path = path.map(|it| (it.name().to_owned(), it.argument().map(str::to_owned)));
+        self.query.scope.stanzas = path.collect();
+        self.query.scope.stanzas.reverse();
+        Ok(())
+    }
+
+    fn child<'c>(
+        &mut self,
+        parent: MergedStanza<'c>,
+        name: &str,
+        argument: Option<&str>,
+    ) -> Result<MergedStanza<'c>, QueryError> {
+        if let Some(child) = parent.child(name, argument)
+            && child.nodes().intersects(&self.nodes)
+        {
+            self.nodes = &self.nodes & child.nodes();
+            return Ok(child);
+        }
+        let others = parent.children().filter(|it| it.is(name)).collect();
+        Err(self.undefined(parent, name, argument, others))
+    }
+
+    /// `others` are the stanzas of the same kind, on any node.
+    fn undefined(
+        &self,
+        parent: MergedStanza<'_>,
+        kind: &str,
+        name: Option<&str>,
+        others: Vec<MergedStanza<'_>>,
+    ) -> QueryError {
+        let nodes = parent.configuration().nodes();
+        let subject =
+            name.map_or(format!("stanza \"{kind}\""), |name| format!("{kind} \"{name}\""));
+        if let Some(elsewhere) = others.iter().find(|it| it.argument() == name) {
+            let summary = format!("{subject} is not defined on {}", nodes.describe(&self.nodes));
+            let note = format!("it is defined on {}", nodes.describe(elsewhere.nodes()));
+            return QueryError::not_found(summary).note(note);
+        }
+        let mut names: Vec<_> = others.iter().filter_map(|it| it.argument()).collect();
+        names.sort_unstable();
+        names.dedup();
+        let mut error = QueryError::not_found(match name {
+            None if !names.is_empty() => format!("missing name after \"{kind}\""),
+            _ => format!("{subject} is not defined"),
+        });
+        if !names.is_empty() {
+            error = error.note(format!("defined: {}", listed(&names)));
+        }
+        if let Some(gap) = parent.gaps().find(|gap| gap.nodes.intersects(&self.nodes)) {
+            error = error.note(format!("{gap}, so the configuration is not completely known"));
+        }
+        error.suggest(match name {
+            Some(name) => {
+                let other_case = names.iter().copied().find(|it| it.eq_ignore_ascii_case(name));
+                other_case.or_else(|| similar(name, names))
+            }
+            None if names.is_empty() => {
+                similar(kind, KEYWORDS).or(similar(kind, parent.children().map(MergedStanza::name)))
+            }
+            None => None,
+        })
+    }
+}
+
+/// Rejects an option that is not set in any of the chains and is not documented for their scope.
+pub(super) fn check_option<'a, 'c: 'a>(
+    mut chains: impl Iterator<Item = &'a Chain<'c>>,
+    root: MergedStanza<'_>,
+    rule: OptionRule<'_>,
+) -> Result<(), QueryError> {
+    let name = rule.name;
+    let is_option = |it: &&OptionSpec| it.value_type != ValueType::Stanza;
+    let is_known = |chain: &Chain<'_>| {
+        let is_documented = chain.spec(rule).is_some_and(|it| is_option(&it) || rule.is("pathway"));
+        let is_misplaced =
+            |it: MergedStanza<'_>| it.option(name).is_some() && !rule.is_valid(it.scope());
+        is_documented || chain.found(rule).next().is_some() || chain.stanzas().any(is_misplaced)
+    };
+    if chains.any(is_known) {
+        return Ok(());
+    }
+    let scopes = rule.specs.iter().filter(is_option).flat_map(|spec| spec.scopes);
+    let scopes: Vec<_> = scopes.map(|scope| scope.label()).collect();
+    if !scopes.is_empty() {
+        let error = QueryError::invalid(format!("option \"{name}\" is not valid in this scope"));
+        return Err(error.note(format!("it is valid in {}", scopes.join(", "))));
+    }
+    if !rule.specs.is_empty() {
+        return Err(QueryError::not_found(format!(
+            "\"{name}\" is a stanza that is not defined here"
+        )));
+    }
+    // An undocumented option exists if the site uses it anywhere.
+    match root.configuration().options().any(|option| option.is(name)) {
+        true => Ok(()),
+        false => Err(QueryError::not_found(format!("unknown option \"{name}\""))
+            .suggest(similar_option(name, |_| true))),
+    }
+}
+
+/// A phrase such as `a, b and c` or `a, b, c, d, e and 7 more`.
+pub(super) fn listed(names: &[&str]) -> String {
+    match names {
+        [] => String::new(),
+        [only] => (*only).to_owned(),
+        [first @ .., last] if first.len() <= MAX_LISTED => {
+            format!("{} and {last}", first.join(", "))
+        }
+        _ => format!("{} and {} more", names[..MAX_LISTED].join(", "), names.len() - MAX_LISTED),
+    }
+}

@@ -1,0 +1,278 @@
+//! The qualifications of an answer. Each is given only if it can affect that answer.
+
+use ecconfigd_api::{EvaluationNote, EvaluationNoteKind as Kind, ValueOrigin};
+
+use super::answer::{names_unless_all, origin};
+use super::chain::{Chain, ChainStep, Doubt, Level, OptionRule};
+use super::resolver::MAX_PATTERNS;
+use super::{QueryScope, Resolved, Resolver, is_throttle};
+use crate::options::{OptionScope, specs};
+use crate::{FileLookup, Gap, GapCause, MergedStanza, NodeSet, Nodes, Setting};
+
+/// Maximum number of notes of one kind on one value, or on the answer as a whole.
+const MAX_NOTES: usize = 10;
+
+/// Distinct notes, each with the nodes that it applies to.
+#[derive(Default)]
+pub(super) struct Notes(Vec<(EvaluationNote, NodeSet)>);
+
+impl Notes {
+    pub(super) fn add(&mut self, kind: Kind, text: String, nodes: &NodeSet) {
+        self.add_with(kind, text, None, nodes);
+    }
+
+    fn add_with(&mut self, kind: Kind, text: String, other: Option<ValueOrigin>, nodes: &NodeSet) {
+        let count = self.0.iter().filter(|(note, _)| note.kind == kind).count();
+        let is_known = self.0.iter().any(|(note, _)| note.text == text);
+        let (text, alternative) = match is_known || count < MAX_NOTES {
+            true => (text, other),
+            false => ("more notes of this kind are not shown".to_owned(), None),
+        };
+        match self.0.iter_mut().find(|(note, _)| note.kind == kind && note.text == text) {
+            Some((_, known)) => *known |= nodes,
+            None => {
+                let note = EvaluationNote { kind, text, alternative, nodes: Vec::new() };
+                self.0.push((note, nodes.clone()));
+            }
+        }
+    }
+
+    /// `all` are the nodes of the object that gets the notes.
+    pub(super) fn finish(mut self, nodes: &Nodes, all: &NodeSet) -> Vec<EvaluationNote> {
+        self.0.sort_by_key(|(note, _)| note.kind);
+        let named =
+            |(note, on)| EvaluationNote { nodes: names_unless_all(nodes, &on, all), ..note };
+        self.0.into_iter().map(named).collect()
+    }
+
+    /// Adds the gaps that stop the mail server, wherever they are.
+    pub(super) fn fatal_gaps(&mut self, root: MergedStanza<'_>, nodes: &NodeSet) {
+        for gap in root.configuration().gaps().filter(|gap| gap.nodes.intersects(nodes)) {
+            let (kind, consequence) = match gap.cause {
+                GapCause::Missing => (
+                    Kind::Uncertain,
+                    "; unless it exists only on the node, the mail server probably does not start",
+                ),
+                GapCause::NoMainFile => (Kind::Incomplete, ", so no option is known to be set"),
+                GapCause::SyntaxErrors | GapCause::Cycle => {
+                    (Kind::Incomplete, ", so the mail server probably rejects the configuration")
+                }
+                _ => continue,
+            };
+            self.add(kind, format!("{}{consequence}", described(gap)), &(gap.nodes & nodes));
+        }
+    }
+
+    /// Adds what applies to every option of the chain. `nodes` have the same search path.
+    pub(super) fn of_scope<'c>(
+        &mut self,
+        resolver: &Resolver<'c>,
+        scope: &QueryScope,
+        chain: &Chain<'c>,
+        nodes: &NodeSet,
+    ) {
+        let (root, node) = (resolver.root, chain.node);
+        let at = |level| chain.steps.iter().find(|step| step.level == level).map(|it| it.stanza);
+        if let Some(setting) = chain.resolve("enable").setting()
+            && at(Level::Listener).is_some()
+            && setting.value().as_bool() == Some(false)
+        {
+            let text = format!("{} is disabled at {}", setting.stanza(), setting.location());
+            self.add(Kind::Scope, text, nodes);
+        }
+        if let Some(setting) = chain.resolve("pathway").setting()
+            && at(Level::Listener).is_some()
+            && at(Level::Pathway).is_none()
+        {
+            let (name, location) = (setting.masked(), setting.location());
+            self.add(Kind::Scope, format!("pathway {name} at {location} is not defined"), nodes);
+        }
+        if let (Some(name), Some(used)) = (&scope.binding, at(Level::Binding)) {
+            let mut defined = resolver.definitions(OptionScope::Binding, name).into_iter();
+            if let Some(other) = defined.find(|&it| it != used && it.nodes().contains(node)) {
+                let text = format!("this answer is for {used}, but {other} is defined too");
+                self.add(Kind::Uncertain, text, nodes);
+            }
+        }
+        if chain.is_truncated {
+            let text =
+                format!("only the first {MAX_PATTERNS} regular expressions of a scope are used");
+            self.add(Kind::Pattern, text, nodes);
+        }
+        let local = resolver.outbound(None, None, node).resolve("local_changes_file");
+        let path = match local {
+            Resolved::Set(setting) => setting.value().text(),
+            Resolved::Default(path) => Some(path),
+            Resolved::Unset => None,
+        };
+        if let Some(path) = path.filter(|path| !path.is_empty())
+            && !matches!(root.configuration().lookup(node, path), FileLookup::File(_))
+        {
+            let text = format!("`config set` and {path} on a node override the repository");
+            self.add(Kind::LocalChanges, text, nodes);
+        }
+    }
+
+    /// Adds that scripts decide which scope a message has.
+    pub(super) fn of_scripts(
+        &mut self,
+        root: MergedStanza<'_>,
+        scope: &QueryScope,
+        nodes: &NodeSet,
+    ) {
+        if scope.binding.is_none() && scope.binding_group.is_none() && scope.domain.is_none() {
+            return;
+        }
+        for stanza in root.children_in(OptionScope::Scriptlet) {
+            if stanza.nodes().intersects(nodes) {
+                let text = "Lua policy can choose another binding or routing domain for a message";
+                self.add(Kind::RunTime, text.to_owned(), &(stanza.nodes() & nodes));
+            }
+        }
+    }
+
+    /// Adds what applies to one option.
+    pub(super) fn of_value<'c>(
+        &mut self,
+        resolver: &Resolver<'c>,
+        scope: &QueryScope,
+        chain: &Chain<'c>,
+        rule: OptionRule<'_>,
+        nodes: &NodeSet,
+    ) {
+        let name = rule.name;
+        for (setting, doubt) in chain.alternatives(name).into_iter().take(MAX_NOTES + 1) {
+            let (kind, text) = alternative(resolver, scope, setting, doubt);
+            self.add_with(kind, text, Some(origin(setting)), nodes);
+        }
+        for stanza in chain.stanzas().filter(|it| !rule.is_valid(it.scope())) {
+            if let (Some(setting), Some(scope)) = (stanza.get(name, chain.node), stanza.scope()) {
+                let text = format!(
+                    "the setting at {} is not used here, because the option is not valid in {}; the mail \
+                     server probably rejects the configuration",
+                    setting.location(),
+                    scope.label()
+                );
+                self.add(Kind::Validity, text, nodes);
+            }
+        }
+        let is_module = chain.levels.first().is_some_and(|&(level, _)| level == Level::Own);
+        if rule.specs.is_empty() && !is_module {
+            let text = "the option is not documented, so its scopes and default are unknown";
+            self.add(Kind::Validity, text.to_owned(), nodes);
+        }
+        let is_tuned = is_throttle(name) && name.starts_with("outbound_")
+            || !specs(&format!("adaptive_{name}")).is_empty()
+            || name == "suspend_delivery";
+        if is_tuned
+            && !is_module
+            && let Some(setting) = chain.resolve("adaptive_enabled").setting()
+            && setting.value().as_bool() == Some(true)
+        {
+            let location = setting.location();
+            let text = format!("adaptive delivery ({location}) can change the value at run time");
+            self.add(Kind::RunTime, text, nodes);
+        }
+        if chain.is_host() && !chain.admits(rule, Level::Global, Some(OptionScope::Global)) {
+            let other = resolver.chain(&QueryScope { host: None, ..scope.clone() }, chain.node);
+            let value = other.resolve(name);
+            if let Some(text) = value.masked() {
+                let place =
+                    value.setting().map_or("default".into(), |it| it.location().to_string());
+                let text =
+                    format!("the limit of the binding and domain also applies: {text} ({place})");
+                self.add(Kind::Scope, text, nodes);
+            }
+        }
+    }
+
+    /// Adds a gap that could change a value. Those that stop the mail server are reported separately.
+    pub(super) fn gap(&mut self, gap: Gap<'_>, subject: &str, nodes: &NodeSet) {
+        self.add(Kind::Incomplete, format!("{} and could change {subject}", described(gap)), nodes);
+    }
+}
+
+fn described(gap: Gap<'_>) -> String {
+    gap.include.map_or_else(|| gap.to_string(), |include| format!("{gap} (included at {include})"))
+}
+
+/// The gaps in the stanzas of the chain that do not stop the mail server.
+pub(super) fn gaps_of<'c>(chain: &Chain<'c>) -> Vec<(ChainStep<'c>, Gap<'c>)> {
+    use GapCause::{Limit, NotAnalyzed, Outside, Secret};
+    let own = |&step: &ChainStep<'c>| {
+        let gaps = step.stanza.gaps().take_while(move |gap| gap.stanza == step.stanza);
+        gaps.map(move |gap| (step, gap))
+    };
+    let gaps = chain.steps.iter().flat_map(own);
+    let gaps = gaps.filter(|(_, gap)| matches!(gap.cause, Outside | Secret | NotAnalyzed | Limit));
+    gaps.filter(|(_, gap)| gap.nodes.contains(chain.node)).collect()
+}
+
+/// Whether unknown text in a step of the chain could override the setting or outrank it.
+pub(super) fn could_change(
+    chain: &Chain<'_>,
+    rule: OptionRule<'_>,
+    (step, gap): (ChainStep<'_>, Gap<'_>),
+    winner: Option<(ChainStep<'_>, Setting<'_>)>,
+) -> bool {
+    use Level::{Binding, Enclosing, Global, Group, Listen, Listener, PathwayGroup};
+    let can_hold = |inner: Level| match step.level {
+        _ if inner == step.level => true,
+        Global => true,
+        Group => inner < Group && inner != Level::Host,
+        Binding => matches!(inner, Level::BindingHost | Level::BindingDomain),
+        Listener => inner < Listener,
+        Listen => inner == Level::ListenPeer,
+        PathwayGroup => inner == Level::Pathway,
+        Enclosing => inner == Level::Own,
+        _ => false,
+    };
+    let outranks = |level: Level| {
+        winner.is_none_or(|(won, _)| {
+            // A literal name, or an earlier pattern, outranks a pattern of the same level.
+            level < won.level
+                || level == won.level && won.stanza.pattern().is_some() && won.stanza != step.stanza
+        })
+    };
+    let mut levels = chain.levels.iter();
+    levels.any(|&(level, scope)| {
+        can_hold(level) && outranks(level) && chain.admits(rule, level, scope)
+    }) || winner.is_some_and(|(won, setting)| {
+        won.stanza.ancestors().any(|it| it == step.stanza) && gap.follows(setting, chain.node)
+    })
+}
+
+fn alternative<'c>(
+    resolver: &Resolver<'c>,
+    scope: &QueryScope,
+    setting: Setting<'c>,
+    doubt: Doubt,
+) -> (Kind, String) {
+    let (stanza, other) =
+        (setting.stanza(), format!("{} ({})", setting.masked(), setting.location()));
+    let question = match doubt {
+        Doubt::BindingBeforeGroupDomain => {
+            let text = "the manual ranks the group's domain above the binding, but the vendor's \
+                        knowledge base does the opposite, which gives";
+            return (Kind::Uncertain, format!("{text} {other}"));
+        }
+        Doubt::UnknownPattern => {
+            let name = if stanza.is("host") { &scope.host } else { &scope.domain };
+            let error = stanza.pattern().zip(name.as_deref());
+            let error = error.and_then(|(pattern, name)| resolver.test(pattern, name).err());
+            let reason = error.map(|error| format!(" ({error})")).unwrap_or_default();
+            let text = format!(
+                "{stanza} cannot be evaluated{reason}; if it matches, the value is {other}"
+            );
+            return (Kind::Pattern, text);
+        }
+        Doubt::DefaultGroup => "a binding outside of groups inherits from the group \"default\"",
+        Doubt::ListenBeforePeer => "Listen ranks above a Peer stanza of the listener",
+        Doubt::WiderPeer => "a Peer stanza inherits from one with a shorter prefix",
+        Doubt::PathwayBeforeListener => "a pathway ranks above the listener that selects it",
+    };
+    (
+        Kind::Uncertain,
+        format!("the manuals do not state whether {question}; if so, the value is {other}"),
+    )
+}

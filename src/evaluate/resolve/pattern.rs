@@ -1,0 +1,361 @@
+//! Checks the mail server's regular expressions, and matches those of `Domain` and `Host` stanzas.
+//!
+//! The mail server uses PCRE. A backtracking engine can take exponential time, so patterns are translated for one that
+//! takes linear time. The few constructs that need backtracking are reported as unsupported.
+
+use std::fmt;
+
+use regex_automata::nfa::thompson::{self, pikevm::PikeVM};
+use regex_automata::util::syntax;
+
+use PatternError::{Invalid, Unsupported};
+
+/// Maximum length of a pattern in bytes.
+const MAX_LENGTH: usize = 8 * 1024;
+/// Maximum size of a compiled pattern in bytes.
+pub(super) const MAX_SIZE: usize = 512 * 1024;
+/// The largest count that PCRE accepts in `{n,m}`.
+const MAX_COUNT: u32 = 65_535;
+/// Maximum product of all counts in a pattern that repeats a group, which bounds the time to compile it.
+const MAX_EXPANSION: u32 = 100_000;
+const UNCLOSED_GROUP: PatternError = Invalid("unclosed `(`", "add the `)`, or use `\\(`");
+const UNCLOSED_CLASS: PatternError = Invalid("unclosed `[`", "add the `]`, or use `\\[`");
+const UNOPENED_GROUP: PatternError = Invalid("unmatched `)`", "remove it, or use `\\)`");
+const LAST_BACKSLASH: PatternError =
+    Invalid("it ends with `\\`", "remove the backslash, or double it");
+const NO_OPERAND: PatternError =
+    Invalid("a quantifier has nothing to repeat", "use `.*` to match any text");
+const COUNT_ORDER: PatternError =
+    Invalid("the numbers in `{}` are out of order", "put the smaller one first");
+const RANGE_ORDER: PatternError = Invalid(
+    "a range in `[]` is out of order",
+    "swap the ends of the range, or move a literal `-` to the end",
+);
+
+/// A compiled regular expression. It is not anchored and ignores case, as domain names do.
+#[derive(Debug)]
+pub struct DomainPattern(PikeVM);
+
+/// Why a regular expression cannot be evaluated. `Display` formats the reason.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PatternError {
+    /// PCRE rejects it. The second text says how to fix it.
+    Invalid(&'static str, &'static str),
+    /// PCRE may accept it.
+    Unsupported(&'static str),
+}
+
+impl fmt::Display for PatternError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Invalid(reason, _) | Unsupported(reason)) = self;
+        f.write_str(reason)
+    }
+}
+
+impl std::error::Error for PatternError {}
+
+impl DomainPattern {
+    /// Checks the text between the slashes without compiling it.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::new`], except that some unsupported patterns pass.
+    pub fn check(text: &str) -> Result<(), PatternError> {
+        translate(text).map(drop)
+    }
+
+    /// Compiles the text between the slashes.
+    ///
+    /// # Errors
+    ///
+    /// If the pattern is invalid, needs backtracking or is too large.
+    pub fn new(text: &str) -> Result<Self, PatternError> {
+        let syntax = syntax::Config::new().unicode(false).utf8(false).case_insensitive(true);
+        let nfa = thompson::Config::new()
+            .utf8(false)
+            .which_captures(thompson::WhichCaptures::Implicit)
+            .nfa_size_limit(Some(MAX_SIZE));
+        let built = PikeVM::builder().syntax(syntax).thompson(nfa).build(&translate(text)?);
+        built.map(Self).map_err(|error| match error.size_limit() {
+            Some(_) => Unsupported("too large"),
+            None => Unsupported("unsupported syntax"),
+        })
+    }
+
+    /// Whether the pattern matches any part of the name.
+    pub fn is_match(&self, name: &str) -> bool {
+        self.0.is_match(&mut self.0.create_cache(), name)
+    }
+
+    /// The number of states, which bounds the steps for each byte of a name.
+    pub(crate) fn states(&self) -> usize {
+        self.0.get_nfa().states().len()
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.0.get_nfa().memory_usage()
+    }
+}
+
+fn translate(text: &str) -> Result<String, PatternError> {
+    if text.len() > MAX_LENGTH {
+        return Err(Unsupported("too large"));
+    }
+    // Sites write both `\.` and `\\.` for a dot. No name contains a backslash, so both mean the same.
+    match Translator::run(&text.replace(r"\\", r"\")) {
+        Err(Invalid(..)) if text.contains(r"\\") => Translator::run(text),
+        result => result,
+    }
+}
+
+/// Rewrites PCRE in the syntax of `regex-automata`, which differs mainly in what is literal.
+struct Translator<'t> {
+    rest: &'t str,
+    output: String,
+    /// The first unsupported construct after which the rest could still be checked.
+    unsupported: Option<&'static str>,
+    expansion: u32,
+}
+
+impl<'t> Translator<'t> {
+    fn run(text: &'t str) -> Result<String, PatternError> {
+        let mut this = Self { rest: text, output: String::new(), unsupported: None, expansion: 1 };
+        let (mut depth, mut can_repeat) = (0_usize, false);
+        while let Some(c) = this.next() {
+            match c {
+                '(' => depth += usize::from(this.group()?),
+                ')' => {
+                    depth = depth.checked_sub(1).ok_or(UNOPENED_GROUP)?;
+                    this.output.push(c);
+                }
+                '[' => this.class()?,
+                '\\' => this.escape()?,
+                '*' | '+' | '?' => this.repeat(&c.to_string(), can_repeat)?,
+                '{' => match this.counts()? {
+                    Some(counts) => this.repeat(&counts, can_repeat)?,
+                    None => this.literal(c),
+                },
+                '.' | '^' | '$' | '|' => this.output.push(c),
+                _ => this.literal(c),
+            }
+            can_repeat = !matches!(c, '(' | '|' | '^');
+        }
+        match this.unsupported {
+            _ if depth > 0 => Err(UNCLOSED_GROUP),
+            Some(reason) => Err(Unsupported(reason)),
+            None => Ok(this.output),
+        }
+    }
+
+    fn next(&mut self) -> Option<char> {
+        let c = self.rest.chars().next()?;
+        self.rest = &self.rest[c.len_utf8()..];
+        Some(c)
+    }
+
+    fn skip(&mut self, prefix: &str) -> bool {
+        self.rest.strip_prefix(prefix).map(|rest| self.rest = rest).is_some()
+    }
+
+    fn literal(&mut self, c: char) {
+        match c {
+            _ if c.is_ascii_alphanumeric() => self.output.push(c),
+            _ if c.is_ascii() => self.output += &format!(r"\x{:02x}", u32::from(c)),
+            _ => self.unsupported = self.unsupported.or(Some("characters other than ASCII")),
+        }
+    }
+
+    /// Translates what follows `(`, and returns whether it opens a group.
+    fn group(&mut self) -> Result<bool, PatternError> {
+        let is_verb = |it: &str| it.starts_with(|c: char| c.is_alphabetic() || c == ':');
+        if self.rest.strip_prefix('*').is_some_and(is_verb) {
+            return Err(Unsupported("control verb"));
+        }
+        if !self.skip("?") || self.skip(":") {
+            self.output += "(?:";
+        } else if ["=", "!", "<=", "<!", ">"].iter().any(|start| self.skip(start)) {
+            self.unsupported = self.unsupported.or(Some("lookaround or atomic group"));
+        } else if self.skip("P<") || self.skip("<") {
+            self.rest =
+                self.rest.split_once('>').ok_or(Unsupported("unsupported kind of group"))?.1;
+            self.output += "(?:";
+        } else {
+            let rest = self.rest.trim_start_matches(['i', 'm', 's', '-']);
+            let flags = &self.rest[..self.rest.len() - rest.len()];
+            self.rest = rest;
+            let end = self.next().ok_or(UNCLOSED_GROUP)?;
+            if !matches!(end, ':' | ')') {
+                return Err(Unsupported("unsupported kind of group"));
+            }
+            self.output += &format!("(?{flags}{end}");
+            return Ok(end == ':');
+        }
+        Ok(true)
+    }
+
+    /// Reads the rest of `{n}`, `{n,}` or `{n,m}`. Any other brace is literal.
+    fn counts(&mut self) -> Result<Option<String>, PatternError> {
+        let after = self.rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',');
+        let inner = &self.rest[..self.rest.len() - after.len()];
+        let (min, max) = inner.split_once(',').unwrap_or((inner, ""));
+        let Some(rest) = after.strip_prefix('}').filter(|_| !min.is_empty() && !max.contains(','))
+        else {
+            return Ok(None);
+        };
+        let count = |text: &str| {
+            let count = text.parse().ok().filter(|&count: &u32| count <= MAX_COUNT);
+            count.ok_or(Unsupported("too large"))
+        };
+        let largest = count(if max.is_empty() { min } else { max })?;
+        if count(min)? > largest {
+            return Err(COUNT_ORDER);
+        }
+        if self.output.ends_with([')', '}', '?', '*', '+']) {
+            self.expansion = self.expansion.saturating_mul(largest.max(1));
+        }
+        if self.expansion > MAX_EXPANSION {
+            self.unsupported = self.unsupported.or(Some("too large"));
+        }
+        self.rest = rest;
+        Ok(Some(format!("{{{inner}}}")))
+    }
+
+    fn repeat(&mut self, operator: &str, can_repeat: bool) -> Result<(), PatternError> {
+        if !can_repeat {
+            return Err(NO_OPERAND);
+        }
+        self.output += operator;
+        // Laziness does not affect whether there is a match.
+        if !self.skip("?") && self.skip("+") {
+            self.unsupported = self.unsupported.or(Some("possessive repetition"));
+        }
+        if self.rest.starts_with(['*', '+', '?']) {
+            return Err(Unsupported("repeated quantifier"));
+        }
+        Ok(())
+    }
+
+    fn escape(&mut self) -> Result<(), PatternError> {
+        match self.next().ok_or(LAST_BACKSLASH)? {
+            'Q' => {
+                let (quoted, rest) = self.rest.split_once(r"\E").unwrap_or((self.rest, ""));
+                quoted.chars().for_each(|c| self.literal(c));
+                self.rest = rest;
+            }
+            'Z' => self.output += r"\z",
+            c @ ('d' | 'D' | 'w' | 'W' | 's' | 'S' | 'b' | 'B' | 'A' | 'z') => {
+                self.output.extend(['\\', c]);
+            }
+            // A control character can be written with a bracket.
+            'c' => return Err(Unsupported("unsupported escape")),
+            c if c.is_ascii_alphanumeric() => {
+                self.unsupported = self.unsupported.or(Some("unsupported escape"));
+            }
+            c => self.literal(c),
+        }
+        Ok(())
+    }
+
+    /// Translates what follows `[`.
+    fn class(&mut self) -> Result<(), PatternError> {
+        let start = if self.skip("^") { "[^" } else { "[" };
+        self.output += start;
+        let mut is_first = true;
+        while std::mem::take(&mut is_first) || !self.skip("]") {
+            let Some(low) = self.member()? else { continue };
+            self.literal(low);
+            if !self.rest.starts_with("-]") && self.skip("-") {
+                let end = self.output.len();
+                match self.member()? {
+                    Some(high) if high < low && low.is_ascii() => {
+                        return Err(RANGE_ORDER);
+                    }
+                    Some(high) => {
+                        self.output.push('-');
+                        self.literal(high);
+                    }
+                    None => self.output.insert_str(end, r"\x2d"),
+                }
+            }
+        }
+        self.output.push(']');
+        Ok(())
+    }
+
+    /// Reads one character of a class, or translates a set such as `\d` or `[:alpha:]` and returns `None`.
+    fn member(&mut self) -> Result<Option<char>, PatternError> {
+        let c = self.next().ok_or(UNCLOSED_CLASS)?;
+        if let Some(name) = self.rest.strip_prefix(':').filter(|_| c == '[') {
+            let after = name.trim_start_matches(|c: char| c.is_ascii_lowercase() || c == '^');
+            if let Some(rest) = after.strip_prefix(":]") {
+                self.output += &format!("[:{}:]", &name[..name.len() - after.len()]);
+                self.rest = rest;
+                return Ok(None);
+            }
+        }
+        if c != '\\' {
+            return Ok(Some(c));
+        }
+        match self.next().ok_or(UNCLOSED_CLASS)? {
+            c @ ('d' | 'D' | 'w' | 'W' | 's' | 'S') => {
+                self.output.extend(['\\', c]);
+                Ok(None)
+            }
+            c if c.is_ascii_alphanumeric() => Err(Unsupported("unsupported escape")),
+            c => Ok(Some(c)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn patterns_match_as_in_pcre() {
+        for (pattern, matching, other) in [
+            (r"(?:^|[.])a[.](?:test|co\.test)$", "eu.a.co.test", "beta.test"),
+            ("mail", "hotMAIL.test", "mall.test"),
+            (r"^a\\.test", "a.test", "abtest"),
+            (r"^[\w-.]+$", "a-b.c", "a+b"),
+            (r"^[+-\d]+$", "1-+", "a"),
+            ("^[][a&&b]+$", "[&]", "c"),
+            ("^[[:digit:]a-c-]+$", "1b-", "d"),
+            (r"^mx\d{1,2}?\Z", "mx12", "mx123"),
+            ("^a{,2}{x}$", "a{,2}{x}", "aa"),
+            (r"(?i)^(?P<n>\Qa.b\E)\<", "a.b<", "axb<"),
+        ] {
+            let compiled = DomainPattern::new(pattern).expect(pattern);
+            assert!(compiled.is_match(matching) && !compiled.is_match(other), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn only_what_pcre_rejects_is_invalid() {
+        let invalid = ["(a", "a)", "[a", "[]", "*.test", "(|+)", "^*a", "[z-a]", "a{2,1}", "a\\"];
+        for pattern in invalid.into_iter().chain(["(?!a"]) {
+            assert!(matches!(DomainPattern::check(pattern), Err(Invalid(..))), "{pattern}");
+        }
+        for pattern in ["^(?!mx)", r"(a)\1", "a++", "(?x) # (", "(*UTF8)a", "(?#()", r"\c(", "ü"] {
+            assert!(matches!(DomainPattern::check(pattern), Err(Unsupported(_))), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn hostile_patterns_are_bounded() {
+        assert!(!DomainPattern::new("^(a+)+$").unwrap().is_match(&("a".repeat(250) + "!")));
+        let nested = "(".repeat(4000) + &")".repeat(4000);
+        for pattern in ["((a{999}){999}){999}", "(((){9999}){9999}){9999}", "a{65535}", &nested] {
+            assert!(matches!(DomainPattern::new(pattern), Err(Unsupported(_))), "{pattern}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn no_pattern_panics(pattern in r"[]\[()|*+?{}\\^$:,<>PQEdi12aü-]{0,16}") {
+            let _ = DomainPattern::new(&pattern).map(|it| it.is_match("a1.test"));
+        }
+    }
+}

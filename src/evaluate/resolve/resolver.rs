@@ -1,0 +1,436 @@
+//! Selects the stanzas that apply to a scope.
+
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::rc::Rc;
+
+use ipnet::IpNet;
+
+use super::chain::{Chain, ChainStep, Doubt, Level};
+use super::pattern::MAX_SIZE;
+use super::{DEFAULT, DomainPattern, PatternError, QueryScope};
+use crate::options::OptionScope;
+use crate::{Configuration, MergedStanza, NodeId, TreeKey};
+
+/// Maximum number of regular expressions that are considered in one stanza.
+pub(super) const MAX_PATTERNS: usize = 2000;
+/// Maximum total size of the compiled regular expressions in bytes.
+const MAX_TOTAL_SIZE: usize = 32 * 1024 * 1024;
+/// Maximum number of steps for all matches.
+const MAX_MATCH_STEPS: usize = 200_000_000;
+/// The least that a pattern or a match is charged, which bounds the number of cached results.
+const MIN_COST: usize = 1024;
+/// What it costs to build a chain, in steps.
+const CHAIN_STEPS: usize = 20;
+const OVER_BUDGET: PatternError = PatternError::Unsupported("too many regular expressions");
+
+/// Builds the chains of one configuration. It caches regular expressions and their results, within a budget.
+pub struct Resolver<'c> {
+    pub(super) root: MergedStanza<'c>,
+    indexes: RefCell<HashMap<TreeKey, Rc<Index<'c>>>>,
+    patterns: RefCell<HashMap<&'c str, Result<Compiled, PatternError>>>,
+    size: Cell<usize>,
+    match_steps: Cell<usize>,
+    /// The work of building chains so far, which callers can limit.
+    pub(super) steps: Cell<usize>,
+}
+
+/// A pattern and the names that it was tested on.
+type Compiled = (DomainPattern, HashMap<String, bool>);
+
+/// The children of a stanza that cannot be found by name.
+#[derive(Default)]
+struct Index<'c> {
+    patterns: Vec<MergedStanza<'c>>,
+    is_truncated: bool,
+    peers: HashMap<IpNet, Vec<MergedStanza<'c>>>,
+    /// The bindings and pathways inside groups.
+    members: HashMap<(OptionScope, String), Vec<MergedStanza<'c>>>,
+}
+
+/// A chain under construction.
+pub(super) struct ChainBuilder<'r, 'c> {
+    resolver: &'r Resolver<'c>,
+    chain: Chain<'c>,
+    /// Whether to include the stanzas that the node lacks.
+    is_union: bool,
+}
+
+impl<'c> Resolver<'c> {
+    /// A resolver with empty caches.
+    pub fn new(configuration: &'c Configuration) -> Self {
+        Self {
+            root: configuration.root(),
+            indexes: RefCell::default(),
+            patterns: RefCell::default(),
+            size: Cell::new(0),
+            match_steps: Cell::new(0),
+            steps: Cell::new(0),
+        }
+    }
+
+    /// The chain of a scope. Stanzas that the node lacks are left out.
+    pub fn chain(&self, scope: &QueryScope, node: NodeId) -> Chain<'c> {
+        let mut builder = self.builder(node, false);
+        let on_node = |stanza: &MergedStanza<'c>| stanza.nodes().contains(node);
+        let child = |name, argument: &Option<String>| {
+            self.root.child(name, Some(argument.as_deref()?)).filter(on_node)
+        };
+        if let Some((name, _)) = scope.stanzas.last() {
+            let mut path = scope.stanzas.iter();
+            let found = path.try_fold(self.root, |parent, (name, argument)| {
+                parent.child(name, argument.as_deref())
+            });
+            builder.other(found, OptionScope::named(name));
+        } else if scope.is_inbound() {
+            let kind = self.listener(scope);
+            let listener = kind.and_then(|kind| self.root.child(kind.label(), None));
+            if let Some(kind) = kind {
+                let listen = scope.listen.as_deref();
+                builder.listener(kind, listener, listen, scope.peer.as_deref());
+            }
+            builder.pathway(child("pathway_group", &scope.pathway_group), scope.pathway.as_deref());
+        } else {
+            let group = child("binding_group", &scope.binding_group);
+            let binding = scope.binding.as_deref().and_then(|name| {
+                let mut defined = self.definitions(OptionScope::Binding, name);
+                defined.retain(|it| group.is_none() || it.parent() == group);
+                defined.into_iter().filter(on_node).min_by_key(|it| it.position(node))
+            });
+            let (domain, host) = (scope.domain.as_deref(), scope.host.as_deref());
+            builder.outbound(binding.or(group), scope.binding.is_some(), domain, host);
+        }
+        builder.finish()
+    }
+
+    /// The chain that starts at a stanza. That of a regular expression stands for a name that nothing else matches.
+    pub fn chain_of(&self, stanza: MergedStanza<'c>, node: NodeId) -> Chain<'c> {
+        use OptionScope::{Binding, BindingGroup, Domain, Global, Host};
+        use OptionScope::{Listen, Pathway, PathwayGroup, Peer};
+        let find = |scope| stanza.ancestors().find(|it| it.scope() == Some(scope));
+        let argument = |scope| find(scope).and_then(MergedStanza::argument);
+        let listener = stanza.ancestors().find(|it| it.scope().is_some_and(is_listener));
+        let mut builder = self.builder(node, false);
+        match (stanza.scope(), listener.and_then(MergedStanza::scope)) {
+            _ if stanza.parent().is_none() => {}
+            (Some(Global | Binding | BindingGroup | Domain | Host), _) => {
+                let owner = find(Binding).or_else(|| find(BindingGroup));
+                builder.outbound(owner, false, argument(Domain), argument(Host));
+            }
+            (Some(Pathway | PathwayGroup), _) => {
+                builder.pathway(find(PathwayGroup), argument(Pathway));
+            }
+            (Some(scope), Some(kind)) if scope == kind || matches!(scope, Listen | Peer) => {
+                builder.listener(kind, listener, argument(Listen), argument(Peer));
+                builder.pathway(None, None);
+            }
+            (scope, _) => builder.other(Some(stanza), scope),
+        }
+        builder.finish()
+    }
+
+    /// The chain for the clients of a `Listen` stanza that have this address or are in this network.
+    pub fn inbound(&self, listen: MergedStanza<'c>, peer: &str, node: NodeId) -> Chain<'c> {
+        let mut builder = self.builder(node, false);
+        if let Some(kind) = listen.parent().and_then(MergedStanza::scope) {
+            builder.listener(kind, listen.parent(), listen.argument(), Some(peer));
+        }
+        builder.pathway(None, None);
+        builder.finish()
+    }
+
+    /// The chain for a binding, a binding group or neither, and for a domain or any that has no stanza.
+    pub fn outbound(
+        &self,
+        owner: Option<MergedStanza<'c>>,
+        domain: Option<&str>,
+        node: NodeId,
+    ) -> Chain<'c> {
+        let mut builder = self.builder(node, false);
+        builder.outbound(owner, false, domain, None);
+        builder.finish()
+    }
+
+    /// Whether a `Domain` or `Host` stanza applies to the name, or `None` if its pattern cannot be evaluated.
+    pub fn matches(&self, stanza: MergedStanza<'c>, name: &str) -> Option<bool> {
+        match stanza.pattern() {
+            Some(_) if name.starts_with('/') => Some(stanza.argument() == Some(name)),
+            Some(pattern) => self.test(pattern, name).ok(),
+            None => Some(stanza.argument().is_some_and(|it| it.eq_ignore_ascii_case(name))),
+        }
+    }
+
+    pub(super) fn test(&self, pattern: &'c str, name: &str) -> Result<bool, PatternError> {
+        self.steps.update(|steps| steps + 1 + pattern.len() / 64);
+        let mut patterns = self.patterns.borrow_mut();
+        let compiled = patterns.entry(pattern).or_insert_with(|| self.compile(pattern));
+        let (compiled, results) = compiled.as_mut().map_err(|error| *error)?;
+        if let Some(&is_match) = results.get(name) {
+            return Ok(is_match);
+        }
+        let steps = (compiled.states() * (name.len() + 1)).max(MIN_COST);
+        self.match_steps.set(self.match_steps.get().saturating_add(steps));
+        if self.match_steps.get() > MAX_MATCH_STEPS {
+            return Err(OVER_BUDGET);
+        }
+        Ok(*results.entry(name.to_owned()).or_insert(compiled.is_match(name)))
+    }
+
+    fn compile(&self, pattern: &str) -> Result<Compiled, PatternError> {
+        if self.size.get() > MAX_TOTAL_SIZE {
+            return Err(OVER_BUDGET);
+        }
+        let compiled = DomainPattern::check(pattern).map(|()| DomainPattern::new(pattern))?;
+        let size = compiled.as_ref().map_or(MAX_SIZE, DomainPattern::size);
+        self.size.set(self.size.get() + size.max(MIN_COST) + pattern.len());
+        Ok((compiled?, HashMap::new()))
+    }
+
+    /// The stanzas that define a binding or pathway on any node, inside groups first.
+    pub(super) fn definitions(&self, scope: OptionScope, name: &str) -> Vec<MergedStanza<'c>> {
+        let key = match scope {
+            OptionScope::Binding => name.to_owned(),
+            _ => name.to_ascii_lowercase(),
+        };
+        let mut found =
+            self.index(self.root).members.get(&(scope, key)).cloned().unwrap_or_default();
+        found.extend(self.root.child(scope.label(), Some(name)));
+        found
+    }
+
+    /// The listener that the scope names, or else the one that has its endpoint.
+    pub(super) fn listener(&self, scope: &QueryScope) -> Option<OptionScope> {
+        if scope.listener.is_some() || scope.listen.is_none() && scope.peer.is_none() {
+            return scope.listener;
+        }
+        let owner = self.root.children().find(|it| {
+            it.scope().is_some_and(is_listener)
+                && scope.listen.is_some()
+                && it.child("listen", scope.listen.as_deref()).is_some()
+        });
+        owner.map_or(Some(OptionScope::EsmtpListener), MergedStanza::scope)
+    }
+
+    pub(super) fn builder(&self, node: NodeId, is_union: bool) -> ChainBuilder<'_, 'c> {
+        let (steps, levels) = (Vec::with_capacity(8), Vec::with_capacity(8));
+        let chain = Chain { node, steps, levels, is_truncated: false };
+        ChainBuilder { resolver: self, chain, is_union }
+    }
+
+    fn index(&self, parent: MergedStanza<'c>) -> Rc<Index<'c>> {
+        let mut indexes = self.indexes.borrow_mut();
+        Rc::clone(indexes.entry(parent.key()).or_insert_with(|| Rc::new(Index::of(parent))))
+    }
+}
+
+impl<'c> Index<'c> {
+    fn of(parent: MergedStanza<'c>) -> Self {
+        let mut index = Self::default();
+        for child in parent.children() {
+            match child.scope() {
+                Some(OptionScope::Domain | OptionScope::Host) if child.pattern().is_some() => {
+                    index.patterns.push(child);
+                }
+                Some(OptionScope::Peer) => {
+                    if let Some(network) = child.argument().and_then(network) {
+                        index.peers.entry(network).or_default().push(child);
+                    }
+                }
+                Some(OptionScope::BindingGroup | OptionScope::PathwayGroup) => {
+                    for member in child.children() {
+                        if let Some(scope @ (OptionScope::Binding | OptionScope::Pathway)) =
+                            member.scope()
+                            && let Some(name) = member.normalized_argument()
+                        {
+                            index.members.entry((scope, name.into())).or_default().push(member);
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        index.is_truncated = index.patterns.len() > MAX_PATTERNS;
+        index.patterns.truncate(MAX_PATTERNS);
+        index
+    }
+}
+
+impl<'c> ChainBuilder<'_, 'c> {
+    pub(super) fn finish(mut self) -> Chain<'c> {
+        self.add(Level::Global, Some(OptionScope::Global), Some(self.resolver.root), None);
+        self.chain.steps.sort_by_key(|step| step.level);
+        self.chain.levels.sort_unstable();
+        self.chain.levels.dedup();
+        self.resolver.steps.update(|steps| steps + CHAIN_STEPS + self.chain.steps.len());
+        self.chain
+    }
+
+    /// `owner` is a binding or a group. `has_binding` is for a binding without a stanza.
+    pub(super) fn outbound(
+        &mut self,
+        owner: Option<MergedStanza<'c>>,
+        has_binding: bool,
+        domain: Option<&str>,
+        host: Option<&str>,
+    ) {
+        use OptionScope::{Binding, BindingGroup, Domain, Host};
+        let root = self.resolver.root;
+        let find = |scope| owner?.ancestors().find(|it| it.scope() == Some(scope));
+        let binding = find(Binding);
+        let has_binding = has_binding || binding.is_some();
+        let (group, doubt) = match find(BindingGroup) {
+            None if has_binding => {
+                (root.child("binding_group", Some(DEFAULT)), Some(Doubt::DefaultGroup))
+            }
+            group => (group, None),
+        };
+        let mut add_names = |parent, doubt, host_level, domain_level| {
+            host.into_iter().for_each(|it| self.named(host_level, Host, parent, it, doubt));
+            domain.into_iter().for_each(|it| self.named(domain_level, Domain, parent, it, doubt));
+        };
+        add_names(Some(root), None, Level::Host, Level::Domain);
+        if group.is_some() {
+            add_names(group, doubt, Level::GroupHost, Level::GroupDomain);
+        }
+        if has_binding {
+            add_names(binding, None, Level::BindingHost, Level::BindingDomain);
+            self.add(Level::Binding, Some(Binding), binding, None);
+        }
+        if has_binding || group.is_some() {
+            self.add(Level::Group, Some(BindingGroup), group, doubt);
+        }
+    }
+
+    /// Adds the stanza with exactly this name, then the matching regular expressions in the order of the text.
+    fn named(
+        &mut self,
+        level: Level,
+        scope: OptionScope,
+        parent: Option<MergedStanza<'c>>,
+        name: &str,
+        doubt: Option<Doubt>,
+    ) {
+        self.add(
+            level,
+            Some(scope),
+            parent.and_then(|it| it.child(scope.label(), Some(name))),
+            doubt,
+        );
+        let can_match =
+            |it: &MergedStanza<'_>| !name.starts_with('/') && it.children().next().is_some();
+        let Some(parent) = parent.filter(can_match) else { return };
+        let index = self.resolver.index(parent);
+        self.chain.is_truncated |= index.is_truncated;
+        let start = self.chain.steps.len();
+        for &stanza in index.patterns.iter().filter(|it| it.scope() == Some(scope)) {
+            match self.resolver.matches(stanza, name) {
+                Some(true) => self.push(level, stanza, doubt),
+                Some(false) => {}
+                None => self.push(level, stanza, Some(Doubt::UnknownPattern)),
+            }
+        }
+        let node = self.chain.node;
+        self.chain.steps[start..].sort_by_cached_key(|step| step.stanza.position(node));
+    }
+
+    fn listener(
+        &mut self,
+        kind: OptionScope,
+        listener: Option<MergedStanza<'c>>,
+        listen: Option<&str>,
+        peer: Option<&str>,
+    ) {
+        let endpoint = listen.and_then(|_| listener?.child("listen", listen));
+        if let Some(peer) = peer {
+            if listen.is_some() {
+                self.peers(Level::ListenPeer, endpoint, peer);
+            }
+            self.peers(Level::ListenerPeer, listener, peer);
+        }
+        if listen.is_some() {
+            self.add(Level::Listen, Some(OptionScope::Listen), endpoint, None);
+        }
+        self.add(Level::Listener, Some(kind), listener, None);
+    }
+
+    /// Adds the `Peer` stanzas that contain the address, longest prefix first.
+    fn peers(&mut self, level: Level, parent: Option<MergedStanza<'c>>, peer: &str) {
+        let Some(address) = network(peer) else {
+            let socket = parent.and_then(|it| it.child("peer", Some(peer)));
+            return self.add(level, Some(OptionScope::Peer), socket, None);
+        };
+        self.add(level, Some(OptionScope::Peer), None, None);
+        let Some(index) = parent.map(|parent| self.resolver.index(parent)) else { return };
+        let start = self.chain.steps.len();
+        for network in std::iter::successors(Some(address), IpNet::supernet) {
+            let doubt = (self.chain.steps.len() > start).then_some(Doubt::WiderPeer);
+            for &stanza in index.peers.get(&network).into_iter().flatten() {
+                self.push(level, stanza, doubt);
+            }
+        }
+    }
+
+    /// Adds the named pathway, or else the one that the stanzas so far select.
+    fn pathway(&mut self, group: Option<MergedStanza<'c>>, name: Option<&str>) {
+        let selected = self.chain.resolve("pathway").setting().and_then(|it| it.value().text());
+        let mut group = group;
+        if let Some(name) = name.or(selected) {
+            let node = self.chain.node;
+            self.add(Level::Pathway, Some(OptionScope::Pathway), None, None);
+            for stanza in self.resolver.definitions(OptionScope::Pathway, name) {
+                let parent = stanza.parent().filter(|&it| it != self.resolver.root);
+                if stanza.nodes().contains(node) && (group.and(parent).is_none() || parent == group)
+                {
+                    group = group.or(parent);
+                    self.push(Level::Pathway, stanza, None);
+                }
+            }
+        }
+        if group.is_some() {
+            self.add(Level::PathwayGroup, Some(OptionScope::PathwayGroup), group, None);
+        }
+    }
+
+    fn other(&mut self, stanza: Option<MergedStanza<'c>>, scope: Option<OptionScope>) {
+        self.add(Level::Own, stanza.map_or(scope, MergedStanza::scope), stanza, None);
+        for outer in stanza.into_iter().flat_map(MergedStanza::ancestors).skip(1) {
+            if outer.parent().is_some() {
+                self.add(Level::Enclosing, outer.scope(), Some(outer), None);
+            }
+        }
+    }
+
+    fn add(
+        &mut self,
+        level: Level,
+        scope: Option<OptionScope>,
+        stanza: Option<MergedStanza<'c>>,
+        doubt: Option<Doubt>,
+    ) {
+        self.chain.levels.push((level, scope));
+        stanza.into_iter().for_each(|stanza| self.push(level, stanza, doubt));
+    }
+
+    fn push(&mut self, level: Level, stanza: MergedStanza<'c>, doubt: Option<Doubt>) {
+        if self.is_union || level == Level::Global || stanza.nodes().contains(self.chain.node) {
+            self.chain.steps.push(ChainStep { stanza, level, doubt });
+        }
+    }
+}
+
+pub(super) fn is_listener(scope: OptionScope) -> bool {
+    scope.label().ends_with("_Listener")
+}
+
+/// Parses an address or a network. An IPv4 network may omit trailing octets, as in `10/8`.
+pub fn network(text: &str) -> Option<IpNet> {
+    let Some((address, length)) = text.split_once('/') else {
+        return text.parse::<IpAddr>().ok().map(IpNet::from);
+    };
+    let address = address.trim_end_matches('.');
+    let missing = 4_usize.saturating_sub(address.split('.').count());
+    let padded = || format!("{address}{}", ".0".repeat(missing)).parse().ok();
+    let address: IpAddr = address.parse().ok().or_else(padded)?;
+    Some(IpNet::new(address, length.parse().ok()?).ok()?.trunc())
+}

@@ -1,0 +1,149 @@
+//! What a throttle or limit counts together.
+
+use std::collections::HashMap;
+
+use ecconfigd_api::LimitSharing;
+
+use super::answer::MAX_STEPS;
+use super::chain::{ChainStep, Level, OptionRule};
+use super::locate::listed;
+use super::{DEFAULT, QueryScope, Resolved, Resolver};
+use crate::options::{OptionScope, ValueType, specs};
+use crate::{MergedStanza, NodeId, NodeSet, TreeKey};
+
+/// Maximum number of bindings that an answer names.
+const MAX_BINDINGS: usize = 100;
+
+/// Whether the option is inherited by reference, so that all who fall back to one stanza share one rate.
+pub fn is_throttle(option: &str) -> bool {
+    specs(option).iter().any(|spec| spec.value_type == ValueType::Rate && spec.is_core())
+}
+
+/// Describes the sharing of one option in one scope.
+pub(super) struct Sharing<'a, 'c> {
+    pub resolver: &'a Resolver<'c>,
+    pub scope: &'a QueryScope,
+    pub rule: OptionRule<'a>,
+    /// For each stanza, the bindings that fall back to it and the nodes on which they do.
+    pub users: HashMap<TreeKey, Vec<(&'c str, NodeSet)>>,
+}
+
+impl<'c> Sharing<'_, 'c> {
+    /// `step` is where the value comes from. The result covers the bindings of any of these nodes.
+    pub(super) fn describe(
+        &mut self,
+        value: Resolved<'c>,
+        step: Option<ChainStep<'c>>,
+        nodes: &NodeSet,
+    ) -> Option<LimitSharing> {
+        let name = self.rule.name;
+        let is_limit = |value: String| !matches!(value.as_str(), "0" | "-1");
+        let extent =
+            if name.starts_with("cluster_") { "across the cluster" } else { "on each node" };
+        let plain = |is_shared, text| LimitSharing { is_shared, text, ..LimitSharing::default() };
+        if !value.normalized(name).is_some_and(is_limit) {
+            return None;
+        }
+        if name == "max_outbound_connections" {
+            let each = if self.scope.host.is_some() { "host" } else { "binding and domain" };
+            return Some(plain(
+                false,
+                format!("not shared: each {each} has its own limit {extent}"),
+            ));
+        }
+        let step = step?;
+        let place = match step.level {
+            Level::Global => "the global scope".to_owned(),
+            _ => step.stanza.to_string(),
+        };
+        if name.ends_with("scope_max_outbound_connections") {
+            return Some(plain(true, format!("shared by all connections of {place}, {extent}")));
+        }
+        if !is_throttle(name) {
+            return None;
+        }
+        if !name.contains("outbound") {
+            return Some(plain(true, format!("shared by all mail that uses {place}, {extent}")));
+        }
+        let node = nodes.first()?;
+        let Self { resolver, scope, rule, users } = self;
+        let users = users.entry(step.stanza.key());
+        let users = users.or_insert_with(|| bindings(resolver, scope, *rule, step, node));
+        let users = users.iter().filter(|(_, on)| on.intersects(nodes));
+        let mut names: Vec<_> = users.map(|&(name, _)| name).collect();
+        names.dedup();
+        let kind = step.stanza.name().to_ascii_lowercase();
+        let is_named = matches!(step.stanza.scope(), Some(OptionScope::Domain | OptionScope::Host));
+        let is_single = is_named && step.stanza.pattern().is_none();
+        let targets = match step.stanza.argument().filter(|_| is_named) {
+            Some(name) if is_single => format!("{kind} {name}"),
+            Some(pattern) => format!("all {kind}s that match {pattern} together"),
+            None => "all domains without their own throttle together".to_owned(),
+        };
+        let is_shared = names.len() > 1 || !is_single;
+        let users = match names[..] {
+            [] => format!("the bindings of {place} without their own throttle"),
+            [only] => format!("binding {only}"),
+            _ => format!("bindings {}", listed(&names)),
+        };
+        let verb = if names.len() == 1 { "used only by" } else { "shared by" };
+        Some(LimitSharing {
+            is_shared,
+            text: format!("{verb} {users}, for {targets}, {extent}"),
+            binding_count: names.len(),
+            bindings: names.into_iter().take(MAX_BINDINGS).map(str::to_owned).collect(),
+        })
+    }
+}
+
+/// The bindings that fall back to the step, ordered by name. It uses sets of nodes, so that the cost does not depend
+/// on the number of nodes.
+fn bindings<'c>(
+    resolver: &Resolver<'c>,
+    scope: &QueryScope,
+    rule: OptionRule<'_>,
+    origin: ChainStep<'c>,
+    node: NodeId,
+) -> Vec<(&'c str, NodeSet)> {
+    let root = resolver.root;
+    let is = |scope| origin.stanza.scope() == Some(scope);
+    let domain = scope.domain.as_deref().filter(|_| is(OptionScope::Domain));
+    let host = scope.host.as_deref().filter(|_| is(OptionScope::Host));
+    let is_binding = |it: &MergedStanza<'_>| it.scope() == Some(OptionScope::Binding);
+    let all: Vec<_> = match origin.stanza.ancestors().find(is_binding) {
+        Some(own) => vec![own],
+        None => {
+            let stanzas = root.configuration().stanzas();
+            let charge = |_: &MergedStanza<'_>| resolver.steps.update(|steps| steps + 1);
+            stanzas.inspect(charge).filter(is_binding).collect()
+        }
+    };
+    let mut implicit = root.configuration().nodes().all().clone();
+    for defined in resolver.definitions(OptionScope::Binding, DEFAULT) {
+        implicit = &implicit - defined.nodes();
+    }
+    let mut users = Vec::new();
+    for binding in all.into_iter().map(Some).chain([None]) {
+        // The caller then rejects the query.
+        if resolver.steps.get() > MAX_STEPS {
+            break;
+        }
+        let mut builder = resolver.builder(node, true);
+        builder.outbound(binding, true, domain, host);
+        let chain = builder.finish();
+        let mut nodes = binding.map_or(&implicit, MergedStanza::nodes).clone();
+        for step in
+            chain.steps.iter().filter(|it| it.doubt.is_none() && chain.admits_step(rule, it))
+        {
+            if step.stanza == origin.stanza {
+                users.push((binding.and_then(MergedStanza::argument).unwrap_or(DEFAULT), nodes));
+                break;
+            }
+            if let Some(option) = step.stanza.option(rule.name) {
+                nodes = &nodes - &option.nodes();
+            }
+        }
+    }
+    users.sort_by_key(|&(name, _)| name);
+    users
+}
