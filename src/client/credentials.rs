@@ -5,6 +5,11 @@ use std::path::PathBuf;
 
 use ecconfigd_momentum::Address;
 
+/// The environment variable that may hold the password.
+pub const PASSWORD_VARIABLE: &str = "ECCFG_PASSWORD";
+/// The environment variable that may hold an API token or a join token.
+pub const TOKEN_VARIABLE: &str = "ECCFG_TOKEN";
+
 /// A user name and password. `Debug` omits the password.
 #[derive(Clone)]
 pub struct Credentials {

@@ -27,7 +27,7 @@ pub mod state_directory;
 mod tokens;
 pub mod trust;
 
-pub use credentials::{Credentials, PasswordSource};
+pub use credentials::{Credentials, PASSWORD_VARIABLE, PasswordSource, TOKEN_VARIABLE};
 pub use ecconfigd_api::SubclusterHead;
 pub use error::{ConnectionError, Error, LocalError};
 pub use git::TransferProgress;

@@ -9,6 +9,7 @@ use ecconfigd_base::json::{self, JsonError};
 use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::system_error::with_hint;
 use ecconfigd_client as client;
+use ecconfigd_client::PASSWORD_VARIABLE;
 use ecconfigd_momentum::{Address, AddressError};
 use ecconfigd_settings::SETTINGS_FILE;
 use ecconfigd_worktree::{self as worktree, TakeoverError, TreeRejection};
@@ -16,7 +17,6 @@ use ecconfigd_worktree::{self as worktree, TakeoverError, TreeRejection};
 use crate::agent::rejection::{UpdateRejection, failure_of, quote_details};
 use crate::agent::reload::ReloadError;
 use crate::cli::paths::shell_quoted;
-use crate::password::PASSWORD_VARIABLE;
 
 /// The exit codes and their meanings, for `--help`, the manual page and the journal.
 pub(crate) const EXIT_CODES: [(u8, &str); 12] = [

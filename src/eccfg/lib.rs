@@ -27,7 +27,6 @@ mod history;
 mod login;
 mod output;
 mod session;
-mod settings;
 mod user;
 mod validate;
 

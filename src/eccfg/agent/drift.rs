@@ -6,19 +6,21 @@ use std::time::Duration;
 use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::time::{timed, unix_now};
 use ecconfigd_client::Remote;
+use ecconfigd_git::masked_diff::DiffMask;
 use ecconfigd_momentum::include_path::IncludeTarget;
 use ecconfigd_validation::{EDITS_FILE, drifted_options};
-use ecconfigd_worktree::{LocalChange, WorkingCopy, WorkingCopyLock};
-use git2::{ObjectType, Oid, TreeEntry};
+use ecconfigd_worktree::{
+    Checkout, LocalChange, TreeFiles, WorkingCopy, WorkingCopyLock, write_tree,
+};
+use git2::{DiffFindOptions, DiffFormat, DiffOptions, ObjectType, Oid, TreeEntry};
 
 use super::redaction::Redactor;
 use super::reload::set_pending;
 use super::report::known_name;
 use super::state::{AgentState, checked_out_commits};
 use crate::Error;
-use crate::output::patch::PatchFormat;
+use crate::agent::node::profile::{ignored_variables, own_profile};
 use crate::session::Session;
-use crate::validate::nodes::{ignored_variables, own_profile};
 
 /// The minimum time between scans of a clean tree. `eccfg watch` reports less often, but the timer runs every minute.
 const SCAN_INTERVAL_SECONDS: i64 = 300;
@@ -96,11 +98,7 @@ fn patch(session: &Session) -> Result<Vec<u8>, Error> {
     for (number, checkout) in working_copy.checkouts.iter().enumerate() {
         checkout.keep_new_objects_in_memory()?;
         let committed = checkout.files(Some(working_copy.head(checkout)?))?;
-        patch.extend_from_slice(&PatchFormat::MaskedLines.between_files(
-            checkout,
-            &committed,
-            &working_copy.current_files(number)?,
-        )?);
+        patch.extend(masked_patch(checkout, &committed, &working_copy.current_files(number)?)?);
     }
     let mut patch = Redactor::load(session)?.redact_secrets(&patch);
     if patch.len() > MAX_PATCH {
@@ -108,6 +106,37 @@ fn patch(session: &Session) -> Result<Vec<u8>, Error> {
         patch.extend(b"\nPatch truncated. To see all of it, run `eccfg diff` on the node.\n");
     }
     Ok(patch)
+}
+
+/// The patch between two sets of files, with private keys and passwords masked.
+fn masked_patch(
+    checkout: &Checkout,
+    before: &TreeFiles,
+    after: &TreeFiles,
+) -> Result<Vec<u8>, Error> {
+    let repository = &checkout.repository;
+    let changed_tree = |files: &TreeFiles, others: &TreeFiles| {
+        let mut changed = files.clone();
+        changed.retain(|path, version| others.get(path) != Some(version));
+        repository.find_tree(write_tree(repository, &changed)?)
+    };
+    let old = changed_tree(before, after)?;
+    let new = changed_tree(after, before)?;
+    let mut options = DiffOptions::new();
+    options.old_prefix(format!("a/{}", checkout.prefix));
+    options.new_prefix(format!("b/{}", checkout.prefix));
+    let mut diff = repository.diff_tree_to_tree(Some(&old), Some(&new), Some(&mut options))?;
+    diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
+    let mut mask = DiffMask::default();
+    let mut patch = String::new();
+    diff.print(DiffFormat::Patch, |delta, _, line| {
+        if matches!(line.origin(), '+' | '-' | ' ') {
+            patch.push(line.origin());
+        }
+        patch.push_str(&mask.line(repository, &delta, &line));
+        true
+    })?;
+    Ok(patch.into_bytes())
 }
 
 /// Records which options of the running configuration differ from the committed files.

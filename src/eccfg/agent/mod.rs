@@ -6,6 +6,7 @@ pub mod check;
 mod confirm;
 pub mod drift;
 pub mod heads;
+pub mod node;
 pub mod preview;
 mod probe;
 pub mod pull;

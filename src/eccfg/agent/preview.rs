@@ -11,7 +11,6 @@ use super::restart::{self, Moment};
 use super::secrets;
 use super::update::follow_cluster_boot;
 use crate::Error;
-use crate::cli::paths::is_within;
 use crate::login::LoginAs;
 use crate::output::changes;
 use crate::session::Session;
@@ -39,7 +38,9 @@ pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Er
     let files = plan.file_statuses(&working_copy);
     let is_new = !files.is_empty();
     let node = node_name(session)?.unwrap_or_default();
-    let is_in_node_directory = |path: &[u8]| is_within(path, node.as_bytes());
+    let is_in_node_directory = |path: &[u8]| {
+        node.is_empty() || path.split(|&byte| byte == b'/').next() == Some(node.as_bytes())
+    };
     let adds_directory = !working_copy.exists(node.as_bytes())
         && files.iter().any(|(_, path)| is_in_node_directory(path));
     changes::print_files(session.output, &UpdatedFiles { files, ..Default::default() });

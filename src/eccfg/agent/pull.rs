@@ -12,8 +12,8 @@ use super::state::AgentState;
 use super::traffic::MailCounters;
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
 use crate::Error;
+use crate::agent::node::identity::NodeIdentity;
 use crate::login::LoginAs;
-use crate::login::identity::NodeIdentity;
 use crate::session::Session;
 
 /// Updates the working copy from the first server that can serve it. The node moves to an older revision only if no

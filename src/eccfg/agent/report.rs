@@ -20,10 +20,10 @@ use super::restart::pending_restart;
 use super::state::{AgentState, ids};
 use super::traffic;
 use crate::Error;
+use crate::agent::node::identity::NodeIdentity;
+use crate::agent::node::profile::{custom_profile, own_profile};
 use crate::connection::best_effort::report_status;
-use crate::login::identity::NodeIdentity;
 use crate::session::Session;
-use crate::validate::nodes::{custom_profile, own_profile};
 
 /// The report as query parameters. Empty for any working copy other than the node's own.
 pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Result<String, Error> {

@@ -17,10 +17,11 @@ use serde::{Deserialize, Serialize};
 use super::reload::reload_command;
 use super::state::{AgentState, ids};
 use crate::Error;
+use crate::agent::node::changed_options::may_need_restart;
+use crate::agent::node::profile::own_profile;
+use crate::agent::node::site::CommittedFiles;
 use crate::output::logging::log_to_journal;
 use crate::session::Session;
-use crate::validate::nodes::own_profile;
-use crate::validate::{Comparison, may_need_restart};
 
 const MAX_LISTED: usize = 5;
 
@@ -192,10 +193,11 @@ impl PendingRestart {
         change: &Change,
     ) -> Result<Vec<String>, Error> {
         let started_with: Vec<Oid> = self.commits.iter().map(|&id| id.into()).collect();
-        let comparison = Comparison::of_commits(working_copy, &started_with, &change.after)
+        let before = CommittedFiles::at(working_copy, &started_with)
             // The repositories may have been recreated since.
-            .or_else(|_| Comparison::of_commits(working_copy, &change.before, &change.after))?;
-        let needed = comparison.restarts(&own_profile(session)?)?;
+            .or_else(|_| CommittedFiles::at(working_copy, &change.before))?;
+        let after = CommittedFiles::at(working_copy, &change.after)?;
+        let needed = before.restarts(&after, &own_profile(session)?)?;
         let text = |needed: &RestartNeeded| {
             let RestartNeeded { file, line, option, .. } = needed;
             printable(format!("{option} ({file}:{line})").as_bytes()).to_string()

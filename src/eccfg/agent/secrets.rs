@@ -14,8 +14,7 @@ use git2::Oid;
 
 use super::report::is_node_working_copy;
 use crate::Error;
-use crate::login::LoginAs;
-use crate::login::identity::NodeIdentity;
+use crate::agent::node::identity::NodeIdentity;
 use crate::session::Session;
 
 /// Maximum number of secrets that an error lists.
@@ -158,27 +157,5 @@ impl NeededSecrets<'_> {
             ),
         };
         Error::refused(format!("cannot get the {noun} {paths}{}", quote(&reason)), [hint])
-    }
-}
-
-/// Brings the plaintexts up to date after a commit in this working copy, which may include ciphertexts from elsewhere.
-/// A failure is a warning, because the commit has succeeded and the next pull tries again.
-pub fn after_commit(session: &Session, lock: &WorkingCopyLock, working_copy: &WorkingCopy) {
-    let update = || -> Result<(), Error> {
-        let (editor, needed) = (working_copy.editor(lock), needed_now(session, working_copy)?);
-        if !needed.is_empty() {
-            let checkout = &working_copy.checkouts[0];
-            let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
-            fetch(session, &mut remote, (lock, working_copy), &needed)?;
-        }
-        match is_node_working_copy(session, working_copy)? {
-            _ if !SecretCache::of(&working_copy.paths).exists() => {}
-            true => drop(editor.sync_secrets()?),
-            false => editor.discard_committed_secrets()?,
-        }
-        Ok(())
-    };
-    if let Err(error) = update() {
-        session.output.warn(error.with_hints());
     }
 }

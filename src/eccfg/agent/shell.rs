@@ -14,6 +14,7 @@ use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_base::files::check_visible;
 use ecconfigd_base::message::quote;
 use ecconfigd_base::time::timed;
+use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
 use nix::fcntl::{FcntlArg, SealFlag, fcntl};
 use nix::sys::signal::{SIGKILL, killpg};
 use nix::unistd::Pid;
@@ -21,8 +22,6 @@ use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::redaction::Redactor;
 use crate::Error;
-use crate::login::password::PASSWORD_VARIABLE;
-use crate::login::registration::TOKEN_VARIABLE;
 use crate::session::Session;
 
 /// A command that runs longer is killed, along with its process group.

@@ -15,8 +15,8 @@ use super::report::is_node_working_copy;
 use super::run::{self, RunEnd};
 use super::state::AgentState;
 use crate::Error;
+use crate::agent::node::settings::node_settings;
 use crate::session::Session;
-use crate::settings::node_settings;
 
 /// How to update the working copy. The default is `eccfg pull` without options.
 #[derive(Clone, Copy, Debug, Default)]

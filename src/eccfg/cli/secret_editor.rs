@@ -3,9 +3,9 @@
 use std::io::{self, IsTerminal, Write};
 use std::process::{Child, Command, Stdio};
 
+use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
+
 use crate::Error;
-use crate::login::password::PASSWORD_VARIABLE;
-use crate::login::registration::TOKEN_VARIABLE;
 
 /// Reads a file name and then the contents from standard input, and prints the edited contents. The editor reaches the
 /// terminal through standard error. `/dev/shm` keeps the file and the editor's backups off the disk.

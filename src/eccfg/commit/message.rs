@@ -5,11 +5,10 @@ use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 use std::{env, fs};
 
+use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
 use nix::unistd::geteuid;
 
 use crate::Error;
-use crate::login::password::PASSWORD_VARIABLE;
-use crate::login::registration::TOKEN_VARIABLE;
 use crate::output::Output;
 use crate::session::Session;
 

@@ -4,11 +4,10 @@ use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
 use ecconfigd_git::commit_signature::NAMESPACE;
 
 use crate::Error;
-use crate::login::password::PASSWORD_VARIABLE;
-use crate::login::registration::TOKEN_VARIABLE;
 
 /// Names the key file if `--signing-key` is not given.
 const VARIABLE: &str = "ECCFG_SIGNING_KEY";

@@ -16,7 +16,7 @@ use rustls::ClientConfig;
 
 use self::failover::Learned;
 use crate::Error;
-use crate::login::identity::NodeIdentity;
+use crate::agent::node::identity::NodeIdentity;
 use crate::login::password::load_service_credentials;
 use crate::login::{LoginAs, api_token};
 use crate::session::Session;

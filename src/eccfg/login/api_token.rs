@@ -1,10 +1,9 @@
 //! Logs in with an API token, from `ECCFG_TOKEN` or from `eccfg login`.
 
 use ecconfigd_api::is_api_token;
-use ecconfigd_client::{Credentials, PasswordSource, Remote};
+use ecconfigd_client::{Credentials, PasswordSource, Remote, TOKEN_VARIABLE};
 
 use super::password::is_password_given;
-use super::registration::TOKEN_VARIABLE;
 use crate::Error;
 use crate::session::Session;
 use crate::user::stored_login::StoredLogin;

@@ -1,7 +1,6 @@
 //! Chooses who eccfg logs in as: the calling user or the node.
 
 pub mod api_token;
-pub mod identity;
 pub mod password;
 pub mod privileges;
 pub mod registration;
@@ -11,9 +10,9 @@ use std::fs;
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_client::Credentials;
 
-use self::identity::NodeIdentity;
 use self::password::{CallingUser, is_account_given};
 use crate::Error;
+use crate::agent::node::identity::NodeIdentity;
 use crate::session::Session;
 
 /// Who to log in as.

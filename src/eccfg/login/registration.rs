@@ -2,17 +2,16 @@
 
 use ecconfigd_api::Done;
 use ecconfigd_client as client;
-use ecconfigd_client::{Remote, percent_encode};
+use ecconfigd_client::{Remote, TOKEN_VARIABLE, percent_encode};
 use ecconfigd_momentum::is_node_name;
 use hyper::Method;
 
-use super::identity::NodeIdentity;
 use super::password::first_line;
 use crate::Error;
+use crate::agent::node::identity::NodeIdentity;
 use crate::agent::report::configured_name;
 use crate::session::Session;
 
-pub const TOKEN_VARIABLE: &str = "ECCFG_TOKEN";
 /// Matches any key that is registered for the node.
 const ANY_KEY: &str = "any";
 /// The token argument that means "read the token from standard input".

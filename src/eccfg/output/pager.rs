@@ -6,11 +6,9 @@ use std::os::fd::OwnedFd;
 use std::process::{Child, ChildStdin, Command, Stdio};
 
 use ecconfigd_base::json;
+use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
 use nix::sys::signal::{SIGINT, SigSet};
 use nix::unistd::{dup, dup2_stdout};
-
-use crate::login::password::PASSWORD_VARIABLE;
-use crate::login::registration::TOKEN_VARIABLE;
 
 /// Used if `PAGER` is not set.
 const DEFAULT: &str = "if command -v less >/dev/null; then less; else cat; fi";

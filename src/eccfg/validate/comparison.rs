@@ -2,7 +2,6 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 
 use ecconfigd_api::EffectiveDiff;
 use ecconfigd_base::secret_path;
@@ -11,8 +10,8 @@ use ecconfigd_git::file_history::CommittedFile;
 use ecconfigd_momentum::config::Severity;
 use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE, Settings, ValidationSettings};
 use ecconfigd_validation::{
-    Format, MAX_KEY_SEARCH, Report, RestartNeeded, Site, inspect_change, new_private_key, restarts,
-    smtp_listeners, validate_all, validate_change,
+    Format, MAX_KEY_SEARCH, Report, Site, inspect_change, new_private_key, validate_all,
+    validate_change,
 };
 use ecconfigd_worktree::{Checkout, GLOBAL, LocalChange, TreeFiles, WorkingCopy, with_edits};
 use git2::{Oid, Repository};
@@ -20,7 +19,7 @@ use git2::{Oid, Repository};
 use super::is_missing;
 use super::parsed_files::{ComparisonSide, ParsedFiles};
 use crate::Error;
-use crate::settings::settings_at;
+use crate::agent::node::settings::settings_at;
 
 /// The directory of `global` in a node's working copy.
 pub const GLOBAL_PREFIX: &str = "global/";
@@ -109,11 +108,8 @@ impl<'r> Comparison<'r> {
         let changed =
             paths.filter(|&path| version(&self.before, path) != version(&self.after, path));
         let parsed_files = self.parsed_files()?;
-        let [before, after] = [&self.before, &self.after].map(|files| ComparisonSide {
-            files,
-            parsed_files,
-            only_node: None,
-        });
+        let [before, after] =
+            [&self.before, &self.after].map(|files| ComparisonSide { files, parsed_files });
         inspect_change([&before, &after], &Vec::from_iter(changed.cloned()), known, node)
             .map_err(|error| Error::refused(error.to_string(), []))
     }
@@ -161,36 +157,6 @@ impl<'r> Comparison<'r> {
         Ok(self.reported(report))
     }
 
-    /// The changed options that need a restart of this node's mail server. Parses only the files that it reads.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a file cannot be read.
-    pub fn restarts(&self, node: &NodeProfile) -> Result<Vec<RestartNeeded>, Error> {
-        let policy = self.settings.validation.of(&self.subcluster);
-        if policy.is_off() {
-            return Ok(Vec::new());
-        }
-        let parsed_files = &ParsedFiles::default();
-        let site = |files| {
-            let files = ComparisonSide { files, parsed_files, only_node: Some(node) };
-            Site::read_configuration(&files).map_err(Error::file("the configuration".as_ref()))
-        };
-        let mut needed = restarts(&site(&self.before)?, &site(&self.after)?);
-        needed.retain(|option| !policy.ignores(&option.file));
-        Ok(needed)
-    }
-
-    /// The ESMTP listeners of a node after the change. Parses only the files that it reads.
-    ///
-    /// # Errors
-    /// [`Error::File`] if a file cannot be read.
-    pub fn listeners(&self, node: &NodeProfile) -> Result<Vec<SocketAddr>, Error> {
-        let parsed_files = &ParsedFiles::default();
-        let files = ComparisonSide { files: &self.after, parsed_files, only_node: Some(node) };
-        let site = Site::read_configuration(&files);
-        Ok(smtp_listeners(site.map_err(Error::file("the configuration".as_ref()))?.configuration()))
-    }
-
     /// The paths of all files that can be validated or, with `changed_only`, only the changed ones.
     pub fn checked_files(&self, changed_only: bool) -> impl Iterator<Item = &str> {
         let is_same = |path, id| self.before.get(path).is_some_and(|file| file.id == id);
@@ -206,7 +172,7 @@ impl<'r> Comparison<'r> {
     /// Calls `work` with the files after the change, which are parsed on demand.
     pub fn inspect<T>(&self, work: impl FnOnce(&dyn ecconfigd_validation::Files) -> T) -> T {
         let parsed_files = &ParsedFiles::default();
-        work(&ComparisonSide { files: &self.after, parsed_files, only_node: None })
+        work(&ComparisonSide { files: &self.after, parsed_files })
     }
 
     /// The contents of a file after the change.
@@ -270,7 +236,7 @@ fn site(
     parsed_files: &ParsedFiles,
     nodes: &[NodeProfile],
 ) -> Result<Site, Error> {
-    let files = ComparisonSide { files, parsed_files, only_node: None };
+    let files = ComparisonSide { files, parsed_files };
     Site::read_with_nodes(&files, nodes).map_err(Error::file("the configuration".as_ref()))
 }
 

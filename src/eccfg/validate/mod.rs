@@ -1,8 +1,7 @@
 //! Validates the configuration locally: in a node's working copy, in a git clone (`clone`), or as a single file.
-//! `comparison` validates a change, `parsed_files` parses its files in parallel, and `changed_options` quickly tests
-//! whether it might need a mail server restart. `nodes` finds the nodes' search paths.
+//! `comparison` validates a change, `parsed_files` parses its files in parallel, and `nodes` finds the nodes' search
+//! paths.
 
-mod changed_options;
 mod clone;
 mod comparison;
 pub mod nodes;
@@ -17,7 +16,6 @@ use ecconfigd_validation::{
     FileAnalysis, FileDiagnostic, Files, Format, Report, Site, analyze, validate_all,
 };
 
-pub use self::changed_options::may_need_restart;
 pub use self::clone::GitClone;
 use self::comparison::GLOBAL_PREFIX;
 pub use self::comparison::{Comparison, Part};

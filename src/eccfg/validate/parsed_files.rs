@@ -7,7 +7,6 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::{io, thread};
 
-use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_validation::{self as validation, FileAnalysis, Format, analyze};
 use git2::Oid;
 
@@ -68,21 +67,11 @@ fn analyze_all(contents: Contents) -> HashMap<(Oid, Format), Arc<FileAnalysis>> 
 pub struct ComparisonSide<'f> {
     pub files: &'f FilesByPath<'f>,
     pub parsed_files: &'f ParsedFiles,
-    /// The node to evaluate the files for. Without it, the nodes are inferred from the directories.
-    pub only_node: Option<&'f NodeProfile>,
 }
 
 impl validation::Files for ComparisonSide<'_> {
     fn paths(&self) -> Vec<String> {
         self.files.keys().cloned().collect()
-    }
-
-    fn is_searched(&self, _: &str) -> bool {
-        self.only_node.is_none()
-    }
-
-    fn nodes(&self) -> Vec<NodeProfile> {
-        self.only_node.into_iter().cloned().collect()
     }
 
     fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {

@@ -11,9 +11,9 @@ use ecconfigd_worktree::WorkingCopy;
 
 use crate::Error;
 use crate::agent::assignment::commits_of;
+use crate::agent::node::profile::own_profile;
+use crate::agent::node::site::CommittedFiles;
 use crate::session::Session;
-use crate::validate::Comparison;
-use crate::validate::nodes::own_profile;
 
 const VARIABLE: &str = "ECCFG_PROBE";
 /// Caches the listeners of one release, in the state directory.
@@ -76,7 +76,7 @@ pub fn listeners(
     }
     let commits = commits_of(working_copy, release);
     let listeners = timed("find the SMTP listeners", || {
-        Comparison::of_commits(working_copy, &commits, &commits)?.listeners(&own_profile(session)?)
+        CommittedFiles::at(working_copy, &commits)?.listeners(&own_profile(session)?)
     })?;
     let text = serde_json::json!([release, listeners]).to_string();
     if let Err(error) = files::replace(&file, &text, 0o644, None) {

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use ecconfigd_base::print::{printable, printable_list, printable_truncated_list};
 use ecconfigd_client::Remote;
 use ecconfigd_worktree::{
-    BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, TreeFiles, WorkingCopy,
-    WorkingCopyLock, blocking_file, with_edits,
+    BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, SecretCache, TreeFiles,
+    WorkingCopy, WorkingCopyLock, blocking_file, with_edits,
 };
 use git2::Oid;
 
@@ -86,7 +86,7 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
             result => revisions.extend(result?.map(|number| (checkout.subcluster.clone(), number))),
         }
     }
-    secrets::after_commit(session, &lock, &working_copy);
+    update_plaintexts(session, &lock, &working_copy);
     drop(lock);
     let has_committed = !revisions.is_empty();
     let is_in_rollout = print_next_steps(session);
@@ -470,5 +470,28 @@ impl Prompter<'_> {
             self.undecided.push(path.to_owned());
             false
         })
+    }
+}
+
+/// Brings the plaintexts up to date after a commit in this working copy, which may include ciphertexts from elsewhere.
+/// A failure is a warning, because the commit has succeeded and the next pull tries again.
+fn update_plaintexts(session: &Session, lock: &WorkingCopyLock, working_copy: &WorkingCopy) {
+    let update = || -> Result<(), Error> {
+        let (editor, needed) =
+            (working_copy.editor(lock), secrets::needed_now(session, working_copy)?);
+        if !needed.is_empty() {
+            let checkout = &working_copy.checkouts[0];
+            let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
+            secrets::fetch(session, &mut remote, (lock, working_copy), &needed)?;
+        }
+        match is_node_working_copy(session, working_copy)? {
+            _ if !SecretCache::of(&working_copy.paths).exists() => {}
+            true => drop(editor.sync_secrets()?),
+            false => editor.discard_committed_secrets()?,
+        }
+        Ok(())
+    };
+    if let Err(error) = update() {
+        session.output.warn(error.with_hints());
     }
 }

@@ -8,11 +8,12 @@ use git2::Commit;
 
 use super::eval::Versions;
 use crate::Error;
+use crate::agent::node::profile::own_profile;
 use crate::cli::args::{DiffOptions, OutputFormat};
 use crate::history::RevisionRange;
 use crate::output::color::{Highlight, PaintedText};
 use crate::session::Session;
-use crate::validate::nodes::{own_profile, reported};
+use crate::validate::nodes::reported;
 use crate::validate::{Comparison, GitClone};
 
 /// What to compare, and how to show it.

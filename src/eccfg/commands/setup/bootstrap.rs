@@ -20,12 +20,12 @@ use crate::Error;
 use crate::agent::assignment::{checked_out, commits_of};
 use crate::agent::check::TreeCheck;
 use crate::agent::heads::{fetch_commit, head_release};
+use crate::agent::node::identity::NodeIdentity;
 use crate::agent::report::{is_node_working_copy, known_name, send_report};
 use crate::agent::secrets;
 use crate::agent::state::AgentState;
 use crate::cli::args::BootstrapOptions;
 use crate::cli::caller_files::CallerFiles;
-use crate::login::identity::NodeIdentity;
 use crate::output::changes;
 use crate::session::Session;
 

@@ -5,10 +5,10 @@ use ecconfigd_client as client;
 use ecconfigd_client::{Credentials, Remote};
 
 use crate::Error;
+use crate::agent::node::identity::NodeIdentity;
 use crate::agent::report::configured_name;
 use crate::cli::args::RegisterOptions;
 use crate::login::LoginAs;
-use crate::login::identity::NodeIdentity;
 use crate::login::registration::{Registration, token};
 use crate::session::Session;
 

@@ -7,10 +7,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_client::Credentials;
+use ecconfigd_client::{Credentials, PASSWORD_VARIABLE};
 use nix::unistd::{User, getuid};
 
-use super::{MAX_PASSWORD_FILE, PASSWORD_VARIABLE, first_line};
+use super::{MAX_PASSWORD_FILE, first_line};
 use crate::Error;
 use crate::cli::args::GlobalOptions;
 use crate::user::variable;

@@ -20,9 +20,6 @@ use crate::Error;
 pub(crate) use self::caller::{CallingUser, is_account_given, is_password_given};
 pub use self::process_list::hide_from_process_list;
 
-/// The environment variable that may hold the password.
-pub const PASSWORD_VARIABLE: &str = "ECCFG_PASSWORD";
-
 /// Only the first line of a password file counts.
 pub(crate) fn first_line(text: &str) -> &str {
     text.lines().next().unwrap_or_default()

@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::{env, io};
 
-use super::PASSWORD_VARIABLE;
+use ecconfigd_client::PASSWORD_VARIABLE;
 
 /// If `arguments` contain a password, re-executes the program with the password moved to [`PASSWORD_VARIABLE`], which
 /// only the same user and root can read. Otherwise returns. Long options must already have two hyphens. Recognizes

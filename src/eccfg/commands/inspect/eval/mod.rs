@@ -10,9 +10,10 @@ use ecconfigd_worktree::WorkingCopy;
 
 pub(super) use self::versions::Versions;
 use crate::Error;
+use crate::agent::node::profile::{custom_profile, ignored_variables, own_profile};
 use crate::cli::args::{EvalOptions, FilesOptions, InspectionOptions, OutputFormat};
 use crate::session::Session;
-use crate::validate::nodes::{custom_profile, ignored_variables, own_profile, reported};
+use crate::validate::nodes::reported;
 use crate::validate::{Comparison, GitClone, Part};
 
 /// Runs `eccfg eval` in this clone, or else in the node's working copy.

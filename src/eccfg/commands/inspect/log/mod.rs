@@ -10,13 +10,13 @@ use serde_json::Value;
 use self::revision_text::{RevisionText, SEPARATOR};
 use self::selection::{SelectedRevision, select};
 use crate::Error;
+use crate::agent::node::settings::checked_out_settings;
 use crate::cli::args::{LogOptions, OutputFormat};
 use crate::cli::paths::{resolve, versioned_path};
 use crate::cli::selection::{split_revision, take_revisions};
 use crate::connection::best_effort::try_subcluster_head;
 use crate::history::History;
 use crate::session::Session;
-use crate::settings::checked_out_settings;
 
 pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let working_copy = session.working_copy()?;

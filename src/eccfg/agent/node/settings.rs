@@ -23,7 +23,7 @@ pub fn settings_at(global: &Repository, commit: Oid) -> Settings {
 }
 
 /// The settings at these commits, one per checkout.
-fn settings_in(working_copy: &WorkingCopy, commits: &[Oid]) -> Settings {
+pub(super) fn settings_in(working_copy: &WorkingCopy, commits: &[Oid]) -> Settings {
     let global = working_copy
         .checkouts
         .iter()

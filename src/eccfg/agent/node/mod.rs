@@ -1,0 +1,14 @@
+//! What the agent knows about this node.
+//!
+//! | file | content |
+//! |---|---|
+//! | `identity` | its key and its registered name |
+//! | `profile` | its search path and main file |
+//! | `settings` | the cluster's settings, from the history of its working copy |
+//! | `site`, `changed_options` | its committed configuration: the listeners, and the changes that need a restart |
+
+pub mod changed_options;
+pub mod identity;
+pub mod profile;
+pub mod settings;
+pub mod site;
