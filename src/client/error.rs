@@ -137,6 +137,15 @@ pub enum LocalError {
 }
 
 impl Error {
+    /// Whether another server might succeed. This one may be unreachable, joining, a witness, lagging, unaware of
+    /// this node, or have a repository that is damaged or in CONFLICT.
+    pub fn is_server_specific(&self) -> bool {
+        matches!(
+            self,
+            Self::Connection(_) | Self::Conflict(_) | Self::NotFound(_) | Self::UnknownNode(_)
+        )
+    }
+
     /// Returns up to two hints, which may come from the server.
     pub fn hints(&self) -> Vec<String> {
         match self {

@@ -10,12 +10,12 @@ use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::system_error::with_hint;
 use ecconfigd_client as client;
 use ecconfigd_client::PASSWORD_VARIABLE;
-use ecconfigd_momentum::{Address, AddressError};
+use ecconfigd_momentum::AddressError;
 use ecconfigd_settings::SETTINGS_FILE;
-use ecconfigd_worktree::{self as worktree, TakeoverError, TreeRejection};
+use ecconfigd_worktree as worktree;
+use ecconfigd_worktree::TakeoverError;
 
-use crate::agent::rejection::{UpdateRejection, failure_of, quote_details};
-use crate::agent::reload::ReloadError;
+use crate::agent;
 use crate::cli::paths::shell_quoted;
 
 /// The exit codes and their meanings, for `--help`, the manual page and the journal.
@@ -57,22 +57,7 @@ pub enum Error {
     NoSuchPath { path: Vec<u8>, revision: Option<String> },
     #[error("invalid node name {0:?}")]
     InvalidNodeName(String),
-    #[error(
-        "{server} has an older revision of {subcluster} than this working copy, or a different history\n\
-         note: the working copy was not changed"
-    )]
-    Older { server: Address, subcluster: String },
-    /// Names the release whose trial was interrupted.
-    #[error(
-        "{0} was interrupted before it passed its health check\n\
-         note: it will be tried again once the mail server is healthy"
-    )]
-    Deferred(String),
-    #[error(
-        "{}: line {line}: {problem}\nnote: updates are blocked, because this line may affect an ECCFG_ variable",
-        .file.display()
-    )]
-    InvalidEnvironment { file: PathBuf, line: usize, problem: String },
+
     #[error("no password for {SERVICE} is stored on this node")]
     NoStoredPassword(PathBuf),
     #[error("a password is required for {account}, but {}", if *.has_terminal { "none was entered" } else { "there is no terminal to prompt on" })]
@@ -83,13 +68,9 @@ pub enum Error {
     Worktree(#[from] worktree::Error),
     #[error("{path}: {}", with_hint(&.source.to_string()))]
     File { path: PathBuf, source: io::Error },
+    /// A failure of an update that no other command can have.
     #[error(transparent)]
-    Reload(#[from] ReloadError),
-    /// The node still has its previous files. `is_repeat` is set if the revision had already been rejected earlier.
-    #[error("{rejection}")]
-    Rejected { rejection: Box<UpdateRejection>, is_repeat: bool },
-    #[error("the new files would fail the configuration check{}", quote_details(&failure_of(.0)))]
-    WouldBeRejected(TreeRejection),
+    Agent(agent::Error),
     #[error(
         "commit aborted: cannot ask about new or missing files without a terminal\n  {}", printable_truncated_list(.0, 10)
     )]
@@ -131,15 +112,13 @@ impl Error {
         move |source| Self::File { path, source }
     }
 
-    /// Whether another server might succeed. This one may be unreachable, joining, a witness, lagging, unaware of
-    /// this node, or have a repository that is damaged or in CONFLICT.
+    /// Whether another server might succeed.
     pub(crate) fn is_server_specific(&self) -> bool {
-        use client::Error::{Conflict, Connection, NotFound, UnknownNode};
-        matches!(
-            self,
-            Self::Older { .. }
-                | Self::Remote(Connection(_) | Conflict(_) | NotFound(_) | UnknownNode(_))
-        )
+        match self {
+            Self::Remote(error) => error.is_server_specific(),
+            Self::Agent(error) => error.is_server_specific(),
+            _ => false,
+        }
     }
 
     /// The message followed by its `hint:` lines, ready for `ecconfigd_base::print::error`.
@@ -173,15 +152,7 @@ impl Error {
             Self::InvalidNodeName(_) => {
                 at_most_two(["choose a different name with --node-name NAME"])
             }
-            Self::Older { .. } => at_most_two([
-                "if this is expected, for example after restoring a backup, run `eccfg pull --allow-older`",
-            ]),
-            Self::Deferred(_) => at_most_two(["to try it again now, run `eccfg pull --retry`"]),
-            Self::InvalidEnvironment { .. } => {
-                at_most_two(["write each variable as NAME='VALUE' on a line of its own"])
-            }
-            Self::Rejected { rejection, .. } => rejection.hints(),
-            Self::Reload(_) => at_most_two(["to retry now, run `eccfg pull`"]),
+            Self::Agent(error) => error.hints(),
             Self::Undecided(_) => at_most_two([
                 "to commit all changes, run `eccfg commit --add-all --delete-all`",
                 "to commit only some files, run `eccfg commit FILE...`",
@@ -191,7 +162,6 @@ impl Error {
                 "to commit anyway, add `--force-invalid REASON`",
             ]),
             Self::File { .. }
-            | Self::WouldBeRejected(_)
             | Self::InvalidFiles
             | Self::InvalidSettings
             | Self::Proposed { .. } => Vec::new(),
@@ -207,13 +177,13 @@ impl Error {
             Self::WithHints { error, .. } => error.exit_code(),
             Self::Remote(error) => error.exit_code(),
             Self::File { .. } | Self::Worktree(File { .. } | Git(_) | PrivateHistory(_)) => 6,
-            Self::Reload(_) => 7,
+            Self::Agent(agent::Error::Reload(_)) => 7,
             Self::Undecided(_) => 8,
-            Self::Rejected { .. } | Self::WouldBeRejected(_) | Self::Worktree(Rejected(_)) => 9,
+            Self::Agent(agent::Error::Rejected { .. } | agent::Error::WouldBeRejected(_))
+            | Self::Worktree(Rejected(_)) => 9,
             Self::InvalidFiles | Self::InvalidCommit | Self::InvalidSettings => 10,
             Self::Proposed { .. } => 11,
-            Self::Refused { .. } | Self::Older { .. } | Self::Worktree(_) => 1,
-            Self::Deferred(_) | Self::InvalidEnvironment { .. } | Self::Unconfirmed(_) => 1,
+            Self::Refused { .. } | Self::Agent(_) | Self::Worktree(_) | Self::Unconfirmed(_) => 1,
             Self::NoSuchRevision { .. } | Self::NoSuchPath { .. } | Self::InvalidNodeName(_) => 1,
         }
     }
@@ -264,6 +234,37 @@ impl Error {
     /// Describes the exit code for the journal, where systemd labels it with an unrelated name such as NOPERMISSION.
     pub(crate) fn exit_code_meaning(&self) -> &'static str {
         EXIT_CODES[usize::from(self.exit_code())].1
+    }
+}
+
+/// Failures that any command can have keep their own variants, so that each has one form.
+impl From<agent::Error> for Error {
+    fn from(error: agent::Error) -> Self {
+        match error {
+            agent::Error::Refused { message, hints } => Self::Refused { message, hints },
+            agent::Error::Remote(error) => Self::Remote(error),
+            agent::Error::Worktree(error) => Self::Worktree(error),
+            agent::Error::File { path, source } => Self::File { path, source },
+            agent::Error::Host(error) => match error.downcast() {
+                Ok(own) => *own,
+                Err(other) => Self::Agent(agent::Error::Host(other)),
+            },
+            other => Self::Agent(other),
+        }
+    }
+}
+
+/// For the agent's calls into eccfg. Converting the result back gives the same error.
+impl From<Error> for agent::Error {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Refused { message, hints } => Self::Refused { message, hints },
+            Error::Remote(error) => Self::Remote(error),
+            Error::Worktree(error) => Self::Worktree(error),
+            Error::File { path, source } => Self::File { path, source },
+            Error::Agent(error) => error,
+            other => Self::Host(Box::new(other)),
+        }
     }
 }
 

@@ -24,6 +24,7 @@ mod commit;
 mod connection;
 mod error;
 mod history;
+mod host;
 mod login;
 mod output;
 mod session;

@@ -7,7 +7,7 @@ use ecconfigd_worktree::{WorkingCopy, revisions};
 use git2::Oid;
 
 use super::heads::head_release;
-use crate::Error;
+use crate::agent::Error;
 
 /// A server's response to a poll.
 pub struct ServerAssignment {

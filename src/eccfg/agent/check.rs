@@ -13,8 +13,7 @@ use super::rejection::{failure_of, reject};
 use super::report::is_node_working_copy;
 use super::shell::{ShellCommand, has_printed, has_program};
 use super::state::AgentState;
-use crate::Error;
-use crate::session::Session;
+use crate::agent::{Context, Error};
 
 /// Overrides the check command. Set in the process environment or the `environment` file.
 pub const VARIABLE: &str = "ECCFG_CHECK";
@@ -33,7 +32,7 @@ const INVALID: &str = "Syntax error in ";
 
 /// The command that checks new configurations on this node.
 pub struct TreeCheck<'a> {
-    session: &'a Session,
+    context: Context<'a>,
     command: String,
     /// Whether the new tree has to be installed before the command can check it.
     pub is_live: bool,
@@ -44,11 +43,11 @@ impl<'a> TreeCheck<'a> {
     ///
     /// # Errors
     /// [`Error::Refused`] if a setting is invalid, or another [`Error`] if it cannot be read.
-    pub fn of(session: &'a Session, working_copy: &WorkingCopy) -> Result<Option<Self>, Error> {
-        let command = session.variable(VARIABLE)?.filter(|command| !command.trim().is_empty());
-        let default = || has_program(session, VALIDATE_CONFIG).then(|| VALIDATE_CONFIG.to_owned());
+    pub fn of(context: Context<'a>, working_copy: &WorkingCopy) -> Result<Option<Self>, Error> {
+        let command = context.variable(VARIABLE)?.filter(|command| !command.trim().is_empty());
+        let default = || has_program(context, VALIDATE_CONFIG).then(|| VALIDATE_CONFIG.to_owned());
         let Some(command) = command.or_else(default) else { return Ok(None) };
-        let is_live = match session.variable(LIVE_VARIABLE)?.as_deref().map(str::trim) {
+        let is_live = match context.variable(LIVE_VARIABLE)?.as_deref().map(str::trim) {
             None | Some("") => command.contains(VALIDATE_CONFIG),
             Some("yes") => true,
             Some("no") => false,
@@ -60,10 +59,10 @@ impl<'a> TreeCheck<'a> {
             }
         };
         // A live check can only see the node's own working copy.
-        if is_live && !is_node_working_copy(session, working_copy)? {
+        if is_live && !is_node_working_copy(context, working_copy)? {
             return Ok(None);
         }
-        Ok(Some(Self { session, command, is_live }))
+        Ok(Some(Self { context, command, is_live }))
     }
 
     fn has_accepted(&self, output: &Output) -> bool {
@@ -78,7 +77,7 @@ impl TreeValidator for TreeCheck<'_> {
         let command = ShellCommand {
             variable: Some((TREE_VARIABLE, tree)),
             time_limit: TIME_LIMIT.get(),
-            ..ShellCommand::new(self.session, "check", &self.command)
+            ..ShellCommand::new(self.context, "check", &self.command)
         };
         let Err(failure) = command.run(|output| self.has_accepted(output)) else { return Ok(()) };
         Err(reject(*failure.at_stage(FailureStage::Check)))
@@ -91,11 +90,11 @@ impl TreeValidator for TreeCheck<'_> {
 /// # Errors
 /// If the working copy or the node's settings cannot be read.
 pub fn check_own_commit(
-    session: &Session,
+    context: Context<'_>,
     working_copy: &WorkingCopy,
 ) -> Result<Option<TreeRejection>, Error> {
     let (paths, current) = (&working_copy.paths, checked_out(working_copy)?);
-    let check = TreeCheck::of(session, working_copy)?;
+    let check = TreeCheck::of(context, working_copy)?;
     let cause = check.and_then(|check| check.validate(&paths.tree).err());
     let stored = cause.as_ref().map(|cause| (current, reject(failure_of(cause).truncated())));
     AgentState::update_if_possible(&paths.state, |state| state.rejected_commit = stored);

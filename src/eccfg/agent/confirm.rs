@@ -15,8 +15,7 @@ use super::rejection::reject;
 use super::reload::reload_command;
 use super::shell::{ShellCommand, has_succeeded, mail_server_command};
 use super::traffic::around_reload;
-use crate::Error;
-use crate::session::Session;
+use crate::agent::{AgentEvent, Context, Error};
 
 /// Overrides the health check command. Set in the process environment or the `environment` file.
 const HEALTH_VARIABLE: &str = "ECCFG_HEALTH";
@@ -29,7 +28,7 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The commands that control this node's mail server.
 pub struct MailServer<'a> {
-    session: &'a Session,
+    context: Context<'a>,
     reload: String,
     health: Option<String>,
     restart: Option<String>,
@@ -40,11 +39,11 @@ impl<'a> MailServer<'a> {
     ///
     /// # Errors
     /// If the `environment` file is invalid or unreadable.
-    pub fn of(session: &'a Session) -> Result<Option<Self>, Error> {
-        let Some(reload) = reload_command(session)? else { return Ok(None) };
-        let health = mail_server_command(session, HEALTH_VARIABLE, REQUEST)?;
-        let restart = session.variable(RESTART_VARIABLE)?.filter(|line| !line.trim().is_empty());
-        Ok(Some(Self { session, reload, health, restart }))
+    pub fn of(context: Context<'a>) -> Result<Option<Self>, Error> {
+        let Some(reload) = reload_command(context)? else { return Ok(None) };
+        let health = mail_server_command(context, HEALTH_VARIABLE, REQUEST)?;
+        let restart = context.variable(RESTART_VARIABLE)?.filter(|line| !line.trim().is_empty());
+        Ok(Some(Self { context, reload, health, restart }))
     }
 
     pub fn can_restart(&self) -> bool {
@@ -55,13 +54,13 @@ impl<'a> MailServer<'a> {
     pub fn load(&self, restarts: bool) -> Result<(), Box<NodeFailure>> {
         let (purpose, line) = match self.restart.as_ref().filter(|_| restarts) {
             Some(restart) => {
-                self.session.output.info("Restarting the mail server.");
+                self.context.emit(AgentEvent::Restarting);
                 ("restart", restart)
             }
             None => ("reload", &self.reload),
         };
-        let command = ShellCommand::new(self.session, purpose, line);
-        let result = around_reload(self.session, || command.run(has_succeeded).map(drop));
+        let command = ShellCommand::new(self.context, purpose, line);
+        let result = around_reload(self.context, || command.run(has_succeeded).map(drop));
         result.map_err(|failure| failure.at_stage(FailureStage::Reload))
     }
 
@@ -78,7 +77,7 @@ impl<'a> MailServer<'a> {
         time_limit: Duration,
         baseline: Option<&ProbeBaseline>,
     ) -> Result<(), Box<NodeFailure>> {
-        let probe = || baseline.map_or(Ok(()), |baseline| verify(self.session, baseline));
+        let probe = || baseline.map_or(Ok(()), |baseline| verify(self.context, baseline));
         let loaded = self.load(restarts);
         if loaded.is_ok() && !restarts {
             probe()?;
@@ -101,10 +100,7 @@ impl<'a> MailServer<'a> {
                 ProbationVerdict::Revert { reason } => return Err(reason),
                 ProbationVerdict::Wait { pause } => {
                     if !std::mem::replace(&mut is_announced, true) {
-                        self.session.output.info(format_args!(
-                            "Waiting up to {} s for the mail server to become healthy.",
-                            time_limit.as_secs()
-                        ));
+                        self.context.emit(AgentEvent::WaitingForHealth { time_limit });
                     }
                     sleep(pause);
                     if !restarts {
@@ -118,7 +114,7 @@ impl<'a> MailServer<'a> {
     fn check_health_within(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
         let Some(line) = &self.health else { return Ok(()) };
         let command =
-            ShellCommand { time_limit, ..ShellCommand::new(self.session, "health", line) };
+            ShellCommand { time_limit, ..ShellCommand::new(self.context, "health", line) };
         let result = command.run(has_succeeded);
         result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Health))
     }

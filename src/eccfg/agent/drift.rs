@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ecconfigd_base::print::{printable, printable_truncated_list};
+use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_base::time::{timed, unix_now};
 use ecconfigd_client::Remote;
 use ecconfigd_git::masked_diff::DiffMask;
@@ -18,9 +18,8 @@ use super::redaction::Redactor;
 use super::reload::set_pending;
 use super::report::known_name;
 use super::state::{AgentState, checked_out_commits};
-use crate::Error;
 use crate::agent::node::profile::{ignored_variables, own_profile};
-use crate::session::Session;
+use crate::agent::{AgentEvent, Context, Error, lock};
 
 /// The minimum time between scans of a clean tree. `eccfg watch` reports less often, but the timer runs every minute.
 const SCAN_INTERVAL_SECONDS: i64 = 300;
@@ -71,7 +70,7 @@ const MAX_PATCH: usize = 256 << 10;
 /// # Errors
 /// If the working copy cannot be read, or the server rejects the patch.
 pub fn save_edits(
-    session: &Session,
+    context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
 ) -> Result<(), Error> {
@@ -79,10 +78,10 @@ pub fn save_edits(
     if working_copy.paths.is_updating() || local_edits(working_copy, &record)?.is_none() {
         return Ok(());
     }
-    let Some(node) = known_name(session)?.map(|name| name.to_ascii_lowercase()) else {
+    let Some(node) = known_name(context)?.map(|name| name.to_ascii_lowercase()) else {
         return Ok(());
     };
-    let (subcluster, patch) = (&working_copy.checkouts[0].subcluster, patch(session)?);
+    let (subcluster, patch) = (&working_copy.checkouts[0].subcluster, patch(context)?);
     let upload_key = format!("{subcluster} {node} {}", Oid::hash_object(ObjectType::Blob, &patch)?);
     if record.saved_edits.as_ref() == Some(&upload_key) {
         return Ok(());
@@ -92,15 +91,15 @@ pub fn save_edits(
 }
 
 /// The patch without secrets. Opens the working copy again, because it can no longer write objects to disk afterwards.
-fn patch(session: &Session) -> Result<Vec<u8>, Error> {
-    let working_copy = session.working_copy()?;
+fn patch(context: Context<'_>) -> Result<Vec<u8>, Error> {
+    let working_copy = context.host.open_working_copy()?;
     let mut patch = Vec::new();
     for (number, checkout) in working_copy.checkouts.iter().enumerate() {
         checkout.keep_new_objects_in_memory()?;
         let committed = checkout.files(Some(working_copy.head(checkout)?))?;
         patch.extend(masked_patch(checkout, &committed, &working_copy.current_files(number)?)?);
     }
-    let mut patch = Redactor::load(session)?.redact_secrets(&patch);
+    let mut patch = Redactor::load(context)?.redact_secrets(&patch);
     if patch.len() > MAX_PATCH {
         patch.truncate(MAX_PATCH);
         patch.extend(b"\nPatch truncated. To see all of it, run `eccfg diff` on the node.\n");
@@ -144,18 +143,18 @@ fn masked_patch(
 /// # Errors
 /// If the node's state cannot be written.
 pub fn compare_running(
-    session: &Session,
+    context: Context<'_>,
     working_copy: &WorkingCopy,
     running: &[u8],
 ) -> Result<(), Error> {
     let find = &mut |path: &str| committed(working_copy, path);
-    let drifted = match ignored_variables(session)?.is_empty() {
-        true => drifted_options(running, &own_profile(session)?, find),
+    let drifted = match ignored_variables(context)?.is_empty() {
+        true => drifted_options(running, &own_profile(context)?, find),
         // The mail server may be reading entirely different files.
         false => Vec::new(),
     };
     // The name of an option includes those of its scopes, which may come from a secret.
-    let redactor = Redactor::load(session)?;
+    let redactor = Redactor::load(context)?;
     let names: Vec<Vec<u8>> =
         drifted.iter().map(|option| redactor.redact_secrets(option.name.as_bytes())).collect();
     let found = (checked_out_commits(working_copy)?, printable_truncated_list(&names, MAX_LISTED));
@@ -185,7 +184,7 @@ fn committed(working_copy: &WorkingCopy, path: &str) -> Option<IncludeTarget> {
 /// # Errors
 /// If the tree or a repository cannot be read or changed. The other files are still restored.
 pub fn restore_files(
-    session: &Session,
+    context: Context<'_>,
     working_copy: &WorkingCopy,
     quiet_time: Duration,
     reloads: bool,
@@ -193,7 +192,9 @@ pub fn restore_files(
     if undoable_changes(working_copy)?.is_empty() {
         return Ok(());
     }
-    let Some((lock, working_copy)) = session.lock_unless_busy(true)? else { return Ok(()) };
+    let Some((lock, working_copy)) = lock::acquire_unless_busy(context, true)? else {
+        return Ok(());
+    };
     let changes = undoable_changes(&working_copy)?;
     let is_quiet = |change| is_untouched(&working_copy, change, quiet_time);
     if changes.is_empty() || !changes.iter().all(is_quiet) {
@@ -204,7 +205,7 @@ pub fn restore_files(
     if must_schedule_reload {
         set_pending(&working_copy.paths, true)?;
     }
-    let undone = changes.iter().map(|change| undo(session, &lock, &working_copy, change));
+    let undone = changes.iter().map(|change| undo(context, &lock, &working_copy, change));
     let undone: Vec<Result<(), Error>> = undone.collect();
     if must_schedule_reload && undone.iter().all(Result::is_err) {
         set_pending(&working_copy.paths, false)?;
@@ -213,7 +214,7 @@ pub fn restore_files(
 }
 
 fn undo(
-    session: &Session,
+    context: Context<'_>,
     lock: &WorkingCopyLock,
     working_copy: &WorkingCopy,
     change: &LocalChange,
@@ -221,10 +222,7 @@ fn undo(
     let backup = working_copy.editor(lock).set_aside(change)?;
     working_copy.editor(lock).revert(change)?;
     let path = working_copy.path_of(change);
-    let note = backup.map_or(String::new(), |backup| {
-        format!("\nnote: your version was saved as {}", printable(&backup))
-    });
-    session.output.warn(format_args!("reverted uncommitted changes to {}{note}", printable(&path)));
+    context.emit(AgentEvent::DriftReverted { path: &path, backup: backup.as_deref() });
     Ok(())
 }
 

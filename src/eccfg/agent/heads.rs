@@ -5,33 +5,31 @@ use std::time::Duration;
 use ecconfigd_api::{NumberedCommit, Release};
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
-use ecconfigd_client::{
-    HeadsQuery, HeadsResponse, Remote, ServerRejectionKind, SubclusterHead, TransferProgress,
-};
+use ecconfigd_client::{HeadsQuery, HeadsResponse, Remote, ServerRejectionKind, SubclusterHead};
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{Checkout, WorkingCopy};
 use git2::Oid;
 
 use super::assignment::commits_of;
 use super::report::{own_name, report_parameters};
-use crate::Error;
-use crate::session::Session;
+use crate::agent::{Context, Error};
 
 /// Sends the node's report and requests its assignment. The server holds the request for up to `wait` while its
 /// response would still match `etag`.
 pub fn poll_heads(
-    session: &Session,
+    context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
     etag: Option<&str>,
     wait: Duration,
+    skips_waves: bool,
 ) -> Result<HeadsResponse, Error> {
     let names = working_copy.subclusters();
     let mut parameters = Vec::new();
-    if let Some(node) = own_name(session, working_copy)? {
-        parameters.extend(report_parameters(session, working_copy, &node)?);
+    if let Some(node) = own_name(context, working_copy)? {
+        parameters.extend(report_parameters(context, working_copy, &node)?);
         parameters.push(format!("rollouts={node}"));
-        parameters.extend(session.skips_waves.get().then(|| "newest=1".to_owned()));
+        parameters.extend(skips_waves.then(|| "newest=1".to_owned()));
     }
     let query = HeadsQuery { names: &names, etag, wait, node_status: &parameters.join("&") };
     timed(format_args!("poll {}", names.join(" and ")), || Ok(remote.poll_heads(&query)?))
@@ -39,24 +37,26 @@ pub fn poll_heads(
 
 /// Requests the node's assignment from a server that must first confirm with a majority that it is up to date.
 pub fn confirmed_heads(
-    session: &Session,
+    context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
+    skips_waves: bool,
 ) -> Result<Vec<SubclusterHead>, Error> {
     let names = working_copy.subclusters();
-    Ok(match own_name(session, working_copy)? {
-        Some(node) => remote.confirmed_assignment(&names, &node, session.skips_waves.get())?,
+    Ok(match own_name(context, working_copy)? {
+        Some(node) => remote.confirmed_assignment(&names, &node, skips_waves)?,
         None => remote.confirmed_subclusters(&names)?,
     })
 }
 
 /// Like [`poll_heads`], but without waiting.
 pub fn newest_heads(
-    session: &Session,
+    context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
+    skips_waves: bool,
 ) -> Result<Vec<SubclusterHead>, Error> {
-    match poll_heads(session, remote, working_copy, None, Duration::ZERO)? {
+    match poll_heads(context, remote, working_copy, None, Duration::ZERO, skips_waves)? {
         HeadsResponse::Heads { heads, .. } => Ok(heads),
         HeadsResponse::Unchanged { .. } => Err(Error::refused(
             format!(
@@ -105,7 +105,7 @@ pub fn head_release(
 
 /// Fetches a commit and its history, unless it is already present.
 pub fn fetch_commit(
-    session: &Session,
+    context: Context<'_>,
     remote: &mut Remote,
     checkout: &Checkout,
     commit: Oid,
@@ -114,8 +114,7 @@ pub fn fetch_commit(
         return Ok(());
     }
     let have: Vec<Oid> = checkout.upstream().into_iter().collect();
-    let mut display = session.output.progress();
-    let progress = &mut |progress: TransferProgress<'_>| display.update(progress);
+    let progress = &mut *context.host.show_transfer();
     let name = &checkout.subcluster;
     timed(format_args!("fetch {name}"), || {
         Ok(remote.fetch(name, &checkout.repository, commit, &have, progress)?)
@@ -127,13 +126,13 @@ pub fn fetch_commit(
 /// # Errors
 /// [`Error::Older`] if a commit is older than the node's revision.
 pub fn fetch_upstream(
-    session: &Session,
+    context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
     commits: &[Oid],
 ) -> Result<(), Error> {
     for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
-        fetch_commit(session, remote, checkout, commit)?;
+        fetch_commit(context, remote, checkout, commit)?;
         if !working_copy.is_fast_forward(checkout, commit)? {
             let (server, subcluster) = (remote.address().clone(), checkout.subcluster.clone());
             return Err(Error::Older { server, subcluster });
@@ -148,13 +147,13 @@ pub fn fetch_upstream(
 /// # Errors
 /// [`Error::Older`] if the server has older revisions than the node.
 pub fn fetch_newest(
-    session: &Session,
+    context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
 ) -> Result<Vec<Oid>, Error> {
     let heads = request_heads(remote, &working_copy.subclusters())?;
     let commits =
         commits_of(working_copy, head_release(working_copy, remote.address(), &heads)?.id());
-    fetch_upstream(session, remote, working_copy, &commits)?;
+    fetch_upstream(context, remote, working_copy, &commits)?;
     Ok(commits)
 }

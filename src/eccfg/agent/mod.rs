@@ -4,8 +4,12 @@
 pub mod assignment;
 pub mod check;
 mod confirm;
+mod context;
 pub mod drift;
+mod error;
+mod event;
 pub mod heads;
+pub mod lock;
 pub mod node;
 pub mod preview;
 mod probe;
@@ -22,3 +26,7 @@ pub mod state;
 mod traffic;
 pub mod update;
 pub mod watch;
+
+pub use self::context::{AgentHost, Context, Login};
+pub use self::error::Error;
+pub use self::event::AgentEvent;

@@ -1,6 +1,8 @@
 //! `eccfg pull --dry-run`: previews the changes that a pull would make.
 
-use ecconfigd_worktree::{MergeStrategy, UpdatePlan, UpdatedFiles, WorkingCopy, WorkingCopyLock};
+use ecconfigd_worktree::{
+    BOOT, MergeStrategy, UpdatePlan, UpdatedFiles, WorkingCopy, WorkingCopyLock,
+};
 use git2::Oid;
 
 use super::assignment::commits_of;
@@ -10,42 +12,42 @@ use super::report::node_name;
 use super::restart::{self, Moment};
 use super::secrets;
 use super::update::follow_cluster_boot;
-use crate::Error;
-use crate::login::LoginAs;
-use crate::output::changes;
-use crate::session::Session;
+use crate::agent::{AgentEvent, Context, Error, Login, lock};
 
-/// Prints the files that a pull would change, the result of the configuration check, and any changes that would need
-/// a restart. Fetches new commits but leaves the files alone.
+/// Reports the files that a pull would change, the result of the configuration check, and any changes that would need
+/// a restart. Fetches new commits but leaves the files alone. Returns whether any file would change.
 ///
 /// # Errors
 /// [`Error::Refused`] if local edits conflict with the new revision; [`Error::WouldBeRejected`] if the new files fail
 /// the check.
-pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Error> {
-    let (lock, mut working_copy) = session.lock_working_copy()?;
+pub fn preview_pull(context: Context<'_>, strategy: MergeStrategy) -> Result<bool, Error> {
+    let (lock, mut working_copy) = lock::acquire(context)?;
     working_copy.ensure_no_conflicts()?;
-    follow_cluster_boot(session, session.cluster_boot()?.as_ref(), &mut working_copy)?;
-    let mut remote = session.connect(&working_copy, &working_copy.checkouts[0], LoginAs::Reader)?;
+    follow_cluster_boot(context, context.cluster_boot()?.as_ref(), &mut working_copy)?;
+    let servers = context.host.servers(&working_copy)?;
+    let mut remote = context.host.with_failover(&servers, Login::Reader, &mut |remote| {
+        remote.branch(&working_copy.checkouts[0].subcluster, BOOT)?;
+        Ok(())
+    })?;
     let heads = request_heads(&mut remote, &working_copy.subclusters())?;
     let targets =
         commits_of(&working_copy, head_release(&working_copy, remote.address(), &heads)?.id());
     for (checkout, &commit) in working_copy.checkouts.iter().zip(&targets) {
-        fetch_commit(session, &mut remote, checkout, commit)?;
+        fetch_commit(context, &mut remote, checkout, commit)?;
     }
-    let needed = secrets::needed_for(session, &working_copy, &targets)?;
-    secrets::fetch(session, &mut remote, (&lock, &working_copy), &needed)?;
+    let needed = secrets::needed_for(context, &working_copy, &targets)?;
+    secrets::fetch(context, &mut remote, (&lock, &working_copy), &needed)?;
     let plan = working_copy.plan(&targets, strategy)?;
     let files = plan.file_statuses(&working_copy);
     let is_new = !files.is_empty();
-    let node = node_name(session)?.unwrap_or_default();
+    let node = node_name(context)?.unwrap_or_default();
     let is_in_node_directory = |path: &[u8]| {
         node.is_empty() || path.split(|&byte| byte == b'/').next() == Some(node.as_bytes())
     };
     let adds_directory = !working_copy.exists(node.as_bytes())
         && files.iter().any(|(_, path)| is_in_node_directory(path));
-    changes::print_files(session.output, &UpdatedFiles { files, ..Default::default() });
-    ecconfigd_base::json::set("changed", false);
-    changes::print_conflicts(session.output, &plan.conflicts);
+    let files = &UpdatedFiles { files, ..Default::default() };
+    context.emit(AgentEvent::WouldUpdate { files, conflicts: &plan.conflicts });
     if !plan.conflicts.is_empty() {
         return Err(Error::refused(
             "a pull would conflict with local edits",
@@ -56,39 +58,32 @@ pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Er
         ));
     }
     if !is_new {
-        session.output.info("Already up to date.");
-        return Ok(());
+        return Ok(false);
     }
-    check(session, &lock, &mut working_copy, &plan)?;
+    check(context, &lock, &mut working_copy, &plan)?;
     let before: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
     let new_directory = adds_directory.then_some(node);
     let change = restart::Change { before, after: targets, new_directory, moment: Moment::now() };
-    restart::preview(session, &working_copy, &change);
-    session
-        .output
-        .info("Dry run: no files were changed. To apply these changes, run `eccfg pull`.");
-    Ok(())
+    restart::preview(context, &working_copy, &change);
+    Ok(true)
 }
 
 /// Runs the configuration check, if it can work on files that are not installed.
 fn check(
-    session: &Session,
+    context: Context<'_>,
     lock: &WorkingCopyLock,
     working_copy: &mut WorkingCopy,
     plan: &UpdatePlan,
 ) -> Result<(), Error> {
-    let Some(check) = TreeCheck::of(session, working_copy)? else { return Ok(()) };
+    let Some(check) = TreeCheck::of(context, working_copy)? else { return Ok(()) };
     if check.is_live {
-        session.output.info(
-            "Skipped the configuration check, which needs the files to be installed. A real pull runs it \
-             and reverts if it fails.",
-        );
+        context.emit(AgentEvent::CheckNeedsInstalledFiles);
         return Ok(());
     }
     working_copy.updater(lock).validate_plan(plan, &check).map_err(|error| match error {
         ecconfigd_worktree::Error::Rejected(rejection) => Error::WouldBeRejected(rejection),
         error => error.into(),
     })?;
-    session.output.info("The configuration check passed.");
+    context.emit(AgentEvent::WouldPassCheck);
     Ok(())
 }

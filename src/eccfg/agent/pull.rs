@@ -1,6 +1,6 @@
 //! Tries the node's servers in order until one can serve the pull.
 
-use ecconfigd_client::{PasswordSource, Remote};
+use ecconfigd_client::Remote;
 use ecconfigd_worktree::WorkingCopy;
 
 use super::assignment::checked_out;
@@ -11,10 +11,8 @@ use super::report::{is_watch_running, send_report};
 use super::state::AgentState;
 use super::traffic::MailCounters;
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
-use crate::Error;
 use crate::agent::node::identity::NodeIdentity;
-use crate::login::LoginAs;
-use crate::session::Session;
+use crate::agent::{AgentEvent, Context, Error, Login};
 
 /// Updates the working copy from the first server that can serve it. The node moves to an older revision only if no
 /// server has its current one, and then only with `--allow-older` or, in an automatic update, when a majority of the
@@ -23,26 +21,27 @@ use crate::session::Session;
 /// # Errors
 /// [`Error::Refused`] if the user has to act first, as on a conflict; [`Error::Rejected`] if the new files fail on
 /// this node, or failed earlier and the pull is manual; [`Error::Reload`] if the mail server does not reload.
-pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
-    let Some(update) = Update::prepare(session, mode)? else { return Ok(()) };
-    let login = if mode.is_automatic { LoginAs::Service } else { LoginAs::Reader };
-    let mut working_copy = working_copy_to_update(session)?;
+pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
+    let Some(update) = Update::prepare(context, mode)? else { return Ok(()) };
+    let login = if mode.is_automatic { Login::Service } else { Login::Reader };
+    let mut working_copy = working_copy_to_update(context)?;
     if mode.retries_rejected {
         let state = AgentState::load(&working_copy.paths.state);
         if state.rejection_of_commit(checked_out(&working_copy)?).is_some() {
-            check_own_commit(session, &working_copy)?;
+            check_own_commit(context, &working_copy)?;
         }
     }
     if mode.is_automatic
-        && !is_watch_running(session)
-        && let Some(counters) = MailCounters::of(session)
+        && !is_watch_running(context)
+        && let Some(counters) = MailCounters::of(context)
     {
         counters.read_once();
     }
-    let servers = session.servers(Some(&working_copy))?;
+    let servers = context.host.servers(&working_copy)?;
     let mut pull_with_failover = |older| {
-        let pull_from = |remote: &mut Remote| pull_from(&update, remote, &mut working_copy, older);
-        session.with_failover(&servers, login, pull_from).map(drop)
+        let pull_from =
+            &mut |remote: &mut Remote| pull_from(&update, remote, &mut working_copy, older);
+        context.host.with_failover(&servers, login, pull_from).map(drop)
     };
     let older = match mode {
         UpdateMode { allows_older: true, .. } => OlderRevision::Accepted,
@@ -57,14 +56,14 @@ pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
     match &result {
         Err(error) if error.is_server_specific() => {
             // An unproven release must not stay live because no server is reachable.
-            if let Some(alarm) = mode.is_automatic.then(|| monitor::check(session)).flatten() {
-                session.output.error(error.with_hints());
-                return alarm.revert(session);
+            if let Some(alarm) = mode.is_automatic.then(|| monitor::check(context)).flatten() {
+                context.emit(AgentEvent::Failed(error));
+                return alarm.revert(context);
             }
         }
         // `eccfg watch` does this in the background.
-        _ if is_watch_running(session) => {}
-        _ => _ = status::refresh(session),
+        _ if is_watch_running(context) => {}
+        _ => _ = status::refresh(context),
     }
     match result {
         // Already reported. Otherwise the timer would repeat the error every minute.
@@ -80,10 +79,10 @@ fn pull_from(
     working_copy: &mut WorkingCopy,
     older: OlderRevision,
 ) -> Result<(), Error> {
-    let session = update.session;
+    let context = update.context;
     let heads = match older {
         OlderRevision::AcceptedIfConfirmed => None,
-        _ => Some(newest_heads(session, remote, working_copy)?),
+        _ => Some(newest_heads(context, remote, working_copy, update.mode.skips_waves)?),
     };
     // Loaded after the poll, because building the report may change the state.
     let state_before = AgentState::load(&working_copy.paths.state);
@@ -94,11 +93,10 @@ fn pull_from(
         Ok(UpdateResult::UpToDate | UpdateResult::Postponed)
             | Err(Error::Rejected { is_repeat: true, .. } | Error::Older { .. })
     );
-    let has_node_login =
-        session.known_credentials().is_some_and(|login| login.source == PasswordSource::NodeKey);
-    let was_ignored = !has_node_login && matches!(NodeIdentity::load(&session.layout), Ok(Some(_)));
+    let has_node_login = context.host.has_node_login();
+    let was_ignored = !has_node_login && matches!(NodeIdentity::load(context.layout), Ok(Some(_)));
     if has_state_changed || !has_done_nothing || was_ignored {
-        send_report(session, remote, working_copy, has_node_login);
+        send_report(context, remote, working_copy, has_node_login);
     }
     result.map(drop)
 }

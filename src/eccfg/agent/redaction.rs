@@ -7,8 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use ecconfigd_momentum::masking::{MASK, mask_bytes};
 use ecconfigd_worktree::{SecretCache, WorkingCopyPaths};
 
-use crate::Error;
-use crate::session::Session;
+use crate::agent::{Context, Error};
 
 /// Shorter text matches too much by coincidence.
 const MIN_BYTES: usize = 3;
@@ -25,9 +24,11 @@ impl Redactor {
     ///
     /// # Errors
     /// [`Error::Worktree`] if they cannot be read. The text must then not be sent.
-    pub fn load(session: &Session) -> Result<Self, Error> {
-        let (node, used) =
-            (WorkingCopyPaths::of(&session.layout.working_copy())?, session.paths()?);
+    pub fn load(context: Context<'_>) -> Result<Self, Error> {
+        let (node, used) = (
+            WorkingCopyPaths::of(&context.layout.working_copy())?,
+            context.host.working_copy_paths()?,
+        );
         let mut plaintexts = SecretCache::of(&node).plaintexts()?;
         if used.tree != node.tree {
             plaintexts.extend(SecretCache::of(&used).plaintexts()?);

@@ -11,9 +11,7 @@ use super::rejection::quote_details;
 use super::restart;
 use super::shell::{ShellCommand, mail_server_command};
 use super::state::AgentState;
-use crate::Error;
-use crate::output::logging::log_to_journal;
-use crate::session::Session;
+use crate::agent::{AgentEvent, Context, Error};
 
 /// The console command that reloads the mail server by default.
 const REQUEST: &str = "config reload";
@@ -54,63 +52,49 @@ pub fn set_pending(paths: &WorkingCopyPaths, is_pending: bool) -> Result<(), Err
 ///
 /// # Errors
 /// If the node's settings cannot be read.
-pub fn reload_command(session: &Session) -> Result<Option<String>, Error> {
-    mail_server_command(session, VARIABLE, REQUEST)
+pub fn reload_command(context: Context<'_>) -> Result<Option<String>, Error> {
+    mail_server_command(context, VARIABLE, REQUEST)
 }
 
 /// Whether updates reload the mail server, which requires a reload command and that cluster.boot allows it.
 ///
 /// # Errors
 /// If the node's settings cannot be read.
-pub fn is_enabled(session: &Session) -> Result<bool, Error> {
+pub fn is_enabled(context: Context<'_>) -> Result<bool, Error> {
     let is_disabled = |boot: ClusterBoot| !boot.reload_config_on_update;
-    Ok(!session.cluster_boot()?.is_some_and(is_disabled) && reload_command(session)?.is_some())
+    Ok(!context.cluster_boot()?.is_some_and(is_disabled) && reload_command(context)?.is_some())
 }
 
-pub fn warn_of_missing_command(session: &Session) {
-    session.output.warn(format_args!(
-        "the mail server was not reloaded because ec_console is not installed\n\
-         hint: to use another command, set {VARIABLE} in {}",
-        session.layout.environment().display()
-    ));
-}
-
-pub fn warn_of_failed_revert(session: &Session, failure: &NodeFailure) {
-    session.output.warn(format_args!(
-        "the mail server also failed to reload the previous files{}\n\
-         note: the next pull retries the reload",
-        quote_details(failure)
-    ));
+pub fn warn_of_missing_command(context: Context<'_>) {
+    context.emit(AgentEvent::NoReloadCommand { variable: VARIABLE });
 }
 
 /// Reports that an interrupted update was reverted. The mail server may have read the new files, so it is reloaded
 /// without waiting for a server. If that fails, the next pull retries.
-pub fn recover_from_interrupted_trial(session: &Session, working_copy: &WorkingCopy) {
-    let message = "reverted an update that was interrupted before it passed its checks";
-    session.output.warn(message);
-    log_to_journal(message);
-    if let Err(error) = reload_previous_files(session, working_copy) {
-        session.output.warn(format_args!("cannot reload the previous files: {error}"));
+pub fn recover_from_interrupted_trial(context: Context<'_>, working_copy: &WorkingCopy) {
+    context.emit(AgentEvent::InterruptedUpdateReverted);
+    if let Err(error) = reload_previous_files(context, working_copy) {
+        context.emit(AgentEvent::RecoveryReloadFailed(&error));
     }
 }
 
-fn reload_previous_files(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
+fn reload_previous_files(context: Context<'_>, working_copy: &WorkingCopy) -> Result<(), Error> {
     let (paths, state) = (&working_copy.paths, AgentState::load(&working_copy.paths.state));
-    if !state.memory.reload_pending || !is_enabled(session)? {
+    if !state.memory.reload_pending || !is_enabled(context)? {
         return Ok(());
     }
     if state.memory.may_have_restarted {
         restart::renew(paths)?;
     }
-    if let Some(mail_server) = MailServer::of(session)?
-        && may_load_node_files(session)?
+    if let Some(mail_server) = MailServer::of(context)?
+        && may_load_node_files(context)?
     {
         let restarts = state.memory.may_have_restarted && restart::is_pending(paths);
         match mail_server.load(restarts) {
             Ok(()) if restarts && mail_server.can_restart() => restart::clear(paths)?,
             Ok(()) => {}
             Err(failure) => {
-                warn_of_failed_revert(session, &failure);
+                context.emit(AgentEvent::RevertReloadFailed(&failure));
                 return Ok(());
             }
         }
@@ -124,14 +108,14 @@ fn reload_previous_files(session: &Session, working_copy: &WorkingCopy) -> Resul
 ///
 /// # Errors
 /// If the working copy or the node's settings cannot be read.
-pub fn may_load_node_files(session: &Session) -> Result<bool, Error> {
-    let paths = WorkingCopyPaths::of(&session.layout.working_copy())?;
+pub fn may_load_node_files(context: Context<'_>) -> Result<bool, Error> {
+    let paths = WorkingCopyPaths::of(&context.layout.working_copy())?;
     let Some(working_copy) = WorkingCopy::open(&paths)? else { return Ok(true) };
     let (state, current) = (AgentState::load(&paths.state), Some(checked_out(&working_copy)?));
     if state.memory.installed == current {
         return Ok(true);
     }
-    let check = TreeCheck::of(session, &working_copy)?;
+    let check = TreeCheck::of(context, &working_copy)?;
     let is_own_commit = !state.has_rollouts && !state.memory.has_unproven_files;
     Ok((state.memory.last_stable == current || is_own_commit)
         && check.is_none_or(|check| check.validate(&paths.tree).is_ok()))
@@ -141,10 +125,10 @@ pub fn may_load_node_files(session: &Session) -> Result<bool, Error> {
 ///
 /// # Errors
 /// [`Error::Reload`] if the command fails.
-pub fn run_hook(session: &Session, line: &str, changed: &[String]) -> Result<(), Error> {
+pub fn run_hook(context: Context<'_>, line: &str, changed: &[String]) -> Result<(), Error> {
     let input = changed.join("\n") + "\n";
     let command =
-        ShellCommand { input: input.as_bytes(), ..ShellCommand::new(session, "hook", line) };
+        ShellCommand { input: input.as_bytes(), ..ShellCommand::new(context, "hook", line) };
     let result = command.run(|output| output.status.success());
     result.map_err(|failure| ReloadError::Hook(failure.at_stage(FailureStage::Hook)))?;
     Ok(())

@@ -19,22 +19,23 @@ use super::reload::reload_command;
 use super::restart::pending_restart;
 use super::state::{AgentState, ids};
 use super::traffic;
-use crate::Error;
 use crate::agent::node::identity::NodeIdentity;
 use crate::agent::node::profile::{custom_profile, own_profile};
-use crate::connection::best_effort::report_status;
-use crate::session::Session;
+use crate::agent::{Context, Error};
 
 /// The report as query parameters. Empty for any working copy other than the node's own.
-pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Result<String, Error> {
-    let Some(node) = own_name(session, working_copy)? else { return Ok(String::new()) };
-    Ok(report_parameters(session, working_copy, &node)?.unwrap_or_default())
+pub fn status_parameters(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+) -> Result<String, Error> {
+    let Some(node) = own_name(context, working_copy)? else { return Ok(String::new()) };
+    Ok(report_parameters(context, working_copy, &node)?.unwrap_or_default())
 }
 
 /// The report of the node's own working copy. `None` during an update, when it is not yet known which release the
 /// node will end up with.
 pub fn report_parameters(
-    session: &Session,
+    context: Context<'_>,
     working_copy: &WorkingCopy,
     node: &str,
 ) -> Result<Option<String>, Error> {
@@ -44,13 +45,13 @@ pub fn report_parameters(
     if paths.is_updating() || memory.trial.is_some() {
         return Ok(None);
     }
-    let boot = session.cluster_boot()?;
+    let boot = context.cluster_boot()?;
     // An invalid `environment` file is reported as the node's failure.
     let reloads = boot.as_ref().is_none_or(|boot| boot.reload_config_on_update)
-        && !matches!(reload_command(session), Ok(None));
+        && !matches!(reload_command(context), Ok(None));
     let updates = match boot {
         Some(boot) if boot.autoupdate == AutoUpdate::Never => UpdateMethod::Manual,
-        _ if is_watch_running(session) => UpdateMethod::Watch,
+        _ if is_watch_running(context) => UpdateMethod::Watch,
         _ => UpdateMethod::Timer,
     };
     let agent = memory.report(current, reloads, updates);
@@ -75,7 +76,7 @@ pub fn report_parameters(
     let line = |text: String| sanitize(text.as_bytes());
     // An unreadable `environment` file is reported as the node's failure.
     let (search_path, main_file) =
-        own_profile(session).map(|own| custom_profile(&own, node)).unwrap_or_default();
+        own_profile(context).map(|own| custom_profile(&own, node)).unwrap_or_default();
     let report = NodeReport {
         node: node.to_owned(),
         instance: Some(paths.instance()?),
@@ -99,32 +100,43 @@ pub fn report_parameters(
         agent: Some(Box::new(agent)),
         search_path,
         main_file,
-        traffic: traffic::report(session, record.traffic).map(Box::new),
+        traffic: traffic::report(context, record.traffic).map(Box::new),
     };
     Ok(Some(report.to_query()))
+}
+
+/// Reports this node's status, if a server responds quickly.
+///
+/// # Errors
+/// [`Error::File`] if the node's status cannot be read.
+pub fn report_status(context: Context<'_>, working_copy: &WorkingCopy) -> Result<(), Error> {
+    if context.is_node() {
+        context.host.try_report(working_copy, status_parameters(context, working_copy)?);
+    }
+    Ok(())
 }
 
 /// Sends the report to the server of `remote`. Servers ignore a report that is sent with a password for a node that
 /// has a key, so unless `has_node_login` is set, such a node opens another connection. A failure is only logged.
 pub fn send_report(
-    session: &Session,
+    context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
     has_node_login: bool,
 ) {
     let mut send = || -> Result<(), Error> {
-        let node_status = status_parameters(session, working_copy)?;
+        let node_status = status_parameters(context, working_copy)?;
         if node_status.is_empty() {
             return Ok(());
         }
         let (names, etag, wait) = (&working_copy.subclusters(), None, Duration::ZERO);
         let query = HeadsQuery { names, etag, wait, node_status: &node_status };
-        match NodeIdentity::load(&session.layout)?.filter(|_| !has_node_login) {
+        match NodeIdentity::load(context.layout)?.filter(|_| !has_node_login) {
             None => remote.poll_heads(&query)?,
             Some(identity) => {
                 let credentials = Credentials::for_node(&identity.name);
                 let server = std::slice::from_ref(remote.address());
-                let mut remote = Remote::connect(server, session.tls(&credentials)?)?;
+                let mut remote = Remote::connect(server, context.host.tls(&credentials)?)?;
                 remote.log_in(&credentials);
                 remote.poll_heads(&query)?
             }
@@ -137,54 +149,57 @@ pub fn send_report(
 }
 
 /// Lets other commands see that `eccfg watch` is running, until the result is dropped. `None` before the bootstrap.
-pub fn announce_watch(session: &Session) -> Option<File> {
-    File::open(session.layout.eccfg()).ok().filter(|directory| directory.lock_shared().is_ok())
+pub fn announce_watch(context: Context<'_>) -> Option<File> {
+    File::open(context.layout.eccfg()).ok().filter(|directory| directory.lock_shared().is_ok())
 }
 
 /// Whether any process has called [`announce_watch`], including this one.
-pub fn is_watch_running(session: &Session) -> bool {
-    File::open(session.layout.eccfg())
+pub fn is_watch_running(context: Context<'_>) -> bool {
+    File::open(context.layout.eccfg())
         .is_ok_and(|directory| matches!(directory.try_lock(), Err(TryLockError::WouldBlock)))
 }
 
 /// The node's name, if this is its own working copy. Any other one gets the newest release and sends no report.
-pub fn own_name(session: &Session, working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
-    match is_node_working_copy(session, working_copy)? {
-        true => known_name(session),
+pub fn own_name(context: Context<'_>, working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
+    match is_node_working_copy(context, working_copy)? {
+        true => known_name(context),
         false => Ok(None),
     }
 }
 
 /// Whether this is the node's own working copy, as opposed to a checkout or one created elsewhere with `--wc`.
-pub fn is_node_working_copy(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
-    if session.user.is_some() {
+pub fn is_node_working_copy(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+) -> Result<bool, Error> {
+    if !context.is_node() {
         return Ok(false);
     }
     if !working_copy.paths.is_explicit {
         return Ok(true);
     }
-    let node_paths = WorkingCopyPaths::of(&session.layout.working_copy())?;
+    let node_paths = WorkingCopyPaths::of(&context.layout.working_copy())?;
     Ok(working_copy.paths.tree == node_paths.tree)
 }
 
 /// The name that servers know the node by: the name in its key, or else the configured name if valid.
-pub fn known_name(session: &Session) -> Result<Option<String>, Error> {
-    match NodeIdentity::load(&session.layout) {
+pub fn known_name(context: Context<'_>) -> Result<Option<String>, Error> {
+    match NodeIdentity::load(context.layout) {
         Ok(Some(identity)) => Ok(Some(identity.name)),
-        _ => node_name(session),
+        _ => node_name(context),
     }
 }
 
 /// The configured node name, if it is valid.
-pub fn node_name(session: &Session) -> Result<Option<String>, Error> {
-    configured_name(session).map(|name| Some(name).filter(|name| is_node_name(name)))
+pub fn node_name(context: Context<'_>) -> Result<Option<String>, Error> {
+    configured_name(context).map(|name| Some(name).filter(|name| is_node_name(name)))
 }
 
 /// The node name in cluster.boot, or else the short host name.
-pub fn configured_name(session: &Session) -> Result<String, Error> {
+pub fn configured_name(context: Context<'_>) -> Result<String, Error> {
     let host = nix::unistd::gethostname().unwrap_or_default();
     let host = host.to_string_lossy();
-    let boot = session.cluster_boot()?;
+    let boot = context.cluster_boot()?;
     let short_host = || host.split('.').next().unwrap_or_default().to_owned();
     Ok(boot.map_or_else(short_host, |boot| boot.node_name(&host).to_owned()))
 }
@@ -214,8 +229,8 @@ fn one_line(failure: &NodeFailure) -> String {
 ///
 /// # Errors
 /// [`Error::Worktree`] if the working copy cannot be read.
-pub fn report_end_of_conflict(session: &Session) -> Result<(), Error> {
-    let working_copy = session.working_copy()?;
+pub fn report_end_of_conflict(context: Context<'_>) -> Result<(), Error> {
+    let working_copy = context.host.open_working_copy()?;
     let record = AgentState::load(&working_copy.paths.state);
     if record.failure.is_some() && !is_blocked(&working_copy)? {
         AgentState::update_if_possible(&working_copy.paths.state, |record| {
@@ -224,7 +239,7 @@ pub fn report_end_of_conflict(session: &Session) -> Result<(), Error> {
                 handled.obstacle.take_if(|obstacle| *obstacle == Obstacle::Blocked);
             }
         });
-        report_status(session, &working_copy)?;
+        report_status(context, &working_copy)?;
     }
     Ok(())
 }

@@ -16,12 +16,10 @@ use serde::{Deserialize, Serialize};
 
 use super::reload::reload_command;
 use super::state::{AgentState, ids};
-use crate::Error;
 use crate::agent::node::changed_options::may_need_restart;
 use crate::agent::node::profile::own_profile;
 use crate::agent::node::site::CommittedFiles;
-use crate::output::logging::log_to_journal;
-use crate::session::Session;
+use crate::agent::{AgentEvent, Context, Error};
 
 const MAX_LISTED: usize = 5;
 
@@ -52,51 +50,40 @@ pub struct PendingRestart {
 
 /// Records the changes that need a restart, and warns about them unless the node is about to restart the mail server.
 /// A failure here does not fail the update.
-pub fn record(session: &Session, working_copy: &WorkingCopy, change: &Change, warns: bool) {
-    if session.user.is_some() {
+pub fn record(context: Context<'_>, working_copy: &WorkingCopy, change: &Change, warns: bool) {
+    if !context.is_node() {
         return;
     }
     let pending = timed("find changes that need a restart", || {
-        PendingRestart::after(session, working_copy, change)
+        PendingRestart::after(context, working_copy, change)
     });
     let pending = match pending {
         Ok(Some(pending)) => pending,
         Ok(None) => return,
-        Err(error) => return warn_check_failed(session, &error),
+        Err(error) => return context.emit(AgentEvent::RestartUnknown(&error)),
     };
     for reason in pending.reasons().into_iter().filter(|_| warns) {
-        let message = format!("restart the mail server to apply {reason}");
-        session.output.warn(&message);
-        log_to_journal(&message);
+        context.emit(AgentEvent::RestartNeeded { reason: &reason });
     }
     let pending = Some(pending).filter(|pending| !pending.reasons().is_empty());
     if let Err(error) =
         AgentState::update(&working_copy.paths.state, |record| record.restart = pending)
     {
-        let message = "cannot record the pending restart, so `eccfg nodes` will not show it";
-        session.output.warn(format_args!("{message}: {error}"));
+        context.emit(AgentEvent::RestartNotRecorded(&error));
     }
 }
 
-/// Prints the changes that would need a restart after a pull.
-pub fn preview(session: &Session, working_copy: &WorkingCopy, change: &Change) {
-    if session.user.is_some() {
+/// Reports the changes that would need a restart after a pull.
+pub fn preview(context: Context<'_>, working_copy: &WorkingCopy, change: &Change) {
+    if !context.is_node() {
         return;
     }
-    match PendingRestart::after(session, working_copy, change) {
+    match PendingRestart::after(context, working_copy, change) {
         Ok(pending) => pending.iter().flat_map(PendingRestart::reasons).for_each(|reason| {
-            session
-                .output
-                .info(format_args!("The mail server would need a restart to apply {reason}."));
+            context.emit(AgentEvent::WouldNeedRestart { reason: &reason });
         }),
-        Err(error) => warn_check_failed(session, &error),
+        Err(error) => context.emit(AgentEvent::RestartUnknown(&error)),
     }
-}
-
-fn warn_check_failed(session: &Session, error: &Error) {
-    session.output.warn(format_args!(
-        "cannot determine whether this change needs a restart of the mail server: {error}"
-    ));
 }
 
 /// If `change` needs a restart, the record that applies once the mail server has been restarted and the change is
@@ -105,11 +92,11 @@ fn warn_check_failed(session: &Session, error: &Error) {
 /// # Errors
 /// If a repository or the node's settings cannot be read.
 pub fn after_revert(
-    session: &Session,
+    context: Context<'_>,
     working_copy: &WorkingCopy,
     change: &Change,
 ) -> Result<Option<PendingRestart>, Error> {
-    let pending = PendingRestart::after(session, working_copy, change)?;
+    let pending = PendingRestart::after(context, working_copy, change)?;
     let pending = pending.filter(|pending| !pending.reasons().is_empty());
     Ok(pending.map(|pending| PendingRestart { commits: ids(&change.after), ..pending }))
 }
@@ -161,12 +148,12 @@ impl PendingRestart {
 
     /// The record to store after a change. `None` if the change does not affect it, or there is no mail server.
     fn after(
-        session: &Session,
+        context: Context<'_>,
         working_copy: &WorkingCopy,
         change: &Change,
     ) -> Result<Option<Self>, Error> {
         let has_options = may_need_restart(working_copy, &change.before, &change.after)?;
-        if !has_options && change.new_directory.is_none() || reload_command(session)?.is_none() {
+        if !has_options && change.new_directory.is_none() || reload_command(context)?.is_none() {
             return Ok(None);
         }
         let mut pending = Self::read(&working_copy.paths).unwrap_or_else(|| Self {
@@ -177,7 +164,7 @@ impl PendingRestart {
         });
         pending.since = change.moment.clone();
         if has_options {
-            pending.options = pending.changed_options(session, working_copy, change)?;
+            pending.options = pending.changed_options(context, working_copy, change)?;
         }
         if let Some(directory) = &change.new_directory {
             pending.directory = Some(directory.clone());
@@ -188,7 +175,7 @@ impl PendingRestart {
     /// The options that differ from when the mail server started. An option that was changed back is not listed.
     fn changed_options(
         &self,
-        session: &Session,
+        context: Context<'_>,
         working_copy: &WorkingCopy,
         change: &Change,
     ) -> Result<Vec<String>, Error> {
@@ -197,7 +184,7 @@ impl PendingRestart {
             // The repositories may have been recreated since.
             .or_else(|_| CommittedFiles::at(working_copy, &change.before))?;
         let after = CommittedFiles::at(working_copy, &change.after)?;
-        let needed = before.restarts(&after, &own_profile(session)?)?;
+        let needed = before.restarts(&after, &own_profile(context)?)?;
         let text = |needed: &RestartNeeded| {
             let RestartNeeded { file, line, option, .. } = needed;
             printable(format!("{option} ({file}:{line})").as_bytes()).to_string()

@@ -13,9 +13,8 @@ use ecconfigd_worktree::{Checkout, SecretCache, UncachedSecret, WorkingCopy, Wor
 use git2::Oid;
 
 use super::report::is_node_working_copy;
-use crate::Error;
 use crate::agent::node::identity::NodeIdentity;
-use crate::session::Session;
+use crate::agent::{Context, Error};
 
 /// Maximum number of secrets that an error lists.
 const MAX_LISTED: usize = 3;
@@ -32,12 +31,12 @@ pub struct NeededSecrets<'a> {
 /// # Errors
 /// If the working copy cannot be read.
 pub fn needed_for<'a>(
-    session: &Session,
+    context: Context<'_>,
     working_copy: &'a WorkingCopy,
     commits: &[Oid],
 ) -> Result<Vec<NeededSecrets<'a>>, Error> {
     let mut needed = Vec::new();
-    if is_node_working_copy(session, working_copy)? {
+    if is_node_working_copy(context, working_copy)? {
         for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
             let secrets = working_copy.secrets().uncached(checkout, commit)?;
             needed.extend((!secrets.is_empty()).then_some(NeededSecrets {
@@ -55,11 +54,11 @@ pub fn needed_for<'a>(
 /// # Errors
 /// If the working copy cannot be read.
 pub fn needed_now<'a>(
-    session: &Session,
+    context: Context<'_>,
     working_copy: &'a WorkingCopy,
 ) -> Result<Vec<NeededSecrets<'a>>, Error> {
     let heads: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
-    let mut needed = needed_for(session, working_copy, &heads)?;
+    let mut needed = needed_for(context, working_copy, &heads)?;
     // After a commit that the server has rebased, the head is a placeholder that no server knows.
     for NeededSecrets { checkout, commit, secrets } in &mut needed {
         let files = checkout.files(checkout.upstream())?;
@@ -78,7 +77,7 @@ pub fn needed_now<'a>(
 /// # Errors
 /// [`Error::Refused`] if the node is denied a secret, or an error for which another server may succeed.
 pub fn fetch(
-    session: &Session,
+    context: Context<'_>,
     remote: &mut Remote,
     (_lock, working_copy): (&WorkingCopyLock, &WorkingCopy),
     needed: &[NeededSecrets<'_>],
@@ -86,7 +85,7 @@ pub fn fetch(
     let cache = SecretCache::of(&working_copy.paths);
     for needed in needed {
         let subcluster = &needed.checkout.subcluster;
-        let denial = match fetch_with_key(session, remote, &cache, needed) {
+        let denial = match fetch_with_key(context, remote, &cache, needed) {
             Ok(Some(true)) => continue,
             Ok(Some(false)) => None,
             Ok(None) => Some(needed.denial(None)),
@@ -105,15 +104,15 @@ pub fn fetch(
 
 /// Returns whether the files are secrets, or `None` if the node has no key.
 fn fetch_with_key(
-    session: &Session,
+    context: Context<'_>,
     remote: &Remote,
     cache: &SecretCache,
     NeededSecrets { checkout, commit, secrets }: &NeededSecrets<'_>,
 ) -> Result<Option<bool>, Error> {
-    let Some(identity) = NodeIdentity::load(&session.layout)? else { return Ok(None) };
+    let Some(identity) = NodeIdentity::load(context.layout)? else { return Ok(None) };
     let credentials = Credentials::for_node(&identity.name);
     let mut remote =
-        Remote::connect(std::slice::from_ref(remote.address()), session.tls(&credentials)?)?;
+        Remote::connect(std::slice::from_ref(remote.address()), context.host.tls(&credentials)?)?;
     remote.log_in(&credentials);
     let paths: Vec<String> =
         secrets.iter().map(|secret| String::from_utf8_lossy(&secret.path).into()).collect();

@@ -21,8 +21,7 @@ use nix::unistd::Pid;
 use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::redaction::Redactor;
-use crate::Error;
-use crate::session::Session;
+use crate::agent::{Context, Error};
 
 /// A command that runs longer is killed, along with its process group.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -40,8 +39,8 @@ const SHELL: &str = "/bin/sh";
 const SETSID: &str = "/usr/bin/setsid";
 
 /// The shell command that sends `request` to the mail server's console. `CONTROL` overrides the socket.
-pub fn console_command(session: &Session, request: &str) -> Result<String, Error> {
-    let socket = session.variable("CONTROL")?.unwrap_or_else(|| CONSOLE.to_owned());
+pub fn console_command(context: Context<'_>, request: &str) -> Result<String, Error> {
+    let socket = context.variable("CONTROL")?.unwrap_or_else(|| CONSOLE.to_owned());
     // Quoting fails only for a NUL, which a variable cannot contain.
     let socket = shlex::try_quote(&socket).unwrap_or_default();
     Ok(format!("{CONSOLE_PROGRAM} {socket} {request}"))
@@ -50,28 +49,28 @@ pub fn console_command(session: &Session, request: &str) -> Result<String, Error
 /// The command in `variable`, or else the one that sends `request` to the mail server's console. `None` if the
 /// variable is empty and the console is not installed.
 pub fn mail_server_command(
-    session: &Session,
+    context: Context<'_>,
     variable: &str,
     request: &str,
 ) -> Result<Option<String>, Error> {
-    match session.variable(variable)?.filter(|command| !command.trim().is_empty()) {
+    match context.variable(variable)?.filter(|command| !command.trim().is_empty()) {
         Some(command) => Ok(Some(command)),
-        None if has_program(session, CONSOLE_PROGRAM) => {
-            console_command(session, request).map(Some)
+        None if has_program(context, CONSOLE_PROGRAM) => {
+            console_command(context, request).map(Some)
         }
         None => Ok(None),
     }
 }
 
-/// Whether one of the mail server's programs is installed. A user's session never runs them.
-pub fn has_program(session: &Session, name: &str) -> bool {
-    session.user.is_none()
-        && env::split_paths(&session.search_path()).any(|directory| directory.join(name).exists())
+/// Whether one of the mail server's programs is installed. A user's checkout never runs them.
+pub fn has_program(context: Context<'_>, name: &str) -> bool {
+    context.is_node()
+        && env::split_paths(&context.search_path()).any(|directory| directory.join(name).exists())
 }
 
 /// A command line for `sh`.
 pub struct ShellCommand<'a> {
-    pub session: &'a Session,
+    pub context: Context<'a>,
     /// Names the step in the output of `--debug`.
     pub purpose: &'a str,
     pub line: &'a str,
@@ -88,12 +87,12 @@ pub struct CommandFailure(Box<NodeFailure>);
 
 impl CommandFailure {
     /// The output is redacted here, because it is stored, logged and reported to the servers.
-    fn new(session: &Session, command: &str, cause: CommandFailureCause) -> Self {
+    fn new(context: Context<'_>, command: &str, cause: CommandFailureCause) -> Self {
         let mut failure = NodeFailure { command: command.to_owned(), ..NodeFailure::default() };
         match cause {
             CommandFailureCause::Exited(Output { status, stdout, stderr }) => {
                 (failure.exit_status, failure.signal) = (status.code(), status.signal());
-                let streams = match Redactor::load(session) {
+                let streams = match Redactor::load(context) {
                     Ok(redactor) => [stdout, stderr].map(|stream| redactor.redact(&stream)),
                     Err(error) => [format!("cannot redact the output: {error}").into(), Vec::new()],
                 };
@@ -132,8 +131,8 @@ impl From<io::Error> for CommandFailureCause {
 
 impl<'a> ShellCommand<'a> {
     /// Creates a command with no input and a two-minute timeout.
-    pub fn new(session: &'a Session, purpose: &'a str, line: &'a str) -> Self {
-        Self { session, purpose, line, input: b"", variable: None, time_limit: TIMEOUT }
+    pub fn new(context: Context<'a>, purpose: &'a str, line: &'a str) -> Self {
+        Self { context, purpose, line, input: b"", variable: None, time_limit: TIMEOUT }
     }
 
     /// Returns when the command exits, even if a daemon that it started still has its output open.
@@ -143,14 +142,14 @@ impl<'a> ShellCommand<'a> {
             Ok(output) => CommandFailureCause::Exited(with_sandbox_hint(self.line, output)),
             Err(cause) => cause,
         };
-        Err(CommandFailure::new(self.session, self.line, cause))
+        Err(CommandFailure::new(self.context, self.line, cause))
     }
 
     fn output(&self) -> Result<Output, CommandFailureCause> {
         let stdin = MemoryFile::new(self.input)?;
         let (stdout, stderr) = (MemoryFile::new(b"")?, MemoryFile::new(b"")?);
         let mut shell = detached_shell();
-        shell.args(["-c", self.line]).env("PATH", self.session.search_path()).envs(self.variable);
+        shell.args(["-c", self.line]).env("PATH", self.context.search_path()).envs(self.variable);
         // The mail server does not need the password, and might disclose it.
         shell.env_remove(PASSWORD_VARIABLE).env_remove(TOKEN_VARIABLE);
         // The current directory may have been replaced by the update.

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::probe::ProbeGuard;
 use super::restart::PendingRestart;
-use crate::Error;
+use crate::agent::Error;
 
 const FILE: &str = "state.json";
 /// The format of this file, and of everything else that eccfg stores for a node's working copy.

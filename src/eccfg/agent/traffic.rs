@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::shell::ShellCommand;
 use super::state::AgentState;
-use crate::session::Session;
+use crate::agent::{AgentEvent, Context};
 
 /// The command that prints the counters. It has no default, because Momentum's manual warns that frequent calls of its
 /// console command `summary` can make the watchdog restart a busy mail server.
@@ -50,7 +50,7 @@ struct StoredHistory {
 
 /// The counters of this node's mail server.
 pub struct MailCounters<'a> {
-    session: &'a Session,
+    context: Context<'a>,
     /// The state directory of the node's own working copy.
     directory: PathBuf,
     command: String,
@@ -59,11 +59,11 @@ pub struct MailCounters<'a> {
 
 impl<'a> MailCounters<'a> {
     /// `None` if the node has no counters. An invalid `environment` file is reported as the node's failure.
-    pub fn of(session: &'a Session) -> Option<Self> {
-        let command = session.variable(VARIABLE).ok()?.filter(|line| !line.trim().is_empty())?;
-        let directory = WorkingCopyPaths::of(&session.layout.working_copy()).ok()?.state;
+    pub fn of(context: Context<'a>) -> Option<Self> {
+        let command = context.variable(VARIABLE).ok()?.filter(|line| !line.trim().is_empty())?;
+        let directory = WorkingCopyPaths::of(&context.layout.working_copy()).ok()?.state;
         let demand = AgentState::load(&directory).traffic;
-        Some(Self { session, directory, command, demand })
+        Some(Self { context, directory, command, demand })
     }
 
     /// Takes the reading for the report of a timer's run.
@@ -101,7 +101,7 @@ impl<'a> MailCounters<'a> {
         if let Err(error) = &reading
             && before.error().is_none()
         {
-            self.session.output.warn(format_args!("cannot read the traffic counters: {error}"));
+            self.context.emit(AgentEvent::CountersUnreadable { cause: error });
         }
         self.update(|history| {
             history.record(start, reading);
@@ -122,7 +122,7 @@ impl<'a> MailCounters<'a> {
     fn read(&self, time_limit: Duration) -> Result<CounterReading, String> {
         let line = &self.command;
         let command =
-            ShellCommand { time_limit, ..ShellCommand::new(self.session, "metrics", line) };
+            ShellCommand { time_limit, ..ShellCommand::new(self.context, "metrics", line) };
         // The command line is left out, because a long one would crowd out the cause.
         let reading = match command.run(|output| output.status.success()) {
             Ok(output) => {
@@ -180,8 +180,8 @@ impl<'a> MailCounters<'a> {
 }
 
 /// The periodic task of `eccfg watch`. Returns the delay before its next run.
-pub fn sample(session: &Session) -> Duration {
-    match MailCounters::of(session) {
+pub fn sample(context: Context<'_>) -> Duration {
+    match MailCounters::of(context) {
         Some(counters) => {
             let interval = counters.demand.sample_interval();
             let (start, remaining) = (Instant::now(), counters.read_after(interval));
@@ -196,10 +196,10 @@ pub fn sample(session: &Session) -> Duration {
 /// # Errors
 /// Those of `reload`.
 pub fn around_reload<E>(
-    session: &Session,
+    context: Context<'_>,
     reload: impl FnOnce() -> Result<(), E>,
 ) -> Result<(), E> {
-    let Some(counters) = MailCounters::of(session) else {
+    let Some(counters) = MailCounters::of(context) else {
         return reload();
     };
     let (start, history) = (Instant::now(), counters.load());
@@ -219,8 +219,8 @@ pub fn around_reload<E>(
 }
 
 /// The traffic for the node's report.
-pub fn report(session: &Session, demand: TrafficDemand) -> Option<TrafficReport> {
-    let Some(counters) = MailCounters::of(session) else {
+pub fn report(context: Context<'_>, demand: TrafficDemand) -> Option<TrafficReport> {
+    let Some(counters) = MailCounters::of(context) else {
         let error = Some(format!("gates need counters, but {VARIABLE} is not set"));
         return demand.has_gates.then(|| TrafficReport { error, ..TrafficReport::default() });
     };

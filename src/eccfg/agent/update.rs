@@ -14,9 +14,8 @@ use super::heads::{confirmed_heads, newest_heads};
 use super::report::is_node_working_copy;
 use super::run::{self, RunEnd};
 use super::state::AgentState;
-use crate::Error;
 use crate::agent::node::settings::node_settings;
-use crate::session::Session;
+use crate::agent::{AgentEvent, Context, Error, lock};
 
 /// How to update the working copy. The default is `eccfg pull` without options.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,6 +31,8 @@ pub struct UpdateMode {
     pub allows_older: bool,
     /// Whether to retry a revision that this node has rejected.
     pub retries_rejected: bool,
+    /// Whether to pull the latest revision even if its rollout has not reached this node.
+    pub skips_waves: bool,
 }
 
 /// The result of a successful update.
@@ -55,7 +56,7 @@ pub enum OlderRevision {
 
 /// An update of an existing working copy.
 pub struct Update<'a> {
-    pub session: &'a Session,
+    pub context: Context<'a>,
     pub mode: UpdateMode,
     boot: Option<ClusterBoot>,
     /// Whether the last run ended on an unproven release or with a revert, so that a health check is due soon.
@@ -66,12 +67,12 @@ pub struct Update<'a> {
 
 impl<'a> Update<'a> {
     /// Reads cluster.boot. Returns `None` if this is an automatic update and cluster.boot forbids those.
-    pub fn prepare(session: &'a Session, mode: UpdateMode) -> Result<Option<Self>, Error> {
+    pub fn prepare(context: Context<'a>, mode: UpdateMode) -> Result<Option<Self>, Error> {
         let (is_watched, probe_failure) = Default::default();
         let update =
-            Self { session, mode, boot: session.cluster_boot()?, is_watched, probe_failure };
+            Self { context, mode, boot: context.cluster_boot()?, is_watched, probe_failure };
         if update.mode.is_automatic && update.autoupdate() == AutoUpdate::Never {
-            session.output.info("Skipped the update: cluster.boot has autoupdate=false.");
+            context.emit(AgentEvent::AutomaticUpdatesOff);
             return Ok(None);
         }
         Ok(Some(update))
@@ -83,8 +84,7 @@ impl<'a> Update<'a> {
 
     /// Whether cluster.boot allows reloading the mail server.
     pub fn reloads(&self) -> bool {
-        self.session.user.is_none()
-            && self.boot.as_ref().is_none_or(|boot| boot.reload_config_on_update)
+        self.context.is_node() && self.boot.as_ref().is_none_or(|boot| boot.reload_config_on_update)
     }
 
     /// Updates the working copy. `heads` is the server's latest response; without it, the server is polled.
@@ -104,8 +104,8 @@ impl<'a> Update<'a> {
         // Done last, so that it does not delay a new revision.
         if self.mode.is_automatic
             && !result.as_ref().is_err_and(Error::is_server_specific)
-            && is_node_working_copy(self.session, working_copy)?
-            && let Err(error) = save_edits(self.session, remote, working_copy)
+            && is_node_working_copy(self.context, working_copy)?
+            && let Err(error) = save_edits(self.context, remote, working_copy)
         {
             tracing::debug!("cannot upload the patch of local changes: {error}");
         }
@@ -127,8 +127,10 @@ impl<'a> Update<'a> {
             let is_confirmed = heads.is_none() && older == OlderRevision::AcceptedIfConfirmed;
             let heads = match heads.take() {
                 Some(heads) => heads,
-                None if is_confirmed => confirmed_heads(self.session, remote, working_copy)?,
-                None => newest_heads(self.session, remote, working_copy)?,
+                None if is_confirmed => {
+                    confirmed_heads(self.context, remote, working_copy, self.mode.skips_waves)?
+                }
+                None => newest_heads(self.context, remote, working_copy, self.mode.skips_waves)?,
             };
             let mut response = ServerAssignment::new(remote, working_copy, heads, &state.memory)?;
             response.is_confirmed = is_confirmed;
@@ -157,25 +159,25 @@ impl<'a> Update<'a> {
         restore_after: Option<u32>,
     ) -> Result<bool, Error> {
         let Some(seconds) = restore_after else { return Ok(false) };
-        if !self.mode.is_automatic || !is_node_working_copy(self.session, working_copy)? {
+        if !self.mode.is_automatic || !is_node_working_copy(self.context, working_copy)? {
             return Ok(false);
         }
         let quiet_time = Duration::from_secs(seconds.into());
-        if let Err(error) = restore_files(self.session, working_copy, quiet_time, self.reloads()) {
-            self.session.output.warn(format_args!("cannot revert an uncommitted change: {error}"));
+        if let Err(error) = restore_files(self.context, working_copy, quiet_time, self.reloads()) {
+            self.context.emit(AgentEvent::DriftNotReverted(&error));
         }
         Ok(true)
     }
 
     /// Locks the working copy, and reopens it if necessary. `None` if the update is skipped instead.
     pub fn lock(&self, working_copy: &mut WorkingCopy) -> Result<Option<WorkingCopyLock>, Error> {
-        let lock = self.session.lock_opened(working_copy, self.mode.skips_if_locked)?;
+        let lock = lock::acquire_opened(self.context, working_copy, self.mode.skips_if_locked)?;
         self.follow_cluster_boot(working_copy)?;
         Ok(lock)
     }
 
     pub fn follow_cluster_boot(&self, working_copy: &mut WorkingCopy) -> Result<(), Error> {
-        follow_cluster_boot(self.session, self.boot.as_ref(), working_copy)
+        follow_cluster_boot(self.context, self.boot.as_ref(), working_copy)
     }
 }
 
@@ -183,11 +185,11 @@ impl<'a> Update<'a> {
 /// last update.
 ///
 /// # Errors
-/// Same as [`Session::working_copy`], plus [`Error::Refused`] if the node cannot switch subclusters by itself.
-pub fn working_copy_to_update(session: &Session) -> Result<WorkingCopy, Error> {
-    session.recover_update()?;
-    let mut working_copy = session.working_copy()?;
-    follow_cluster_boot(session, session.cluster_boot()?.as_ref(), &mut working_copy)?;
+/// If it cannot be opened, or [`Error::Refused`] if the node cannot switch subclusters by itself.
+pub fn working_copy_to_update(context: Context<'_>) -> Result<WorkingCopy, Error> {
+    lock::recover_update(context)?;
+    let mut working_copy = context.host.open_working_copy()?;
+    follow_cluster_boot(context, context.cluster_boot()?.as_ref(), &mut working_copy)?;
     Ok(working_copy)
 }
 
@@ -196,14 +198,14 @@ pub fn working_copy_to_update(session: &Session) -> Result<WorkingCopy, Error> {
 /// # Errors
 /// [`Error::Refused`] if the node cannot switch subclusters by itself.
 pub fn follow_cluster_boot(
-    session: &Session,
+    context: Context<'_>,
     boot: Option<&ClusterBoot>,
     working_copy: &mut WorkingCopy,
 ) -> Result<(), Error> {
     let current = &working_copy.checkouts[0].subcluster;
     let Some(boot) = boot.filter(|boot| boot.cluster_name != *current) else { return Ok(()) };
     // cluster.boot applies only to the node's own working copy.
-    if !is_node_working_copy(session, working_copy)? {
+    if !is_node_working_copy(context, working_copy)? {
         return Ok(());
     }
     if [current, &boot.cluster_name].into_iter().any(|name| name == GLOBAL) {

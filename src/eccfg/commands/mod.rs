@@ -13,6 +13,7 @@ mod secret;
 mod setup;
 mod subcluster;
 mod token;
+mod watch;
 
 use self::change::copy_directory::ExtraFiles;
 use self::change::{
@@ -24,7 +25,6 @@ use self::promote::{cherry_pick, compare};
 use self::setup::{bootstrap, checkout, join, login, password, register, takeover, trust};
 use crate::Error;
 use crate::agent::report::report_end_of_conflict;
-use crate::agent::watch;
 use crate::cli::args::{
     AccessCommand, EccfgCommand, NodesCommand, ProposalsCommand, ScheduledCommand,
     SubclusterCommand,
@@ -93,10 +93,12 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Checkout(options) => checkout::run(session, &options),
         EccfgCommand::Delete { files } => delete::run(session, &files),
         EccfgCommand::Revert { files } => {
-            revert::run(session, &files).and_then(|()| report_end_of_conflict(session))
+            revert::run(session, &files)?;
+            Ok(report_end_of_conflict(session.agent())?)
         }
         EccfgCommand::Resolve(options) => {
-            resolve::run(session, &options).and_then(|()| report_end_of_conflict(session))
+            resolve::run(session, &options)?;
+            Ok(report_end_of_conflict(session.agent())?)
         }
         EccfgCommand::Status { format, ignored, files, .. } => {
             status::run(session, format, ignored, &files)
@@ -116,7 +118,8 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Blame(options) => blame::run(session, &options),
         EccfgCommand::Ls(options) => ls::run(session, &options),
         EccfgCommand::Restore(options) => {
-            restore::run(session, &options).and_then(|()| report_end_of_conflict(session))
+            restore::run(session, &options)?;
+            Ok(report_end_of_conflict(session.agent())?)
         }
         EccfgCommand::Add(options) => add::run(session, &options),
         EccfgCommand::Mv { source, destination } => mv_cp::mv(session, &source, &destination),

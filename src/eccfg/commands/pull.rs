@@ -31,17 +31,25 @@ pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
         _ => MergeStrategy::Abort,
     };
     if options.dry_run {
-        return preview_pull(session, strategy);
+        if preview_pull(session.agent(), strategy)? {
+            session
+                .output
+                .info("Dry run: no files were changed. To apply these changes, run `eccfg pull`.");
+        } else {
+            session.output.info("Already up to date.");
+        }
+        return Ok(());
     }
-    session.skips_waves.set(options.now);
+
     let mode = UpdateMode {
         is_automatic: options.auto,
         skips_if_locked: options.auto,
         strategy,
         allows_older: options.allow_older,
         retries_rejected: options.retry,
+        skips_waves: options.now,
     };
-    pull(session, mode)?;
+    pull(session.agent(), mode)?;
     // Only on a terminal: scripts depend on the original's output.
     if !session.output.can_prompt() {
         return Ok(());

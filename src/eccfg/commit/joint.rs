@@ -187,6 +187,6 @@ fn fetch_head(
 ) -> Result<Option<Oid>, Error> {
     let head = heads.iter().find(|head| head.name == checkout.subcluster);
     let Some(newest) = head.and_then(|head| head.commit).map(Oid::from) else { return Ok(None) };
-    fetch_commit(session, remote, checkout, newest)?;
+    fetch_commit(session.agent(), remote, checkout, newest)?;
     Ok(Some(newest))
 }

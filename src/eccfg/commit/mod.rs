@@ -84,7 +84,8 @@ pub fn commit_and_push(
             Ok(PushResult { revision, rebased }) => {
                 let commit = rebased.unwrap_or(commit);
                 // The commit has succeeded either way. If this fetch fails, the next pull repeats it.
-                if new.branch == BOOT && fetch_commit(session, remote, new.checkout, commit).is_ok()
+                if new.branch == BOOT
+                    && fetch_commit(session.agent(), remote, new.checkout, commit).is_ok()
                 {
                     new.checkout.set_upstream(commit)?;
                 }
@@ -230,7 +231,7 @@ fn fetch_branch(
     }
     .map(Oid::from);
     if let Some(newest) = newest {
-        fetch_commit(session, remote, new.checkout, newest)?;
+        fetch_commit(session.agent(), remote, new.checkout, newest)?;
     }
     Ok(newest)
 }

@@ -14,7 +14,6 @@ use ecconfigd_worktree::WorkingCopy;
 use git2::Oid;
 
 use crate::Error;
-use crate::agent::report::status_parameters;
 use crate::login::password::is_password_given;
 use crate::login::{LoginAs, api_token};
 use crate::session::Session;
@@ -63,25 +62,17 @@ pub fn try_proposal(session: &Session, subcluster: &str, name: &str) -> Option<P
     try_request(session, &session.working_copy().ok()?, move |remote| remote.get(&path))
 }
 
-/// Reports this node's status, if a server responds quickly.
-///
-/// # Errors
-/// [`Error::File`] if the node's status cannot be read.
-pub fn report_status(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
-    if session.user.is_some() {
-        return Ok(());
-    }
-    let node_status = status_parameters(session, working_copy)?;
+/// Sends this node's report, if a server responds quickly.
+pub fn try_report(session: &Session, working_copy: &WorkingCopy, node_status: String) {
     let names: Vec<String> = working_copy.subclusters().into_iter().map(str::to_owned).collect();
     // Servers ignore a report that is sent with a password for a node that has a key.
     let key = session.node_credentials().ok().filter(|own| own.source == PasswordSource::NodeKey);
-    let Some(credentials) = key.or_else(|| known_credentials(session)) else { return Ok(()) };
+    let Some(credentials) = key.or_else(|| known_credentials(session)) else { return };
     try_request_as(session, working_copy, credentials, move |remote| {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let (etag, wait) = (None, Duration::ZERO);
         remote.poll_heads(&HeadsQuery { names: &names, etag, wait, node_status: &node_status })
     });
-    Ok(())
 }
 
 fn try_request<T: Send + 'static>(

@@ -62,7 +62,7 @@ impl Session {
                 // Only a stored key can vouch for other keys, which then receive the stored token.
                 (Some(user), _) if is_stored_key(&self.layout, sender.key)? => user.server.clone(),
                 // A working copy in another location may belong to another cluster.
-                (None, Some(own)) if is_node_working_copy(self, own)? => own.origin()?,
+                (None, Some(own)) if is_node_working_copy(self.agent(), own)? => own.origin()?,
                 _ => return Ok(()),
             };
             let Some(known) = self.known_members()? else { return Ok(()) };

@@ -41,7 +41,8 @@ impl<'a> Registration<'a> {
         name: Option<&str>,
         replaces_any: bool,
     ) -> Result<Self, Error> {
-        let name = name.map_or_else(|| configured_name(session), |name| Ok(name.to_owned()))?;
+        let name =
+            name.map_or_else(|| configured_name(session.agent()), |name| Ok(name.to_owned()))?;
         if !is_node_name(&name) {
             return Err(Error::InvalidNodeName(name));
         }
@@ -76,7 +77,7 @@ impl<'a> Registration<'a> {
             NodeIdentity::discard(&self.session.layout);
         }
         response?;
-        NodeIdentity::confirm(&self.session.layout)
+        Ok(NodeIdentity::confirm(&self.session.layout)?)
     }
 
     /// Like [`Self::submit`], but replaces any key that is registered under the name.
@@ -94,7 +95,7 @@ impl<'a> Registration<'a> {
 /// # Errors
 /// [`Error::File`] if cluster.boot cannot be read.
 pub fn warn_if_renamed(session: &Session) -> Result<(), Error> {
-    let name = configured_name(session)?;
+    let name = configured_name(session.agent())?;
     if let Ok(Some(NodeIdentity { name: known, .. })) = NodeIdentity::load(&session.layout)
         && !known.eq_ignore_ascii_case(&name)
     {

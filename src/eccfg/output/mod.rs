@@ -3,6 +3,7 @@
 pub mod changes;
 pub mod color;
 pub mod diagnostics;
+pub mod events;
 pub mod logging;
 pub mod pager;
 pub mod patch;

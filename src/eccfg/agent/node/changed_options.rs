@@ -6,7 +6,7 @@ use ecconfigd_validation::{self as validation, FileAnalysis, Format, analyze, an
 use ecconfigd_worktree::{FileVersion, WorkingCopy, difference};
 use git2::{Oid, Repository};
 
-use crate::Error;
+use crate::agent::Error;
 
 /// Maximum size of a file that is parsed although it is not named like configuration. Larger ones are taken for data.
 const MAX_UNNAMED: usize = 256 << 10;

@@ -11,7 +11,7 @@ use ecconfigd_client::state_directory::{self, file_owner};
 use ecconfigd_tls::NodePrivateKey;
 use nix::libc::O_NOFOLLOW;
 
-use crate::Error;
+use crate::agent::Error;
 
 const MODE: u32 = 0o600;
 const MAX_FILE: u64 = 64 << 10;

@@ -3,11 +3,13 @@
 //! | file | content |
 //! |---|---|
 //! | `identity` | its key and its registered name |
+//! | `environment` | the variables that configure it |
 //! | `profile` | its search path and main file |
 //! | `settings` | the cluster's settings, from the history of its working copy |
 //! | `site`, `changed_options` | its committed configuration: the listeners, and the changes that need a restart |
 
 pub mod changed_options;
+pub mod environment;
 pub mod identity;
 pub mod profile;
 pub mod settings;

@@ -3,9 +3,8 @@
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::Environment;
 
-use crate::Error;
 use crate::agent::report::node_name;
-use crate::session::Session;
+use crate::agent::{Context, Error};
 
 /// The variables that determine which files the mail server reads.
 const VARIABLES: [&str; 2] = ["EC_CONF_SEARCH_PATH", "CONFFILE"];
@@ -14,10 +13,10 @@ const VARIABLES: [&str; 2] = ["EC_CONF_SEARCH_PATH", "CONFFILE"];
 ///
 /// # Errors
 /// If that file or cluster.boot cannot be read.
-pub fn own_profile(session: &Session) -> Result<NodeProfile, Error> {
+pub fn own_profile(context: Context<'_>) -> Result<NodeProfile, Error> {
     let [search_path, main_file] =
-        own_variables(session)?.map(|it| it.filter(|it| !needs_shell(it)));
-    let name = node_name(session)?.unwrap_or_default();
+        own_variables(context)?.map(|it| it.filter(|it| !needs_shell(it)));
+    let name = node_name(context)?.unwrap_or_default();
     Ok(NodeProfile::new(&name, search_path.as_deref(), main_file.as_deref()))
 }
 
@@ -25,8 +24,8 @@ pub fn own_profile(session: &Session) -> Result<NodeProfile, Error> {
 ///
 /// # Errors
 /// If the `environment` file cannot be read.
-pub fn ignored_variables(session: &Session) -> Result<Vec<&'static str>, Error> {
-    let variables = VARIABLES.into_iter().zip(own_variables(session)?);
+pub fn ignored_variables(context: Context<'_>) -> Result<Vec<&'static str>, Error> {
+    let variables = VARIABLES.into_iter().zip(own_variables(context)?);
     let ignored = variables.filter(|(_, value)| value.as_deref().is_some_and(needs_shell));
     Ok(ignored.map(|(name, _)| name).collect())
 }
@@ -36,10 +35,10 @@ fn needs_shell(value: &str) -> bool {
 }
 
 /// The values of [`VARIABLES`], without the directory of `--root`.
-fn own_variables(session: &Session) -> Result<[Option<String>; 2], Error> {
-    let file = session.layout.environment();
+fn own_variables(context: Context<'_>) -> Result<[Option<String>; 2], Error> {
+    let file = context.layout.environment();
     let mut variables = Environment::read(&file).map_err(Error::file(&file))?.variables;
-    let root = session.layout.root().to_string_lossy();
+    let root = context.layout.root().to_string_lossy();
     let without_root = |value: String| {
         let paths = value.split(':').map(|path| {
             let rest = path.strip_prefix(root.trim_end_matches('/'));

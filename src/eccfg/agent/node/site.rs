@@ -15,7 +15,7 @@ use ecconfigd_worktree::{FileVersion, GLOBAL, WorkingCopy};
 use git2::{Oid, Repository};
 
 use super::settings::settings_in;
-use crate::Error;
+use crate::agent::Error;
 
 /// Parse results by blob, so that a file that two releases share is parsed once.
 type Analyses = RefCell<HashMap<(Oid, Format), Arc<FileAnalysis>>>;

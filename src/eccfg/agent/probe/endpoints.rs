@@ -9,11 +9,10 @@ use ecconfigd_base::time::timed;
 use ecconfigd_settings::{MAX_PROBE_ENDPOINTS, probe_endpoint};
 use ecconfigd_worktree::WorkingCopy;
 
-use crate::Error;
 use crate::agent::assignment::commits_of;
 use crate::agent::node::profile::own_profile;
 use crate::agent::node::site::CommittedFiles;
-use crate::session::Session;
+use crate::agent::{Context, Error};
 
 const VARIABLE: &str = "ECCFG_PROBE";
 /// Caches the listeners of one release, in the state directory.
@@ -26,8 +25,8 @@ pub struct EndpointOverride(Option<Vec<SocketAddr>>);
 impl EndpointOverride {
     /// # Errors
     /// If the value or the `environment` file is invalid.
-    pub fn of(session: &Session) -> Result<Self, Error> {
-        let value = session.variable(VARIABLE)?.unwrap_or_default();
+    pub fn of(context: Context<'_>) -> Result<Self, Error> {
+        let value = context.variable(VARIABLE)?.unwrap_or_default();
         Self::parse(&value).ok_or_else(|| {
             Error::refused(
                 format!(
@@ -64,7 +63,7 @@ impl EndpointOverride {
 /// # Errors
 /// If a repository or the node's settings cannot be read.
 pub fn listeners(
-    session: &Session,
+    context: Context<'_>,
     working_copy: &WorkingCopy,
     release: ReleaseId,
 ) -> Result<Vec<SocketAddr>, Error> {
@@ -76,7 +75,7 @@ pub fn listeners(
     }
     let commits = commits_of(working_copy, release);
     let listeners = timed("find the SMTP listeners", || {
-        CommittedFiles::at(working_copy, &commits)?.listeners(&own_profile(session)?)
+        CommittedFiles::at(working_copy, &commits)?.listeners(&own_profile(context)?)
     })?;
     let text = serde_json::json!([release, listeners]).to_string();
     if let Err(error) = files::replace(&file, &text, 0o644, None) {

@@ -17,7 +17,6 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{Assignment, FailureStage, NodeFailure, ProbeRules, ReleaseId};
-use ecconfigd_base::message::quote;
 use ecconfigd_fleet::probe::{
     MAX_REPLY_TIMEOUT, ProbeBaseline, ProbeRound, ProbeStrikes, ProbeTarget, ProbeVerdict,
     ROUND_INTERVAL, targets,
@@ -25,10 +24,11 @@ use ecconfigd_fleet::probe::{
 use ecconfigd_worktree::WorkingCopy;
 use serde::{Deserialize, Serialize};
 
+use crate::agent::AgentEvent;
+
 pub use self::endpoints::EndpointOverride;
 use super::traffic::MailCounters;
-use crate::Error;
-use crate::session::Session;
+use crate::agent::{Context, Error};
 
 /// The pause before a single round with failures is repeated.
 const RETRY: Duration = Duration::from_millis(300);
@@ -49,7 +49,7 @@ pub struct ProbeGuard {
 /// # Errors
 /// If the listeners are needed, and the repositories cannot be read.
 pub fn take_baseline(
-    session: &Session,
+    context: Context<'_>,
     working_copy: &WorkingCopy,
     (rules, own): (&ProbeRules, &EndpointOverride),
     (before, after): (ReleaseId, ReleaseId),
@@ -57,41 +57,37 @@ pub fn take_baseline(
     let endpoints = match own.endpoints(rules) {
         Some(endpoints) => endpoints.to_vec(),
         // Removing a listener is deliberate, but losing all of them is not.
-        None => match endpoints::listeners(session, working_copy, after)? {
+        None => match endpoints::listeners(context, working_copy, after)? {
             listeners if listeners.is_empty() => {
-                endpoints::listeners(session, working_copy, before)?
+                endpoints::listeners(context, working_copy, before)?
             }
             listeners => listeners,
         },
     };
     let targets = targets(rules, &endpoints);
-    let round = run_with_retry(session, &targets, MAX_REPLY_TIMEOUT);
+    let round = run_with_retry(context, &targets, MAX_REPLY_TIMEOUT);
     let failures = round.failures();
     if !failures.is_empty() {
-        session.output.warn(format_args!(
-            "some checks of the SMTP probe already failed before this update{}\n\
-             note: these checks cannot revert this update",
-            quote(&failures.join("\n"))
-        ));
+        context.emit(AgentEvent::ProbeFailedBeforeUpdate(&failures));
     }
     Ok(ProbeBaseline::new(targets, &round))
 }
 
 /// Repeats a round that fails quickly, because a transient error would disable a check or be reported.
-fn run_with_retry(session: &Session, targets: &[ProbeTarget], timeout: Duration) -> ProbeRound {
-    let (start, round) = (Instant::now(), run_round(session, targets, timeout));
+fn run_with_retry(context: Context<'_>, targets: &[ProbeTarget], timeout: Duration) -> ProbeRound {
+    let (start, round) = (Instant::now(), run_round(context, targets, timeout));
     if round.failures().is_empty() || start.elapsed() >= ROUND_INTERVAL {
         return round;
     }
     sleep(RETRY);
-    run_round(session, targets, timeout)
+    run_round(context, targets, timeout)
 }
 
 /// Runs one round, and keeps its rejections out of the traffic counters.
-fn run_round(session: &Session, targets: &[ProbeTarget], timeout: Duration) -> ProbeRound {
+fn run_round(context: Context<'_>, targets: &[ProbeTarget], timeout: Duration) -> ProbeRound {
     let round = smtp::run_round(targets, timeout);
     if round.rejections > 0
-        && let Some(counters) = MailCounters::of(session)
+        && let Some(counters) = MailCounters::of(context)
     {
         counters.exclude_probe(round.rejections);
     }
@@ -102,14 +98,14 @@ fn run_round(session: &Session, targets: &[ProbeTarget], timeout: Duration) -> P
 ///
 /// # Errors
 /// The failing checks, once one has failed too often.
-pub fn verify(session: &Session, baseline: &ProbeBaseline) -> Result<(), Box<NodeFailure>> {
+pub fn verify(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), Box<NodeFailure>> {
     let mut strikes = ProbeStrikes::default();
     loop {
         let start = Instant::now();
         // A floating address that has moved to another node says nothing about the release.
         let targets =
             Vec::from_iter(baseline.targets.iter().filter(|it| smtp::is_local(it)).cloned());
-        match strikes.observe(&run_round(session, &targets, baseline.reply_timeout)) {
+        match strikes.observe(&run_round(context, &targets, baseline.reply_timeout)) {
             ProbeVerdict::Passed => return Ok(()),
             ProbeVerdict::Repeat => sleep(ROUND_INTERVAL.saturating_sub(start.elapsed())),
             ProbeVerdict::Failed(output) => {
@@ -128,6 +124,6 @@ mod tests {
     fn address_that_has_left_the_node_does_not_fail_the_release() {
         let targets = targets(&ProbeRules::default(), &[([203, 0, 113, 9], 25).into()]);
         let baseline = ProbeBaseline { targets, reply_timeout: MAX_REPLY_TIMEOUT };
-        assert_eq!(verify(&Session::new(Default::default()).unwrap(), &baseline), Ok(()));
+        assert_eq!(verify(crate::agent::context::tests::context(), &baseline), Ok(()));
     }
 }

@@ -4,15 +4,12 @@ use ecconfigd_api::{NodeFailure, NodeHealth};
 use ecconfigd_momentum::AutoUpdate;
 
 use super::{EndpointOverride, ProbeGuard, verify};
-use crate::Error;
 use crate::agent::assignment::ServerAssignment;
-use crate::agent::report::is_node_working_copy;
+use crate::agent::report::{is_node_working_copy, report_status};
 use crate::agent::state::AgentState;
 use crate::agent::traffic::BOOT;
 use crate::agent::update::{OlderRevision, Update, UpdateMode};
-use crate::agent::{reload, run};
-use crate::connection::best_effort::report_status;
-use crate::session::Session;
+use crate::agent::{Context, Error, lock, reload, run};
 
 /// A release that has failed the probe, but has not been reverted yet.
 pub struct ProbeAlarm {
@@ -22,19 +19,19 @@ pub struct ProbeAlarm {
 }
 
 /// Verifies the baseline, if the mail server runs an unproven release that has one, and if the node may revert it.
-pub fn check(session: &Session) -> Option<ProbeAlarm> {
-    let directory = session.paths().ok()?.state;
+pub fn check(context: Context<'_>) -> Option<ProbeAlarm> {
+    let directory = context.host.working_copy_paths().ok()?.state;
     let state = AgentState::load(&directory);
     let (mut baseline, rules) =
         (active_guard(&state)?.baseline.clone(), state.probe_rules.as_ref()?);
     let is_manual =
-        session.cluster_boot().ok()?.is_some_and(|boot| boot.autoupdate == AutoUpdate::Never);
-    if is_manual || !reload::is_enabled(session).ok()? {
+        context.cluster_boot().ok()?.is_some_and(|boot| boot.autoupdate == AutoUpdate::Never);
+    if is_manual || !reload::is_enabled(context).ok()? {
         return None;
     }
     // An edit of `ECCFG_PROBE` must not wait for the next update.
-    baseline.restrict(rules, EndpointOverride::of(session).ok()?.endpoints(rules));
-    let failure = verify(session, &baseline).err()?;
+    baseline.restrict(rules, EndpointOverride::of(context).ok()?.endpoints(rules));
+    let failure = verify(context, &baseline).err()?;
     // Tested now too, because a reload of the same release leaves no trace once it has released the lock.
     Some(ProbeAlarm { failure, state }).filter(|it| it.applies_to(&AgentState::load(&directory)))
 }
@@ -56,15 +53,15 @@ impl ProbeAlarm {
     ///
     /// # Errors
     /// Normally [`Error::Rejected`], which describes the revert.
-    pub fn revert(self, session: &Session) -> Result<(), Error> {
+    pub fn revert(self, context: Context<'_>) -> Result<(), Error> {
         let mode = UpdateMode { is_automatic: true, ..UpdateMode::default() };
-        let Some(update) = Update::prepare(session, mode)? else { return Ok(()) };
-        let (lock, mut working_copy) = session.lock_working_copy()?;
+        let Some(update) = Update::prepare(context, mode)? else { return Ok(()) };
+        let (lock, mut working_copy) = lock::acquire(context)?;
         let state = AgentState::load(&working_copy.paths.state);
         let Some(guard) = active_guard(&state).filter(|_| self.applies_to(&state)) else {
             return Ok(());
         };
-        if !is_node_working_copy(session, &working_copy)? {
+        if !is_node_working_copy(context, &working_copy)? {
             return Ok(());
         }
         let response = ServerAssignment::remembered(guard.assignment.clone());
@@ -72,7 +69,7 @@ impl ProbeAlarm {
         let (response, lock) = ((&response, OlderRevision::Rejected), &mut Some(lock));
         let result = run::execute(&update, None, &mut working_copy, lock, response, state);
         *lock = None;
-        if let Err(error) = report_status(session, &working_copy) {
+        if let Err(error) = report_status(context, &working_copy) {
             tracing::debug!("cannot report the failure: {error}");
         }
         result.map(drop)

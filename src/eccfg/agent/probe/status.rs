@@ -15,12 +15,9 @@ use serde::{Deserialize, Serialize};
 use super::endpoints::{EndpointOverride, listeners};
 use super::run_with_retry;
 use super::smtp::{TIMED_OUT, is_local};
-use crate::Error;
-use crate::agent::reload;
-use crate::agent::report::is_node_working_copy;
+use crate::agent::report::{is_node_working_copy, report_status};
 use crate::agent::state::AgentState;
-use crate::connection::best_effort::report_status;
-use crate::session::Session;
+use crate::agent::{Context, Error, lock, reload};
 
 /// The file in the state directory.
 const FILE: &str = "probe.json";
@@ -58,23 +55,23 @@ pub fn failures(state_directory: &Path) -> Option<String> {
 }
 
 /// Runs the checks if that is due, and reports a different result. Logs an error, and then returns false.
-pub fn refresh(session: &Session) -> bool {
-    let result = try_refresh(session);
+pub fn refresh(context: Context<'_>) -> bool {
+    let result = try_refresh(context);
     result.inspect_err(|error| tracing::debug!("cannot run the SMTP probe: {error}")).is_ok()
 }
 
 /// The failures of listeners that nobody has asked to probe. A floating address may be on another node, and a silent
 /// listener may expect TLS or the PROXY protocol, so neither is reported.
-fn listener_failures(session: &Session, listeners: &[SocketAddr]) -> Vec<String> {
+fn listener_failures(context: Context<'_>, listeners: &[SocketAddr]) -> Vec<String> {
     let mut targets = targets(&ProbeRules::default(), listeners);
     targets.retain(is_local);
-    let mut round = run_with_retry(session, &targets, MIN_REPLY_TIMEOUT);
+    let mut round = run_with_retry(context, &targets, MIN_REPLY_TIMEOUT);
     round.results.retain(|result| result.failure.as_deref() != Some(TIMED_OUT));
     round.failures()
 }
 
-fn try_refresh(session: &Session) -> Result<(), Error> {
-    let directory = session.paths()?.state;
+fn try_refresh(context: Context<'_>) -> Result<(), Error> {
+    let directory = context.host.working_copy_paths()?.state;
     let (state, previous) = (AgentState::load(&directory), ProbeStatus::load(&directory));
     let Some(release) = state.memory.installed else { return Ok(()) };
     if state.memory.trial.is_some()
@@ -82,28 +79,28 @@ fn try_refresh(session: &Session) -> Result<(), Error> {
     {
         return Ok(());
     }
-    let (own, previous) = (EndpointOverride::of(session)?, previous.and_then(|it| it.failures));
-    let is_enabled = !own.is_off() && reload::is_enabled(session)?;
+    let (own, previous) = (EndpointOverride::of(context)?, previous.and_then(|it| it.failures));
+    let is_enabled = !own.is_off() && reload::is_enabled(context)?;
     // A report in the middle of a reload would show that as failed.
     if is_enabled && state.memory.reload_pending || !is_enabled && previous.is_none() {
         return Ok(());
     }
-    let mut working_copy = session.working_copy()?;
-    if !is_node_working_copy(session, &working_copy)? {
+    let mut working_copy = context.host.open_working_copy()?;
+    if !is_node_working_copy(context, &working_copy)? {
         return Ok(());
     }
     let rules = state.probe_rules.clone().unwrap_or_default();
     let endpoints = match own.endpoints(&rules) {
         _ if !is_enabled => Vec::new(),
         Some(endpoints) => endpoints.to_vec(),
-        None => listeners(session, &working_copy, release)?,
+        None => listeners(context, &working_copy, release)?,
     };
     let failures = if state.probe_rules.is_none() && own.endpoints(&rules).is_none() {
-        listener_failures(session, &endpoints).join("; ")
+        listener_failures(context, &endpoints).join("; ")
     } else if is_enabled && endpoints.is_empty() {
         NO_ENDPOINTS.to_owned()
     } else {
-        run_with_retry(session, &targets(&rules, &endpoints), MAX_REPLY_TIMEOUT)
+        run_with_retry(context, &targets(&rules, &endpoints), MAX_REPLY_TIMEOUT)
             .failures()
             .join("; ")
     };
@@ -116,8 +113,8 @@ fn try_refresh(session: &Session) -> Result<(), Error> {
     let (file, text) = (directory.join(FILE), serde_json::json!(status).to_string());
     files::replace(&file, &text, 0o644, None).map_err(Error::file(&file))?;
     if status.failures != previous {
-        session.refresh(&mut working_copy)?;
-        report_status(session, &working_copy)?;
+        lock::refresh(context, &mut working_copy)?;
+        report_status(context, &working_copy)?;
     }
     Ok(())
 }
@@ -132,9 +129,9 @@ mod tests {
     fn silent_listener_and_floating_address_are_not_reported_without_a_stanza() {
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let (floating, closed) = (([203, 0, 113, 9], 25).into(), ([127, 0, 0, 1], 1).into());
-        let session = Session::new(Default::default()).unwrap();
+        let context = crate::agent::context::tests::context();
         let failures =
-            listener_failures(&session, &[silent.local_addr().unwrap(), floating, closed]);
+            listener_failures(context, &[silent.local_addr().unwrap(), floating, closed]);
         assert_eq!(failures, ["127.0.0.1:1: no SMTP service: connection refused"]);
     }
 

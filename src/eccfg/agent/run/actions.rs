@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use ecconfigd_api::{AssignmentKind, ReleaseId};
-use ecconfigd_base::json;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client::Remote;
 use ecconfigd_fleet::agent::{ActionResult, AgentAction, AgentMemory, NodeFiles};
@@ -15,18 +14,15 @@ use ecconfigd_worktree::{
 use git2::Oid;
 
 use super::{Execution, older_error, probe};
-use crate::Error;
 use crate::agent::assignment::{CheckedOutFiles, commits_of};
-use crate::agent::check;
 use crate::agent::confirm::MailServerTrial;
 use crate::agent::heads::fetch_commit;
-use crate::agent::rejection::{IncomingRevisions, quote_details};
+use crate::agent::rejection::IncomingRevisions;
 use crate::agent::reload::may_load_node_files;
 use crate::agent::report::node_name;
 use crate::agent::restart::{self, Moment, PendingRestart};
 use crate::agent::state::ids;
-use crate::output::changes;
-use crate::session::only_on_node;
+use crate::agent::{AgentEvent, Error, check};
 
 /// A trial that is about to start.
 struct PreparedTrial<'a> {
@@ -61,7 +57,7 @@ impl<'a> Execution<'a> {
         let baseline = self.events.baseline.take();
         if matches!(result, Some(ActionResult::Installed { .. })) {
             probe::start_guard(self, baseline);
-            self.update.session.warn_if_hidden(check::VARIABLE);
+            self.update.context.warn_if_hidden(check::VARIABLE);
         }
         self.events.has_acted |= result != Some(ActionResult::Blocked);
         Ok(result)
@@ -83,7 +79,7 @@ impl<'a> Execution<'a> {
     }
 
     fn reload(&mut self, may_restart: bool) -> Result<Option<ActionResult>, Error> {
-        let (session, commands) = (self.update.session, self.commands);
+        let (context, commands) = (self.update.context, self.commands);
         let Some(mail_server) = &commands.mail_server else {
             return Ok(Some(ActionResult::Succeeded));
         };
@@ -93,10 +89,8 @@ impl<'a> Execution<'a> {
             self.state.memory.installed = None;
             return Ok(None);
         }
-        if !self.is_node && !may_load_node_files(session)? {
-            session.output.warn(
-                "the mail server was not reloaded, because the node's own files are stopped or fail its check",
-            );
+        if !self.is_node && !may_load_node_files(context)? {
+            context.emit(AgentEvent::ReloadWithheld);
             return Ok(Some(ActionResult::Succeeded));
         }
         // The mail server must reload even if the state cannot be written.
@@ -180,7 +174,7 @@ impl<'a> Execution<'a> {
             UpdateOutcome::Updated(updated) => updated,
             UpdateOutcome::Conflicted(conflicts) => return Ok(self.block_on(release, &conflicts)),
             UpdateOutcome::Rejected { cause, set_aside } => {
-                changes::print_set_aside(self.update.session.output, &set_aside);
+                self.update.context.emit(AgentEvent::EditsSetAside(&set_aside));
                 // Reverting a switch to another subcluster reopens the working copy, which forgets the switch.
                 self.update.follow_cluster_boot(self.working_copy)?;
                 // Nothing must keep the mail server from returning to the files that it had accepted.
@@ -246,7 +240,7 @@ impl<'a> Execution<'a> {
 
     /// Fetches a release with its secrets, and announces it if it is a step back. Returns false if it is blocked.
     fn prepare(&mut self, release: ReleaseId) -> Result<bool, Error> {
-        let (session, is_named) = (self.update.session, self.response.find(release).is_some());
+        let (context, is_named) = (self.update.context, self.response.find(release).is_some());
         if let Err(error) = self.working_copy.ensure_no_conflicts() {
             self.events.obstacle = Some(error.into());
             return Ok(false);
@@ -262,9 +256,10 @@ impl<'a> Execution<'a> {
         {
             let reason =
                 "there are uncommitted changes, and cluster.boot has autoupdate=ifunchanged";
-            session.output.info(format_args!("Skipped the update: {reason}."));
-            (self.events.obstacle, self.events.is_postponed) =
-                (Some(Error::refused(reason, [])), true);
+            let obstacle = Error::refused(reason, []);
+            context.emit(AgentEvent::Postponed(&obstacle));
+            self.events.obstacle = Some(obstacle);
+            self.events.is_postponed = true;
             return Ok(false);
         }
         let is_withdrawn = self.state.memory.withdrawn == Some(self.current) && !self.is_restored;
@@ -272,7 +267,7 @@ impl<'a> Execution<'a> {
         let mut older = Vec::new();
         for (checkout, &commit) in self.working_copy.checkouts.iter().zip(&commits) {
             if let Some(remote) = self.remote.as_deref_mut() {
-                fetch_commit(session, remote, checkout, commit)?;
+                fetch_commit(context, remote, checkout, commit)?;
             }
             if is_named && !self.is_expected(checkout, commit, is_withdrawn)? {
                 older.push(checkout.subcluster.clone());
@@ -283,9 +278,7 @@ impl<'a> Execution<'a> {
             let Some(server) = remote.filter(|_| self.accepts_older).map(Remote::address) else {
                 return Err(older_error(remote, subcluster));
             };
-            session.output.warn(format_args!(
-                "switching to an older or unrelated revision of {subcluster} from {server}"
-            ));
+            context.emit(AgentEvent::SwitchingToOlder { subcluster, server });
         }
         if !self.fetch_secrets(&commits)? {
             return Ok(false);
@@ -295,10 +288,7 @@ impl<'a> Execution<'a> {
             self.state.reverted = Some(self.current);
             let own = &self.working_copy.checkouts[0].subcluster;
             let subcluster = if self.current.own == release.own { GLOBAL } else { own };
-            session.output.warn(format_args!(
-                "reverting the update of {subcluster} on this node because its rollout was stopped\n\
-                 hint: to see why, run `eccfg rollout status --subcluster {subcluster}`"
-            ));
+            context.emit(AgentEvent::RevertingStoppedRollout { subcluster });
         }
         Ok(true)
     }
@@ -347,12 +337,12 @@ impl<'a> Execution<'a> {
         Ok(outcome)
     }
 
-    /// Records and prints the changed files.
+    /// Records and reports the changed files.
     ///
     /// # Errors
     /// [`Error::Refused`] if they contain conflict markers.
     fn note_files(&mut self, release: ReleaseId, updated: &UpdatedFiles) -> Result<(), Error> {
-        let output = self.update.session.output;
+        let context = self.update.context;
         let previous = std::mem::replace(&mut self.current, release);
         let changed = updated.files.iter().filter(|_| self.commands.hook.is_some());
         self.state
@@ -368,19 +358,18 @@ impl<'a> Execution<'a> {
         {
             *scanned = ids(&commits_of(self.working_copy, release));
         }
-        changes::print_files(output, updated);
-        json::changed(previous != release);
+        context.emit(AgentEvent::FilesUpdated { updated, is_new_release: previous != release });
         if updated.conflicts.is_empty() {
-            self.print_revisions();
+            self.report_revisions();
         }
-        let directory = self.directory.as_deref().filter(|_| updated.is_new_tree);
-        changes::print_invalidated_directory(output, self.working_copy, directory);
+        if let Some(directory) = self.directory.as_deref().filter(|_| updated.is_new_tree) {
+            context.emit(AgentEvent::TreeReplaced { working_copy: self.working_copy, directory });
+        }
         if updated.conflicts.is_empty() {
             return Ok(());
         }
-        changes::print_conflicts(output, &updated.conflicts);
-        let note = only_on_node(self.update.session, "\nnote: the mail server was not reloaded");
-        let note = note.unwrap_or_default();
+        context.emit(AgentEvent::Conflicts(&updated.conflicts));
+        let note = if context.is_node() { "\nnote: the mail server was not reloaded" } else { "" };
         Err(Error::refused(
             format!("merge conflict in {}{note}", conflicting_paths(&updated.conflicts)),
             [
@@ -391,7 +380,7 @@ impl<'a> Execution<'a> {
     }
 
     fn block_on(&mut self, release: ReleaseId, conflicts: &[MergeConflict]) -> ActionResult {
-        changes::print_conflicts(self.update.session.output, conflicts);
+        self.update.context.emit(AgentEvent::Conflicts(conflicts));
         self.events.obstacle = Some(Error::refused(
             format!(
                 "pull aborted: local edits to {} conflict with {}\nnote: no files were changed",
@@ -449,7 +438,7 @@ impl<'a> Execution<'a> {
             !self.working_copy.exists(name.as_bytes())
                 && tree.is_ok_and(|tree| tree.get_name(name).is_some())
         };
-        let new_directory = node_name(self.update.session)?.filter(is_new);
+        let new_directory = node_name(self.update.context)?.filter(is_new);
         Ok(restart::Change { before, after, new_directory, moment: Moment::now() })
     }
 
@@ -460,7 +449,7 @@ impl<'a> Execution<'a> {
         (is_trial, may_restart): (bool, bool),
         change: &restart::Change,
     ) -> Result<Option<PreparedTrial<'a>>, Error> {
-        let (session, commands) = (self.update.session, self.commands);
+        let (context, commands) = (self.update.context, self.commands);
         let Some(mail_server) = &commands.mail_server else { return Ok(None) };
         // Taken first, because a crash during the baseline has not interrupted a trial.
         if is_trial && self.events.baseline.is_none() {
@@ -471,16 +460,12 @@ impl<'a> Execution<'a> {
             if let Some(failure) =
                 self.events.health_failure.take().filter(|_| self.events.failed.is_none())
             {
-                session.output.warn(format_args!(
-                    "the mail server was already unhealthy before this update{}\n\
-                     note: this update will not be reverted automatically if it fails",
-                    quote_details(&failure)
-                ));
+                context.emit(AgentEvent::UnhealthyBeforeUpdate(&failure));
             }
             return Ok(None);
         }
         let pending = match may_restart && mail_server.can_restart() {
-            true => restart::after_revert(session, self.working_copy, change)?,
+            true => restart::after_revert(context, self.working_copy, change)?,
             false => None,
         };
         let trial = MailServerTrial {

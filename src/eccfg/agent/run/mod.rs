@@ -8,7 +8,6 @@ use std::env;
 use std::path::PathBuf;
 
 use ecconfigd_api::{AssignmentKind, NodeFailure, NodeHealth, ReleaseId};
-use ecconfigd_base::message::Message;
 use ecconfigd_client::{Remote, combine_small_packs};
 use ecconfigd_fleet::agent::{
     ActionResult, AgentAction, AgentMemory, AgentOutcome, AgentRequest, AgentRun, NodeFiles,
@@ -21,17 +20,15 @@ use super::assignment::{CheckedOutFiles, ServerAssignment, checked_out, commits_
 use super::check::TreeCheck;
 use super::confirm::MailServer;
 use super::probe::EndpointOverride;
-use super::rejection::{IncomingRevisions, UpdateRejection, quote_details, reject};
+use super::rejection::{IncomingRevisions, UpdateRejection, reject};
 use super::reload::{self, ReloadError};
 use super::report::{is_node_working_copy, record_failure};
 use super::restart;
 use super::state::AgentState;
 use super::traffic::MailCounters;
 use super::update::{OlderRevision, Update, UpdateResult};
-use crate::Error;
-use crate::connection::best_effort::report_status;
-use crate::output::changes;
-use crate::output::logging::log_to_journal;
+use crate::agent::report::report_status;
+use crate::agent::{AgentEvent, Error};
 
 /// How a run ended, if it did not fail.
 pub enum RunEnd {
@@ -53,10 +50,10 @@ struct NodeCommands<'a> {
 impl<'a> NodeCommands<'a> {
     fn of(update: &Update<'a>, working_copy: &WorkingCopy) -> Result<Self, Error> {
         Ok(Self {
-            check: TreeCheck::of(update.session, working_copy)?,
-            mail_server: MailServer::of(update.session)?.filter(|_| update.reloads()),
-            hook: update.session.variable(reload::HOOK)?,
-            probe: EndpointOverride::of(update.session)?,
+            check: TreeCheck::of(update.context, working_copy)?,
+            mail_server: MailServer::of(update.context)?.filter(|_| update.reloads()),
+            hook: update.context.variable(reload::HOOK)?,
+            probe: EndpointOverride::of(update.context)?,
         })
     }
 }
@@ -90,7 +87,7 @@ struct RunEvents {
     has_acted: bool,
     /// Whether the checked-out files are known to pass the check.
     is_checked: bool,
-    has_printed_revisions: bool,
+    has_reported_revisions: bool,
     /// The release that has failed in this run.
     failed: Option<ReleaseId>,
     /// Why it failed. Unlike the stored cause, this has the complete output.
@@ -135,7 +132,7 @@ pub fn execute(
     let mut execution = Execution {
         accepts_older: is_trusted && (update.mode.is_automatic || update.mode.allows_older),
         is_restored: false,
-        is_node: is_node_working_copy(update.session, working_copy)?,
+        is_node: is_node_working_copy(update.context, working_copy)?,
         stored: state.clone(),
         directory: env::current_dir().ok(),
         events: RunEvents::default(),
@@ -327,11 +324,7 @@ impl Execution<'_> {
                 self.events.health_failure = None;
             }
             None if before == NodeHealth::Healthy => {
-                let details = quote_details(&failure);
-                self.update
-                    .session
-                    .output
-                    .warn(format_args!("the mail server failed its health check{details}"));
+                self.update.context.emit(AgentEvent::Unhealthy(&failure));
             }
             None => {}
         }
@@ -341,7 +334,7 @@ impl Execution<'_> {
     fn note_failure(&mut self, release: ReleaseId, cause: &TreeRejection) {
         // The run ends with the last failure, which must not hide the one that led to it.
         if let Some(earlier) = self.events.failed.filter(|earlier| *earlier != release) {
-            self.update.session.output.error(self.rejection(earlier, false));
+            self.update.context.emit(AgentEvent::FailedEarlier(&self.rejection(earlier, false)));
         }
         let failure = UpdateRejection::new(cause, self.incoming(release)).failure;
         self.events.failed = Some(release);
@@ -358,7 +351,7 @@ impl Execution<'_> {
         if self.state.has_rollouts
             && self.remote.is_some()
             && let Err(error) =
-                self.store().and_then(|_| report_status(self.update.session, self.working_copy))
+                self.store().and_then(|_| report_status(self.update.context, self.working_copy))
         {
             tracing::debug!("cannot report the failure: {error}");
         }
@@ -378,24 +371,24 @@ impl Execution<'_> {
     }
 
     fn conclude(&mut self, outcome: AgentOutcome) -> Result<RunEnd, Error> {
-        let (session, files) =
-            (self.update.session, CheckedOutFiles(self.working_copy, self.current));
+        let (context, files) =
+            (self.update.context, CheckedOutFiles(self.working_copy, self.current));
         let memory = &self.state.memory;
         let is_watched = |release| memory.is_watched(&self.response.assignment, &files, release);
         // After a revert, the mail server may need some time to recover.
         let may_recover = self.events.failed.is_some() && memory.health == NodeHealth::Unhealthy;
         self.update.is_watched.set(may_recover || memory.installed.is_some_and(is_watched));
         let mut result = self.result_of(outcome);
-        self.print_outcome(outcome);
+        self.report_outcome(outcome);
         if self.is_hook_due() {
             self.store()?;
             let hook = self.commands.hook.as_deref();
             match hook
-                .map_or(Ok(()), |line| reload::run_hook(session, line, &self.state.hook_paths))
+                .map_or(Ok(()), |line| reload::run_hook(context, line, &self.state.hook_paths))
             {
                 Ok(()) => self.state.hook_paths.clear(),
                 Err(error) if self.events.failed.is_none() => result = Err(error),
-                Err(error) => session.output.warn(error),
+                Err(error) => context.emit(AgentEvent::HookFailed(&error)),
             }
             self.events.has_acted = true;
         }
@@ -406,23 +399,18 @@ impl Execution<'_> {
             Err(error) if self.events.has_acted && self.commands.mail_server.is_some() => {
                 result = result.and(Err(error))
             }
-            Err(error) if self.response.assignment.kind == AssignmentKind::Wave => session
-                .output
-                .warn(format_args!("cannot report this node's health to the rollout: {error}")),
+            Err(error) if self.response.assignment.kind == AssignmentKind::Wave => {
+                context.emit(AgentEvent::HealthNotReported(&error))
+            }
             Err(error) => tracing::debug!("{error}"),
         }
         if let Err(error @ Error::Rejected { is_repeat: false, .. }) = &result {
-            // The timer stays silent about an already rejected revision, so this may be the only log entry.
-            log_to_journal(&format!(
-                "{}; {}",
-                Message::new(error).one_line(),
-                error.hints().join("; ")
-            ));
+            context.emit(AgentEvent::Rejected(error));
         }
         if let Some(loaded) = self.state.memory.installed
             && self.is_node
             && !self.state.memory.reload_pending
-            && let Some(counters) = MailCounters::of(session)
+            && let Some(counters) = MailCounters::of(context)
         {
             let stable = self.state.has_rollouts.then(|| self.response.assignment.stable.id());
             counters.follow_release(loaded, stable);
@@ -452,9 +440,9 @@ impl Execution<'_> {
         let (obstacle, reload_failure) =
             (self.events.obstacle.take(), self.events.reload_failure.take());
         if let Some(release) = failed {
-            let session = self.update.session;
-            reload_failure.inspect(|failure| reload::warn_of_failed_revert(session, failure));
-            obstacle.inspect(|error| session.output.error(error.with_hints()));
+            let context = self.update.context;
+            reload_failure.inspect(|failure| context.emit(AgentEvent::RevertReloadFailed(failure)));
+            obstacle.inspect(|error| context.emit(AgentEvent::Failed(error)));
             return Err(self.rejection(release, false));
         }
         match (outcome, obstacle, reload_failure) {
@@ -476,22 +464,18 @@ impl Execution<'_> {
         Error::Rejected { rejection: Box::new(rejection), is_repeat }
     }
 
-    fn print_outcome(&mut self, outcome: AgentOutcome) {
-        let session = self.update.session;
+    fn report_outcome(&mut self, outcome: AgentOutcome) {
+        let context = self.update.context;
         // An automatic update stays silent, because the timer would print this every minute.
         if matches!(outcome, AgentOutcome::Current | AgentOutcome::Ahead | AgentOutcome::Editing)
             && !self.update.mode.is_automatic
-            && !self.events.has_printed_revisions
+            && !self.events.has_reported_revisions
         {
-            self.print_revisions();
+            self.report_revisions();
         }
         if outcome == AgentOutcome::Editing {
-            session.output.warn(format_args!(
-                "these files contain a stopped change, so the mail server was not reloaded\n\
-                 note: they are checked out so that you can fix them and commit the fix\n\
-                 hint: to see why it was stopped, run `eccfg rollout status --subcluster {}`",
-                self.working_copy.checkouts[0].subcluster
-            ));
+            let subcluster = &self.working_copy.checkouts[0].subcluster;
+            context.emit(AgentEvent::EditingStoppedChange { subcluster });
         }
         if self.commands.mail_server.is_some() {
             self.state.warned_of_no_reload = false;
@@ -499,15 +483,15 @@ impl Execution<'_> {
             && self.state.memory.reload_pending
             && !std::mem::replace(&mut self.state.warned_of_no_reload, true)
         {
-            reload::warn_of_missing_command(session);
+            reload::warn_of_missing_command(context);
         }
     }
 
-    fn print_revisions(&mut self) {
-        self.events.has_printed_revisions = self.events.failed.is_none();
-        if self.events.has_printed_revisions {
+    fn report_revisions(&mut self) {
+        self.events.has_reported_revisions = self.events.failed.is_none();
+        if self.events.has_reported_revisions {
             let heads = self.response.heads_at(self.working_copy, self.current);
-            changes::print_revisions(self.update.session.output, &heads);
+            self.update.context.emit(AgentEvent::AtRevisions(&heads));
         }
     }
 
@@ -525,7 +509,7 @@ impl Execution<'_> {
     /// Records whether the last change of the files needs a restart. Delayed, so that it does not delay the reload.
     fn record_restart(&mut self, warns: bool) {
         if let Some(change) = self.events.change.take() {
-            restart::record(self.update.session, self.working_copy, &change, warns);
+            restart::record(self.update.context, self.working_copy, &change, warns);
         }
     }
 }

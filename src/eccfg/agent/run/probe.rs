@@ -4,7 +4,7 @@ use ecconfigd_api::{Assignment, NodeFailure, ReleaseId};
 use ecconfigd_fleet::probe::ProbeBaseline;
 
 use super::Execution;
-use crate::Error;
+use crate::agent::Error;
 use crate::agent::assignment::CheckedOutFiles;
 use crate::agent::probe::{ProbeGuard, take_baseline, verify};
 use crate::agent::traffic::BOOT;
@@ -14,12 +14,12 @@ pub(super) fn baseline(
     run: &Execution<'_>,
     release: ReleaseId,
 ) -> Result<Option<ProbeBaseline>, Error> {
-    let (session, own) = (run.update.session, &run.commands.probe);
+    let (context, own) = (run.update.context, &run.commands.probe);
     let Some(rules) = run.state.probe_rules.as_ref().filter(|_| !own.is_off()) else {
         return Ok(None);
     };
     let loaded = run.state.memory.installed.unwrap_or(run.current);
-    take_baseline(session, run.working_copy, (rules, own), (loaded, release)).map(Some)
+    take_baseline(context, run.working_copy, (rules, own), (loaded, release)).map(Some)
 }
 
 /// Keeps the baseline of the release that has just been installed, if it has a bake ahead of it.
@@ -52,5 +52,5 @@ pub(super) fn update_guard(run: &mut Execution<'_>) {
 pub(super) fn verify_guard(run: &Execution<'_>) -> Result<(), Box<NodeFailure>> {
     let guard = run.state.probe_guard.as_ref();
     let guard = guard.filter(|guard| run.state.memory.installed == Some(guard.release));
-    guard.map_or(Ok(()), |guard| verify(run.update.session, &guard.baseline))
+    guard.map_or(Ok(()), |guard| verify(run.update.context, &guard.baseline))
 }

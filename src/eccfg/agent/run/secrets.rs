@@ -1,17 +1,13 @@
 //! The steps of a run that fetch, repair and prune the plaintexts of secrets.
 
 use ecconfigd_api::ReleaseId;
-use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_worktree::SecretCache;
 use git2::Oid;
 
 use super::{Execution, RunEnd, RunEvents, needs_server};
-use crate::Error;
 use crate::agent::assignment::commits_of;
 use crate::agent::secrets::{fetch, needed_for, needed_now};
-
-/// Maximum number of repaired files that the warning lists.
-const MAX_LISTED: usize = 3;
+use crate::agent::{AgentEvent, Error};
 
 impl RunEvents {
     /// Why the checked-out release lacks a plaintext, if it does.
@@ -24,13 +20,13 @@ impl RunEvents {
 impl Execution<'_> {
     /// Caches the plaintexts for these commits. Returns false if the update is blocked.
     pub(super) fn fetch_secrets(&mut self, commits: &[Oid]) -> Result<bool, Error> {
-        let (session, working_copy) = (self.update.session, &*self.working_copy);
+        let (context, working_copy) = (self.update.context, &*self.working_copy);
         let lock = self.lock.as_ref().expect("files change only under the lock");
-        let needed = needed_for(session, working_copy, commits)?;
+        let needed = needed_for(context, working_copy, commits)?;
         let Some(remote) = self.remote.as_deref_mut() else {
             return if needed.is_empty() { Ok(true) } else { Err(needs_server()) };
         };
-        match fetch(session, remote, (lock, working_copy), &needed) {
+        match fetch(context, remote, (lock, working_copy), &needed) {
             Err(Error::Refused { message, hints }) => {
                 let message = format!("{message}\nnote: no files were changed");
                 self.events.obstacle = Some(Error::Refused { message, hints });
@@ -43,11 +39,11 @@ impl Execution<'_> {
     /// Restores the plaintexts of the checked-out secrets. A failure does not end the run, because the assigned
     /// release may not need them. Returns the end of the run if the lock is not available.
     pub(super) fn repair_secrets(&mut self) -> Result<Option<RunEnd>, Error> {
-        let session = self.update.session;
+        let context = self.update.context;
         if !self.is_node || self.working_copy.is_moving() || self.remote.is_none() {
             return Ok(None);
         }
-        if needed_now(session, self.working_copy)?.is_empty()
+        if needed_now(context, self.working_copy)?.is_empty()
             && !self.working_copy.secrets().need_repair()?
         {
             return Ok(None);
@@ -62,11 +58,11 @@ impl Execution<'_> {
     }
 
     fn fetch_and_sync(&mut self) -> Result<(), Error> {
-        let (session, working_copy) = (self.update.session, &*self.working_copy);
+        let (context, working_copy) = (self.update.context, &*self.working_copy);
         let lock = self.lock.as_ref().expect("files change only under the lock");
         let remote = self.remote.as_deref_mut().ok_or_else(needs_server)?;
         let fetched =
-            fetch(session, remote, (lock, working_copy), &needed_now(session, working_copy)?);
+            fetch(context, remote, (lock, working_copy), &needed_now(context, working_copy)?);
         if !working_copy.secrets().need_repair()? {
             return fetched;
         }
@@ -84,11 +80,7 @@ impl Execution<'_> {
                 return other.map_err(Error::from).and(fetched);
             }
         };
-        session.output.warn(format_args!(
-            "updated plaintexts that did not match their secrets: {}\n\
-             hint: to change a secret, run `eccfg secret edit PATH`",
-            printable_truncated_list(&repaired, MAX_LISTED)
-        ));
+        context.emit(AgentEvent::PlaintextsRepaired(&repaired));
         let changed = repaired.iter().filter(|_| self.commands.hook.is_some());
         self.state
             .hook_paths

@@ -8,12 +8,11 @@ mod periodic;
 
 use std::convert::Infallible;
 use std::fs::File;
-use std::process::{self, exit};
+use std::process::exit;
 use std::sync::Arc;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 
-use ecconfigd_base::{files, print};
 use ecconfigd_client as client;
 use ecconfigd_client::{HeadsResponse, Remote, SubclusterHead};
 use ecconfigd_fleet::probe::ROUND_INTERVAL;
@@ -30,9 +29,7 @@ use super::pull::pull;
 use super::report::announce_watch;
 use super::traffic::{self, MailCounters};
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
-use crate::Error;
-use crate::login::LoginAs;
-use crate::session::Session;
+use crate::agent::{AgentEvent, AgentHost, Context, Error, Login, lock};
 
 /// The duration of a long poll, slightly below the server's limit.
 const MAX_WAIT: Duration = Duration::from_secs(290);
@@ -59,20 +56,21 @@ const MODE: UpdateMode = UpdateMode {
     strategy: MergeStrategy::Abort,
     allows_older: false,
     retries_rejected: false,
+    skips_waves: false,
 };
 
-/// Runs until a signal arrives or a permanent error occurs.
-pub fn run(session: &Session) -> Result<(), Error> {
-    let mut watch = Watch {
-        session,
-        shutdown: Shutdown::listen()?,
-        current_error: None,
-        update_error: None,
-        announcement: None,
-    };
-    exit_on_replacement(session)?;
-    start_probe(session, watch.shutdown.clone())?;
-    periodic::spawn(session, "traffic", traffic::sample)?;
+/// Creates the host for one of the threads of [`watch`].
+pub type NewHost<'a> = &'a dyn Fn() -> Result<Box<dyn AgentHost + Send>, Error>;
+
+/// Keeps the node up to date until `shutdown` ends the process.
+///
+/// # Errors
+/// The first error that a retry cannot fix.
+pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) -> Result<(), Error> {
+    let mut watch =
+        Watch { context, shutdown, current_error: None, update_error: None, announcement: None };
+    start_probe(context, new_host, watch.shutdown.clone())?;
+    periodic::spawn(context, new_host, "traffic", traffic::sample)?;
     let mut retry_delays = RetryDelays::default();
     loop {
         let error = match watch.follow_server(&mut retry_delays) {
@@ -82,7 +80,7 @@ pub fn run(session: &Session) -> Result<(), Error> {
         };
         match error {
             Ok(()) => {}
-            Err(error) if is_transient(&error) => watch.print_error_once(&error),
+            Err(error) if is_transient(&error) => watch.report_error_once(&error),
             // The service manager restarts eccfg as root, which may fix the cause.
             Err(error) => return Err(error),
         }
@@ -91,38 +89,24 @@ pub fn run(session: &Session) -> Result<(), Error> {
 }
 
 /// Starts the SMTP probe's tasks. They are separate, so that a slow check that is only reported never delays a revert.
-fn start_probe(session: &Session, shutdown: Shutdown) -> Result<(), Error> {
-    periodic::spawn(session, "probe", move |session| {
+fn start_probe(
+    context: Context<'_>,
+    new_host: NewHost<'_>,
+    shutdown: Shutdown,
+) -> Result<(), Error> {
+    periodic::spawn(context, new_host, "probe", move |context| {
         let start = Instant::now();
-        if let Some(alarm) = monitor::check(session) {
+        if let Some(alarm) = monitor::check(context) {
             let _postponed = shutdown.postpone();
-            if let Err(error) = alarm.revert(session) {
-                session.output.error(error.with_hints());
+            if let Err(error) = alarm.revert(context) {
+                context.emit(AgentEvent::Failed(&error));
             }
         }
         ROUND_INTERVAL.saturating_sub(start.elapsed())
     })?;
-    periodic::spawn(session, "probe-status", |session| {
-        if status::refresh(session) { PROBE_STATUS_INTERVAL } else { UPDATE_RETRY }
+    periodic::spawn(context, new_host, "probe-status", |context| {
+        if status::refresh(context) { PROBE_STATUS_INTERVAL } else { UPDATE_RETRY }
     })
-}
-
-/// Exits if the directory that holds the working copy is replaced, for example by a late mount. Revisions installed in
-/// the old directory would otherwise be missed, because the server does not announce them again.
-fn exit_on_replacement(session: &Session) -> Result<(), Error> {
-    let directory = session.layout.etc();
-    let cause = "moved, unmounted or covered by a mount while eccfg watch was running";
-    let error = Error::file(&directory)(io::Error::other(cause));
-    let (message, code) = (error.to_string(), error.exit_code());
-    let exit = move || {
-        print::error(message);
-        process::exit(code.into());
-    };
-    match files::on_replacement(directory.clone(), exit) {
-        // The node has not been bootstrapped yet.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        watched => watched.map_err(Error::file(&directory)),
-    }
 }
 
 /// Whether a retry may succeed without intervention.
@@ -131,16 +115,16 @@ fn is_transient(error: &Error) -> bool {
     !matches!(
         error,
         Error::File { .. }
-            | Error::NoStoredPassword(_)
+            | Error::Host(_)
             | Error::Worktree(worktree::Error::File { .. } | worktree::Error::Git(_))
             | Error::Remote(Authentication(_) | Local(_) | UnknownNode(_))
     )
 }
 
 struct Watch<'a> {
-    session: &'a Session,
+    context: Context<'a>,
     shutdown: Shutdown,
-    /// The last error printed. Cleared when the server responds again.
+    /// The last error reported. Cleared when the server responds again.
     current_error: Option<String>,
     /// The error of the last update, if that is retried quickly.
     update_error: Option<String>,
@@ -164,14 +148,16 @@ struct ServerState {
 impl Watch<'_> {
     /// Connects to the first server that can serve this node, and polls it until that fails.
     fn follow_server(&mut self, retry_delays: &mut RetryDelays) -> Result<Infallible, Error> {
-        self.session.recover_update()?;
-        let servers = self.session.servers(Some(&self.session.working_copy()?))?;
+        lock::recover_update(self.context)?;
+        let host = self.context.host;
+        let servers = host.servers(&host.open_working_copy()?)?;
         let mut state = ServerState::default();
-        let (mut remote, mut delay) =
-            self.session.with_failover(&servers, LoginAs::Service, |remote| {
-                state = ServerState::default();
-                self.poll_and_update(remote, &mut state)
-            })?;
+        let mut delay = Duration::ZERO;
+        let mut remote = host.with_failover(&servers, Login::Service, &mut |remote| {
+            state = ServerState::default();
+            delay = self.poll_and_update(remote, &mut state)?;
+            Ok(())
+        })?;
         loop {
             retry_delays.reset();
             thread::sleep(delay);
@@ -190,19 +176,25 @@ impl Watch<'_> {
             .unwrap_or_else(|| start + at_least_half(state.update_after.unwrap_or(MAX_WAIT)));
         let until_update = update_due.saturating_duration_since(start).max(MIN_WAIT);
         // Reports share the long poll's connection, so that they arrive in order.
-        let until_report = MailCounters::of(self.session).and_then(|it| it.report_interval());
+        let until_report = MailCounters::of(self.context).and_then(|it| it.report_interval());
         let wait = until_report.map_or(until_update, |interval| interval.min(until_update));
         let (mut working_copy, updates) = match state.opened.take() {
             Some((working_copy, updates)) if working_copy.is_current() => (working_copy, updates),
-            _ => (working_copy_to_update(self.session)?, 0),
+            _ => (working_copy_to_update(self.context)?, 0),
         };
-        self.announcement = self.announcement.take().or_else(|| announce_watch(self.session));
-        let response =
-            poll_heads(self.session, remote, &working_copy, state.etag.as_deref(), wait)?;
-        self.session.reread_environment();
-        self.print_recovery(remote);
+        self.announcement = self.announcement.take().or_else(|| announce_watch(self.context));
+        let response = poll_heads(
+            self.context,
+            remote,
+            &working_copy,
+            state.etag.as_deref(),
+            wait,
+            MODE.skips_waves,
+        )?;
+        self.context.reread_environment();
+        self.report_recovery(remote);
         // A new member list ends the long poll, too.
-        let has_new_members = self.session.learn_members(remote);
+        let has_new_members = self.context.host.learn_members(remote);
         let is_early = start.elapsed() < wait / 2 && !has_new_members;
         let is_idle = matches!(response, HeadsResponse::Unchanged { .. });
         let delay = match response {
@@ -240,7 +232,7 @@ impl Watch<'_> {
     /// confirms it.
     fn pull(&self) -> Result<(), Error> {
         let _postponed = self.shutdown.postpone();
-        pull(self.session, MODE)
+        pull(self.context, MODE)
     }
 
     /// Updates the working copy. Returns the time until the next update, if that is due even without a new assignment.
@@ -251,24 +243,25 @@ impl Watch<'_> {
         heads: &[SubclusterHead],
     ) -> Result<Option<Duration>, Error> {
         let _postponed = self.shutdown.postpone();
-        let Some(update) = Update::prepare(self.session, MODE)? else {
+        let Some(update) = Update::prepare(self.context, MODE)? else {
             return Ok(Some(UPDATE_RETRY));
         };
-        self.session.refresh(working_copy)?;
+        lock::refresh(self.context, working_copy)?;
         update.follow_cluster_boot(working_copy)?;
         // If the subcluster has changed during the poll, the response is for the previous one.
         let is_usable = heads.iter().any(|head| head.name == working_copy.checkouts[0].subcluster);
         let heads = is_usable.then(|| heads.to_vec());
         let result = update.run(remote, working_copy, heads, OlderRevision::Rejected);
-        let (output, previous_error) = (self.session.output, self.update_error.take());
+        let context = self.context;
+        let previous_error = self.update_error.take();
         let next_check = update.is_watched.get().then_some(WATCHED_WAIT);
         match result {
             Ok(UpdateResult::Postponed) => Ok(next_check.or(Some(UPDATE_RETRY))),
             Ok(_) => Ok(next_check),
             Err(error @ (Error::Deferred(_) | Error::InvalidEnvironment { .. })) => {
-                let error = self.update_error.insert(error.with_hints());
-                if previous_error.as_ref() != Some(error) {
-                    output.error(error);
+                self.update_error = Some(error.with_hints());
+                if previous_error != self.update_error {
+                    context.emit(AgentEvent::Failed(&error));
                 }
                 Ok(Some(QUICK_RETRY))
             }
@@ -276,13 +269,13 @@ impl Watch<'_> {
             Err(error @ (Error::Refused { .. } | Error::Worktree(_) | Error::Reload(_)))
                 if is_transient(&error) =>
             {
-                output.error(error.with_hints());
+                context.emit(AgentEvent::Failed(&error));
                 Ok(next_check.or(Some(UPDATE_RETRY)))
             }
             // There is nothing to retry until a newer revision arrives.
             Err(error @ Error::Rejected { is_repeat, .. }) => {
                 if !is_repeat {
-                    output.error(error.with_hints());
+                    context.emit(AgentEvent::Failed(&error));
                 }
                 Ok(next_check)
             }
@@ -290,18 +283,18 @@ impl Watch<'_> {
         }
     }
 
-    /// Prints an error unless it is the same as the previous one.
-    fn print_error_once(&mut self, error: &Error) {
-        let error = error.with_hints();
-        if self.current_error.as_ref() != Some(&error) {
-            self.session.output.error(&error);
-            self.current_error = Some(error);
+    /// Reports an error unless it is the same as the previous one.
+    fn report_error_once(&mut self, error: &Error) {
+        let text = error.with_hints();
+        if self.current_error.as_ref() != Some(&text) {
+            self.context.emit(AgentEvent::Failed(error));
+            self.current_error = Some(text);
         }
     }
 
-    fn print_recovery(&mut self, remote: &Remote) {
+    fn report_recovery(&mut self, remote: &Remote) {
         if self.current_error.take().is_some() {
-            self.session.output.info(format_args!("Reconnected to {}.", remote.address()));
+            self.context.emit(AgentEvent::Reconnected(remote.address()));
         }
     }
 }
@@ -311,6 +304,10 @@ impl Watch<'_> {
 pub struct Shutdown(Arc<RwLock<()>>);
 
 impl Shutdown {
+    /// Installs the signal handlers.
+    ///
+    /// # Errors
+    /// If that fails, or the thread cannot be started.
     pub fn listen() -> Result<Self, Error> {
         let failed = |error| Error::refused(format!("cannot install signal handlers: {error}"), []);
         let busy = Arc::new(RwLock::new(()));
@@ -336,7 +333,7 @@ impl Shutdown {
     }
 
     /// Keeps the process alive until the guard is dropped.
-    pub fn postpone(&self) -> RwLockReadGuard<'_, ()> {
+    fn postpone(&self) -> RwLockReadGuard<'_, ()> {
         self.0.read()
     }
 }

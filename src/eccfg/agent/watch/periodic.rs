@@ -3,27 +3,34 @@
 use std::thread;
 use std::time::Duration;
 
-use crate::Error;
-use crate::session::Session;
+use super::NewHost;
+use crate::agent::node::environment::NodeEnvironment;
+use crate::agent::{Context, Error};
 
 /// Runs `task` until the process exits. It returns the delay before its next run.
 ///
-/// Each task has its own thread and session, so that neither a slow task nor an unreachable server delays another one.
+/// Each task has its own thread and host, so that neither a slow task nor an unreachable server delays another one.
 /// It shares state with updates only through files, as a separate eccfg would.
 ///
 /// # Errors
 /// If the thread cannot be started.
 pub fn spawn(
-    session: &Session,
+    context: Context<'_>,
+    new_host: NewHost<'_>,
     name: &str,
-    mut task: impl FnMut(&Session) -> Duration + Send + 'static,
+    mut task: impl FnMut(Context<'_>) -> Duration + Send + 'static,
 ) -> Result<(), Error> {
-    let session = Session::new(session.options.clone())?;
+    let host = new_host()?;
+    let layout = context.layout.clone();
     let repeat = move || {
         let _exit = ExitOnPanic;
         loop {
-            session.reread_environment();
-            thread::sleep(task(&session));
+            let environment = NodeEnvironment::default();
+            thread::sleep(task(Context {
+                layout: &layout,
+                environment: Some(&environment),
+                host: &*host,
+            }));
         }
     };
     match thread::Builder::new().name(name.into()).spawn(repeat) {

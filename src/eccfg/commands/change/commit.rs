@@ -15,7 +15,7 @@ use crate::agent::assignment::checked_out;
 use crate::agent::check::check_own_commit;
 use crate::agent::pull::pull;
 use crate::agent::reload::{self, reload_command};
-use crate::agent::report::is_node_working_copy;
+use crate::agent::report::{is_node_working_copy, report_status};
 use crate::agent::secrets;
 use crate::agent::state::AgentState;
 use crate::agent::update::UpdateMode;
@@ -28,7 +28,6 @@ use crate::commit::joint::commit_and_push_both;
 use crate::commit::message::message_or_prompt;
 use crate::commit::next_step::print_next_steps;
 use crate::commit::{NewCommit, PushedCommit, commit_and_push, print_revision};
-use crate::connection::best_effort::report_status;
 use crate::login::LoginAs;
 use crate::output::diagnostics::print_diagnostics;
 use crate::session::{Session, only_on_node};
@@ -99,11 +98,12 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     if !proposals.is_empty() {
         return Err(Error::Proposed { proposals, options: options.deploy.to_arguments() });
     }
-    let awaits_this_node = options.wait.wait && is_node_working_copy(session, &working_copy)?;
+    let awaits_this_node =
+        options.wait.wait && is_node_working_copy(session.agent(), &working_copy)?;
     if awaits_this_node
         && !is_in_rollout
-        && reload::is_enabled(session)?
-        && reload_command(session)?.is_some()
+        && reload::is_enabled(session.agent())?
+        && reload_command(session.agent())?.is_some()
     {
         load_commit(session)?;
     } else if has_committed
@@ -114,7 +114,7 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     }
     // The server may not know yet that this node has the files.
     if awaits_this_node {
-        report_status(session, &session.working_copy()?)?;
+        report_status(session.agent(), &session.working_copy()?)?;
     }
     wait_for_commit(session, &options.wait, &revisions)
 }
@@ -122,7 +122,7 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
 /// Checks the commit and has this node's mail server load it. Without rollouts, a pull leaves that to the user, and
 /// reports the node as running the commit, which is not good enough for `--wait`.
 fn load_commit(session: &Session) -> Result<(), Error> {
-    pull(session, UpdateMode::default())?;
+    pull(session.agent(), UpdateMode::default())?;
     let (lock, working_copy) = session.lock_working_copy()?;
     let (directory, current) = (&working_copy.paths.state, checked_out(&working_copy)?);
     let state = AgentState::load(directory);
@@ -131,7 +131,7 @@ fn load_commit(session: &Session) -> Result<(), Error> {
     }
     AgentState::update(directory, |state| state.memory.reload_pending = true)?;
     drop(lock);
-    pull(session, UpdateMode::default())
+    Ok(pull(session.agent(), UpdateMode::default())?)
 }
 
 /// Validates the changes and prints the diagnostics.
@@ -192,21 +192,21 @@ fn print_reload_hint(
     working_copy: &WorkingCopy,
     is_in_rollout: bool,
 ) -> Result<(), Error> {
-    if !is_node_working_copy(session, working_copy)? {
+    if !is_node_working_copy(session.agent(), working_copy)? {
         return Ok(());
     }
-    let command = reload_command(session)?;
+    let command = reload_command(session.agent())?;
     if is_in_rollout && command.is_none() {
         return Ok(());
     }
-    if is_in_rollout && reload::is_enabled(session)? {
+    if is_in_rollout && reload::is_enabled(session.agent())? {
         session.output.info("This node will reload its mail server when the rollout reaches it.");
-    } else if let Some(reason) = check_own_commit(session, working_copy)? {
+    } else if let Some(reason) = check_own_commit(session.agent(), working_copy)? {
         session.output.warn(format_args!(
             "the files on this node fail its configuration check: {reason}\n\
              hint: fix them and commit again before you reload the mail server"
         ));
-        report_status(session, working_copy)?;
+        report_status(session.agent(), working_copy)?;
     } else if let Some(command) = command {
         session.output.info(format_args!(
             "The mail server on this node was not reloaded. To reload it, run `{command}`."
@@ -478,13 +478,13 @@ impl Prompter<'_> {
 fn update_plaintexts(session: &Session, lock: &WorkingCopyLock, working_copy: &WorkingCopy) {
     let update = || -> Result<(), Error> {
         let (editor, needed) =
-            (working_copy.editor(lock), secrets::needed_now(session, working_copy)?);
+            (working_copy.editor(lock), secrets::needed_now(session.agent(), working_copy)?);
         if !needed.is_empty() {
             let checkout = &working_copy.checkouts[0];
             let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
-            secrets::fetch(session, &mut remote, (lock, working_copy), &needed)?;
+            secrets::fetch(session.agent(), &mut remote, (lock, working_copy), &needed)?;
         }
-        match is_node_working_copy(session, working_copy)? {
+        match is_node_working_copy(session.agent(), working_copy)? {
             _ if !SecretCache::of(&working_copy.paths).exists() => {}
             true => drop(editor.sync_secrets()?),
             false => editor.discard_committed_secrets()?,

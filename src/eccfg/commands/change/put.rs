@@ -68,16 +68,17 @@ fn put_file(
 /// Saves the running configuration if it has changed since it was last saved.
 fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
     let heads = session.working_copy()?.heads()?;
-    let command = match (&options.running_command, session.variable(VARIABLE)?) {
+    let command = match (&options.running_command, session.agent().variable(VARIABLE)?) {
         (Some(command), _) => command.clone(),
         (None, Some(command)) => command,
-        (None, None) => console_command(session, REQUEST)?,
+        (None, None) => console_command(session.agent(), REQUEST)?,
     };
     // A command that writes only to standard error has failed, whatever its exit status.
     let is_success = |output: &Output| {
         has_succeeded(output) && (!output.stdout.is_empty() || output.stderr.is_empty())
     };
-    let output = ShellCommand::new(session, "running configuration", &command).run(is_success);
+    let output =
+        ShellCommand::new(session.agent(), "running configuration", &command).run(is_success);
     let not_saved = |reason: String| {
         Error::refused(format!("cannot save the running configuration: {reason}"), [])
     };
@@ -89,18 +90,18 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
     // A node with a key can write only to the directory of its registered name.
     let name = match session.credentials(login)? {
         node if node.source == PasswordSource::NodeKey => node.name.clone(),
-        _ => configured_name(session)?,
+        _ => configured_name(session.agent())?,
     };
     let path = format!("{name}/{RUNNING_FILE}");
     let working_copy = session.working_copy()?;
     // During an update, the output could belong to either revision.
     if !working_copy.paths.is_updating()
         && working_copy.heads()? == heads
-        && let Err(error) = compare_running(session, &working_copy, &content)
+        && let Err(error) = compare_running(session.agent(), &working_copy, &content)
     {
         tracing::debug!("cannot compare the running configuration: {error}");
     }
-    let content = Redactor::load(session)?.redact(&content);
+    let content = Redactor::load(session.agent())?.redact(&content);
     if options.message.is_none() {
         let checkout = &working_copy.checkouts[0];
         let mut remote = session.connect(&working_copy, checkout, login)?;

@@ -9,7 +9,6 @@ use ecconfigd_worktree::{
 };
 use git2::Oid;
 
-use crate::Error;
 use crate::agent::heads::fetch_newest;
 use crate::agent::pull::pull;
 use crate::agent::update::UpdateMode;
@@ -26,6 +25,7 @@ use crate::output::diagnostics::print_diagnostics;
 use crate::output::{changes, require_confirmation};
 use crate::session::{Session, only_on_node};
 use crate::validate::Comparison;
+use crate::{Error, agent};
 
 /// With `is_manual`, conflicts are written to the working copy for the user to resolve.
 pub fn run(
@@ -45,7 +45,7 @@ pub fn run(
     }
     let mut remote =
         session.connect(&working_copy, &working_copy.checkouts[first], LoginAs::Caller)?;
-    let before = fetch_newest(session, &mut remote, &working_copy)?;
+    let before = fetch_newest(session.agent(), &mut remote, &working_copy)?;
     let mut parts = Vec::new();
     for (number, named) in [(first, &options.revision)]
         .into_iter()
@@ -73,7 +73,7 @@ pub fn run(
     if parts.is_empty() {
         print_result(session.output, &working_copy.checkouts[first], None);
         drop((lock, remote));
-        pull(session, UpdateMode::default())?;
+        pull(session.agent(), UpdateMode::default())?;
         return wait_for_commit(session, &options.wait, &[]);
     }
     let mut commits = before.clone();
@@ -166,8 +166,8 @@ fn push(
 /// Pulls this node's assignment. The other nodes receive it even if this fails.
 pub fn pull_new_revision(session: &Session) -> Result<(), Error> {
     // Not `pull --now`: the newest release may contain other commits that a freeze or a pause is holding back.
-    pull(session, UpdateMode::default()).inspect_err(|error| {
-        if !matches!(error, Error::Reload(_)) {
+    pull(session.agent(), UpdateMode::default()).map_err(Error::from).inspect_err(|error| {
+        if !matches!(error, Error::Agent(agent::Error::Reload(_))) {
             // Printed even with `--quiet`, or the error would suggest that nothing was committed.
             print::warning(
                 "the new revision was committed and will reach the other nodes, but this node could not pull it",

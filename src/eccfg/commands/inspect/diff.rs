@@ -54,7 +54,7 @@ pub fn run(session: &Session, options: DiffOptions) -> Result<(), Error> {
 fn fetch_head(session: &Session) -> Result<Vec<Oid>, Error> {
     let (_lock, working_copy) = session.lock_working_copy()?;
     let mut remote = session.connect(&working_copy, &working_copy.checkouts[0], LoginAs::Reader)?;
-    fetch_newest(session, &mut remote, &working_copy)
+    Ok(fetch_newest(session.agent(), &mut remote, &working_copy)?)
 }
 
 /// Compares revisions and files that are available locally.
@@ -129,7 +129,7 @@ fn diff_with_server(
     let (_lock, working_copy) = session.lock_working_copy()?;
     let selection = Selection::new(&working_copy, files)?;
     let mut remote = session.connect(&working_copy, &working_copy.checkouts[0], LoginAs::Reader)?;
-    let newest = fetch_newest(session, &mut remote, &working_copy)?;
+    let newest = fetch_newest(session.agent(), &mut remote, &working_copy)?;
     let mut differences = Vec::new();
     for (checkout, newest) in working_copy.checkouts.iter().zip(newest) {
         checkout.keep_new_objects_in_memory()?;

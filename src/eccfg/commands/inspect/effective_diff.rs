@@ -31,7 +31,7 @@ impl EffectiveView {
     pub fn new(session: &Session, options: &DiffOptions) -> Result<Self, Error> {
         let working_copy = session.working_copy()?;
         let mut nodes = reported(session, &working_copy).unwrap_or_default();
-        let own = own_profile(session)?;
+        let own = own_profile(session.agent())?;
         if options.node.as_ref().is_some_and(|name| is_same_node(name, &own.name)) {
             // This node's own settings are more recent than its report.
             nodes.retain(|node| !node.name.eq_ignore_ascii_case(&own.name));

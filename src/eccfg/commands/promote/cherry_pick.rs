@@ -98,7 +98,7 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
     }
     let (lock, working_copy) = session.lock_working_copy()?;
     working_copy.ensure_no_conflicts()?;
-    let mut commits = fetch_newest(session, &mut remote, &working_copy)?;
+    let mut commits = fetch_newest(session.agent(), &mut remote, &working_copy)?;
     let number = if source == GLOBAL { working_copy.checkouts.len() - 1 } else { 0 };
     let (checkout, onto) = (&working_copy.checkouts[number], commits[number]);
     let (target, repository) = (checkout.subcluster.as_str(), &checkout.repository);

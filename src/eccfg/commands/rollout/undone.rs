@@ -35,7 +35,7 @@ pub fn is_undone(
     let working_copy = WorkingCopy::open(&session.paths()?)?;
     let mut checkouts = working_copy.iter().flat_map(|working_copy| &working_copy.checkouts);
     if let Some(checkout) = checkouts.find(|checkout| checkout.subcluster == subcluster)
-        && fetch_commit(session, remote, checkout, newest).is_ok()
+        && fetch_commit(session.agent(), remote, checkout, newest).is_ok()
     {
         return check(&checkout.repository);
     }

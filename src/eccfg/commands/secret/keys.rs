@@ -169,7 +169,7 @@ fn reencrypt(
     let mut blobs = BTreeMap::new();
     let heads = request_heads(remote, &[&checkout.subcluster])?;
     let Some(newest) = heads.first().and_then(|head| head.commit) else { return Ok(blobs) };
-    fetch_commit(session, remote, checkout, newest.into())?;
+    fetch_commit(session.agent(), remote, checkout, newest.into())?;
     let files = checkout.files(Some(newest.into()))?;
     let secrets = files.iter().filter_map(|(path, version)| {
         Some((String::from_utf8_lossy(secret_path::decrypted(path)?).into_owned(), version.id))

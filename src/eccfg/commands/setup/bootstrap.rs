@@ -22,8 +22,8 @@ use crate::agent::check::TreeCheck;
 use crate::agent::heads::{fetch_commit, head_release};
 use crate::agent::node::identity::NodeIdentity;
 use crate::agent::report::{is_node_working_copy, known_name, send_report};
-use crate::agent::secrets;
 use crate::agent::state::AgentState;
+use crate::agent::{lock, secrets};
 use crate::cli::args::BootstrapOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::output::changes;
@@ -70,7 +70,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
         Some(outdated) => outdated,
         None => WorkingCopy::create(&lock, &paths, &subcluster, &origin)?,
     };
-    session.recover(&lock, &mut working_copy)?;
+    lock::recover(session.agent(), &lock, &mut working_copy)?;
     let node_name = options.enrollment.node_name.as_deref();
     let (plan, assignment) =
         plan_first_checkout(session, &mut enrollment.remote, &working_copy, node_name).map_err(
@@ -111,7 +111,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     state.store(&paths.state)?;
     enrollment.register();
     record_node(session, &subcluster);
-    send_report(session, &mut enrollment.remote, &working_copy, enrollment.has_token);
+    send_report(session.agent(), &mut enrollment.remote, &working_copy, enrollment.has_token);
     // Edits often follow a bootstrap, so the next report must scan for them again.
     AgentState::update_if_possible(&paths.state, |record| record.clean_scan = None);
     session.learn_members(&mut enrollment.remote);
@@ -132,7 +132,7 @@ fn ensure_is_as_requested(
 ) -> Result<(), Error> {
     let (own, origin) = (&existing.checkouts[0].subcluster, existing.origin()?);
     let is_requested = |other: &Address| other.with_default_port() == server.with_default_port();
-    let node = known_name(session)?.unwrap_or_default();
+    let node = known_name(session.agent())?.unwrap_or_default();
     let difference = match &options.enrollment.node_name {
         _ if own != subcluster => format!("subcluster {own}, not {subcluster}"),
         _ if !is_requested(&origin)
@@ -160,7 +160,10 @@ fn record_node(session: &Session, subcluster: &str) {
     let identity = NodeIdentity::load(&session.layout).ok().flatten();
     json::set("subcluster", subcluster);
     json::set("registered", identity.is_some());
-    json::set("node", identity.map(|it| it.name).or_else(|| known_name(session).ok().flatten()));
+    json::set(
+        "node",
+        identity.map(|it| it.name).or_else(|| known_name(session.agent()).ok().flatten()),
+    );
 }
 
 /// Fetches the secrets of the first checkout, for which the node has to register first, and plans it again.
@@ -171,12 +174,14 @@ fn with_secrets(
     plan: UpdatePlan,
 ) -> Result<UpdatePlan, Error> {
     let commits = plan.targets();
-    let needed = secrets::needed_for(session, working_copy, &commits)?;
+    let needed = secrets::needed_for(session.agent(), working_copy, &commits)?;
     if needed.is_empty() {
         return Ok(plan);
     }
     enrollment.submit_key();
-    match secrets::fetch(session, &mut enrollment.remote, (lock, working_copy), &needed) {
+    let fetched =
+        secrets::fetch(session.agent(), &mut enrollment.remote, (lock, working_copy), &needed);
+    match fetched.map_err(Error::from) {
         // `eccfg register` needs a working copy.
         Err(Error::Refused { message, .. }) => Err(Error::refused(
             format!("{message}\nnote: no files were checked out"),
@@ -215,7 +220,9 @@ fn explain_unknown_subcluster(error: Error, remote: &mut Remote, name: &str) -> 
 /// nothing to revert to and the user needs the files to fix them.
 fn check_files(session: &Session, working_copy: &WorkingCopy) -> bool {
     let validate = |check: TreeCheck<'_>| check.validate(&working_copy.paths.tree);
-    let warning = match TreeCheck::of(session, working_copy).map(|check| check.map(validate)) {
+    let warning = match TreeCheck::of(session.agent(), working_copy)
+        .map(|check| check.map(validate))
+    {
         Ok(None | Some(Ok(()))) => return true,
         Ok(Some(Err(reason))) => {
             format!(
@@ -289,8 +296,8 @@ fn plan_first_checkout(
     let names = working_copy.subclusters();
     let heads = match node_name
         .map(str::to_owned)
-        .or(known_name(session)?)
-        .filter(|_| is_node_working_copy(session, working_copy).unwrap_or(false))
+        .or(known_name(session.agent())?)
+        .filter(|_| is_node_working_copy(session.agent(), working_copy).unwrap_or(false))
     {
         Some(node) => remote.subclusters_for(&names, &node)?,
         None => remote.subclusters(&names)?,
@@ -301,7 +308,7 @@ fn plan_first_checkout(
     let commits = commits_of(working_copy, release.id());
     // A server that was set up again too may have an unrelated history.
     for (checkout, &commit) in working_copy.checkouts.iter().zip(&commits) {
-        fetch_commit(session, remote, checkout, commit)?;
+        fetch_commit(session.agent(), remote, checkout, commit)?;
         checkout.set_upstream(commit)?;
     }
     let plan = working_copy.plan(&commits, MergeStrategy::Abort)?;

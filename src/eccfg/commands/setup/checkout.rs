@@ -96,7 +96,7 @@ fn create(
     working_copy.updater(&lock).recover()?;
     let release = head_release(&working_copy, remote.address(), &heads)?;
     let commits = commits_of(&working_copy, release.id());
-    fetch_upstream(session, remote, &working_copy, &commits)?;
+    fetch_upstream(session.agent(), remote, &working_copy, &commits)?;
     let plan = working_copy.plan(&commits, MergeStrategy::Abort)?;
     working_copy.updater(&lock).apply(plan, Validators::default())?;
     let state = AgentState::with(AgentMemory::bootstrapped(checked_out(&working_copy)?, None));

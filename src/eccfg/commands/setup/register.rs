@@ -15,7 +15,8 @@ use crate::session::Session;
 pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
     if options.if_missing {
-        let name = options.node_name.clone().map_or_else(|| configured_name(session), Ok)?;
+        let name =
+            options.node_name.clone().map_or_else(|| configured_name(session.agent()), Ok)?;
         if is_registered_as(session, &name) {
             json::set("node", &name);
             session.output.info(format_args!("This node is already registered as {name}."));

@@ -112,7 +112,7 @@ fn convert(
         &subcluster,
         &format!("https://{}", enrollment.remote.address()),
     )?;
-    let newest = fetch_newest(session, &mut enrollment.remote, &working_copy)?;
+    let newest = fetch_newest(session.agent(), &mut enrollment.remote, &working_copy)?;
     // The original's cron job may have updated the tree during a prompt.
     let now = read()?;
     if let (Some(global), Some(commit)) = (working_copy.checkouts.get(1), newest.get(1))

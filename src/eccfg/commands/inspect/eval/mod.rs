@@ -100,13 +100,13 @@ impl Request<'_> {
             let selected = self.options.node.clone();
             return Ok(QueriedNodes { known, selected, warnings: Vec::new() });
         }
-        let own = own_profile(session)?;
+        let own = own_profile(session.agent())?;
         let selected = self.options.node.clone().or((!self.is_for_all).then(|| own.name.clone()));
         let is_own = |name: &str| name.eq_ignore_ascii_case(&own.name);
         if selected.as_deref().is_some_and(is_own) {
             let warning =
                 |name| format!("ignoring {name} in `environment`: its value needs a shell");
-            let warnings = ignored_variables(session)?.into_iter().map(warning).collect();
+            let warnings = ignored_variables(session.agent())?.into_iter().map(warning).collect();
             return Ok(QueriedNodes { known: vec![own], selected, warnings });
         }
         if let Some(mut known) = reported(session, working_copy) {

@@ -1,0 +1,148 @@
+//! Prints the agent's events.
+
+use ecconfigd_base::json;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, quote};
+use ecconfigd_base::print::{printable, printable_truncated_list};
+
+use super::logging::log_to_journal;
+use super::{Output, changes};
+use crate::agent::AgentEvent;
+use crate::agent::rejection::quote_details;
+
+/// Maximum number of repaired files that the warning lists.
+const MAX_LISTED: usize = 3;
+
+pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
+    match event {
+        AgentEvent::WaitingForLock => output.info("Waiting for another eccfg process to finish."),
+        AgentEvent::SkippedWhileLocked => output.info("Skipped: another eccfg process is running."),
+        AgentEvent::AutomaticUpdatesOff => {
+            output.info("Skipped the update: cluster.boot has autoupdate=false.")
+        }
+        AgentEvent::Postponed(reason) => output.info(format_args!("Skipped the update: {reason}.")),
+        AgentEvent::Reconnected(server) => output.info(format_args!("Reconnected to {server}.")),
+        AgentEvent::SwitchingToOlder { subcluster, server } => output.warn(format_args!(
+            "switching to an older or unrelated revision of {subcluster} from {server}"
+        )),
+        AgentEvent::RevertingStoppedRollout { subcluster } => output.warn(format_args!(
+            "reverting the update of {subcluster} on this node because its rollout was stopped\n\
+             hint: to see why, run `eccfg rollout status --subcluster {subcluster}`"
+        )),
+        AgentEvent::EditingStoppedChange { subcluster } => output.warn(format_args!(
+            "these files contain a stopped change, so the mail server was not reloaded\n\
+             note: they are checked out so that you can fix them and commit the fix\n\
+             hint: to see why it was stopped, run `eccfg rollout status --subcluster {subcluster}`"
+        )),
+        AgentEvent::FilesUpdated { updated, is_new_release } => {
+            changes::print_files(output, updated);
+            json::changed(is_new_release);
+        }
+        AgentEvent::AtRevisions(heads) => changes::print_revisions(output, heads),
+        AgentEvent::TreeReplaced { working_copy, directory } => {
+            changes::print_invalidated_directory(output, working_copy, Some(directory))
+        }
+        AgentEvent::Conflicts(conflicts) => changes::print_conflicts(output, conflicts),
+        AgentEvent::EditsSetAside(paths) => changes::print_set_aside(output, paths),
+        AgentEvent::PlaintextsRepaired(paths) => output.warn(format_args!(
+            "updated plaintexts that did not match their secrets: {}\n\
+             hint: to change a secret, run `eccfg secret edit PATH`",
+            printable_truncated_list(paths, MAX_LISTED)
+        )),
+        AgentEvent::DriftReverted { path, backup } => {
+            let note = backup.map_or(String::new(), |backup| {
+                format!("\nnote: your version was saved as {}", printable(backup))
+            });
+            output.warn(format_args!("reverted uncommitted changes to {}{note}", printable(path)));
+        }
+        AgentEvent::DriftNotReverted(error) => {
+            output.warn(format_args!("cannot revert an uncommitted change: {error}"))
+        }
+        AgentEvent::InterruptedUpdateReverted => warn_and_log(
+            output,
+            "reverted an update that was interrupted before it passed its checks",
+        ),
+        AgentEvent::RecoveryReloadFailed(error) => {
+            output.warn(format_args!("cannot reload the previous files: {error}"))
+        }
+        AgentEvent::RevertReloadFailed(failure) => output.warn(format_args!(
+            "the mail server also failed to reload the previous files{}\n\
+             note: the next pull retries the reload",
+            quote_details(failure)
+        )),
+        AgentEvent::NoReloadCommand { variable } => output.warn(format_args!(
+            "the mail server was not reloaded because ec_console is not installed\n\
+             hint: to use another command, set {variable} in {}",
+            layout.environment().display()
+        )),
+        AgentEvent::ReloadWithheld => output.warn(
+            "the mail server was not reloaded, because the node's own files are stopped or fail \
+             its check",
+        ),
+        AgentEvent::Restarting => output.info("Restarting the mail server."),
+        AgentEvent::RestartNeeded { reason } => {
+            warn_and_log(output, &format!("restart the mail server to apply {reason}"))
+        }
+        AgentEvent::RestartUnknown(error) => output.warn(format_args!(
+            "cannot determine whether this change needs a restart of the mail server: {error}"
+        )),
+        AgentEvent::RestartNotRecorded(error) => output.warn(format_args!(
+            "cannot record the pending restart, so `eccfg nodes` will not show it: {error}"
+        )),
+        AgentEvent::WaitingForHealth { time_limit } => output.info(format_args!(
+            "Waiting up to {} s for the mail server to become healthy.",
+            time_limit.as_secs()
+        )),
+        AgentEvent::Unhealthy(failure) => output.warn(format_args!(
+            "the mail server failed its health check{}",
+            quote_details(failure)
+        )),
+        AgentEvent::UnhealthyBeforeUpdate(failure) => output.warn(format_args!(
+            "the mail server was already unhealthy before this update{}\n\
+             note: this update will not be reverted automatically if it fails",
+            quote_details(failure)
+        )),
+        AgentEvent::ProbeFailedBeforeUpdate(failures) => output.warn(format_args!(
+            "some checks of the SMTP probe already failed before this update{}\n\
+             note: these checks cannot revert this update",
+            quote(&failures.join("\n"))
+        )),
+        AgentEvent::HealthNotReported(error) => {
+            output.warn(format_args!("cannot report this node's health to the rollout: {error}"))
+        }
+        AgentEvent::HookFailed(error) => output.warn(error),
+        AgentEvent::CountersUnreadable { cause } => {
+            output.warn(format_args!("cannot read the traffic counters: {cause}"))
+        }
+        AgentEvent::VariableMayBeHidden { name, line } => output.warn(format_args!(
+            "{}: line {line}: ignoring shell code that might set {name}\n\
+             hint: set {name} in that file itself; an empty value selects the default",
+            layout.environment().display()
+        )),
+        AgentEvent::Failed(error) => output.error(error.with_hints()),
+        AgentEvent::FailedEarlier(error) => output.error(error),
+        AgentEvent::Rejected(error) => {
+            // The timer stays silent about an already rejected revision, so this may be the only log entry.
+            let message = Message::new(error).one_line();
+            log_to_journal(&format!("{message}; {}", error.hints().join("; ")));
+        }
+        AgentEvent::WouldUpdate { files, conflicts } => {
+            changes::print_files(output, files);
+            json::set("changed", false);
+            changes::print_conflicts(output, conflicts);
+        }
+        AgentEvent::WouldPassCheck => output.info("The configuration check passed."),
+        AgentEvent::CheckNeedsInstalledFiles => output.info(
+            "Skipped the configuration check, which needs the files to be installed. A real pull \
+             runs it and reverts if it fails.",
+        ),
+        AgentEvent::WouldNeedRestart { reason } => {
+            output.info(format_args!("The mail server would need a restart to apply {reason}."))
+        }
+    }
+}
+
+fn warn_and_log(output: Output, message: &str) {
+    output.warn(message);
+    log_to_journal(message);
+}
