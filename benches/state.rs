@@ -7,9 +7,8 @@ use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use ecconfigd_accounts::{self as accounts, Role, StoredAccount, StoredAccounts};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_replication::{Log, LogConfig};
-use ecconfigd_repository::{
-    Author, BOOT, Operation, RefTransaction, RefUpdate, Store, SubclusterChange,
-};
+use ecconfigd_repository::{Author, BOOT, RefUpdate, Store};
+use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use git2::{Oid, Repository, Signature};
 use tokio::runtime::Runtime;

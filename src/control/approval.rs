@@ -14,11 +14,10 @@ use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::{self, ChangeProposal};
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, Reviewed};
+use ecconfigd_repository as repository;
 use ecconfigd_repository::proposals::{OpenProposal, ProposalHalf, Review};
-use ecconfigd_repository::{
-    self as repository, Applied, Findings, Operation, RefTransaction, RefUpdate, active_settings,
-    prepare,
-};
+use ecconfigd_repository::{Applied, Findings, RefUpdate, active_settings, prepare};
+use ecconfigd_state::{Operation, RefTransaction};
 use parking_lot::Mutex;
 
 use crate::error::Error;

@@ -19,11 +19,10 @@ use ecconfigd_policy::schedule::{
     CANCELLED_RETENTION, CancelReason, Schedule, ScheduleCredential, ScheduleDecision,
     ScheduleFacts, check_time,
 };
+use ecconfigd_repository as repository;
 use ecconfigd_repository::proposals::{OpenProposal, ProposalHalf, Review, ScheduleEntry};
-use ecconfigd_repository::{
-    self as repository, Author, Operation, RefTransaction, RefUpdate, Subcluster, SubclusterChange,
-    active_settings,
-};
+use ecconfigd_repository::{Author, RefUpdate, Subcluster, active_settings};
+use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use tokio::task;
 use tokio::time::sleep;
 

@@ -1,4 +1,4 @@
-//! git's wire protocol, pack format, commit signatures and merges, and libgit2's global options.
+//! git's wire protocol, pack format, reference updates, commit signatures and merges, and libgit2's global options.
 //!
 //! Invariant: this crate knows nothing about servers or working copies. Without the `libgit2` feature, it does no I/O
 //! and does not link libgit2, so that the pure crates can use [`protocol::Id`].
@@ -18,5 +18,6 @@ pub mod pack_format;
 #[cfg(feature = "libgit2")]
 pub mod pack_intake;
 pub mod protocol;
+pub mod refs;
 #[cfg(feature = "libgit2")]
 pub mod tree_files;

@@ -47,9 +47,7 @@ pub use checks::{
     compare_revisions, known_nodes, preview_commit, scope_names, summarize_proposal,
     summarize_revisions,
 };
-pub use ecconfigd_state::{
-    Author, BOOT, Operation, Origin, Overrides, RefTransaction, RefUpdate, SubclusterChange,
-};
+pub use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
 pub use error::Error;
 pub use fetch::FetchResponse;
 pub use incoming::{Inbox, InlinePack, PackLimits, Quarantine, ReceiveOptions};

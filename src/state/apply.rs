@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_accounts::AccountChange;
+use ecconfigd_git::refs::check_ref_names;
 use ecconfigd_momentum::is_same_node;
 
 use crate::{
     Command, Notification, Operation, Outcome, Overrides, RefTransaction, Refs, Rejection, State,
-    SubclusterChange, check_ref_names,
+    SubclusterChange,
 };
 
 /// A side effect that a member must perform after applying a command.
@@ -208,9 +209,9 @@ mod tests {
     use ecconfigd_base::audit::AuditRecord;
     use ecconfigd_fleet::rollout::RolloutState;
     use ecconfigd_git::protocol::Id;
+    use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
 
     use super::*;
-    use crate::{Author, BOOT, RefUpdate};
 
     fn id(byte: u8) -> Id {
         Id::from_bytes([byte; 20])

@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 
 use ecconfigd_base::audit::{AuditRecord, ForcedRevision};
 use ecconfigd_git::protocol::Id;
+use ecconfigd_git::refs::Author;
 use serde::{Deserialize, Serialize};
 
-use crate::{Author, Operation, StateTable, SubclusterChange};
+use crate::{Operation, StateTable, SubclusterChange};
 
 /// The oldest records are dropped beyond this limit.
 const MAX_RECORDS: usize = 10_000;

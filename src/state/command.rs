@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ecconfigd_accounts::AccountChange;
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_fleet::rollout::TrafficSeries;
+use ecconfigd_git::refs::RefNameConflict;
 use serde::{Deserialize, Serialize};
 
 use crate::{NodeKeyChange, NodeKeyRejection, OutboxChange, Overrides, Refs, SubclusterChange};
@@ -155,4 +156,10 @@ pub enum Rejection {
     /// An API token cannot be created.
     #[error(transparent)]
     ApiToken(crate::ApiTokenRejection),
+}
+
+impl From<RefNameConflict> for Rejection {
+    fn from(RefNameConflict { reference, other }: RefNameConflict) -> Self {
+        Self::RefNameConflict { reference, other }
+    }
 }

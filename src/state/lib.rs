@@ -45,9 +45,6 @@ pub use outbox::{Notification, Observation, Outbox, OutboxChange};
 pub use pushers::{MAX_PUSHERS, PUSHER_BYTES, Pushers};
 pub use secret_keys::{SecretKeyChange, SecretKeyOperation, SecretKeyRecord, SecretKeyTable};
 pub use state::{Refs, State, SubclusterState};
-pub use subcluster_change::{
-    Author, BOOT, Operation, Origin, Overrides, RefTransaction, RefUpdate, SubclusterChange,
-    check_ref_names,
-};
+pub use subcluster_change::{Operation, Origin, Overrides, RefTransaction, SubclusterChange};
 pub use table::{StateRow, StateTable};
 pub use traffic::TrafficTable;

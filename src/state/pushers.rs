@@ -1,9 +1,10 @@
 //! The accounts that pushed revisions authored by someone else.
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_git::refs::Author;
 use serde::{Deserialize, Serialize};
 
-use crate::{Author, Origin, StateTable};
+use crate::{Origin, StateTable};
 
 /// Maximum number of revisions whose pusher is recorded. The oldest are evicted first.
 pub const MAX_PUSHERS: usize = 5_000;

@@ -4,9 +4,10 @@
 //! member keeps them in one file, from which a destroyed key can be erased.
 
 use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_git::refs::{Author, BOOT};
 use serde::{Deserialize, Serialize};
 
-use crate::{Author, BOOT, Refs, Rejection, State, StateTable};
+use crate::{Refs, Rejection, State, StateTable};
 
 /// The prefix of the branches that hold proposals.
 const PROPOSALS: &str = "refs/heads/proposals/";
@@ -164,9 +165,10 @@ pub(crate) fn apply(
 #[cfg(test)]
 mod tests {
     use ecconfigd_git::protocol::Id;
+    use ecconfigd_git::refs::RefUpdate;
 
     use super::*;
-    use crate::{Command, Operation, Outcome, RefTransaction, RefUpdate, SubclusterChange};
+    use crate::{Command, Operation, Outcome, RefTransaction, SubclusterChange};
 
     fn author() -> Author {
         Author { who: "admin".into(), from: "localhost".into(), when: 0 }

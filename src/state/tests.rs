@@ -7,6 +7,7 @@ use ecconfigd_api::Event;
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};

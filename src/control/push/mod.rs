@@ -21,11 +21,12 @@ use ecconfigd_git::protocol::{Id, PushRequest, RefCommand, Reporting, report};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::roles::PushRights;
+use ecconfigd_repository as repository;
 use ecconfigd_repository::{
-    self as repository, Applied, BOOT, InlinePack, Operation, Origin, OtherAuthorRevisions,
-    PackLimits, PreparedChange, PushValidation, Pusher, Quarantine, ReceiveOptions, RefTransaction,
-    RefUpdate, Subcluster, SubclusterChange, Verdict, proposals, validate_push,
+    Applied, BOOT, InlinePack, OtherAuthorRevisions, PackLimits, PreparedChange, PushValidation,
+    Pusher, Quarantine, ReceiveOptions, RefUpdate, Subcluster, Verdict, proposals, validate_push,
 };
+use ecconfigd_state::{Operation, Origin, RefTransaction, SubclusterChange};
 
 pub use self::commit::{AcceptedCommit, DraftCommit};
 pub use self::joint::JointPush;

@@ -12,11 +12,10 @@ use ecconfigd_fleet::rollout::{
 };
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{
-    self as repository, Operation, SubclusterChange, active_settings, browse, server_author,
-};
+use ecconfigd_repository as repository;
+use ecconfigd_repository::{active_settings, browse, server_author};
 use ecconfigd_settings::{SETTINGS_NAME, Settings};
-use ecconfigd_state::State;
+use ecconfigd_state::{Operation, State, SubclusterChange};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

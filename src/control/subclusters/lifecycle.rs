@@ -6,11 +6,11 @@ use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::{approval, authorize_deletion};
+use ecconfigd_repository as repository;
 use ecconfigd_repository::{
-    self as repository, Findings, Operation, Overrides, PreparedChange, Subcluster, SubclusterName,
-    active_settings, prepare,
+    Findings, PreparedChange, Subcluster, SubclusterName, active_settings, prepare,
 };
-use ecconfigd_state::Command;
+use ecconfigd_state::{Command, Operation, Overrides};
 
 use super::{Administrator, new_name};
 use crate::error::Error;

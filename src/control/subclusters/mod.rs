@@ -6,7 +6,8 @@ mod promotion;
 
 use std::sync::Arc;
 
-use ecconfigd_repository::{Applied, Operation, Quarantine, SubclusterChange, SubclusterName};
+use ecconfigd_repository::{Applied, Quarantine, SubclusterName};
+use ecconfigd_state::{Operation, SubclusterChange};
 
 use crate::app::App;
 use crate::caller::Caller;

@@ -1,7 +1,8 @@
 //! Subcluster overrides: entering or resolving CONFLICT, and pinning the leader.
 
 use ecconfigd_base::events;
-use ecconfigd_repository::{Error as RepositoryError, Operation, Subcluster};
+use ecconfigd_repository::{Error as RepositoryError, Subcluster};
+use ecconfigd_state::Operation;
 
 use super::Administrator;
 use crate::App;

@@ -10,9 +10,8 @@ use ecconfigd_base::time::unix_now;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::{self as replication, Log};
 use ecconfigd_repository::prepare;
-use ecconfigd_repository::{
-    Author, Operation, PreparedChange, Store, SubclusterChange, SubclusterName,
-};
+use ecconfigd_repository::{Author, PreparedChange, Store, SubclusterName};
+use ecconfigd_state::{Operation, SubclusterChange};
 use ecconfigd_subversion::import::IMPORT_TAG;
 use nix::sys::stat::{Mode, umask};
 

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_git::refs::BOOT;
 use ecconfigd_momentum::{GLOBAL, is_same_node};
 use ecconfigd_repository::{Applied, Error, ImportedHistory, InlinePack, Quarantine};
 use ecconfigd_repository::{prepare, rules_changed_since};
-use ecconfigd_state::{BOOT, Command, Operation, Rejection, SubclusterChange};
+use ecconfigd_state::{Command, Operation, Rejection, SubclusterChange};
 use openraft::error::ClientWriteError;
 use tokio::task::{self, JoinSet};
 use tokio::time::{Instant, sleep, timeout};

@@ -3,7 +3,8 @@
 use std::io;
 
 use ecconfigd_repository::repair;
-use ecconfigd_repository::{Error, Overrides, Ref, RepairedRefs, Store};
+use ecconfigd_repository::{Error, Ref, RepairedRefs, Store};
+use ecconfigd_state::Overrides;
 use tokio::task;
 
 use crate::state_machine::apply::log_manual_change;

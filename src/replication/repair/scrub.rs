@@ -69,7 +69,7 @@ mod tests {
     use std::fs;
 
     use ecconfigd_git::protocol::Id;
-    use ecconfigd_repository::{Operation, RefTransaction};
+    use ecconfigd_state::{Operation, RefTransaction};
     use openraft::testing::StoreBuilder;
 
     use super::*;

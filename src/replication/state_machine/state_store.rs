@@ -296,8 +296,9 @@ impl std::fmt::Debug for StateStore {
 mod tests {
     use ecconfigd_accounts::{AccountChange, Role, StoredAccount};
     use ecconfigd_git::protocol::Id;
+    use ecconfigd_git::refs::RefUpdate;
     use ecconfigd_state::{
-        Command, NodeKey, NodeKeyChange, Operation, Origin, RefTransaction, RefUpdate, apply,
+        Command, NodeKey, NodeKeyChange, Operation, Origin, RefTransaction, apply,
     };
 
     use super::*;

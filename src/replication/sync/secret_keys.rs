@@ -11,10 +11,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::backoff::Backoff;
+use ecconfigd_git::refs::Author;
 use ecconfigd_repository::Error;
 use ecconfigd_repository::secrets::SubclusterKeys;
 use ecconfigd_secrets::SecretKey;
-use ecconfigd_state::{Author, Command, Refs, SecretKeyChange, SecretKeyOperation};
+use ecconfigd_state::{Command, Refs, SecretKeyChange, SecretKeyOperation};
 use tokio::task::{self, JoinSet};
 use tokio::time::timeout;
 

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use ecconfigd_accounts::AccountChange;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_git::refs::BOOT;
 use ecconfigd_repository::{Error, Findings, Store};
-use ecconfigd_state::{BOOT, Command, Operation, Refs, State, SubclusterChange};
+use ecconfigd_state::{Command, Operation, Refs, State, SubclusterChange};
 use tokio::task;
 use tokio::time::{sleep, timeout};
 

@@ -2,10 +2,8 @@
 
 use ecconfigd_accounts::{self as accounts, AccountChange, Role};
 use ecconfigd_git::protocol::Id;
-use ecconfigd_repository::{
-    self as repository, Applied, Author, Head, Overrides, RefTransaction, RefUpdate, Store,
-};
-use ecconfigd_state::{Command, Rejection};
+use ecconfigd_repository::{Applied, Author, Head, RefUpdate, Store};
+use ecconfigd_state::{Command, Overrides, RefTransaction, Rejection};
 use git2::{Repository, Signature, Time};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;
@@ -21,15 +19,16 @@ const BOOT: &str = "refs/heads/boot";
 /// Applies these operations to `default`, and returns their results.
 pub(crate) async fn outcomes(
     machine: &mut StateMachine,
-    changes: &[repository::Operation],
+    changes: &[ecconfigd_state::Operation],
 ) -> Vec<CommandResult> {
     apply_commands(machine, changes.iter().map(|change| command("default", change.clone()))).await
 }
 
 /// A change to a subcluster, submitted by `m0`.
-pub(crate) fn command(subcluster: &str, change: repository::Operation) -> Command {
+pub(crate) fn command(subcluster: &str, change: ecconfigd_state::Operation) -> Command {
     let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
-    let change = repository::SubclusterChange { subcluster: subcluster.into(), change, author };
+    let change =
+        ecconfigd_state::SubclusterChange { subcluster: subcluster.into(), change, author };
     Command::ChangeSubclusters { changes: vec![change], member: "m0".into() }
 }
 
@@ -51,9 +50,9 @@ pub(super) async fn apply_commands(
     machine.apply(changes.enumerate().map(entry).collect::<Vec<_>>()).await.unwrap()
 }
 
-pub(crate) fn moves(old: Id, new: Id) -> repository::Operation {
+pub(crate) fn moves(old: Id, new: Id) -> ecconfigd_state::Operation {
     let updates = vec![RefUpdate { name: BOOT.into(), old, new }];
-    repository::Operation::Move(RefTransaction { updates, ..Default::default() })
+    ecconfigd_state::Operation::Move(RefTransaction { updates, ..Default::default() })
 }
 
 /// A chain of four unreferenced commits.
@@ -76,7 +75,7 @@ pub(crate) fn commits(store: &Store) -> [Id; 4] {
 async fn resubmitted_change_succeeds_after_later_commits() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
-    outcomes(&mut machine, &[repository::Operation::Create(none)]).await;
+    outcomes(&mut machine, &[ecconfigd_state::Operation::Create(none)]).await;
     let [first, second, third, _] = commits(&machine.store);
     let mine = moves(first, second);
     let log = [moves(Id::ZERO, first), mine.clone(), moves(second, third), mine];
@@ -91,7 +90,7 @@ async fn resubmitted_change_succeeds_after_later_commits() {
 async fn resubmitted_change_does_not_undo_later_commits() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
-    outcomes(&mut machine, &[repository::Operation::Create(none)]).await;
+    outcomes(&mut machine, &[ecconfigd_state::Operation::Create(none)]).await;
     let [first, second, third, fourth] = commits(&machine.store);
     let mine = moves(first, second);
     let fork = moves(second, fourth);
@@ -108,9 +107,9 @@ async fn second_of_two_concurrent_rollout_updates_is_rejected() {
     let none = RefTransaction::default();
     let update = |attempt| {
         let state = serde_json::json!({ "serial": 1, "attempt": attempt });
-        repository::Operation::SetRollout(serde_json::from_value(state).unwrap())
+        ecconfigd_state::Operation::SetRollout(serde_json::from_value(state).unwrap())
     };
-    let log = [repository::Operation::Create(none.clone()), update(1), update(2), update(1)];
+    let log = [ecconfigd_state::Operation::Create(none.clone()), update(1), update(2), update(1)];
     let outcomes = outcomes(&mut machine, &log).await;
     assert_eq!(outcomes[2], CommandResult::Rejected(Rejection::StaleRollouts("default".into())));
     assert!(matches!(outcomes[3], CommandResult::Applied(_)), "a retry succeeds");
@@ -122,7 +121,7 @@ async fn second_of_two_concurrent_rollout_updates_is_rejected() {
 async fn change_based_on_an_old_revision_is_rejected() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
-    outcomes(&mut machine, &[repository::Operation::Create(none)]).await;
+    outcomes(&mut machine, &[ecconfigd_state::Operation::Create(none)]).await;
     let [first, second, third, _] = commits(&machine.store);
     let log = [moves(Id::ZERO, first), moves(first, third), moves(second, first)];
     let outcomes = outcomes(&mut machine, &log).await;
@@ -157,7 +156,7 @@ async fn resubmitted_password_change_does_not_undo_a_later_one() {
 /// state of the repository, both before and after the restart.
 async fn apply_and_replay(
     machine: &mut StateMachine,
-    changes: &[repository::Operation],
+    changes: &[ecconfigd_state::Operation],
     again: usize,
 ) -> [(Vec<CommandResult>, Option<Id>, Overrides); 2] {
     let known = changes.len() - again;
@@ -186,12 +185,12 @@ fn ignoring_unchanged(outcomes: &[CommandResult]) -> Vec<CommandResult> {
 
 #[tokio::test]
 async fn replay_gives_the_same_results_despite_later_overrides() {
-    use repository::Operation::{BeginConflict, EndConflict, Pin, Resume};
+    use ecconfigd_state::Operation::{BeginConflict, EndConflict, Pin, Resume};
     let (pin, resume) = (Pin { node: "m1".into() }, Resume { node: "m1".into() });
     for (start, end) in [(pin, resume), (BeginConflict, EndConflict)] {
         let (_dir, _log, mut machine) = Builder.build().await.unwrap();
         let none = RefTransaction::default();
-        outcomes(&mut machine, &[repository::Operation::Create(none)]).await;
+        outcomes(&mut machine, &[ecconfigd_state::Operation::Create(none)]).await;
         let [first, second, third, _] = commits(&machine.store);
         let (accepted, rejected) = (moves(first, second), moves(second, third));
         let log = [moves(Id::ZERO, first), accepted, start.clone(), rejected.clone()];
@@ -212,7 +211,7 @@ async fn replay_gives_the_same_results_despite_later_overrides() {
 async fn replay_into_a_removed_repository_does_not_block() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
-    outcomes(&mut machine, &[repository::Operation::Create(none)]).await;
+    outcomes(&mut machine, &[ecconfigd_state::Operation::Create(none)]).await;
     let [first, second, ..] = commits(&machine.store);
     outcomes(&mut machine, &[moves(Id::ZERO, first)]).await;
     std::fs::remove_dir_all(machine.store.dir().join("default")).unwrap();

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
 use ecconfigd_repository::{Error, InlinePack, Quarantine, Store};
-use ecconfigd_state::{Author, BOOT, Operation, RefTransaction, RefUpdate, SubclusterChange};
+use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use ecconfigd_tls::{KeyId, Names, ServerTls, ensure};
 use git2::{Buf, Repository, Signature};
 use tokio::runtime::Runtime;

@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_state::RefTransaction;
 use git2::{Oid, Repository, Transaction};
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +13,7 @@ use super::intent_record::{self, IntentRecord};
 use super::write_refs::{self, check_name_conflicts, commit_refs};
 use crate::refs::snapshot::ref_on_disk;
 use crate::subclusters::SubclusterWriter;
-use crate::{Author, Error, Head, Quarantine, RefTransaction, RefUpdate};
+use crate::{Author, Error, Head, Quarantine, RefUpdate};
 
 /// The result of a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

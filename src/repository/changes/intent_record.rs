@@ -5,12 +5,13 @@ use std::path::Path;
 use std::{fs, io};
 
 use ecconfigd_base::files;
+use ecconfigd_state::RefTransaction;
 use git2::Repository;
 use serde::{Deserialize, Serialize};
 
 use super::write_refs::{commit_refs, lock_and_compare};
 use crate::refs::snapshot::ref_on_disk;
-use crate::{Author, Error, FILE_MODE, RefTransaction, RefUpdate, Subcluster};
+use crate::{Author, Error, FILE_MODE, RefUpdate, Subcluster};
 
 /// The file name in the repository directory.
 pub(crate) const FILE: &str = "ecconfigd-entry.json";

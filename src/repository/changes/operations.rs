@@ -2,8 +2,10 @@
 
 use std::fs;
 
+use ecconfigd_state::{Operation, Overrides, SubclusterChange};
+
 use crate::objects::pack_list;
-use crate::{Applied, Error, Operation, Overrides, Quarantine, RefUpdate, Store, SubclusterChange};
+use crate::{Applied, Error, Quarantine, RefUpdate, Store};
 
 impl Store {
     /// Applies a change. It is visible to readers on return, and durable after [`Store::sync`].

@@ -4,9 +4,10 @@ use std::path::Path;
 use std::{fs, io};
 
 use ecconfigd_base::files;
+use ecconfigd_state::Overrides;
 
 use crate::subclusters::SubclusterWriter;
-use crate::{Applied, Error, FILE_MODE, Overrides};
+use crate::{Applied, Error, FILE_MODE};
 
 /// The file name in the repository directory.
 pub(crate) const FILE: &str = "ecconfigd-orders.json";

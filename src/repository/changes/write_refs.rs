@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use ecconfigd_base::files::sync_dir;
-use ecconfigd_state::check_ref_names;
+use ecconfigd_git::refs::check_ref_names;
 use git2::{ErrorCode, Repository, Transaction};
 
 use crate::changes::signature;
@@ -21,7 +21,7 @@ pub(super) fn check_name_conflicts(
         let next = refs.get(refs.partition_point(|reference| reference.name.as_str() < name));
         next.map(|reference| reference.name.as_str())
     };
-    Ok(check_ref_names(updates, first_from)?)
+    check_ref_names(updates, first_from).map_err(|conflict| Error::BadRef(conflict.to_string()))
 }
 
 /// Locks the refs and checks that they have the expected old values on disk. The locks are held until the transaction

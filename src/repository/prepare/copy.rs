@@ -5,11 +5,10 @@ use std::path::Path;
 
 use ecconfigd_git::protocol::{FetchRequest, Id};
 use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_state::Origin;
 
 use crate::proposals::APPROVALS;
-use crate::{
-    Error, Origin, PreparedChange, Quarantine, RUNNING, RefUpdate, RefValue, Store, Subcluster,
-};
+use crate::{Error, PreparedChange, Quarantine, RUNNING, RefUpdate, RefValue, Store, Subcluster};
 
 /// Prepares a new subcluster with the branches and tags of `source`. Proposals are left out, and so is `running`, which
 /// describes nodes that do not belong to the new subcluster. A large pack is spooled to `spool_dir`.

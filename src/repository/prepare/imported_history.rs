@@ -5,12 +5,12 @@ use std::io::BufReader;
 use std::path::PathBuf;
 
 use ecconfigd_policy::authorize_import;
+use ecconfigd_state::{Operation, SubclusterChange};
 use serde::{Deserialize, Serialize};
 
 use crate::push_rules::check_imported;
 use crate::{
-    Author, BOOT, Error, Operation, PreparedChange, Quarantine, RefUpdate, Snapshot, Store,
-    SubclusterChange, active_settings,
+    Author, BOOT, Error, PreparedChange, Quarantine, RefUpdate, Snapshot, Store, active_settings,
 };
 
 /// An import request.

@@ -23,7 +23,9 @@ pub use self::overlay::{OverlaidSecrets, overlay};
 pub use self::pick::{MergedFile, MergedRevision, PickedSecrets, cherry_pick, revert_revision};
 pub use self::rebase::rebase;
 pub use self::saved_files::{SavedFile, saved_files};
-use crate::{Quarantine, RefTransaction, RefUpdate};
+use ecconfigd_state::RefTransaction;
+
+use crate::{Quarantine, RefUpdate};
 
 /// A change that is ready to be proposed.
 pub struct PreparedChange {

@@ -6,6 +6,7 @@ use ecconfigd_git::commit_signature::{CommitSignature, signed_payload};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::{ConfigChange, NewSubcluster, PolicyRejection};
 use ecconfigd_settings::ActiveSettings;
+use ecconfigd_state::Origin;
 use git2::{ObjectType, Oid, Repository};
 
 use super::{changed_between, changed_paths};
@@ -13,7 +14,7 @@ use crate::prepare::{new_objects, template_tree};
 use crate::settings::global_head;
 use crate::subclusters::newest_removal;
 use crate::{
-    Error, Origin, PreparedChange, Quarantine, Store, Subcluster, SubclusterName, active_settings,
+    Error, PreparedChange, Quarantine, Store, Subcluster, SubclusterName, active_settings,
 };
 
 /// Maximum number of commits in a push when each commit is authorized individually.

@@ -53,7 +53,7 @@ pub struct PushValidation {
     pub findings: Findings,
     /// The reason given, if validation errors were overridden.
     pub forced: Option<String>,
-    /// See [`crate::RefTransaction::authorized_at`].
+    /// See [`ecconfigd_state::RefTransaction::authorized_at`].
     pub authorized_at: Option<Id>,
 }
 

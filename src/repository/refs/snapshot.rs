@@ -1,11 +1,12 @@
 //! Immutable snapshots of a repository's refs.
 
 use ecconfigd_git::protocol::{Advertised, Id};
+use ecconfigd_state::Overrides;
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 use serde::{Deserialize, Serialize};
 
 use super::ref_names;
-use crate::{BOOT, Error, Overrides, RUNNING, SubclusterName};
+use crate::{BOOT, Error, RUNNING, SubclusterName};
 
 /// All refs at one point in time, sorted by name, with the newest revision and the overrides.
 #[derive(Debug, Default)]

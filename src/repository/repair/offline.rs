@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use ecconfigd_base::files::{sync_dir, sync_tree};
 use ecconfigd_git::libgit2;
+use ecconfigd_state::Overrides;
 use git2::Repository;
 
 use super::{check, corruption, restore};
@@ -17,7 +18,7 @@ use crate::refs::ref_names;
 use crate::refs::snapshot::ref_on_disk;
 use crate::subclusters::create::create_files;
 use crate::subclusters::store::Slot;
-use crate::{Error, Overrides, Quarantine, Ref, RefUpdate, Store, SubclusterName};
+use crate::{Error, Quarantine, Ref, RefUpdate, Store, SubclusterName};
 
 /// The refs that a repair corrected.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -5,13 +5,11 @@ use std::io::BufRead;
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_state::{Operation, Overrides, RefTransaction, SubclusterChange};
 
 use crate::changes::write_refs;
 use crate::refs::snapshot::ref_on_disk;
-use crate::{
-    Error, Operation, Overrides, Quarantine, ReceiveOptions, RefTransaction, RefUpdate, Store,
-    Subcluster, SubclusterChange, server_author,
-};
+use crate::{Error, Quarantine, ReceiveOptions, RefUpdate, Store, Subcluster, server_author};
 
 /// A full ref name and its value.
 pub type Ref = (String, Id);

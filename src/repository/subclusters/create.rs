@@ -5,11 +5,12 @@ use std::path::Path;
 
 use ecconfigd_base::files::{sync_dir, sync_tree};
 use ecconfigd_git::libgit2;
+use ecconfigd_state::RefTransaction;
 use git2::{Repository, RepositoryInitOptions};
 
 use super::store::{Slot, TEMP_PREFIX};
 use crate::changes::{overrides, write_refs};
-use crate::{Applied, Author, Error, Quarantine, RefTransaction, Store, SubclusterName};
+use crate::{Applied, Author, Error, Quarantine, Store, SubclusterName};
 
 /// Larger files are not deltified, because the delta search would hold several of them in memory.
 const BIG_FILE_THRESHOLD: i64 = 16 << 20;

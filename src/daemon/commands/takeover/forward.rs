@@ -10,10 +10,10 @@ use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files::Owner;
 use ecconfigd_base::{message::Message, print};
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository as repository;
 use ecconfigd_repository::prepare;
-use ecconfigd_repository::{
-    self as repository, Operation, Store, SubclusterChange, SubclusterName,
-};
+use ecconfigd_repository::{Store, SubclusterName};
+use ecconfigd_state::{Operation, SubclusterChange};
 use ecconfigd_subversion::import::{AuthorMap, DumpSource, ImportSettings};
 use ecconfigd_subversion::takeover::{OriginalRepository, OriginalSite, Staging, TakeoverRecord};
 use ecconfigd_tls as tls;

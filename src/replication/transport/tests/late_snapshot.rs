@@ -6,9 +6,8 @@ use std::sync::Arc;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::repair;
-use ecconfigd_repository::{
-    Author, BOOT, Operation, Overrides, RefTransaction, Store, SubclusterChange,
-};
+use ecconfigd_repository::{Author, BOOT, Store};
+use ecconfigd_state::{Operation, Overrides, RefTransaction, SubclusterChange};
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;

@@ -21,10 +21,10 @@ use ecconfigd_policy::roles::PushRights;
 use ecconfigd_policy::{ChangeSource, authorize_deletion};
 use ecconfigd_repository::proposals::{OpenProposal, Review};
 use ecconfigd_repository::{
-    Author, BOOT, Head, NewFiles, Operation, PreparedChange, Pusher, Quarantine, RefTransaction,
-    RefUpdate, Store, SubclusterChange, SubclusterName, active_settings, authorize_creation,
-    browse, prepare, proposals, validate_push,
+    Author, BOOT, Head, NewFiles, PreparedChange, Pusher, Quarantine, RefUpdate, Store,
+    SubclusterName, active_settings, authorize_creation, browse, prepare, proposals, validate_push,
 };
+use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Signature, Time, TreeWalkMode, TreeWalkResult};
 use tempfile::TempDir;

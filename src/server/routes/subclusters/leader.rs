@@ -8,7 +8,7 @@ use ecconfigd_control::subclusters::{self, Administrator};
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
-use ecconfigd_repository::Operation;
+use ecconfigd_state::Operation;
 use hyper::{Request, Response, StatusCode};
 
 use crate::request::json;
