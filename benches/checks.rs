@@ -8,7 +8,7 @@ use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::roles::PushRights;
-use ecconfigd_repository::{BOOT, Pusher, Store, validate_push};
+use ecconfigd_repository::{BOOT, ConfigStore, Pusher, validate_push};
 use git2::{Oid, Repository, Signature};
 
 const DIRECTORIES: usize = 100;
@@ -67,8 +67,8 @@ fn checks(c: &mut Criterion) {
         let dir = tempfile::tempdir().expect("create a temporary directory");
         let [old, new] =
             create_repository(dir.path(), changed, has_warnings).expect("create the repository");
-        let open = || Store::open(dir.path().to_owned()).expect("open the repository");
-        let push = |store: &Store, name: &str| {
+        let open = || ConfigStore::open(dir.path().to_owned()).expect("open the repository");
+        let push = |store: &ConfigStore, name: &str| {
             let subcluster = store.get("default").expect("find the subcluster");
             let old = if name == BOOT { old.into() } else { Id::ZERO };
             let command = RefCommand { old, new: new.into(), name: name.to_owned() };

@@ -4,7 +4,7 @@ use std::hint::black_box;
 use std::path::Path;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use ecconfigd_repository::{BOOT, Store};
+use ecconfigd_repository::{BOOT, ConfigStore};
 use git2::{Repository, Signature};
 
 const SUBCLUSTERS: usize = 20;
@@ -22,7 +22,7 @@ fn create_repositories(dir: &Path) -> Result<(), git2::Error> {
 fn head(c: &mut Criterion) {
     let dir = tempfile::tempdir().expect("create a temporary directory");
     create_repositories(dir.path()).expect("create the repositories");
-    let store = Store::open(dir.path().to_owned()).expect("open the repositories");
+    let store = ConfigStore::open(dir.path().to_owned()).expect("open the repositories");
     let subcluster = store.get("subcluster7").expect("find the subcluster");
     assert_eq!(subcluster.snapshot().head.map(|head| head.revision), Some(1));
     let mut group = c.benchmark_group("head");

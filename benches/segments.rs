@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group, criterion_main};
 use ecconfigd_git::protocol::{FetchRequest, V2Command, encode_fetch, parse_v2};
-use ecconfigd_repository::{BOOT, Store, Subcluster};
+use ecconfigd_repository::{BOOT, ConfigStore, Subcluster};
 use git2::{Oid, Repository, Signature};
 
 const REVISIONS: usize = 129;
@@ -36,7 +36,7 @@ fn create_repository(dir: &Path) -> Result<Vec<Oid>, git2::Error> {
 }
 
 fn open(dir: &Path) -> Arc<Subcluster> {
-    let store = Store::open(dir.to_owned()).expect("open the repositories");
+    let store = ConfigStore::open(dir.to_owned()).expect("open the repositories");
     store.get("default").expect("find the subcluster")
 }
 

@@ -7,7 +7,7 @@ use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use ecconfigd_accounts::{self as accounts, Role, StoredAccount, StoredAccounts};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_replication::{Log, LogConfig};
-use ecconfigd_repository::{Author, BOOT, RefUpdate, Store};
+use ecconfigd_repository::{Author, BOOT, ConfigStore, RefUpdate};
 use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use git2::{Oid, Repository, Signature};
@@ -46,7 +46,7 @@ fn start(layout: &Layout, runtime: &Runtime) -> Log {
         ensure(&layout.certificates(), &names, SystemTime::now()).expect("create the certificate");
     let tls = ServerTls::new(pair).expect("load the certificate");
     let key = OTHER_KEY.parse().expect("parse the key");
-    let store = Store::open(layout.repositories()).expect("open the repositories");
+    let store = ConfigStore::open(layout.repositories()).expect("open the repositories");
     let config = LogConfig {
         layout: layout.clone(),
         store: store.into(),

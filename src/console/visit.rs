@@ -10,7 +10,7 @@ use ecconfigd_control::node_reports::AllReports;
 use ecconfigd_control::{App, Error, rollouts};
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::Subcluster;
+use ecconfigd_repository::{SnapshotOverrides, Subcluster};
 use hyper::header::HOST;
 use hyper::{Request, Response};
 use tokio::runtime::Handle;
@@ -87,7 +87,7 @@ impl Visit {
     fn sidebar(&self) -> Sidebar<'_> {
         let (snapshots, global) =
             (self.app.store.snapshots(), rollouts::state_of(&self.app, GLOBAL));
-        let states = snapshots.iter().filter_map(|(_, it)| it.overrides.rollout.as_deref());
+        let states = snapshots.iter().filter_map(|(_, it)| it.overrides().rollout.as_deref());
         let stops = states.filter(|it| it.started().is_none()).filter_map(|it| it.stop(&global));
         // A stop that applies to several subclusters counts once.
         let stops = BTreeSet::from_iter(stops.map(|stop| (&stop.subcluster, stop.time)));

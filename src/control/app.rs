@@ -12,8 +12,8 @@ use ecconfigd_http::{Drain, Quota, WorkPool};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action, Actor};
 use ecconfigd_replication::Log;
-use ecconfigd_repository::active_settings;
-use ecconfigd_repository::{ClusterFacts, RevisionInfo, Store, Subcluster, known_nodes};
+use ecconfigd_repository::{ClusterFacts, RevisionInfo, Subcluster, known_nodes};
+use ecconfigd_repository::{ConfigStore, active_settings};
 use ecconfigd_settings::ActiveSettings;
 use ecconfigd_tls::ServerTls;
 use tokio::runtime::Handle;
@@ -45,7 +45,7 @@ use crate::{notifications, rollouts, scheduled};
 /// The state of the running server, shared by the API and the console. Each component owns its own state.
 pub struct App {
     /// The repositories.
-    pub store: Arc<Store>,
+    pub store: Arc<ConfigStore>,
     /// The replicated log, which carries every change.
     pub log: Arc<Log>,
     /// The server's TLS certificate and configuration.
@@ -173,7 +173,7 @@ impl App {
     /// If the accounts cannot be read.
     pub fn new(
         layout: &Layout,
-        store: Arc<Store>,
+        store: Arc<ConfigStore>,
         log: Log,
         tls: Arc<ServerTls>,
         drain: Drain,

@@ -8,7 +8,7 @@ use std::{fs, io};
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::files::{remove_durably, rename_aside, sync_dir};
 use ecconfigd_base::layout::Layout;
-use ecconfigd_repository::{Inbox, Snapshot, Store, SubclusterName, repair};
+use ecconfigd_repository::{ConfigStore, Inbox, Snapshot, SubclusterName, repair};
 use ecconfigd_state::State;
 use ecconfigd_tls::{Pair, ServerTls};
 use openraft::storage::RaftStateMachine;
@@ -195,13 +195,15 @@ impl StartingPoint {
         let mut is_restored = true;
         for (name, before) in self.snapshots {
             let now = store.get(name.as_str()).map(|subcluster| subcluster.snapshot());
-            if now.is_ok_and(|now| now.refs() == before.refs() && now.overrides == before.overrides)
-            {
+            if now.is_ok_and(|now| {
+                now.refs() == before.refs() && now.stored_overrides == before.stored_overrides
+            }) {
                 continue;
             }
             let refs = before.refs().iter().map(|value| (value.name.clone(), value.target));
             let refs = Vec::from_iter(refs);
-            is_restored &= repair::restore(store, name.as_str(), &refs, &before.overrides).is_ok();
+            is_restored &=
+                repair::restore(store, name.as_str(), &refs, &before.stored_overrides).is_ok();
         }
         is_restored
     }
@@ -216,7 +218,7 @@ fn machine(
     let pair = Pair::load(&layout.certificates()).map_err(io::Error::other)?;
     let tls = Arc::new(ServerTls::new(pair).map_err(io::Error::other)?);
     let key = tls.key().map_err(io::Error::other)?.to_string();
-    let store = Store::open_for_member(layout.repositories()).map_err(io::Error::other)?;
+    let store = ConfigStore::open_for_member(layout.repositories()).map_err(io::Error::other)?;
     let log = LogStore::new(0, database, Arc::new(Inbox::open(store.dir())?))?;
     let peers = Arc::new(Peers::new(tls, key, layout.spool(), Arc::default()));
     let machine = StateMachine::new(layout, &log, Arc::new(store), state, peers);

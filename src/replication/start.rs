@@ -8,7 +8,7 @@ use std::{fs, io};
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
-use ecconfigd_repository::{Inbox, Store};
+use ecconfigd_repository::{ConfigStore, Inbox};
 use ecconfigd_tls::ServerTls;
 use openraft::Entry;
 use serde::{Deserialize, Serialize};
@@ -38,7 +38,7 @@ pub struct LogConfig {
     /// The paths of the server's files.
     pub layout: Layout,
     /// The repositories.
-    pub store: Arc<Store>,
+    pub store: Arc<ConfigStore>,
     /// The certificate.
     pub tls: Arc<ServerTls>,
     /// Runs the background tasks.

@@ -28,6 +28,7 @@ mod fetch;
 pub mod fuzzing;
 mod incoming;
 mod objects;
+mod overrides;
 pub mod prepare;
 pub mod proposals;
 mod push_rules;
@@ -37,9 +38,11 @@ pub mod secrets;
 mod segments;
 mod settings;
 mod spool;
+mod store;
 mod subclusters;
 
 pub use browse::{BrowsedPath, MAX_TEXT, RevisionInfo, SearchHit};
+pub use changes::overrides::{ParseOverrides, StoredOverrides};
 pub use changes::{Applied, server_author};
 pub use checks::{
     ClusterFacts, Findings, InspectionRequest, MAX_ANALYSIS_BYTES, MAX_FINDINGS, MAX_SITE_BYTES,
@@ -52,6 +55,7 @@ pub use error::Error;
 pub use fetch::FetchResponse;
 pub use incoming::{Inbox, InlinePack, PackLimits, Quarantine, ReceiveOptions};
 pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_text};
+pub use overrides::{SnapshotOverrides, stored_overrides};
 pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates};
 pub use push_rules::{
     JointHalf, OtherAuthorRevisions, PushValidation, Pusher, Verdict, authorize_creation,
@@ -66,6 +70,7 @@ pub use repair::{
 pub use segments::{PackInProgress, PushedPack};
 pub use settings::{active_settings, rules_changed_since, settings_on_disk};
 pub use spool::{Spool, SpoolReader, SpoolWriter};
+pub use store::ConfigStore;
 pub use subclusters::{RETENTION_DAYS, SnapshotHold, Store, Subcluster, SubclusterName};
 
 /// Permissions of the files that this server adds to a repository.

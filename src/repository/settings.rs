@@ -14,7 +14,7 @@ use git2::Repository;
 use parking_lot::Mutex;
 
 use crate::subclusters::removed_names;
-use crate::{BOOT, Error, Store, SubclusterName};
+use crate::{BOOT, ConfigStore, Error, SubclusterName};
 
 /// The most recently loaded settings, with the state that they were loaded for.
 #[derive(Default)]
@@ -27,7 +27,7 @@ type SettingsKey = (Id, Vec<SubclusterName>);
 ///
 /// # Errors
 /// If `global` cannot be read. Callers must then fail closed.
-pub fn active_settings(store: &Store) -> Result<Arc<ActiveSettings>, Error> {
+pub fn active_settings(store: &ConfigStore) -> Result<Arc<ActiveSettings>, Error> {
     let global = match store.get(GLOBAL) {
         Err(Error::NoSubcluster(_)) => return Ok(Arc::default()),
         global => global?,
@@ -55,7 +55,7 @@ pub fn active_settings(store: &Store) -> Result<Arc<ActiveSettings>, Error> {
 }
 
 /// The newest commit of `global`, for [`rules_changed_since`]. Read it before the settings, so that they are not older.
-pub(crate) fn global_head(store: &Store) -> Option<Id> {
+pub(crate) fn global_head(store: &ConfigStore) -> Option<Id> {
     Some(store.get(GLOBAL).ok()?.snapshot().head?.commit)
 }
 
@@ -63,7 +63,7 @@ pub(crate) fn global_head(store: &Store) -> Option<Id> {
 ///
 /// # Errors
 /// If `global` cannot be read or lacks the commit.
-pub fn rules_changed_since(store: &Store, commit: Id) -> Result<bool, Error> {
+pub fn rules_changed_since(store: &ConfigStore, commit: Id) -> Result<bool, Error> {
     let before = store.get(GLOBAL)?.read(|repository| settings_at(repository, commit))?;
     Ok(!have_same_rules(&before, &*active_settings(store)?))
 }

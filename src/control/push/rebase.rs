@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use ecconfigd_api::{ErrorCode, PushNotice};
 use ecconfigd_git::protocol::{Band, PushRequest};
-use ecconfigd_repository::prepare;
 use ecconfigd_repository::{Pusher, Quarantine, SubclusterName};
+use ecconfigd_repository::{SnapshotOverrides, prepare};
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 
@@ -42,7 +42,7 @@ impl Push<'_> {
     ) -> Option<PushResponse> {
         for _ in 0..MAX_ATTEMPTS {
             // With a pinned leader, the log does not record which member a commit came through.
-            if self.subcluster.snapshot().overrides.master.is_none() {
+            if self.subcluster.snapshot().overrides().master.is_none() {
                 self.app.log.yield_to_waiting_members(self.subcluster.name().as_str());
             }
             let prepared =

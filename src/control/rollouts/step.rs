@@ -13,7 +13,7 @@ use ecconfigd_fleet::rollout::{
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{active_settings, browse, server_author};
+use ecconfigd_repository::{SnapshotOverrides, active_settings, browse, server_author};
 use ecconfigd_settings::{SETTINGS_NAME, Settings};
 use ecconfigd_state::{Operation, State, SubclusterChange};
 use tokio::sync::oneshot;
@@ -267,7 +267,7 @@ impl LeaderState {
                 known.get(name).filter(|head| head.commit == commit).map(|head| head.content);
             let Some(content) = known.or_else(|| content(app, name, commit)) else { continue };
             self.heads.insert(name.clone(), RepositoryHead { commit, revision, content });
-            let state = snapshot.overrides.rollout.as_deref().cloned();
+            let state = snapshot.overrides().rollout.as_deref().cloned();
             states.extend(state.map(|state| (name.clone(), state)));
         }
         if !self.heads.contains_key(GLOBAL) {

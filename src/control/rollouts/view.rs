@@ -13,7 +13,7 @@ use ecconfigd_fleet::rollout::{
     RolloutState, RolloutStates, TimeZones, has_gates, replicated_status,
 };
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::Snapshot;
+use ecconfigd_repository::{Snapshot, SnapshotOverrides};
 use ecconfigd_settings::Settings;
 
 use crate::app::App;
@@ -148,7 +148,7 @@ pub(crate) fn time_zones(settings: &Settings) -> TimeZones {
 pub(super) fn is_managed(app: &App) -> bool {
     let snapshots = app.store.snapshots();
     let mut states =
-        snapshots.iter().filter_map(|(_, snapshot)| snapshot.overrides.rollout.as_ref());
+        snapshots.iter().filter_map(|(_, snapshot)| snapshot.overrides().rollout.as_ref());
     states.any(|state| state.is_managed())
 }
 
@@ -166,9 +166,9 @@ fn newest(own: &Snapshot, global: &Snapshot) -> Option<Release> {
 }
 
 fn state(own: &Snapshot, global: &Snapshot) -> Option<Arc<RolloutState>> {
-    if let Some(stored) = &own.overrides.rollout {
+    if let Some(stored) = &own.overrides().rollout {
         return Some(stored.clone());
     }
-    let proven_global = global.overrides.rollout.as_ref().and_then(|state| state.proven_global());
+    let proven_global = global.overrides().rollout.as_ref().and_then(|state| state.proven_global());
     Some(Arc::new(RolloutState::provisional(newest(own, global)?, proven_global)))
 }

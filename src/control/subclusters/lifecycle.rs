@@ -8,7 +8,8 @@ use ecconfigd_policy::access::Action;
 use ecconfigd_policy::{approval, authorize_deletion};
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{
-    Findings, PreparedChange, Subcluster, SubclusterName, active_settings, prepare,
+    Findings, PreparedChange, SnapshotOverrides, Subcluster, SubclusterName, active_settings,
+    prepare,
 };
 use ecconfigd_state::{Command, Operation, Overrides};
 
@@ -301,7 +302,7 @@ fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), E
     let removed = app.store.open_removed(name)?;
     let (who, client) = (&caller.label(), caller.client);
     let mut prepared = prepare::restore(&app.store, &removed, &app.spool_dir)?;
-    let rollout = removed.snapshot().overrides.rollout.clone();
+    let rollout = removed.snapshot().overrides().rollout.clone();
     let rollout = rollout.map(|state| state.undeleted(&state_of(app, GLOBAL), who).into());
     let overrides = Overrides { rollout, ..Overrides::default() };
     prepared.change.overrides = Some(overrides.into());

@@ -19,7 +19,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::state_format;
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_replication::{Log, LogConfig, check_log_is_readable};
-use ecconfigd_repository::Store;
+use ecconfigd_repository::ConfigStore;
 use tokio::runtime::{self, Runtime};
 
 use self::lock::ServerLock;
@@ -46,7 +46,7 @@ pub(crate) struct OpenedState {
     /// The listening port, which is advertised to other members.
     pub(crate) port: Arc<AtomicU16>,
     pub(crate) runtime: Runtime,
-    pub(crate) store: Arc<Store>,
+    pub(crate) store: Arc<ConfigStore>,
     pub(crate) certificate: Arc<Certificate>,
     pub(crate) lock: ServerLock,
 }
@@ -71,8 +71,8 @@ impl OpenedState {
         first_start::empty_spool(&layout)?;
         let certificate = Arc::new(Certificate::start(&layout, SystemTime::now())?);
         let open = match accounts::AccountsFile::of(&layout).belongs_to_member() {
-            true => Store::open_for_member,
-            false => Store::open,
+            true => ConfigStore::open_for_member,
+            false => ConfigStore::open,
         };
         let store = open(layout.repositories())
             .map_err(|e| Failure::repositories(&layout.repositories(), e))?;

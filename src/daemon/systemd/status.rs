@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_control::App;
-use ecconfigd_repository::{Snapshot, SubclusterName};
+use ecconfigd_repository::{Snapshot, SnapshotOverrides, SubclusterName};
 use ecconfigd_settings::SettingsProblem;
 use tokio::time::sleep;
 
@@ -41,7 +41,7 @@ impl Status {
         if all.len() > MAX_NAMED {
             parts.push(format!("{} more", all.len() - MAX_NAMED));
         }
-        match all.iter().filter(|(_, snapshot)| snapshot.overrides.conflict.is_some()).count() {
+        match all.iter().filter(|(_, snapshot)| snapshot.overrides().conflict.is_some()).count() {
             0 => {}
             in_conflict => parts.push(format!("{in_conflict} IN CONFLICT")),
         }

@@ -218,7 +218,7 @@ mod tests {
     use std::time::SystemTime;
 
     use ecconfigd_base::layout::Layout;
-    use ecconfigd_repository::Store;
+    use ecconfigd_repository::ConfigStore;
     use ecconfigd_tls::{Names, ServerTls, ensure};
     use tokio::runtime::Runtime;
     use tokio::time::timeout;
@@ -243,7 +243,7 @@ mod tests {
         let names = Names::for_machine("m0").unwrap();
         let (certificate, _) = ensure(root.path(), &names, SystemTime::now()).unwrap();
         let config = LogConfig {
-            store: Arc::new(Store::open(layout.repositories()).unwrap()),
+            store: Arc::new(ConfigStore::open(layout.repositories()).unwrap()),
             layout,
             tls: Arc::new(ServerTls::new(certificate).unwrap()),
             runtime: runtime.handle().clone(),

@@ -10,7 +10,9 @@ use bytes::Bytes;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_git::refs::BOOT;
 use ecconfigd_momentum::{GLOBAL, is_same_node};
-use ecconfigd_repository::{Applied, Error, ImportedHistory, InlinePack, Quarantine};
+use ecconfigd_repository::{
+    Applied, Error, ImportedHistory, InlinePack, Quarantine, SnapshotOverrides,
+};
 use ecconfigd_repository::{prepare, rules_changed_since};
 use ecconfigd_state::{Command, Operation, Rejection, SubclusterChange};
 use openraft::error::ClientWriteError;
@@ -84,7 +86,7 @@ fn pinned_elsewhere(local: &Member, command: &Command) -> Option<(String, Member
     let changes = command.subcluster_changes().iter();
     changes.filter(|change| matches!(change.change, Operation::Move(_))).find_map(|change| {
         let subcluster = local.machine.store.get(&change.subcluster).ok()?;
-        let master = subcluster.snapshot().overrides.master.clone()?;
+        let master = subcluster.snapshot().overrides().master.clone()?;
         let mut members = local.members().into_values().map(|(member, _)| member);
         let member = members.find(|member| is_same_node(&member.name, &master))?;
         (member.key != local.key).then(|| (change.subcluster.clone(), member))

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
-use ecconfigd_repository::{Error, SubclusterName, repair};
+use ecconfigd_repository::{Error, SnapshotOverrides, SubclusterName, repair, stored_overrides};
 use ecconfigd_state::State;
 use openraft::EntryPayload;
 use parking_lot::Mutex;
@@ -185,7 +185,7 @@ impl StateMachine {
     fn is_consistent(&self, name: &str) -> bool {
         let (refs, overrides) = (self.refs_of(name), self.state.current().overrides_of(name));
         !self.differs_from_log(name)
-            && repair::is_intact(&self.store, name, &refs, &overrides).unwrap_or(false)
+            && repair::is_intact(&self.store, name, &refs, &stored_overrides(&overrides)).unwrap_or(false)
             // git may have repacked the repository.
             && self.store.get(name).is_ok_and(|subcluster| subcluster.reread().is_ok())
     }
@@ -205,7 +205,7 @@ impl StateMachine {
         let matches_disk = |state: &State| {
             let on_disk = snapshot.refs().iter().map(|r| (r.name.clone(), r.target));
             state.refs_of(name) == Some(on_disk.collect())
-                && state.overrides_of(name) == snapshot.overrides
+                && state.overrides_of(name) == *snapshot.overrides()
         };
         for entry in later {
             if let EntryPayload::Normal(proposal) = entry.payload {

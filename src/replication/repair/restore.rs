@@ -2,8 +2,8 @@
 
 use std::io;
 
-use ecconfigd_repository::repair;
 use ecconfigd_repository::{Error, Ref, RepairedRefs, Store};
+use ecconfigd_repository::{repair, stored_overrides};
 use ecconfigd_state::Overrides;
 use tokio::task;
 
@@ -34,7 +34,7 @@ impl StateMachine {
             return Ok(());
         };
         let set = self.blocking(name, move |store, name| {
-            repair::bring_online(store, name, &refs, &overrides)
+            repair::bring_online(store, name, &refs, &stored_overrides(&overrides))
         });
         let RepairedRefs { lost, manual } = set.await?;
         repaired.damaged.extend(lost);
@@ -111,8 +111,9 @@ impl StateMachine {
 
     async fn is_intact(&self, name: &str, refs: &[Ref], overrides: &Overrides) -> bool {
         let (refs, overrides) = (refs.to_vec(), overrides.clone());
-        let check =
-            move |store: &Store, name: &str| repair::is_intact(store, name, &refs, &overrides);
+        let check = move |store: &Store, name: &str| {
+            repair::is_intact(store, name, &refs, &stored_overrides(&overrides))
+        };
         self.blocking(name, check).await.unwrap_or(false)
     }
 

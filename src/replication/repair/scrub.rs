@@ -54,7 +54,7 @@ fn check_repository(store: &Store, name: &str) -> Result<(), Error> {
     let subcluster = store.get(name)?;
     let snapshot = subcluster.snapshot();
     let refs: Vec<Ref> = snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();
-    let is_intact = repair::is_intact(store, name, &refs, &snapshot.overrides)?;
+    let is_intact = repair::is_intact(store, name, &refs, &snapshot.stored_overrides)?;
     // A concurrent change causes a mismatch that is not damage.
     match is_intact || !Arc::ptr_eq(&snapshot, &subcluster.snapshot()) {
         true => Ok(()),

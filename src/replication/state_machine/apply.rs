@@ -5,8 +5,8 @@ use std::io;
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
-use ecconfigd_repository::repair;
-use ecconfigd_repository::{Applied, Error, Head, InlinePack, Quarantine, SnapshotHold, Store};
+use ecconfigd_repository::{Applied, Error, Head, InlinePack, Quarantine, SnapshotHold};
+use ecconfigd_repository::{ConfigStore, SnapshotOverrides, repair, stored_overrides};
 use ecconfigd_state::{
     Effect, Operation, Outcome, RefTransaction, Rejection, State, SubclusterChange,
 };
@@ -289,7 +289,8 @@ impl StateMachine {
         let refs: Vec<_> = updates.map(|update| (update.name.clone(), update.new)).collect();
         let overrides = change.transaction().map(RefTransaction::initial_overrides);
         let overrides = overrides.unwrap_or_default();
-        match repair::restore(&self.store, &change.subcluster, &refs, &overrides) {
+        match repair::restore(&self.store, &change.subcluster, &refs, &stored_overrides(&overrides))
+        {
             Err(Error::Unreadable { .. }) => {
                 self.store.remove(&change.subcluster)?;
                 self.store.apply(change, quarantine)
@@ -325,7 +326,7 @@ impl StateMachine {
         let snapshot = subcluster.snapshot();
         let state = self.state.current();
         let visible = snapshot.refs().iter().map(|value| (value.name.clone(), value.target));
-        snapshot.overrides != state.overrides_of(name)
+        *snapshot.overrides() != state.overrides_of(name)
             || state.refs_of(name).is_some_and(|refs| refs != visible.collect())
     }
 
@@ -335,7 +336,7 @@ impl StateMachine {
             &self.store,
             name,
             &self.refs_of(name),
-            &self.state.current().overrides_of(name),
+            &stored_overrides(&self.state.current().overrides_of(name)),
         )
     }
 }
@@ -379,7 +380,7 @@ pub(crate) fn log_manual_change(name: &str) {
 }
 
 /// The result of a change that was already applied. Blocks.
-fn already_applied(store: &Store, change: &SubclusterChange) -> Applied {
+fn already_applied(store: &ConfigStore, change: &SubclusterChange) -> Applied {
     let head = change.transaction().and_then(RefTransaction::boot).and_then(|update| {
         let revision = store.get(&change.subcluster).ok()?.revision_of(update.new)?;
         Some(Head { commit: update.new, revision })

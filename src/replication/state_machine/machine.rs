@@ -13,8 +13,8 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::state_format::FORMAT;
 use ecconfigd_base::tunable::Tunable;
-use ecconfigd_repository::repair;
-use ecconfigd_repository::{Inbox, SnapshotHold, Store};
+use ecconfigd_repository::{ConfigStore, repair, stored_overrides};
+use ecconfigd_repository::{Inbox, SnapshotHold};
 use ecconfigd_state::{Command, State, SubclusterState};
 use openraft::storage::RaftStateMachine;
 use openraft::{
@@ -52,7 +52,7 @@ pub(crate) enum ApplyObstacle {
 /// The parts of this server that are modified by applying entries.
 #[derive(Clone)]
 pub(crate) struct StateMachine {
-    pub(crate) store: Arc<Store>,
+    pub(crate) store: Arc<ConfigStore>,
     pub(crate) accounts: accounts::AccountsFile,
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) state: Arc<StateStore>,
@@ -75,7 +75,7 @@ impl StateMachine {
     pub(crate) fn new(
         layout: &Layout,
         log: &LogStore,
-        store: Arc<Store>,
+        store: Arc<ConfigStore>,
         state: Arc<StateStore>,
         peers: Arc<Peers>,
     ) -> Self {
@@ -136,10 +136,12 @@ impl StateMachine {
         let subclusters = state.subcluster_states();
         let hold = SnapshotHold::new(&self.store, subclusters.iter().map(|s| s.name.as_str()));
         for SubclusterState { name, refs, overrides } in &subclusters {
-            let restored = repair::restore(&self.store, name, refs, overrides).or_else(|_| {
-                repair::isolate_corrupt_files(&self.store, name)?;
-                repair::bring_online(&self.store, name, refs, overrides).map(drop)
-            });
+            let restored = repair::restore(&self.store, name, refs, &stored_overrides(overrides))
+                .or_else(|_| {
+                    repair::isolate_corrupt_files(&self.store, name)?;
+                    repair::bring_online(&self.store, name, refs, &stored_overrides(overrides))
+                        .map(drop)
+                });
             restored.map_err(io::Error::other)?;
         }
         drop(hold);

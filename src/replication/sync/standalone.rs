@@ -10,7 +10,7 @@ use std::time::Duration;
 use ecconfigd_accounts::AccountChange;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::BOOT;
-use ecconfigd_repository::{Error, Findings, Store};
+use ecconfigd_repository::{Error, Findings, SnapshotOverrides, Store};
 use ecconfigd_state::{Command, Operation, Refs, State, SubclusterChange};
 use tokio::task;
 use tokio::time::{sleep, timeout};
@@ -157,7 +157,7 @@ pub(crate) async fn copy_accounts_loop(local: Arc<Member>) {
 pub(crate) fn differences(store: &Store, state: &State) -> Vec<Command> {
     let mut commands = Vec::new();
     for (name, snapshot) in store.snapshots() {
-        let (subcluster, overrides) = (name.to_string(), snapshot.overrides.clone());
+        let (subcluster, overrides) = (name.to_string(), snapshot.overrides().clone());
         let refs: Refs = snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();
         let is_same = state.refs_of(&subcluster).as_ref() == Some(&refs);
         if !is_same || state.overrides_of(&subcluster) != overrides {

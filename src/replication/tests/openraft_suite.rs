@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_repository::{Inbox, Store};
+use ecconfigd_repository::{ConfigStore, Inbox};
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use openraft::testing::{StoreBuilder, Suite};
 use tempfile::TempDir;
@@ -28,7 +28,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
         let tls = Arc::new(ServerTls::new(pair).unwrap());
         let inbox = Arc::new(Inbox::open(&repositories).unwrap());
         let log = LogStore::new(1, database.clone(), inbox).unwrap();
-        let store = Arc::new(Store::open(repositories).unwrap());
+        let store = Arc::new(ConfigStore::open(repositories).unwrap());
         let state = Arc::new(StateStore::open(database, 1, Vec::new()).unwrap());
         let peers = Arc::new(Peers::new(tls, String::new(), dir.path().to_owned(), Arc::default()));
         let machine = StateMachine::new(&Layout::new(dir.path()), &log, store, state, peers);

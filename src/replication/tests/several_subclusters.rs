@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
-use ecconfigd_repository::{Error, InlinePack, Quarantine, Store};
+use ecconfigd_repository::{ConfigStore, Error, InlinePack, Quarantine};
 use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use ecconfigd_tls::{KeyId, Names, ServerTls, ensure};
 use git2::{Buf, Repository, Signature};
@@ -24,7 +24,7 @@ const BOTH: [&str; 2] = ["global", "west"];
 
 struct Server {
     log: Arc<Log>,
-    store: Arc<Store>,
+    store: Arc<ConfigStore>,
     runtime: Runtime,
 }
 
@@ -53,7 +53,7 @@ impl Server {
         [layout.repositories(), layout.spool()]
             .iter()
             .for_each(|dir| fs::create_dir_all(dir).unwrap());
-        let store = Arc::new(Store::open(layout.repositories()).unwrap());
+        let store = Arc::new(ConfigStore::open(layout.repositories()).unwrap());
         let runtime = Runtime::new().unwrap();
         let config = LogConfig {
             layout,

@@ -8,8 +8,8 @@ use std::sync::atomic::AtomicU16;
 use std::time::Duration;
 
 use ecconfigd_git::protocol::Id;
-use ecconfigd_repository::repair;
-use ecconfigd_repository::{Error, Inbox, PushedPack, Ref, Store};
+use ecconfigd_repository::{ConfigStore, repair};
+use ecconfigd_repository::{Error, Inbox, PushedPack, Ref};
 use ecconfigd_state::SubclusterState;
 use ecconfigd_tls::ServerTls;
 use hyper::Method;
@@ -165,7 +165,7 @@ impl Peers {
     pub async fn fetch_objects(
         &self,
         member: &MemberInfo,
-        store: &Arc<Store>,
+        store: &Arc<ConfigStore>,
         wanted: &SubclusterState,
     ) -> io::Result<()> {
         let (worker, state) = (store.clone(), wanted.clone());
@@ -185,7 +185,7 @@ impl Peers {
     pub async fn fetch_all(
         &self,
         member: &MemberInfo,
-        store: &Arc<Store>,
+        store: &Arc<ConfigStore>,
         name: &str,
         refs: &[Ref],
     ) -> io::Result<()> {

@@ -5,7 +5,6 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use ecconfigd_git::protocol::Id;
-use ecconfigd_state::RefTransaction;
 use git2::{Oid, Repository, Transaction};
 use serde::{Deserialize, Serialize};
 
@@ -39,15 +38,15 @@ impl SubclusterWriter<'_> {
     /// [`Error::Stale`] if a ref does not have its expected old value, or another error if the write fails.
     pub(crate) fn apply(
         &self,
-        change: &RefTransaction,
+        updates: &[RefUpdate],
         author: &Author,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
         self.check_not_in_conflict()?;
-        check_name_conflicts(&change.updates, &self.snapshot())?;
-        self.write_refs(|repository| self.move_refs(repository, change, author, quarantine))?;
+        check_name_conflicts(updates, &self.snapshot())?;
+        self.write_refs(|repository| self.move_refs(repository, updates, author, quarantine))?;
         // The refs are written, so the change must not be reported as failed from here on.
-        Ok(self.publish_change(&change.updates, quarantine).unwrap_or_else(|error| {
+        Ok(self.publish_change(updates, quarantine).unwrap_or_else(|error| {
             tracing::error!(
                 subcluster = %self.name(),
                 "a change to subcluster {} was written but is not visible to clients: {error}; run \
@@ -61,11 +60,10 @@ impl SubclusterWriter<'_> {
     fn move_refs(
         &self,
         repository: &Repository,
-        change: &RefTransaction,
+        updates: &[RefUpdate],
         author: &Author,
         quarantine: Option<&Quarantine>,
     ) -> Result<(), Error> {
-        let updates = &change.updates[..];
         let transaction = self.lock_and_compare(repository, updates)?;
         if let Some(quarantine) = quarantine
             && let Some(pack) = quarantine.pack()
@@ -81,7 +79,7 @@ impl SubclusterWriter<'_> {
             }
             Ok(())
         })?;
-        let written = self.write(repository, transaction, change, author);
+        let written = self.write(repository, transaction, updates, author);
         self.unsynced_files.record_refs(updates);
         written
     }
@@ -121,10 +119,9 @@ impl SubclusterWriter<'_> {
         &self,
         repository: &Repository,
         transaction: Transaction<'_>,
-        change: &RefTransaction,
+        updates: &[RefUpdate],
         author: &Author,
     ) -> Result<(), Error> {
-        let updates = &change.updates;
         // A single ref is updated by an atomic rename. A multi-ref update needs an intent record, so that the next
         // startup can complete it after a crash.
         let several = updates.len() > 1;
@@ -132,7 +129,7 @@ impl SubclusterWriter<'_> {
         let reserve =
             several.then(|| DiskReserve::allocate(self.path(), updates.len())).transpose()?;
         if several {
-            let record = IntentRecord { change: change.clone(), author: author.clone() };
+            let record = IntentRecord { updates: updates.to_vec(), author: author.clone() };
             intent_record::write(self.path(), &record)?;
         }
         let result = commit_refs(repository, transaction, updates, author);

@@ -5,7 +5,6 @@ use std::path::Path;
 use std::{fs, io};
 
 use ecconfigd_base::files;
-use ecconfigd_state::RefTransaction;
 use git2::Repository;
 use serde::{Deserialize, Serialize};
 
@@ -19,8 +18,7 @@ pub(crate) const FILE: &str = "ecconfigd-entry.json";
 /// The change that is being written.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct IntentRecord {
-    #[serde(flatten)]
-    pub(crate) change: RefTransaction,
+    pub(crate) updates: Vec<RefUpdate>,
     #[serde(flatten)]
     pub(crate) author: Author,
 }
@@ -50,15 +48,15 @@ pub(crate) fn complete_interrupted(
     subcluster: &Subcluster,
     repository: &Repository,
 ) -> Result<(), Error> {
-    let Some(IntentRecord { mut change, author }) = read(subcluster.path())? else {
+    let Some(IntentRecord { mut updates, author }) = read(subcluster.path())? else {
         return Ok(());
     };
     // Skip the refs that were already written.
-    change.updates.retain(|update| {
+    updates.retain(|update| {
         ref_on_disk(repository, &update.name).map_or(true, |current| current != update.new)
     });
-    if !change.updates.is_empty() {
-        complete(subcluster, repository, &change.updates, &author)?;
+    if !updates.is_empty() {
+        complete(subcluster, repository, &updates, &author)?;
     }
     Ok(clear(subcluster.path())?)
 }

@@ -1,39 +1,38 @@
-//! Dispatches each kind of change.
+//! The operations that change a repository.
 
 use std::fs;
 
-use ecconfigd_state::{Operation, Overrides, SubclusterChange};
-
 use crate::objects::pack_list;
-use crate::{Applied, Error, Quarantine, RefUpdate, Store};
+use crate::{Applied, Author, Error, Quarantine, RefUpdate, Store, StoredOverrides};
 
 impl Store {
-    /// Applies a change. It is visible to readers on return, and durable after [`Store::sync`].
+    /// Updates all of these refs or none. That is visible to readers on return, and durable after [`Store::sync`].
     ///
     /// # Errors
     /// [`Error::Stale`] if a ref does not have its expected old value, or another error if the write fails.
-    pub fn apply(
+    pub fn update_refs(
         &self,
-        entry: &SubclusterChange,
+        name: &str,
+        updates: &[RefUpdate],
+        author: &Author,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
-        let (name, author) = (entry.subcluster.as_str(), &entry.author);
-        match &entry.change {
-            Operation::Move(change) => self.get(name)?.writer().apply(change, author, quarantine),
-            Operation::Create(change) => self.create(name, change, author, quarantine),
-            _ => self.get(name)?.writer().change_overrides(|overrides| overrides.apply(entry)),
-        }
+        self.get(name)?.writer().apply(updates, author, quarantine)
     }
 
-    /// Replaces the overrides of a subcluster.
+    /// Replaces the overrides of a subcluster with the result of `change`, under its write lock.
     ///
     /// # Errors
     /// If the overrides cannot be written.
-    pub fn set_overrides(&self, name: &str, overrides: &Overrides) -> Result<(), Error> {
-        self.get(name)?.writer().change_overrides(|current| *current = overrides.clone()).map(drop)
+    pub fn change_overrides(
+        &self,
+        name: &str,
+        change: impl FnOnce(&StoredOverrides) -> StoredOverrides,
+    ) -> Result<Applied, Error> {
+        self.get(name)?.writer().change_overrides(change)
     }
 
-    /// Syncs everything that [`Store::apply`] has written so far. Blocks.
+    /// Syncs everything that [`Store::update_refs`] has written so far. Blocks.
     ///
     /// # Errors
     /// If the sync fails. The data may then be lost even though it can still be read, and a retry would falsely succeed

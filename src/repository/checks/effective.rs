@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use super::site_files::{RevisionTree, SiteFiles, with_global};
 use crate::browse::{changed_files, commit_of};
 use crate::proposals::{PatchWriter, Review, ShownPatch, entries_between};
-use crate::{Error, Quarantine, Store, Subcluster};
+use crate::{ConfigStore, Error, Quarantine, Subcluster};
 
 /// Maximum number of subclusters for which a change to `global` is evaluated.
 const MAX_SUBCLUSTERS: usize = 8;
@@ -70,7 +70,7 @@ impl<'a> RepositoryChange<'a> {
 /// What a proposal would change if it were approved now. A change to `global` is evaluated only for the subclusters
 /// that `is_visible` accepts. Blocks.
 pub fn summarize_proposal(
-    store: &Store,
+    store: &ConfigStore,
     review: &Review,
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Vec<String> {
@@ -79,7 +79,7 @@ pub fn summarize_proposal(
 
 /// Like [`summarize_proposal`], but complete. Blocks.
 pub fn compare_proposal(
-    store: &Store,
+    store: &ConfigStore,
     review: &Review,
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Vec<PreviewedSubcluster> {
@@ -91,7 +91,7 @@ pub fn compare_proposal(
 /// # Errors
 /// If the subcluster or a revision does not exist.
 pub fn summarize_revisions(
-    store: &Store,
+    store: &ConfigStore,
     name: &str,
     [from, to]: [u64; 2],
 ) -> Result<Vec<String>, Error> {
@@ -104,7 +104,7 @@ pub fn summarize_revisions(
 /// # Errors
 /// Same as [`summarize_revisions`].
 pub fn compare_revisions(
-    store: &Store,
+    store: &ConfigStore,
     name: &str,
     revisions: [u64; 2],
 ) -> Result<Arc<Vec<PreviewedSubcluster>>, Error> {
@@ -136,7 +136,7 @@ pub fn compare_revisions(
 /// # Errors
 /// If an object cannot be read.
 pub fn preview_commit(
-    store: &Store,
+    store: &ConfigStore,
     subcluster: &Subcluster,
     (boot, quarantine): (&RefCommand, &Quarantine),
     is_visible: &dyn Fn(&str) -> bool,
@@ -158,7 +158,7 @@ pub fn preview_commit(
 }
 
 fn compare_all(
-    store: &Store,
+    store: &ConfigStore,
     changes: &[RepositoryChange<'_>],
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Vec<PreviewedSubcluster> {
@@ -185,7 +185,7 @@ fn change_of<'a>(
 
 /// The subclusters whose nodes get one of the changes, starting with those that have a change of their own.
 fn affected(
-    store: &Store,
+    store: &ConfigStore,
     changes: &[RepositoryChange<'_>],
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Vec<String> {
@@ -199,7 +199,7 @@ fn affected(
 }
 
 fn summarize(
-    store: &Store,
+    store: &ConfigStore,
     changes: &[RepositoryChange<'_>],
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Vec<String> {
@@ -223,7 +223,7 @@ fn summarize(
 
 /// Only logs a failure, because a reviewer must still get the patch.
 fn try_compare(
-    store: &Store,
+    store: &ConfigStore,
     name: &str,
     changes: &[RepositoryChange<'_>],
 ) -> Option<EffectiveDiff> {
@@ -235,7 +235,7 @@ fn try_compare(
 }
 
 fn compare(
-    store: &Store,
+    store: &ConfigStore,
     name: &str,
     own: Option<&RepositoryChange<'_>>,
     global: Option<&RepositoryChange<'_>>,

@@ -10,7 +10,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::{InspectionError, Site, SiteQuery, inspect, origins_to_blame};
 
 use super::site_files::{RevisionTree, SiteFiles, with_global};
-use crate::{Error, Store, Subcluster, browse};
+use crate::{ConfigStore, Error, Subcluster, browse};
 
 /// After this time, the authors of further values are not looked up.
 const BLAME_TIME: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ impl InspectionRequest {
     /// If the subcluster or a revision does not exist, or a repository cannot be read.
     pub fn run(
         &self,
-        store: &Store,
+        store: &ConfigStore,
         name: &str,
         nodes: &[NodeProfile],
     ) -> Result<Result<Inspection, InspectionError>, Error> {
@@ -85,7 +85,7 @@ impl InspectionRequest {
 
     fn on_trees(
         &self,
-        store: &Store,
+        store: &ConfigStore,
         nodes: &[NodeProfile],
         [own, global]: [Option<RevisionTree<'_>>; 2],
     ) -> Result<Result<Inspection, InspectionError>, Error> {
@@ -98,7 +98,7 @@ impl InspectionRequest {
 ///
 /// # Errors
 /// If the subcluster does not exist, or a repository cannot be read.
-pub fn scope_names(store: &Store, name: &str) -> Result<[BTreeSet<String>; 2], Error> {
+pub fn scope_names(store: &ConfigStore, name: &str) -> Result<[BTreeSet<String>; 2], Error> {
     let subcluster = store.get(name)?;
     let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);
     subcluster.read(|repository| {

@@ -19,7 +19,7 @@ use super::site_cache::{SiteChange, SiteTrees};
 use super::site_files::{RevisionTree, SiteFiles, with_global};
 use crate::push_rules::changed_paths;
 use crate::settings::settings_at;
-use crate::{Error, Store, Subcluster};
+use crate::{ConfigStore, Error, Subcluster};
 
 /// Maximum number of revisions to search for an identical tree.
 const MAX_ROLLBACK_SEARCH: usize = 1_000;
@@ -28,7 +28,7 @@ const MAX_ROLLBACK_SEARCH: usize = 1_000;
 const MAX_EFFECTS_TIME: Duration = Duration::from_secs(5);
 
 pub(crate) struct LiveChange<'a> {
-    pub(crate) store: &'a Store,
+    pub(crate) store: &'a ConfigStore,
     pub(crate) settings: &'a Settings,
     pub(crate) subcluster: &'a Subcluster,
     /// Contains the objects of both revisions.

@@ -6,7 +6,7 @@ use git2::Repository;
 use super::effective::MAX_WAIT;
 use super::{ClusterFacts, Findings, LiveChange, OtherHalf};
 use crate::proposals::{Review, base_of};
-use crate::{Error, Store, active_settings};
+use crate::{ConfigStore, Error, active_settings};
 
 /// The problems that a proposal introduces, under the current settings. `token` is the API token that receives them.
 /// Blocks.
@@ -14,7 +14,7 @@ use crate::{Error, Store, active_settings};
 /// # Errors
 /// If a repository or the settings cannot be read.
 pub fn check_proposal(
-    store: &Store,
+    store: &ConfigStore,
     cluster: &dyn ClusterFacts,
     review: &Review,
     token: Option<TokenLimits<'_>>,

@@ -15,7 +15,9 @@ use super::site_files::{RevisionTree, SiteFiles, with_global};
 use super::{AnalysisCache, Findings, LiveChange};
 use crate::refs::snapshot::ref_on_disk;
 use crate::settings::settings_at;
-use crate::{BOOT, Error, PreparedChange, RepositoryFiles, Store, SubclusterName, active_settings};
+use crate::{
+    BOOT, ConfigStore, Error, PreparedChange, RepositoryFiles, SubclusterName, active_settings,
+};
 
 /// The diagnostics for an entire subcluster, with the content of the files that they refer to.
 #[derive(Debug, Default)]
@@ -80,7 +82,7 @@ fn live(repository: &Repository) -> Result<RevisionTree<'_>, Error> {
 /// # Errors
 /// If a file cannot be read.
 pub fn check_new(
-    store: &Store,
+    store: &ConfigStore,
     name: &SubclusterName,
     prepared: &PreparedChange,
 ) -> Result<Findings, Error> {
@@ -105,7 +107,7 @@ pub fn check_new(
 ///
 /// # Errors
 /// If the subcluster or a file cannot be read.
-pub fn check_applied(store: &Store, name: &str, old: Id, new: Id) -> Result<Findings, Error> {
+pub fn check_applied(store: &ConfigStore, name: &str, old: Id, new: Id) -> Result<Findings, Error> {
     let (subcluster, active) = (store.get(name)?, active_settings(store)?);
     subcluster.read(|repository| {
         // After a manual ref update, the old commit may have been pruned.

@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::push_rules::check_imported;
 use crate::{
-    Author, BOOT, Error, PreparedChange, Quarantine, RefUpdate, Snapshot, Store, active_settings,
+    Author, BOOT, ConfigStore, Error, PreparedChange, Quarantine, RefUpdate, Snapshot,
+    active_settings,
 };
 
 /// An import request.
@@ -31,7 +32,7 @@ impl ImportedHistory {
     ///
     /// # Errors
     /// If the import changes the live files of a protected subcluster, or the settings cannot be read.
-    pub fn authorize(&self, store: &Store) -> Result<(), Error> {
+    pub fn authorize(&self, store: &ConfigStore) -> Result<(), Error> {
         if self.updates.iter().all(|update| update.name != BOOT) {
             return Ok(());
         }
@@ -45,7 +46,7 @@ impl ImportedHistory {
 /// # Errors
 /// If the pack cannot be read or violates the push rules.
 pub fn import(
-    store: &Store,
+    store: &ConfigStore,
     history: ImportedHistory,
 ) -> Result<(SubclusterChange, Quarantine), Error> {
     let pack = BufReader::new(File::open(&history.pack)?);

@@ -157,7 +157,7 @@ fn outcome(
 mod tests {
     use super::*;
     use crate::prepare::{NewFiles, commit};
-    use crate::{Author, BOOT, Store};
+    use crate::{Author, BOOT, ConfigStore};
 
     /// No secrets are equal. Holds whether they are encrypted.
     struct FixedSecrets(bool);
@@ -194,7 +194,7 @@ mod tests {
         };
         create("staging", &[&[("a", "1\n2\n3\n")], &[("a", "x\n2\n3\n"), ("k.age", "old")]]);
         create("west", &[&[("a", "1\n2\n3\n")], &[("a", "1\n2\ny\n"), ("b", "")]]);
-        let store = Store::open(dir.path().to_owned()).unwrap();
+        let store = ConfigStore::open(dir.path().to_owned()).unwrap();
         let (staging, west) = (store.get("staging").unwrap(), store.get("west").unwrap());
         let files = |merged: &MergedRevision| {
             let line = |MergedFile { path, content }: &MergedFile| match content {

@@ -14,7 +14,7 @@ use crate::prepare::{new_objects, template_tree};
 use crate::settings::global_head;
 use crate::subclusters::newest_removal;
 use crate::{
-    Error, PreparedChange, Quarantine, Store, Subcluster, SubclusterName, active_settings,
+    ConfigStore, Error, PreparedChange, Quarantine, Subcluster, SubclusterName, active_settings,
 };
 
 /// Maximum number of commits in a push when each commit is authorized individually.
@@ -23,7 +23,7 @@ const MAX_COMMITS: usize = 1_000;
 /// Returns the rejection if the change is not authorized. `live` is the current revision, or zero, and `paths` is the
 /// net change.
 pub(super) fn check(
-    store: &Store,
+    store: &ConfigStore,
     repository: &Repository,
     active: &ActiveSettings,
     change: &ConfigChange<'_>,
@@ -54,7 +54,7 @@ pub(super) fn check(
 
 /// Whether the commit was signed for something else. A repeated push does not count.
 fn is_reused(
-    store: &Store,
+    store: &ConfigStore,
     repository: &Repository,
     change: &ConfigChange<'_>,
 ) -> Result<bool, Error> {
@@ -72,7 +72,7 @@ fn is_reused(
 /// # Errors
 /// If the pushed commit cannot be read.
 pub fn is_signed_payload_stored(
-    store: &Store,
+    store: &ConfigStore,
     subcluster: &Subcluster,
     quarantine: Option<&Quarantine>,
     commit: Id,
@@ -99,7 +99,7 @@ impl SignedCommit {
         Ok(Self { id, tree, payload })
     }
 
-    fn is_stored(&self, store: &Store) -> bool {
+    fn is_stored(&self, store: &ConfigStore) -> bool {
         // An unreadable subcluster must not block the commits to all others.
         let has_payload = |subcluster: &Subcluster| {
             subcluster.read(|repository| self.is_in(repository)).unwrap_or(false)
@@ -138,7 +138,7 @@ impl SignedCommit {
 /// # Errors
 /// If the settings or the prepared history cannot be read.
 pub fn authorize_creation(
-    store: &Store,
+    store: &ConfigStore,
     name: &SubclusterName,
     account: &str,
     prepared: &mut PreparedChange,

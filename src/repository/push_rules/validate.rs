@@ -22,7 +22,7 @@ use crate::checks::{LiveChange, OtherHalf};
 use crate::proposals::{APPROVALS, base_of, is_proposal_name};
 use crate::refs::ref_names;
 use crate::settings::global_head;
-use crate::{BOOT, Error, Findings, Quarantine, RUNNING, Store, Subcluster, active_settings};
+use crate::{BOOT, ConfigStore, Error, Findings, Quarantine, RUNNING, Subcluster, active_settings};
 
 /// Maximum number of changed paths that are listed for the log.
 const MAX_PATHS: usize = 20;
@@ -86,7 +86,7 @@ pub enum Verdict {
 /// # Errors
 /// [`Error::Cancelled`] if the client disconnects, or another error if the repository cannot be read.
 pub fn validate_push(
-    store: &Store,
+    store: &ConfigStore,
     subcluster: &Subcluster,
     quarantine: Option<&Quarantine>,
     commands: &[RefCommand],
@@ -146,7 +146,7 @@ pub struct JointHalf<'a> {
 /// # Errors
 /// Same as [`validate_push`].
 pub fn validate_joint_push(
-    store: &Store,
+    store: &ConfigStore,
     halves: [JointHalf<'_>; 2],
     should_continue: &dyn Fn() -> bool,
 ) -> Result<[PushValidation; 2], Error> {
@@ -199,7 +199,7 @@ fn is_unreadable(error: &git2::Error) -> bool {
 }
 
 struct PushValidator<'a> {
-    store: &'a Store,
+    store: &'a ConfigStore,
     repository: &'a Repository,
     subcluster: &'a Subcluster,
     content: PushedContent<'a>,

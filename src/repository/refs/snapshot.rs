@@ -1,12 +1,11 @@
 //! Immutable snapshots of a repository's refs.
 
 use ecconfigd_git::protocol::{Advertised, Id};
-use ecconfigd_state::Overrides;
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 use serde::{Deserialize, Serialize};
 
 use super::ref_names;
-use crate::{BOOT, Error, RUNNING, SubclusterName};
+use crate::{BOOT, Error, RUNNING, StoredOverrides, SubclusterName};
 
 /// All refs at one point in time, sorted by name, with the newest revision and the overrides.
 #[derive(Debug, Default)]
@@ -15,7 +14,7 @@ pub struct Snapshot {
     /// The newest revision. `None` if the repository is empty.
     pub head: Option<Head>,
     /// The overrides of the subcluster.
-    pub overrides: Overrides,
+    pub stored_overrides: StoredOverrides,
 }
 
 /// A ref and its target.
@@ -45,14 +44,18 @@ impl RefValue {
 }
 
 impl Snapshot {
-    pub(crate) fn new(mut refs: Vec<RefValue>, head: Option<Head>, overrides: Overrides) -> Self {
+    pub(crate) fn new(
+        mut refs: Vec<RefValue>,
+        head: Option<Head>,
+        overrides: StoredOverrides,
+    ) -> Self {
         refs.sort_by(|a, b| a.name.cmp(&b.name));
-        Self { refs, head, overrides }
+        Self { refs, head, stored_overrides: overrides }
     }
 
     /// Returns a copy with different overrides.
-    pub(crate) fn with(&self, overrides: Overrides) -> Self {
-        Self { refs: self.refs.clone(), head: self.head, overrides }
+    pub(crate) fn with(&self, overrides: StoredOverrides) -> Self {
+        Self { refs: self.refs.clone(), head: self.head, stored_overrides: overrides }
     }
 
     /// Reads all branches and tags. Like git, it skips refs that point to missing objects.

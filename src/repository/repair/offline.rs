@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use ecconfigd_base::files::{sync_dir, sync_tree};
 use ecconfigd_git::libgit2;
-use ecconfigd_state::Overrides;
 use git2::Repository;
 
 use super::{check, corruption, restore};
@@ -18,7 +17,7 @@ use crate::refs::ref_names;
 use crate::refs::snapshot::ref_on_disk;
 use crate::subclusters::create::create_files;
 use crate::subclusters::store::Slot;
-use crate::{Error, Quarantine, Ref, RefUpdate, Store, SubclusterName};
+use crate::{Error, Quarantine, Ref, RefUpdate, Store, StoredOverrides, SubclusterName};
 
 /// The refs that a repair corrected.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -37,13 +36,13 @@ pub fn is_intact(
     store: &Store,
     name: &str,
     refs: &[Ref],
-    overrides: &Overrides,
+    overrides: &StoredOverrides,
 ) -> Result<bool, Error> {
     let path = path_of(store, name)?;
     Ok(missing_files(&path).is_empty()
-        && corruption::files(&path)?.is_empty()
+        && corruption::files(&path, store.parse_overrides)?.is_empty()
         && refs_on_disk(&Repository::open_bare(&path)?, &[])? == refs
-        && overrides::read(&path)? == *overrides
+        && overrides::read(&path, store.parse_overrides)? == *overrides
         && corruption::objects(&path)?.is_empty()
         && find_missing_history(store, name, refs)?.is_none())
 }
@@ -78,7 +77,8 @@ pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, E
         }
         Err(error) => return Err(error.into()),
     };
-    let found = [corruption::files(&path)?, corruption::objects(&path)?].concat();
+    let found =
+        [corruption::files(&path, store.parse_overrides)?, corruption::objects(&path)?].concat();
     corrupt.extend(corruption::move_all_aside(&path, &found)?);
     corrupt.extend(create_missing_files(&path)?);
     Ok(corrupt)
@@ -115,7 +115,7 @@ pub fn bring_online(
     store: &Store,
     name: &str,
     refs: &[Ref],
-    overrides: &Overrides,
+    overrides: &StoredOverrides,
 ) -> Result<RepairedRefs, Error> {
     let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
     let (path, known) = (store.path(&name), store.last_opened(name.as_str()));

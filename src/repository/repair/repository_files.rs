@@ -116,7 +116,7 @@ impl RepositoryFiles {
     /// [`Error::Corrupt`] if the intent record would write other files than refs, or another error if a file cannot be
     /// replaced.
     pub fn adopt(path: &Path, name: &SubclusterName) -> Result<(), Error> {
-        let updates = intent_record::read(path)?.into_iter().flat_map(|it| it.change.updates);
+        let updates = intent_record::read(path)?.into_iter().flat_map(|it| it.updates);
         for update in updates {
             if !ref_names::is_allowed(&update.name) || !ref_names::is_valid(&update.name) {
                 let name = update.name.escape_debug();

@@ -5,11 +5,12 @@ use std::io::BufRead;
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
-use ecconfigd_state::{Operation, Overrides, RefTransaction, SubclusterChange};
 
 use crate::changes::write_refs;
 use crate::refs::snapshot::ref_on_disk;
-use crate::{Error, Quarantine, ReceiveOptions, RefUpdate, Store, Subcluster, server_author};
+use crate::{
+    Error, Quarantine, ReceiveOptions, RefUpdate, Store, StoredOverrides, Subcluster, server_author,
+};
 
 /// A full ref name and its value.
 pub type Ref = (String, Id);
@@ -69,7 +70,7 @@ pub fn restore(
     store: &Store,
     name: &str,
     refs: &[Ref],
-    overrides: &Overrides,
+    overrides: &StoredOverrides,
 ) -> Result<(), Error> {
     let subcluster = &*get_or_create(store, name)?;
     {
@@ -79,7 +80,7 @@ pub fn restore(
             write_updates(repository, &updates)
         })?;
     }
-    subcluster.writer().change_overrides(|current| *current = overrides.clone())?;
+    subcluster.writer().change_overrides(|_| overrides.clone())?;
     subcluster.reread()
 }
 
@@ -88,11 +89,7 @@ fn get_or_create(store: &Store, name: &str) -> Result<Arc<Subcluster>, Error> {
         Err(Error::NoSubcluster(_)) => {}
         found => return found,
     }
-    let change = Operation::Create(RefTransaction::default());
-    store.apply(
-        &SubclusterChange { subcluster: name.to_owned(), change, author: server_author() },
-        None,
-    )?;
+    store.create(name, &[], &StoredOverrides::default(), &server_author(), None)?;
     store.get(name)
 }
 
@@ -149,7 +146,7 @@ mod tests {
         let tree = repository.find_tree(tree).unwrap();
         let ident = git2::Signature::now("admin", "admin@example.com").unwrap();
         let commit: Id = repository.commit(None, &ident, &ident, "", &tree, &[]).unwrap().into();
-        let store = Store::open(dir.path().to_owned()).unwrap();
+        let store = Store::open(dir.path().to_owned(), |_| Ok(Default::default())).unwrap();
         for name in ["refs/heads/a/b", "refs/heads/a", "refs/heads/a/b"] {
             let refs = [(name.to_owned(), commit)];
             repair(&store, &refs);
@@ -162,7 +159,7 @@ mod tests {
     #[test]
     fn restore_handles_directory_file_conflicts() {
         replace_conflicting_refs(|store, refs| {
-            restore(store, "west", refs, &Overrides::default()).unwrap();
+            restore(store, "west", refs, &StoredOverrides::default()).unwrap();
         });
     }
 
@@ -170,7 +167,7 @@ mod tests {
     fn offline_repair_handles_directory_file_conflicts() {
         replace_conflicting_refs(|store, refs| {
             take_offline(store, "west").unwrap();
-            bring_online(store, "west", refs, &Overrides::default()).unwrap();
+            bring_online(store, "west", refs, &StoredOverrides::default()).unwrap();
         });
     }
 }

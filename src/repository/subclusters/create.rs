@@ -5,12 +5,13 @@ use std::path::Path;
 
 use ecconfigd_base::files::{sync_dir, sync_tree};
 use ecconfigd_git::libgit2;
-use ecconfigd_state::RefTransaction;
 use git2::{Repository, RepositoryInitOptions};
 
 use super::store::{Slot, TEMP_PREFIX};
 use crate::changes::{overrides, write_refs};
-use crate::{Applied, Author, Error, Quarantine, Store, SubclusterName};
+use crate::{
+    Applied, Author, Error, Quarantine, RefUpdate, Store, StoredOverrides, SubclusterName,
+};
 
 /// Larger files are not deltified, because the delta search would hold several of them in memory.
 const BIG_FILE_THRESHOLD: i64 = 16 << 20;
@@ -19,10 +20,14 @@ const DELTA_CACHE_SIZE: i64 = 16 << 20;
 
 impl Store {
     /// Creates a subcluster atomically, even across a crash.
-    pub(crate) fn create(
+    ///
+    /// # Errors
+    /// [`Error::Exists`] if the name is taken and its refs have other values, or another error if the write fails.
+    pub fn create(
         &self,
         name: &str,
-        change: &RefTransaction,
+        updates: &[RefUpdate],
+        overrides: &StoredOverrides,
         author: &Author,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
@@ -30,7 +35,7 @@ impl Store {
         let _guard = self.lock_list();
         if self.is_taken(&name) {
             return match self.slots().get(&name) {
-                Some(Slot::Open(subcluster)) if subcluster.has_values(&change.updates) => {
+                Some(Slot::Open(subcluster)) if subcluster.has_values(updates) => {
                     let head = subcluster.snapshot().head;
                     Ok(Applied { unchanged: true, head, ..Applied::default() })
                 }
@@ -38,7 +43,7 @@ impl Store {
             };
         }
         let new = tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir_in(self.dir())?;
-        create_repository(new.path(), &name, change, author, quarantine)?;
+        create_repository(new.path(), &name, updates, overrides, author, quarantine)?;
         fs::rename(new.path(), self.path(&name))?;
         sync_dir(self.dir())?;
         let slot = self.open_slot(&name);
@@ -65,7 +70,8 @@ impl Store {
 fn create_repository(
     path: &Path,
     name: &SubclusterName,
-    change: &RefTransaction,
+    updates: &[RefUpdate],
+    overrides: &StoredOverrides,
     author: &Author,
     quarantine: Option<&Quarantine>,
 ) -> Result<(), Error> {
@@ -74,10 +80,10 @@ fn create_repository(
     if let Some(quarantine) = quarantine {
         quarantine.publish(&path.join("objects"))?;
     }
-    let transaction = write_refs::lock_and_compare(&repository, &change.updates)?;
-    write_refs::commit_refs(&repository, transaction, &change.updates, author)?;
-    if let Some(initial) = &change.overrides {
-        overrides::write(path, initial)?;
+    let transaction = write_refs::lock_and_compare(&repository, updates)?;
+    write_refs::commit_refs(&repository, transaction, updates, author)?;
+    if overrides.value().is_some() {
+        overrides::write(path, overrides)?;
     }
     // libgit2 does not sync `HEAD` and `config`, which git needs to open the repository.
     Ok(sync_tree(path)?)

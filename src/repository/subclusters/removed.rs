@@ -152,7 +152,7 @@ mod tests {
         let repositories = dir.path().join("repo");
         for count in 1..=3 {
             git2::Repository::init_bare(repositories.join("west")).unwrap();
-            let store = Store::open(repositories.clone()).unwrap();
+            let store = Store::open(repositories.clone(), |_| Ok(Default::default())).unwrap();
             store.remove("west").unwrap();
             assert_eq!(removals(&store).len(), count);
         }
@@ -165,7 +165,7 @@ mod tests {
         for name in ["west", "east"] {
             git2::Repository::init_bare(repositories.join(name)).unwrap();
         }
-        let store = Store::open(repositories.clone()).unwrap();
+        let store = Store::open(repositories.clone(), |_| Ok(Default::default())).unwrap();
         store.remove("west").unwrap();
         store.remove("west").unwrap();
         File::create(repositories.join("own")).unwrap();

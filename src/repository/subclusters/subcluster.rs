@@ -23,10 +23,11 @@ use crate::changes::{intent_record, overrides};
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::{RefValue, ref_on_disk};
 use crate::repair::{newest_intact, startup_cleanup};
-use crate::segments::{self, Segments};
+use crate::segments::Segments;
 use crate::{
     Applied, Author, BOOT, Error, Head, RefUpdate, Snapshot, SubclusterName, SuspectedCorruption,
 };
+use crate::{ParseOverrides, segments};
 
 /// A repository with the snapshot that its readers see.
 pub struct Subcluster {
@@ -43,6 +44,7 @@ pub struct Subcluster {
     pub(crate) segments: Segments,
     maintenance: Arc<MaintenanceQueue>,
     suspected_corruption: Arc<SuspectedCorruption>,
+    parse_overrides: ParseOverrides,
     writer: Mutex<()>,
     pub(crate) unsynced_files: UnsyncedFiles,
     /// Refs that were reset at startup because their objects were missing. Other members may still have the objects.
@@ -56,6 +58,7 @@ impl Subcluster {
         path: PathBuf,
         maintenance: Arc<MaintenanceQueue>,
         suspected_corruption: Arc<SuspectedCorruption>,
+        parse_overrides: ParseOverrides,
     ) -> Result<Self, Error> {
         let subcluster = Self {
             handles: Handles::new(path.clone(), libgit2::open),
@@ -64,6 +67,7 @@ impl Subcluster {
             unsynced_files: UnsyncedFiles::new(path.clone()),
             maintenance,
             suspected_corruption,
+            parse_overrides,
             name,
             path,
             snapshot: ArcSwap::default(),
@@ -243,7 +247,7 @@ impl Subcluster {
     /// # Errors
     /// [`Error::InConflict`] if it is.
     pub fn check_not_in_conflict(&self) -> Result<(), Error> {
-        match self.snapshot().overrides.conflict {
+        match self.snapshot().stored_overrides.conflict {
             Some(_) => Err(Error::InConflict(self.name().clone())),
             None => Ok(()),
         }
@@ -280,9 +284,11 @@ impl SubclusterWriter<'_> {
             revisions.move_to(repository, boot.target.into())?;
         }
         let head = revisions.head();
-        let overrides = overrides::read(&self.path)?;
+        let overrides = overrides::read(&self.path, self.parse_overrides)?;
         *self.revisions.write() = revisions;
-        if let (Some(author), None) = (&overrides.conflict, &self.snapshot().overrides.conflict) {
+        if let (Some(author), None) =
+            (&overrides.conflict, &self.snapshot().stored_overrides.conflict)
+        {
             self.warn_conflict(author);
         }
         self.publish_snapshot(Snapshot::new(refs, head, overrides));
@@ -318,7 +324,11 @@ impl SubclusterWriter<'_> {
                 renumbered = self.revisions.write().move_to(repository, boot.target.into())?;
             }
             let head = self.revisions.read().head();
-            self.publish_snapshot(Snapshot::new(refs, head, self.snapshot().overrides.clone()));
+            self.publish_snapshot(Snapshot::new(
+                refs,
+                head,
+                self.snapshot().stored_overrides.clone(),
+            ));
             Ok(Applied { unchanged: false, renumbered, head })
         })
     }

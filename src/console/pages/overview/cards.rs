@@ -10,7 +10,7 @@ use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
-use ecconfigd_repository::{RevisionInfo, browse};
+use ecconfigd_repository::{RevisionInfo, SnapshotOverrides, browse};
 use ecconfigd_validation::counted;
 
 use super::RolloutStatuses;
@@ -278,7 +278,7 @@ pub(super) fn of_subclusters(visit: &Visit) -> Vec<Incident<'_>> {
             continue;
         };
         let snapshot = subcluster.snapshot();
-        if let Some(author) = &snapshot.overrides.conflict {
+        if let Some(author) = &snapshot.overrides().conflict {
             let what = format!("{} has blocked pulls and commits", author.who);
             let hint = run("To end this, run ", &format!("eccfg subcluster resolve {name}")) + ".";
             incidents.push(simple(IncidentKind::Subcluster, ["CONFLICT", name, &what], hint, None));

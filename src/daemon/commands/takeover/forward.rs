@@ -11,8 +11,8 @@ use ecconfigd_base::files::Owner;
 use ecconfigd_base::{message::Message, print};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository as repository;
-use ecconfigd_repository::prepare;
-use ecconfigd_repository::{Store, SubclusterName};
+use ecconfigd_repository::SubclusterName;
+use ecconfigd_repository::{ConfigStore, prepare};
 use ecconfigd_state::{Operation, SubclusterChange};
 use ecconfigd_subversion::import::{AuthorMap, DumpSource, ImportSettings};
 use ecconfigd_subversion::takeover::{OriginalRepository, OriginalSite, Staging, TakeoverRecord};
@@ -185,7 +185,7 @@ fn write_backup(plan: &TakeoverPlan<'_>, to: &mut impl Write) -> io::Result<()> 
 struct Prepared<'a> {
     plan: &'a TakeoverPlan<'a>,
     staging: Staging,
-    store: Store,
+    store: ConfigStore,
     authors: AuthorMap,
     running: &'a str,
     /// The newest imported revision of each repository.
@@ -210,7 +210,7 @@ impl<'a> Prepared<'a> {
         let store = {
             let _owner = staging.act_as_owner()?;
             first_start::create_directories(&staging.layout)?;
-            Store::open(staging.layout.repositories()).map_err(Failure::system)?
+            ConfigStore::open(staging.layout.repositories()).map_err(Failure::system)?
         };
         Ok(Self { plan, staging, store, authors, running, imported: Vec::new() })
     }

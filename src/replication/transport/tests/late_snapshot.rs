@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_repository::repair;
-use ecconfigd_repository::{Author, BOOT, Store};
+use ecconfigd_repository::{Author, BOOT};
+use ecconfigd_repository::{ConfigStore, repair};
 use ecconfigd_state::{Operation, Overrides, RefTransaction, SubclusterChange};
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use openraft::storage::RaftStateMachine;
@@ -22,7 +22,7 @@ use crate::transport::snapshot;
 use crate::transport::wire::SnapshotRequest;
 
 /// Creates the subcluster `default` without any references.
-fn create_default(store: &Store) {
+fn create_default(store: &ConfigStore) {
     let none = RefTransaction::default();
     let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
     let change = Operation::Create(none);
@@ -30,12 +30,12 @@ fn create_default(store: &Store) {
     store.apply(&entry, None).unwrap();
 }
 
-fn set_boot(store: &Store, id: Id) {
+fn set_boot(store: &ConfigStore, id: Id) {
     let repository = git2::Repository::open(store.dir().join("default")).unwrap();
     repository.reference(BOOT, id.into(), true, "test").unwrap();
 }
 
-fn boot(store: &Store) -> Id {
+fn boot(store: &ConfigStore) -> Id {
     let repository = git2::Repository::open(store.dir().join("default")).unwrap();
     repository.refname_to_id(BOOT).unwrap().into()
 }
@@ -47,7 +47,7 @@ fn snapshot_from_a_deposed_leader_is_rejected_before_fetching() {
     fs::create_dir_all(layout.repositories()).unwrap();
     let names = Names::for_machine("m0.example.com").unwrap();
     let (pair, _) = ensure(dir.path(), &names, std::time::SystemTime::now()).unwrap();
-    let store = Arc::new(Store::open(layout.repositories()).unwrap());
+    let store = Arc::new(ConfigStore::open(layout.repositories()).unwrap());
     create_default(&store);
     let [first, second, ..] = commits(&store);
     set_boot(&store, first);

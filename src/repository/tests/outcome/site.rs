@@ -21,7 +21,7 @@ use ecconfigd_policy::roles::PushRights;
 use ecconfigd_policy::{ChangeSource, authorize_deletion};
 use ecconfigd_repository::proposals::{OpenProposal, Review};
 use ecconfigd_repository::{
-    Author, BOOT, Head, NewFiles, PreparedChange, Pusher, Quarantine, RefUpdate, Store,
+    Author, BOOT, ConfigStore, Head, NewFiles, PreparedChange, Pusher, Quarantine, RefUpdate,
     SubclusterName, active_settings, authorize_creation, browse, prepare, proposals, validate_push,
 };
 use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
@@ -48,7 +48,7 @@ struct ReadProposal {
 
 pub struct TestSite {
     pub templates: SiteTree,
-    store: Store,
+    store: ConfigStore,
     /// All commits that the attacker has created in each subcluster, even if they were rejected.
     commits: BTreeMap<&'static str, Vec<Id>>,
     /// Makes each written file unique.
@@ -85,7 +85,7 @@ impl TestSite {
         fs::create_dir(dir.path().join("repo")).unwrap();
         let mut site = Self {
             templates: SiteTree::new(),
-            store: Store::open(dir.path().join("repo")).unwrap(),
+            store: ConfigStore::open(dir.path().join("repo")).unwrap(),
             commits: BTreeMap::new(),
             writes: 0,
             read: BTreeMap::new(),
@@ -231,7 +231,7 @@ impl TestSite {
     fn create(
         &self,
         name: &str,
-        prepare: impl FnOnce(&Store) -> Option<PreparedChange>,
+        prepare: impl FnOnce(&ConfigStore) -> Option<PreparedChange>,
     ) -> Option<()> {
         self.store.get(name).err()?;
         let mut prepared = prepare(&self.store)?;

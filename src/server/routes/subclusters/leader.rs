@@ -8,6 +8,7 @@ use ecconfigd_control::subclusters::{self, Administrator};
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
+use ecconfigd_repository::SnapshotOverrides;
 use ecconfigd_state::Operation;
 use hyper::{Request, Response, StatusCode};
 
@@ -27,7 +28,7 @@ pub(super) async fn leader(
 
 async fn leader_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Leader, Error> {
     let subcluster = app.subcluster(caller, name).await?;
-    let pinned = subcluster.snapshot().overrides.master.clone();
+    let pinned = subcluster.snapshot().overrides().master.clone();
     let pinned = pinned.and_then(|node| app.log.members().find(&node));
     let is_pinned = pinned.is_some();
     let leader = pinned.unwrap_or_else(|| app.log.members().leader());

@@ -11,7 +11,7 @@ use ecconfigd_control::{App, Error, unreadable};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{RUNNING, Snapshot};
+use ecconfigd_repository::{RUNNING, Snapshot, SnapshotOverrides};
 use hyper::{Request, Response, StatusCode};
 use tokio::time::{Instant, sleep};
 
@@ -51,7 +51,7 @@ fn head(name: &str, snapshot: &Snapshot) -> SubclusterHead {
         revision,
         commit,
         running: snapshot.get(RUNNING).map(|running| running.target),
-        conflict: snapshot.overrides.conflict.is_some(),
+        conflict: snapshot.overrides().conflict.is_some(),
         ..SubclusterHead::default()
     }
 }
@@ -76,7 +76,7 @@ fn assign(
     for head in heads.iter_mut().filter(|head| head.name != GLOBAL) {
         let Some(assignment) = assigned(&head.name) else {
             // Without `global` there is no assignment, and the newest revision may be unproven.
-            let state = snapshot(&head.name).and_then(|own| own.overrides.rollout.as_ref());
+            let state = snapshot(&head.name).and_then(|own| own.overrides().rollout.as_ref());
             if snapshot(GLOBAL).is_none() && state.is_some_and(|state| state.is_managed()) {
                 *head = SubclusterHead { name: head.name.clone(), ..unreadable_head(GLOBAL) };
             }
