@@ -11,7 +11,10 @@ use ecconfigd_base::print::printable;
 use ecconfigd_fleet::rollout::CommandError;
 use ecconfigd_git::protocol;
 use ecconfigd_policy::PolicyRejection;
+use ecconfigd_replication as replication;
 use ecconfigd_repository as repository;
+use ecconfigd_repository::secrets;
+use ecconfigd_state::{ApiTokenRejection, Rejection};
 use hyper::StatusCode;
 
 const LOG_HINT: &str = "hint: to see the cause, run `journalctl -u ecconfigd` on the server";
@@ -76,6 +79,39 @@ pub enum Error {
     Problem(#[from] Problem),
     #[error(transparent)]
     Repository(#[from] repository::Error),
+    /// A secret is invalid or cannot be decrypted.
+    #[error(transparent)]
+    Secret(Box<Problem>),
+    /// The replicated state rejected a command.
+    #[error(transparent)]
+    RejectedCommand(Rejection),
+    /// The cluster cannot serve the request now, and nothing was changed.
+    #[error("{0}")]
+    Unavailable(String),
+    /// The change may or may not have been committed.
+    #[error("{0}")]
+    OutcomeUnknown(String),
+}
+
+impl From<replication::Error> for Error {
+    fn from(error: replication::Error) -> Self {
+        match error {
+            replication::Error::Repository(error) => Self::Repository(error),
+            replication::Error::RejectedCommand(rejection) => Self::RejectedCommand(rejection),
+            replication::Error::Unreplicated(reason) => Self::Unavailable(reason),
+            replication::Error::OutcomeUnknown(reason) => Self::OutcomeUnknown(reason),
+        }
+    }
+}
+
+impl From<secrets::Error> for Error {
+    fn from(error: secrets::Error) -> Self {
+        match error {
+            secrets::Error::Invalid(problem) => Self::Secret(problem),
+            secrets::Error::MissingKey(reason) => Self::Unavailable(reason),
+            secrets::Error::Repository(error) => Self::Repository(error),
+        }
+    }
 }
 
 impl From<PolicyRejection> for Error {
@@ -135,6 +171,10 @@ impl Error {
             Self::Panicked => ErrorCode::Internal,
             Self::Problem(problem) => problem.code,
             Self::Repository(error) => repository_code(error),
+            Self::Secret(problem) => problem.code,
+            Self::RejectedCommand(rejection) => rejection_code(rejection),
+            Self::Unavailable(_) => ErrorCode::Unavailable,
+            Self::OutcomeUnknown(_) => ErrorCode::OutcomeUnknown,
         }
     }
 
@@ -236,32 +276,30 @@ fn repository_code(error: &repository::Error) -> ErrorCode {
         Error::NotFound(_) => ErrorCode::NotFound,
         Error::Unreadable { .. } | Error::Subversion => ErrorCode::RepositoryUnreadable,
         Error::InProgress(_) => ErrorCode::Busy,
-        Error::Unreplicated(_)
-        | Error::RejectedCommand(ecconfigd_state::Rejection::Pinned { .. }) => {
-            ErrorCode::Unavailable
-        }
-        Error::OutcomeUnknown(_) => ErrorCode::OutcomeUnknown,
+
         Error::Protocol(protocol::Error::TooMany { .. }) => ErrorCode::TooLarge,
         // An I/O error without an errno means that the client sent corrupt gzip data.
         Error::Protocol(protocol::Error::Io(cause)) if cause.raw_os_error().is_some() => {
             ErrorCode::Internal
         }
         Error::Protocol(_) | Error::BadPack(_) | Error::Cancelled => ErrorCode::InvalidRequest,
-        Error::Exists(_)
-        | Error::RejectedCommand(ecconfigd_state::Rejection::ApiToken(
-            ecconfigd_state::ApiTokenRejection::NameInUse(_),
-        )) => ErrorCode::AlreadyExists,
+        Error::Exists(_) => ErrorCode::AlreadyExists,
         Error::InConflict(_) => ErrorCode::SubclusterInConflict,
         Error::Corrupt(_) => ErrorCode::RepositoryDamaged,
         Error::Stale { .. } => ErrorCode::Stale,
-        Error::Secret(problem) => problem.code,
-        Error::RejectedCommand(ecconfigd_state::Rejection::StaleSecretKeys(_)) => {
-            ErrorCode::SecretKeyChanged
-        }
-        Error::BadRef(_) | Error::RejectedCommand(_) => ErrorCode::Rejected,
+        Error::BadRef(_) => ErrorCode::Rejected,
         Error::Locked(_) => ErrorCode::Locked,
         Error::DiskFull => ErrorCode::DiskFull,
         Error::DiskReadOnly => ErrorCode::DiskReadOnly,
         Error::Git(_) | Error::Io(_) => ErrorCode::Internal,
+    }
+}
+
+fn rejection_code(rejection: &Rejection) -> ErrorCode {
+    match rejection {
+        Rejection::Pinned { .. } => ErrorCode::Unavailable,
+        Rejection::ApiToken(ApiTokenRejection::NameInUse(_)) => ErrorCode::AlreadyExists,
+        Rejection::StaleSecretKeys(_) => ErrorCode::SecretKeyChanged,
+        _ => ErrorCode::Rejected,
     }
 }

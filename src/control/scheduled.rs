@@ -331,11 +331,11 @@ fn deploy(
 
 /// Whether the change itself was rejected. Anything else, such as a lost quorum, is retried during the grace period.
 fn is_final(error: &Error) -> bool {
-    use repository::Error::{BadPack, BadRef, Secret};
+    use repository::Error::{BadPack, BadRef};
     match error {
         Error::Problem(problem) => problem.code != ErrorCode::Stale,
         Error::BadRequest(_) | Error::Repository(BadPack(_) | BadRef(_)) => true,
-        Error::Repository(Secret(_)) => !error.status().is_server_error(),
+        Error::Secret(_) => !error.status().is_server_error(),
         _ => false,
     }
 }

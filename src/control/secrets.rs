@@ -104,7 +104,7 @@ pub async fn create_key(
     let create = move || {
         let (name, keys) = (subcluster.name().as_str(), keys_of(&worker, &subcluster));
         if keys.first().map(|(recipient, _)| recipient) != replaces.as_ref() {
-            return Err(repository::Error::from(Rejection::StaleSecretKeys(name.into())).into());
+            return Err(Error::RejectedCommand(Rejection::StaleSecretKeys(name.into())));
         }
         if keys.len() >= MAX_SECRET_KEYS {
             let text = format!(
@@ -266,21 +266,21 @@ pub async fn read(
 /// Checks the secrets of an authorized push, and returns the recipients that they need. Blocks.
 ///
 /// # Errors
-/// [`repository::Error::Secret`] with the name of the first invalid file.
+/// [`Error::Secret`] with the name of the first invalid file.
 pub(crate) fn check_push(
     app: &App,
     subcluster: &Subcluster,
     quarantine: Option<&Quarantine>,
     commands: &[RefCommand],
-) -> Result<BTreeSet<String>, repository::Error> {
+) -> Result<BTreeSet<String>, Error> {
     let keyring = Keyring::of(&app.log);
     let check = || {
         let keys = keyring.private_keys(subcluster.name().as_str());
-        secrets::check_push(subcluster, quarantine, commands, &keys)
+        secrets::check_push(subcluster, quarantine, commands, &keys).map_err(Error::from)
     };
     let known = keys_of(app, subcluster);
     let checked = check();
-    if let Err(repository::Error::Secret(_)) = checked {
+    if let Err(Error::Secret(_)) = checked {
         // The key may have been created through another member a moment ago.
         keyring.catch_up_blocking()?;
         if keys_of(app, subcluster) != known {

@@ -12,7 +12,7 @@ use ecconfigd_base::json::{self, JsonError};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_base::state_format::StateFormatError;
-use ecconfigd_repository as repository;
+use ecconfigd_replication as replication;
 use ecconfigd_subversion::{import, takeover};
 use ecconfigd_tls as tls;
 
@@ -123,12 +123,16 @@ impl Failure {
     }
 
     /// The repository directory cannot be used.
-    pub(super) fn repositories(dir: &Path, error: repository::Error) -> Self {
-        use repository::Error::{DiskFull, DiskReadOnly, Io};
+    pub(super) fn repositories(dir: &Path, error: impl Into<replication::Error>) -> Self {
+        use ecconfigd_repository::Error::{DiskFull, DiskReadOnly, Io};
+        use replication::Error::Repository;
+        let error = error.into();
         let (code, advice) = match &error {
-            DiskFull => (EX_CANTCREAT, advice(&ErrorKind::StorageFull.into())),
-            DiskReadOnly => (EX_CANTCREAT, advice(&ErrorKind::ReadOnlyFilesystem.into())),
-            Io(cause) => (EX_CONFIG, advice(cause)),
+            Repository(DiskFull) => (EX_CANTCREAT, advice(&ErrorKind::StorageFull.into())),
+            Repository(DiskReadOnly) => {
+                (EX_CANTCREAT, advice(&ErrorKind::ReadOnlyFilesystem.into()))
+            }
+            Repository(Io(cause)) => (EX_CONFIG, advice(cause)),
             _ => (EX_OSERR, ""),
         };
         let dir = dir.display();

@@ -10,7 +10,7 @@ use ecconfigd_accounts::ClusterAccounts;
 use ecconfigd_api::Impairment;
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_base::supervisor;
-use ecconfigd_repository::{Applied, Error, ImportedHistory, Quarantine, repair};
+use ecconfigd_repository::{Applied, ImportedHistory, Quarantine, repair};
 use ecconfigd_state::{Command, NodeKeyChange, OutboxChange, State, SubclusterChange};
 use ecconfigd_tls::KeyId;
 use parking_lot::Mutex;
@@ -25,6 +25,7 @@ use super::proposal::submit::{self, submit};
 use super::start::LogConfig;
 use super::status::{LogStatus, warning};
 use super::sync::{accounts, audit, node_keys, secret_keys, standalone};
+use crate::Error;
 use crate::repair::compare_on_all_members;
 use crate::state_machine::AppliedState;
 use crate::transport::server;
@@ -335,10 +336,10 @@ impl Log {
     pub fn compare(&self, subcluster: &str) -> Result<(), Error> {
         match self.cluster() {
             Some(cluster) => {
-                let compared = compare_on_all_members(&cluster, subcluster);
+                let compared = async { Ok(compare_on_all_members(&cluster, subcluster).await?) };
                 self.config.runtime.block_on(cluster.until_stopped(compared))
             }
-            None => repair::check(&*self.config.store.get(subcluster)?),
+            None => Ok(repair::check(&*self.config.store.get(subcluster)?)?),
         }
     }
 

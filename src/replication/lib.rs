@@ -70,6 +70,7 @@ pub use leadership::channel::{LeaderCallError, LeaderChannel, LeaderHandler, Lea
 pub use membership::{ClusterMembers, Introduction};
 pub use newer_log::{NewerLog, check_log_is_readable};
 pub use node_reports::{NodeReportResponses, NodeReportSource};
+pub use proposal::error::Error;
 pub use recover::{RecoveryError, recover};
 pub use start::{LogConfig, known_members, move_repositories_aside, restore_membership};
 pub use status::LogStatus;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use ecconfigd_repository::Error;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::member::Member;
+use crate::Error;
 
 /// Timeout for a commit after leadership has been transferred.
 const LAST_COMMITS_TIMEOUT: Duration = Duration::from_secs(3);

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use ecconfigd_api::{Impairment, MemberRole, MemberStatus, SelfReportedStatus};
 use ecconfigd_base::metrics::METRICS;
-use ecconfigd_repository::Error;
 use openraft::RaftMetrics;
 use tokio::time::{sleep, timeout};
 
 use super::member::Member;
 use super::raft::MemberInfo;
 use super::transport::{LinkPurpose, STATUS};
+use crate::Error;
 
 /// The position of this server's log.
 pub struct LogStatus {

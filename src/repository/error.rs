@@ -3,7 +3,6 @@
 use std::io;
 
 use ecconfigd_git::protocol;
-use ecconfigd_state::Rejection;
 
 use crate::{PackInProgress, SubclusterName};
 
@@ -42,9 +41,7 @@ pub enum Error {
     /// A ref cannot be created or updated. The reason is shown to clients.
     #[error("{0}")]
     BadRef(String),
-    /// A secret is invalid or cannot be decrypted. The problem is shown to clients.
-    #[error(transparent)]
-    Secret(Box<ecconfigd_api::Problem>),
+
     /// Another program holds a lock that the change needs.
     #[error("{0} is locked by another process; try again")]
     Locked(String),
@@ -63,15 +60,7 @@ pub enum Error {
         /// The full ref name.
         name: String,
     },
-    /// The replicated state rejected the change for a reason that has no variant of its own.
-    #[error(transparent)]
-    RejectedCommand(Rejection),
-    /// The cluster did not accept the change. The reason is shown to clients.
-    #[error("{0}")]
-    Unreplicated(String),
-    /// The change may or may not have been committed. The reason is shown to clients.
-    #[error("{0}")]
-    OutcomeUnknown(String),
+
     /// The file system that holds the repositories is full.
     #[error("the disk is full")]
     DiskFull,
@@ -96,24 +85,6 @@ impl Error {
         use Error::{DiskFull, DiskReadOnly, Git, Io, Locked, Subversion, Unreadable};
         let is_storage_error = matches!(self, DiskFull | DiskReadOnly | Git(_) | Io(_) | Locked(_));
         is_storage_error || matches!(self, Unreadable { .. } | Subversion)
-    }
-}
-
-impl From<Rejection> for Error {
-    fn from(rejection: Rejection) -> Self {
-        let named = |name: String, error: fn(SubclusterName) -> Self| {
-            SubclusterName::new(&name).map_or(Self::NoSubcluster(name), error)
-        };
-        match rejection {
-            Rejection::NoSubcluster(name) => Self::NoSubcluster(name),
-            Rejection::SubclusterExists(name) => named(name, Self::Exists),
-            Rejection::InConflict(name) => named(name, Self::InConflict),
-            Rejection::StaleRef { reference, .. } => Self::Stale { name: reference },
-            Rejection::StaleRollouts(_) => Self::Stale { name: "the rollouts".into() },
-            // This concerns one reference, so a push can retry the others without it.
-            conflict @ Rejection::RefNameConflict { .. } => Self::BadRef(conflict.to_string()),
-            other => Self::RejectedCommand(other),
-        }
     }
 }
 

@@ -18,7 +18,7 @@ use git2::{FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::objects::tree_walk::differing_entries;
 use crate::proposals::base_of;
-use crate::{BOOT, Error, Quarantine, RefValue, Subcluster};
+use crate::{BOOT, Error as RepositoryError, Quarantine, RefValue, Subcluster};
 
 /// Maximum number of different secrets that one push may add or change.
 const MAX_SECRETS: usize = 50_000;
@@ -28,6 +28,37 @@ const MAX_ENTRIES: usize = 5_000_000;
 const MAX_READ_BYTES: usize = 2 << 20;
 /// Maximum size of the ciphertexts that [`reencrypt`] returns, in bytes.
 const MAX_REENCRYPTED_BYTES: usize = 64 << 20;
+
+/// Why secrets cannot be accepted or read.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A secret is invalid or cannot be decrypted. The problem is shown to clients.
+    #[error(transparent)]
+    Invalid(Box<Problem>),
+    /// This server lacks the private key that a secret may need. The reason is shown to clients.
+    #[error("{0}")]
+    MissingKey(String),
+    /// The repository cannot be read, or lacks the revision or the secret.
+    #[error(transparent)]
+    Repository(#[from] RepositoryError),
+}
+
+impl From<git2::Error> for Error {
+    fn from(error: git2::Error) -> Self {
+        Self::Repository(error.into())
+    }
+}
+
+/// Like [`Subcluster::read`], which must see the repository's errors to detect corruption.
+fn with_repository<T>(
+    subcluster: &Subcluster,
+    work: impl FnOnce(&Repository) -> Result<T, Error>,
+) -> Result<T, Error> {
+    subcluster.read(|repository| match work(repository) {
+        Err(Error::Repository(error)) => Err(error),
+        result => Ok(result),
+    })?
+}
 
 /// The keys of one subcluster that have not been destroyed.
 #[derive(Debug, Default)]
@@ -62,7 +93,7 @@ impl SubclusterKeys {
     fn failure(&self, subcluster: &Subcluster, path: &str, error: SecretError) -> Error {
         let name = subcluster.name();
         match (error, self.missing.first()) {
-            (SecretError::WrongRecipient, Some(recipient)) => Error::Unreplicated(format!(
+            (SecretError::WrongRecipient, Some(recipient)) => Error::MissingKey(format!(
                 "cannot decrypt {}: this server lacks the private key for {recipient}\n\
                  hint: to see which servers are down, run `ecconfigd members` on a server\n\
                  hint: if no server has the key, see \"Keys for secrets\" in backup.md",
@@ -91,7 +122,7 @@ fn quoted(path: &str) -> String {
 }
 
 fn rejection(code: ErrorCode, path: &str, reason: &str, hint: &str) -> Error {
-    Error::Secret(Problem::new(code, format!("{} {reason}\nhint: {hint}", quoted(path))).into())
+    Error::Invalid(Problem::new(code, format!("{} {reason}\nhint: {hint}", quoted(path))).into())
 }
 
 fn invalid(path: &str, reason: &str, hint: &str) -> Error {
@@ -102,7 +133,7 @@ fn invalid(path: &str, reason: &str, hint: &str) -> Error {
 /// that they need. Without a key, existing `*.age` files are ordinary files, but none may be added. Blocks.
 ///
 /// # Errors
-/// [`Error::Secret`] with the name of the first invalid file.
+/// [`Error::Invalid`] with the name of the first invalid file.
 pub fn check_push(
     subcluster: &Subcluster,
     quarantine: Option<&Quarantine>,
@@ -152,7 +183,7 @@ pub fn check_push(
     };
     match quarantine {
         Some(quarantine) => check(&quarantine.repository(subcluster)?),
-        None => subcluster.read(check),
+        None => with_repository(subcluster, check),
     }
 }
 
@@ -219,7 +250,8 @@ pub fn describe(subcluster: &Subcluster, commit: Id) -> String {
 /// plaintexts are large, only the first ones are returned, but at least one. Blocks.
 ///
 /// # Errors
-/// [`Error::NotFound`] for any other commit or a missing secret, [`Error::Secret`] if one cannot be decrypted.
+/// [`NotFound`](RepositoryError::NotFound) for any other commit or a missing secret,
+/// [`Error::Invalid`] if one cannot be decrypted.
 pub fn read(
     subcluster: &Subcluster,
     commit: Id,
@@ -231,7 +263,7 @@ pub fn read(
     if subcluster.revision_of(commit).is_none() && !is_release() {
         return Err(not_a_revision(subcluster, commit));
     }
-    subcluster.read(|repository| {
+    with_repository(subcluster, |repository| {
         let tree = repository.find_commit(commit.into())?.tree()?;
         let (mut plaintexts, mut bytes) = (Vec::new(), 0);
         for plain in paths {
@@ -244,7 +276,9 @@ pub fn read(
             };
             let entry = entry.ok_or_else(|| {
                 let (revision, plain) = (describe(subcluster, commit), quoted(plain));
-                Error::NotFound(format!("{revision} of {name} has no secret {plain}"))
+                Error::Repository(RepositoryError::NotFound(format!(
+                    "{revision} of {name} has no secret {plain}"
+                )))
             })?;
             let decrypted = keys.decrypt(repository, entry.id())?;
             let (_, plaintext) =
@@ -274,7 +308,7 @@ pub struct LiveSecret {
 /// If the repository cannot be read.
 pub fn live(subcluster: &Subcluster, releases: &[(Id, String)]) -> Result<Vec<LiveSecret>, Error> {
     let snapshot = subcluster.snapshot();
-    subcluster.read(|repository| {
+    with_repository(subcluster, |repository| {
         let (mut seen, mut found) = (HashSet::new(), Vec::new());
         let mut add = |base: Oid, commit: Id, place: &str| {
             ChangedFiles::new(repository).between(base, commit.into(), &mut |file| {
@@ -318,7 +352,7 @@ pub fn needed_keys(
     secrets: &[LiveSecret],
     keys: &SubclusterKeys,
 ) -> Result<BTreeMap<String, String>, Error> {
-    subcluster.read(|repository| {
+    with_repository(subcluster, |repository| {
         let mut needed = BTreeMap::new();
         for LiveSecret { location, blob } in secrets {
             let recipients = match keys.decrypt(repository, *blob)? {
@@ -339,7 +373,7 @@ pub fn needed_keys(
 /// # Errors
 /// If the repository cannot be read.
 pub fn all_in(subcluster: &Subcluster, commit: Id) -> Result<BTreeMap<String, Oid>, Error> {
-    subcluster.read(|repository| {
+    with_repository(subcluster, |repository| {
         let mut found = BTreeMap::new();
         ChangedFiles::new(repository).between(Oid::ZERO_SHA1, commit.into(), &mut |file| {
             let name = file.path.strip_suffix(secret_path::SUFFIX).filter(|_| file.is_secret());
@@ -354,7 +388,8 @@ pub fn all_in(subcluster: &Subcluster, commit: Id) -> Result<BTreeMap<String, Oi
 /// destroyed differs from all others. Blocks.
 ///
 /// # Errors
-/// [`Error::NotFound`] if a commit is not a revision, [`Error::Unreplicated`] if this server lacks a key.
+/// [`NotFound`](RepositoryError::NotFound) if a commit is not a revision,
+/// [`Error::MissingKey`] if this server lacks a key.
 pub fn same(sides: [(&Subcluster, Id, &SubclusterKeys); 2]) -> Result<BTreeSet<String>, Error> {
     let [one, other] = sides.map(|(subcluster, commit, _)| match subcluster.revision_of(commit) {
         Some(_) => all_in(subcluster, commit),
@@ -363,7 +398,7 @@ pub fn same(sides: [(&Subcluster, Id, &SubclusterKeys); 2]) -> Result<BTreeSet<S
     let (one, other) = (one?, other?);
     let plaintext = |side: usize, name: &str, blob: Oid| {
         let (subcluster, _, keys) = sides[side];
-        match subcluster.read(|repository| keys.decrypt(repository, blob))? {
+        match with_repository(subcluster, |repository| keys.decrypt(repository, blob))? {
             Err(error @ SecretError::WrongRecipient) if !keys.missing.is_empty() => {
                 Err(keys.failure(subcluster, name, error))
             }
@@ -395,7 +430,8 @@ pub fn reencrypt(
     paths: &[String],
     recipient: &str,
 ) -> Result<Vec<String>, Error> {
-    let recipient: Recipient = recipient.parse().map_err(std::io::Error::other)?;
+    let recipient: Recipient =
+        recipient.parse().map_err(|error| RepositoryError::Io(std::io::Error::other(error)))?;
     let (mut ciphertexts, mut bytes) = (Vec::new(), 0);
     while ciphertexts.len() < paths.len() {
         for plaintext in read(subcluster, commit, || false, &paths[ciphertexts.len()..], keys)? {
@@ -415,10 +451,10 @@ pub fn reencrypt(
 }
 
 fn not_a_revision(subcluster: &Subcluster, commit: Id) -> Error {
-    Error::NotFound(format!(
+    Error::Repository(RepositoryError::NotFound(format!(
         "commit {commit} is not a revision of subcluster {}",
         subcluster.name()
-    ))
+    )))
 }
 
 /// A file or directory that is new or has changed.
@@ -479,7 +515,7 @@ impl<'r> ChangedFiles<'r> {
             self.visited += 1;
             if self.visited > MAX_ENTRIES || dir.matches('/').count() > MAX_DEPTH {
                 let reason = "too many changed files to check the secrets; push fewer commits";
-                return Err(Error::BadPack(reason.into()));
+                return Err(RepositoryError::BadPack(reason.into()).into());
             }
             let path = format!("{dir}{}", String::from_utf8_lossy(entry.name_bytes()));
             let is_added = before.as_ref().is_none_or(is_tree);

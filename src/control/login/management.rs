@@ -9,6 +9,7 @@ use ecconfigd_accounts::{
 use ecconfigd_api::{AccountStatus, AccountUpdate, ErrorCode, Problem};
 use ecconfigd_policy::AccountTransition;
 use ecconfigd_policy::access::Action;
+use ecconfigd_replication as replication;
 use ecconfigd_repository::{self as repository, active_settings};
 use ecconfigd_settings::ActiveSettings;
 use ecconfigd_state::{Command, Rejection};
@@ -156,13 +157,13 @@ fn commit_to_log(
     record: &str,
 ) -> Result<(), Error> {
     match app.log.submit_blocking(Command::ChangeAccount(change.clone())) {
-        Err(repository::Error::RejectedCommand(Rejection::StaleAccount(name))) => {
+        Err(replication::Error::RejectedCommand(Rejection::StaleAccount(name))) => {
             Err(public(match change.removes_last_administrator(app.log.state().accounts.iter()) {
                 true => accounts::Error::LastAdministrator(name),
                 false => accounts::Error::Stale(name),
             }))
         }
-        Err(error @ repository::Error::OutcomeUnknown(_)) => {
+        Err(error @ replication::Error::OutcomeUnknown(_)) => {
             app.log.audit(caller.audit_record(format!("may have {record} (no quorum)")));
             Err(error.into())
         }

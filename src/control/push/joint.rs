@@ -133,10 +133,7 @@ impl JointPush<'_> {
     }
 
     /// Updates the references of both halves in one log entry. Returns one result for each half.
-    fn propose(
-        &self,
-        halves: [(&[RefCommand], Pushed<'_>); 2],
-    ) -> Result<Vec<Applied>, repository::Error> {
+    fn propose(&self, halves: [(&[RefCommand], Pushed<'_>); 2]) -> Result<Vec<Applied>, Error> {
         let pushes = [&self.own, &self.global];
         let halves = [0, 1].map(|half| {
             let joint_with = Some(pushes[1 - half].subcluster.name().as_str());

@@ -307,19 +307,21 @@ impl Push<'_> {
     /// Updates independent references in batches of one log entry each. If a single reference causes a batch to fail,
     /// the batch is bisected.
     fn change_each(&self, commands: &[RefCommand], pushed: Pushed<'_>) -> Vec<CommandOutcome> {
-        use repository::Error::{BadRef, Locked, Secret, Stale};
+        use repository::Error::{BadRef, Locked, Stale};
         let halves = || {
             let (first, second) = commands.split_at(commands.len() / 2);
             [self.change_each(first, pushed), self.change_each(second, pushed)].concat()
         };
         match commands.len() {
             0 => Vec::new(),
-            1..=MAX_BATCH => match self.propose(commands, pushed) {
-                Err(Stale { .. } | BadRef(_) | Locked(_) | Secret(_)) if commands.len() > 1 => {
-                    halves()
+            1..=MAX_BATCH => {
+                match self.propose(commands, pushed) {
+                    Err(
+                        Error::Repository(Stale { .. } | BadRef(_) | Locked(_)) | Error::Secret(_),
+                    ) if commands.len() > 1 => halves(),
+                    result => vec![self.outcome(result); commands.len()],
                 }
-                result => vec![self.outcome(result); commands.len()],
-            },
+            }
             _ => halves(),
         }
     }
@@ -347,11 +349,7 @@ impl Push<'_> {
     }
 
     /// Updates the references of all commands atomically.
-    fn propose(
-        &self,
-        commands: &[RefCommand],
-        pushed: Pushed<'_>,
-    ) -> Result<Applied, repository::Error> {
+    fn propose(&self, commands: &[RefCommand], pushed: Pushed<'_>) -> Result<Applied, Error> {
         let entry = self.entry(commands, pushed)?;
         self.before_proposal(commands, pushed)?;
         let applied = self.app.log.propose(&entry, pushed.quarantine)?;
@@ -360,11 +358,7 @@ impl Push<'_> {
     }
 
     /// Prepares the rollout of a new revision. A joint push calls this for each half.
-    fn before_proposal(
-        &self,
-        commands: &[RefCommand],
-        pushed: Pushed<'_>,
-    ) -> Result<(), repository::Error> {
+    fn before_proposal(&self, commands: &[RefCommand], pushed: Pushed<'_>) -> Result<(), Error> {
         if let Some(boot) = commands.iter().find(|command| command.name == BOOT) {
             let (now, plan) = (pushed.options.now, pushed.options.plan.clone());
             let intent = PushIntent { after: boot.old, commit: boot.new, now, plan };
@@ -403,15 +397,14 @@ impl Push<'_> {
     }
 
     /// Converts a result to the outcome for the client.
-    fn outcome(&self, result: Result<Applied, repository::Error>) -> CommandOutcome {
+    fn outcome(&self, result: Result<Applied, Error>) -> CommandOutcome {
         match result {
             Ok(applied) => Ok(applied),
-            Err(repository::Error::Stale { .. }) => {
+            Err(Error::Repository(repository::Error::Stale { .. })) => {
                 METRICS.refusals.count("stale");
                 Err(Problem::fetch_first())
             }
             Err(error) => {
-                let error = Error::from(error);
                 self.log_failure(&error);
                 Err(error.problem())
             }
@@ -423,7 +416,7 @@ impl Push<'_> {
         &self,
         commands: &[RefCommand],
         pushed: Pushed<'_>,
-    ) -> Result<BTreeSet<String>, repository::Error> {
+    ) -> Result<BTreeSet<String>, Error> {
         let has_keys =
             !self.app.log.state().secret_keys.of(self.subcluster.name().as_str()).is_empty();
         let is_needed = has_keys || pushed.may_change_secrets;
@@ -431,7 +424,7 @@ impl Push<'_> {
             return Ok(BTreeSet::new());
         }
         let checked = secrets::check_push(self.app, self.subcluster, pushed.quarantine, commands);
-        if let Err(repository::Error::Secret(_)) = checked {
+        if let Err(Error::Secret(_)) = checked {
             METRICS.refusals.count("invalid");
         }
         checked
@@ -443,7 +436,7 @@ impl Push<'_> {
         &self,
         commands: &[RefCommand],
         pushed: Pushed<'_>,
-    ) -> Result<SubclusterChange, repository::Error> {
+    ) -> Result<SubclusterChange, Error> {
         let update = |command: &RefCommand| RefUpdate {
             name: command.name.clone(),
             old: command.old,

@@ -26,6 +26,7 @@ use ecconfigd_fleet::rollout::{
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
+use ecconfigd_replication as replication;
 use ecconfigd_replication::LeaderCallError;
 use ecconfigd_repository::{self as repository, active_settings};
 use tokio::time::{sleep, timeout};
@@ -196,11 +197,7 @@ pub(crate) fn held_in(app: &App, node: &str) -> Vec<String> {
 ///
 /// # Errors
 /// If the settings cannot be read, the requested plan is invalid, or the leader cannot commit the change.
-pub(crate) fn announce(
-    app: &App,
-    subcluster: &str,
-    intent: PushIntent,
-) -> Result<(), repository::Error> {
+pub(crate) fn announce(app: &App, subcluster: &str, intent: PushIntent) -> Result<(), Error> {
     check_plan(app, subcluster, intent.plan.as_ref())?;
     let settings = &active_settings(&app.store)?.settings;
     // The first revision of a subcluster has nothing to fall back to.
@@ -238,7 +235,7 @@ pub(crate) fn check_plan(
 ///
 /// # Errors
 /// If the leader cannot commit the change.
-pub(crate) fn unhold(app: &App, node: &str) -> Result<(), repository::Error> {
+pub(crate) fn unhold(app: &App, node: &str) -> Result<(), Error> {
     let node = node.to_ascii_lowercase();
     if held_in(app, &node).is_empty() {
         return Ok(());
@@ -247,24 +244,24 @@ pub(crate) fn unhold(app: &App, node: &str) -> Result<(), repository::Error> {
 }
 
 /// Executes an idempotent command that prepares or follows another change. Blocks.
-fn run(app: &App, command: PlannerCommand) -> Result<(), repository::Error> {
+fn run(app: &App, command: PlannerCommand) -> Result<(), Error> {
     let response = async { app.planner.command(command).await.map_err(unavailable) };
     match app.planner.leader.block_on(response)? {
         PlannerResponse::Done | PlannerResponse::Rejected(CommandError::NotHeld(_)) => Ok(()),
         PlannerResponse::Failed(problem) => Err(match problem.code {
-            ErrorCode::DiskFull => repository::Error::DiskFull,
-            ErrorCode::DiskReadOnly => repository::Error::DiskReadOnly,
-            _ => repository::Error::Unreplicated(
+            ErrorCode::DiskFull => repository::Error::DiskFull.into(),
+            ErrorCode::DiskReadOnly => repository::Error::DiskReadOnly.into(),
+            _ => Error::Unavailable(
                 "the leader cannot store the rollout state, so nothing was changed\n\
                  hint: to see the cause, run `journalctl -u ecconfigd` on the leader"
                     .into(),
             ),
         }),
-        _ => Err(unavailable(LeaderCallError::NotHandled)),
+        _ => Err(unavailable(LeaderCallError::NotHandled).into()),
     }
 }
 
-fn unavailable(error: LeaderCallError) -> repository::Error {
+fn unavailable(error: LeaderCallError) -> replication::Error {
     let problem = match error {
         LeaderCallError::Unsupported => {
             "the leader does not support this request, and may run another version of ecconfigd\n\
@@ -273,14 +270,14 @@ fn unavailable(error: LeaderCallError) -> repository::Error {
         _ => "no quorum: cannot reach a majority of the cluster's servers, so nothing was changed",
     };
     let hint = "hint: to see the state of the servers, run `ecconfigd members` on one of them";
-    repository::Error::Unreplicated(format!("{problem}\n{hint}"))
+    replication::Error::Unreplicated(format!("{problem}\n{hint}"))
 }
 
 fn unknown_outcome(subcluster: &str) -> Error {
-    Error::Repository(repository::Error::OutcomeUnknown(format!(
+    Error::OutcomeUnknown(format!(
         "the leader changed or did not respond, so the command may or may not have been executed\n\
          hint: to check, run `eccfg rollout status --subcluster {subcluster}`"
-    )))
+    ))
 }
 
 fn rejection(error: CommandError, subcluster: &str) -> Error {

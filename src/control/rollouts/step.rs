@@ -12,6 +12,7 @@ use ecconfigd_fleet::rollout::{
 };
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_replication as replication;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{SnapshotOverrides, active_settings, browse, server_author};
 use ecconfigd_settings::{SETTINGS_NAME, Settings};
@@ -176,7 +177,7 @@ impl LeaderState {
         app: &App,
         command: Option<&PlannerCommand>,
         statuses: &mut BTreeMap<String, Vec<Responder>>,
-    ) -> Result<StepResult, repository::Error> {
+    ) -> Result<StepResult, replication::Error> {
         let snapshots = view::snapshots(app);
         let settings = &active_settings(&app.store)?.settings;
         // The settings are those of the newest revision, which must still be the one in `snapshots`.
@@ -229,7 +230,9 @@ impl LeaderState {
         } else {
             match store(app, changes) {
                 Ok(()) => StepResult::Stored,
-                Err(repository::Error::Stale { .. }) => return Ok(StepResult::Stale),
+                Err(replication::Error::Repository(repository::Error::Stale { .. })) => {
+                    return Ok(StepResult::Stale);
+                }
                 Err(error) => return Err(error),
             }
         };
@@ -304,7 +307,7 @@ fn count_keys(state: &State, states: &RolloutStates) -> BTreeMap<String, usize> 
 }
 
 /// Commits the states as one entry. Blocks.
-fn store(app: &App, states: RolloutStates) -> Result<(), repository::Error> {
+fn store(app: &App, states: RolloutStates) -> Result<(), replication::Error> {
     let author = server_author();
     let changes = states.into_iter().map(|(subcluster, state)| SubclusterChange {
         subcluster,

@@ -1,6 +1,7 @@
 //! Subcluster overrides: entering or resolving CONFLICT, and pinning the leader.
 
 use ecconfigd_base::events;
+use ecconfigd_replication as replication;
 use ecconfigd_repository::{Error as RepositoryError, Subcluster};
 use ecconfigd_state::Operation;
 
@@ -63,8 +64,10 @@ fn end_conflict(administrator: &Administrator, name: &str) -> Result<(), Error> 
     Ok(())
 }
 
-fn still_in_conflict(subcluster: &Subcluster, error: RepositoryError) -> Error {
-    let RepositoryError::Corrupt(what) = error else { return error.into() };
+fn still_in_conflict(subcluster: &Subcluster, error: replication::Error) -> Error {
+    let replication::Error::Repository(RepositoryError::Corrupt(what)) = error else {
+        return error.into();
+    };
     let name = subcluster.name();
     RepositoryError::Corrupt(format!(
         "subcluster {name} is still in CONFLICT: {what}\n\

@@ -144,7 +144,7 @@ pub(crate) fn create_repositories(store: &Store, log: &Log) -> Result<(), Failur
         let PreparedChange { change, quarantine } = first.map_err(failed)?;
         let (subcluster, change) = (name.to_string(), Operation::Create(change));
         log.propose(&SubclusterChange { subcluster, change, author }, Some(&quarantine))
-            .map_err(failed)?;
+            .map_err(|error| Failure::repositories(store.dir(), error))?;
     }
     Ok(())
 }

@@ -7,17 +7,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ecconfigd_fleet::rollout::TrafficSeries;
-use ecconfigd_repository::Error;
 use ecconfigd_state::Command;
 use hyper::StatusCode;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use crate::Log;
 use crate::member::Member;
 use crate::proposal::submit::{submit, wait_applied_to};
 use crate::transport::{ErrorResponse, LinkPurpose, PeerError, ROLLOUTS, unavailable};
+use crate::{Error, Log};
 
 /// Handles a request on the leader. It receives the key of the member that sent the request, and returns `None` for
 /// an unsupported request.

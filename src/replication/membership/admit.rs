@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use ecconfigd_api::Admitted;
 use ecconfigd_momentum::{Address, AddressError, is_same_node};
-use ecconfigd_repository::Error;
+use ecconfigd_repository as repository;
 use ecconfigd_state::Command;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::introduction::Introduction;
+use crate::Error;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
@@ -23,7 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Admits a server, and returns the information that it needs to join.
 ///
 /// # Errors
-/// [`Error::BadRef`] if another machine has the same name, [`Error::Unreplicated`] without a quorum.
+/// [`BadRef`](ecconfigd_repository::Error::BadRef) if another machine has the same name,
+/// [`Error::Unreplicated`] without a quorum.
 pub async fn add(local: &Member, name: String, key: String) -> Result<Introduction, Error> {
     reject_duplicate_name(local, &name, &key).await?;
     submit(local, Command::AdmitMember { name: name.clone(), key }).await?;
@@ -43,12 +45,12 @@ async fn reject_duplicate_name(local: &Member, name: &str, key: &str) -> Result<
     for other in members.filter(|other| is_same_node(&other.name, name) && other.key != key) {
         if other.key == local.key || keeps_responding(local, &other).await {
             let MemberInfo { name, address, .. } = other;
-            return Err(Error::BadRef(format!(
+            return Err(Error::Repository(repository::Error::BadRef(format!(
                 "member {name} is already running at {address} with a different key\n\
                  note: if this is the same machine with a new key, restart its ecconfigd first\n\
                  hint: to join as a separate member, change node_name in cluster.boot and restart ecconfigd\n\
                  hint: to replace the member, run `ecconfigd members remove {name}` on another member"
-            )));
+            ))));
         }
     }
     Ok(())
@@ -109,7 +111,8 @@ pub fn waiting(local: &Member) -> Vec<Admitted> {
 /// Revokes a server's admission, and waits until it has left the membership.
 ///
 /// # Errors
-/// [`Error::NotFound`] if it has not been admitted, [`Error::BadRef`] if it is this server, and
+/// [`NotFound`](ecconfigd_repository::Error::NotFound) if it has not been admitted,
+/// [`BadRef`](ecconfigd_repository::Error::BadRef) if it is this server, and
 /// [`Error::Unreplicated`] if it may still be a member.
 pub async fn revoke(local: &Member, name: &str) -> Result<(), Error> {
     local.catch_up().await?;
@@ -117,14 +120,14 @@ pub async fn revoke(local: &Member, name: &str) -> Result<(), Error> {
     let found = state.admissions.admitted().find(|(other, _)| is_same_node(other, name));
     let Some((name, admission)) = found else {
         let name = name.escape_debug();
-        return Err(Error::NotFound(format!(
+        return Err(Error::Repository(repository::Error::NotFound(format!(
             "server {name} has not been admitted to this cluster"
-        )));
+        ))));
     };
     if admission.key == local.key {
-        return Err(Error::BadRef(format!(
+        return Err(Error::Repository(repository::Error::BadRef(format!(
             "{name} cannot remove itself\nhint: run `ecconfigd members remove {name}` on another member"
-        )));
+        ))));
     }
     let mut changed = local.machine.state.members_changed();
     let name = name.clone();

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_base::tunable::Tunable;
-use ecconfigd_repository::Error;
 use ecconfigd_state::Command;
 use hyper::StatusCode;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::introduction::Introduction;
+use crate::Error;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;

@@ -5,14 +5,15 @@ use std::io;
 use std::time::Duration;
 
 use ecconfigd_momentum::DEFAULT_PORT;
+use ecconfigd_repository::Store;
 use ecconfigd_repository::browse;
-use ecconfigd_repository::{Error, Store};
 use ecconfigd_state::{Command, MAX_PUSHERS, Pushers};
 use openraft::ChangeMembers;
 use tokio::task;
 
 use super::introduction::Introduction;
 use super::listed::{address_of, listed_peers};
+use crate::Error;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;

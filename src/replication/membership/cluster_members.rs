@@ -3,12 +3,12 @@
 use ecconfigd_api::{Admitted, MemberStatus};
 use ecconfigd_git::protocol::member_list;
 use ecconfigd_momentum::is_same_node;
-use ecconfigd_repository::Error;
+use ecconfigd_repository as repository;
 use ecconfigd_tls::KeyId;
 
 use super::admit;
 use super::introduction::Introduction;
-use crate::Log;
+use crate::{Error, Log};
 
 /// The servers of a cluster, or a single standalone server.
 #[derive(Clone, Copy)]
@@ -106,16 +106,17 @@ impl<'a> ClusterMembers<'a> {
     /// Revokes a server's admission, and blocks until it has left the membership.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if it has not been admitted, [`Error::Unreplicated`] without a quorum.
+    /// [`NotFound`](ecconfigd_repository::Error::NotFound) if it has not been admitted,
+    /// [`Error::Unreplicated`] without a quorum.
     pub fn revoke_admission(self, name: &str) -> Result<(), Error> {
         match self.0.cluster() {
             Some(cluster) => {
                 let revoked = admit::revoke(&cluster, name);
                 self.0.config.runtime.block_on(cluster.until_stopped(revoked))
             }
-            None => Err(Error::NotFound(
+            None => Err(Error::Repository(repository::Error::NotFound(
                 "this server is standalone and has no members to remove".into(),
-            )),
+            ))),
         }
     }
 }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use ecconfigd_repository::Error;
 use parking_lot::Mutex;
 use rustls::ServerConfig;
 
 use super::access::KeyRights;
 use super::introduction::IntroductionFile;
+use crate::Error;
 
 /// The minimum interval between two proposed announcements.
 const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_millis(500);

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use ecconfigd_repository::{Applied, Error, InlinePack};
+use ecconfigd_repository as repository;
+use ecconfigd_repository::{Applied, InlinePack};
 use ecconfigd_state::{Command, Rejection, SubclusterChange};
 use serde::{Deserialize, Serialize};
 
 use super::pending::NO_TICKET;
+use crate::Error;
 
 /// A command, with the data that members need to apply it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -50,9 +52,9 @@ impl CommandResult {
         match self {
             Self::Applied(applied) => Ok(applied),
             Self::Rejected(rejection) => Err(rejection.into()),
-            Self::Failed => Err(Error::Corrupt(
+            Self::Failed => Err(Error::Repository(repository::Error::Corrupt(
                 "cannot write the change to the repository; see the server's log".into(),
-            )),
+            ))),
         }
     }
 }

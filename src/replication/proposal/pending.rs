@@ -5,11 +5,11 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
-use ecconfigd_repository::Error;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::entry::CommandResult;
+use crate::Error;
 
 /// The ticket of a change that no local request waits for.
 pub(crate) const NO_TICKET: u64 = 0;

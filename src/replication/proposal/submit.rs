@@ -10,9 +10,8 @@ use bytes::Bytes;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_git::refs::BOOT;
 use ecconfigd_momentum::{GLOBAL, is_same_node};
-use ecconfigd_repository::{
-    Applied, Error, ImportedHistory, InlinePack, Quarantine, SnapshotOverrides,
-};
+use ecconfigd_repository as repository;
+use ecconfigd_repository::{Applied, ImportedHistory, InlinePack, Quarantine, SnapshotOverrides};
 use ecconfigd_repository::{prepare, rules_changed_since};
 use ecconfigd_state::{Command, Operation, Rejection, SubclusterChange};
 use openraft::error::ClientWriteError;
@@ -20,6 +19,7 @@ use tokio::task::{self, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::entry::{CommandResult, Proposal};
+use crate::Error;
 use crate::member::Member;
 use crate::raft::MemberInfo;
 use crate::sync::standalone::{adopt_blocking, check_for_manual_changes};
@@ -72,7 +72,7 @@ pub(crate) fn propose(
     let result = local.runtime.block_on(local.until_stopped(committed));
     // A standalone server has no second planner, so a repository was replaced, together with its rollout state. Every
     // later step would be rejected too.
-    if matches!(result, Err(Error::Stale { .. }))
+    if matches!(result, Err(Error::Repository(repository::Error::Stale { .. })))
         && local.is_standalone()
         && changes.iter().any(|(change, _)| matches!(change.change, Operation::SetRollout(_)))
     {

@@ -180,7 +180,7 @@ impl StateMachine {
                     break Err(CommandResult::Rejected(Rejection::NoSubcluster(name)));
                 }
                 Ok(Err(error)) if attempt.may_abort => {
-                    self.pending.resolve(attempt.ticket, Err(error));
+                    self.pending.resolve(attempt.ticket, Err(error.into()));
                     break Err(CommandResult::Failed);
                 }
                 Ok(Err(error)) => chain(&error),

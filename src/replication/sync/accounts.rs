@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_accounts::{self as accounts, AccountChange, ClusterAccounts, StoredAccounts};
-use ecconfigd_repository::Error;
 use ecconfigd_state::{Command, Rejection};
 use tokio::task;
 use tokio::time::sleep;
 
+use crate::Error;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::state_machine::AppliedState;

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use ecconfigd_repository::Error;
 use ecconfigd_state::{ApiTokenChange, Command};
 
-use crate::Log;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::transport::{CATCH_UP, LinkPurpose};
+use crate::{Error, Log};
 /// How long a member has to confirm that it is up to date.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 

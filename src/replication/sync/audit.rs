@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
-use ecconfigd_repository::Error;
 use ecconfigd_state::Command;
 use tokio::task;
 use tokio::time::sleep;
 
+use crate::Error;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 

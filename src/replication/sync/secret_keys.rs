@@ -12,7 +12,6 @@ use bytes::Bytes;
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::backoff::Backoff;
 use ecconfigd_git::refs::Author;
-use ecconfigd_repository::Error;
 use ecconfigd_repository::secrets::SubclusterKeys;
 use ecconfigd_secrets::SecretKey;
 use ecconfigd_state::{Command, Refs, SecretKeyChange, SecretKeyOperation};
@@ -21,12 +20,12 @@ use tokio::time::timeout;
 
 use super::audit;
 use super::key_file::RESTORE_HINT;
-use crate::Log;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 use crate::transport::wire::{FETCH_SECRET_KEYS, STORE_SECRET_KEY};
 use crate::transport::{LinkPurpose, PeerError};
+use crate::{Error, Log};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delays between attempts to get missing keys or to write the file.
@@ -91,7 +90,8 @@ impl<'a> Keyring<'a> {
     /// soon as they apply the entry.
     ///
     /// # Errors
-    /// [`Error::Stale`] if a reference has moved. Also fails if the change cannot be committed.
+    /// [`Stale`](ecconfigd_repository::Error::Stale) if a reference has moved.
+    /// Also fails if the change cannot be committed.
     pub fn destroy(
         self,
         subcluster: &str,

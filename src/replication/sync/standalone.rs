@@ -10,12 +10,13 @@ use std::time::Duration;
 use ecconfigd_accounts::AccountChange;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::BOOT;
-use ecconfigd_repository::{Error, Findings, SnapshotOverrides, Store};
+use ecconfigd_repository::{Findings, SnapshotOverrides, Store};
 use ecconfigd_state::{Command, Operation, Refs, State, SubclusterChange};
 use tokio::task;
 use tokio::time::{sleep, timeout};
 
 use super::accounts::submit_change;
+use crate::Error;
 use crate::member::Member;
 use crate::membership::bootstrap;
 use crate::proposal::entry::Proposal;

@@ -11,14 +11,15 @@ use std::time::{Duration, Instant, SystemTime};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
-use ecconfigd_repository::{ConfigStore, Error, InlinePack, Quarantine};
+use ecconfigd_repository as repository;
+use ecconfigd_repository::{ConfigStore, InlinePack, Quarantine};
 use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use ecconfigd_tls::{KeyId, Names, ServerTls, ensure};
 use git2::{Buf, Repository, Signature};
 use tokio::runtime::Runtime;
 use tokio_rustls::TlsAcceptor;
 
-use crate::{Log, LogConfig};
+use crate::{Error, Log, LogConfig};
 
 const BOTH: [&str; 2] = ["global", "west"];
 
@@ -188,7 +189,7 @@ fn change_that_was_authorized_under_outdated_rules_is_rejected() {
     set("rollout { bake = 1 }").unwrap();
     push(b"other settings do not matter").unwrap();
     set("approval { }").unwrap();
-    assert!(matches!(push(b"too late"), Err(Error::Stale { .. })));
+    assert!(matches!(push(b"too late"), Err(Error::Repository(repository::Error::Stale { .. }))));
 }
 
 #[test]
@@ -201,13 +202,16 @@ fn both_repositories_change_or_neither() {
     assert_eq!(before, [Some(b"#1".into()), Some(b"#1".into())]);
 
     let rejected = server.propose(&[server.commit("global", b"#2"), outdated]);
-    assert!(matches!(rejected, Err(Error::Stale { .. })), "{rejected:?}");
+    assert!(
+        matches!(rejected, Err(Error::Repository(repository::Error::Stale { .. }))),
+        "{rejected:?}"
+    );
     assert_eq!(server.contents(), before);
 
     // A standalone server reports a local error as long as nothing has been written.
     let lock = server.lock("global");
     let failed = server.propose(&BOTH.map(|name| server.commit(name, b"#3")));
-    assert!(matches!(failed, Err(Error::Locked(_))), "{failed:?}");
+    assert!(matches!(failed, Err(Error::Repository(repository::Error::Locked(_)))), "{failed:?}");
     assert_eq!(server.contents(), before);
     fs::remove_file(lock).unwrap();
     assert_eq!(server.propose(&BOTH.map(|name| server.commit(name, b"#4"))).unwrap(), [2, 2]);
