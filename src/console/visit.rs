@@ -10,6 +10,7 @@ use ecconfigd_control::node_reports::AllReports;
 use ecconfigd_control::{App, Error, rollouts};
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::proposals::{ProposalRefs, ScheduleRefs};
 use ecconfigd_repository::{SnapshotOverrides, Subcluster};
 use hyper::header::HOST;
 use hyper::{Request, Response};

@@ -15,7 +15,9 @@ use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::{self, ChangeProposal};
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, Reviewed};
 use ecconfigd_repository as repository;
-use ecconfigd_repository::proposals::{OpenProposal, ProposalHalf, Review};
+use ecconfigd_repository::proposals::{
+    OpenProposal, ProposalHalf, ProposalRefs, Review, ScheduleRefs,
+};
 use ecconfigd_repository::{Applied, Findings, RefUpdate, active_settings, prepare};
 use ecconfigd_state::{Operation, RefTransaction};
 use parking_lot::Mutex;

@@ -20,7 +20,9 @@ use ecconfigd_policy::schedule::{
     ScheduleFacts, check_time,
 };
 use ecconfigd_repository as repository;
-use ecconfigd_repository::proposals::{OpenProposal, ProposalHalf, Review, ScheduleEntry};
+use ecconfigd_repository::proposals::{
+    OpenProposal, ProposalHalf, ProposalRefs, Review, ScheduleEntry, ScheduleRefs,
+};
 use ecconfigd_repository::{Author, RefUpdate, Subcluster, active_settings};
 use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use tokio::task;

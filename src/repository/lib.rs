@@ -8,7 +8,7 @@
 //!
 //! 1. The pushed pack is received into a [`Quarantine`] (`incoming`).
 //! 2. [`validate_push`] checks it against the push rules (`push_rules`).
-//! 3. [`Store::apply`] locks the refs, compares their old values, publishes the pack and updates the refs (`changes`).
+//! 3. [`Store::apply`] locks the refs, compares their old values, publishes the pack and updates the refs (`updates`).
 //!
 //! Readers see a [`Snapshot`] (`refs`), which is replaced atomically after each change.
 //!
@@ -20,7 +20,6 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod browse;
-mod changes;
 mod checks;
 mod error;
 mod fetch;
@@ -40,10 +39,9 @@ mod settings;
 mod spool;
 mod store;
 mod subclusters;
+mod updates;
 
 pub use browse::{BrowsedPath, MAX_TEXT, RevisionInfo, SearchHit};
-pub use changes::overrides::{ParseOverrides, StoredOverrides};
-pub use changes::{Applied, server_author};
 pub use checks::{
     ClusterFacts, Findings, InspectionRequest, MAX_ANALYSIS_BYTES, MAX_FINDINGS, MAX_SITE_BYTES,
     SubclusterReport, check_applied, check_new, check_proposal, compare_proposal,
@@ -72,6 +70,8 @@ pub use settings::{active_settings, rules_changed_since, settings_on_disk};
 pub use spool::{Spool, SpoolReader, SpoolWriter};
 pub use store::ConfigStore;
 pub use subclusters::{RETENTION_DAYS, SnapshotHold, Store, Subcluster, SubclusterName};
+pub use updates::overrides::{ParseOverrides, StoredOverrides};
+pub use updates::{Applied, server_author};
 
 /// Permissions of the files that this server adds to a repository.
 const FILE_MODE: u32 = 0o640;

@@ -18,7 +18,7 @@ use ecconfigd_http::{
     request_bytes,
 };
 use ecconfigd_policy::access::{Action, Actor};
-use ecconfigd_repository::proposals::no_proposal;
+use ecconfigd_repository::proposals::{ProposalRefs, no_proposal};
 use ecconfigd_repository::{self as repository, Subcluster, SubclusterName};
 use ecconfigd_tls::KeyId;
 use headers::{ContentRange, HeaderMapExt};

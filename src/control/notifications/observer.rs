@@ -11,7 +11,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_notify::new_event;
 use ecconfigd_replication::{Observation, Outbox, OutboxChange};
 use ecconfigd_repository::browse;
-use ecconfigd_repository::proposals::ScheduleEntry;
+use ecconfigd_repository::proposals::{ProposalRefs, ScheduleEntry, ScheduleRefs};
 use ecconfigd_repository::{Head, RevisionInfo, Subcluster};
 use ecconfigd_settings::{EventKind, EventReceiver};
 use strum::VariantArray;

@@ -8,6 +8,7 @@ use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_repository::proposals::ProposalRefs;
 use ecconfigd_repository::{
     self as repository, BOOT, NewFiles, PushValidation, Pusher, Quarantine, Verdict, browse,
     prepare, preview_commit, validate_push,

@@ -11,6 +11,7 @@ use ecconfigd_base::time::format_utc;
 use ecconfigd_base::{json, print};
 use ecconfigd_replication::check_key_file;
 use ecconfigd_repository::RepositoryFiles;
+use ecconfigd_repository::proposals::pending_changes;
 use nix::unistd::geteuid;
 
 use super::audit;
@@ -131,7 +132,7 @@ fn warn_of_pending_changes(layout: &Layout, subcluster: &str) {
     let files = RepositoryFiles::open(&layout.repositories().join(subcluster));
     // The restore has just verified this repository.
     let Ok(state) = files.and_then(|files| files.read_state()) else { return };
-    for name in state.pending_changes() {
+    for name in pending_changes(&state) {
         print::warning(format!(
             "change {name} to {subcluster} is scheduled again, even if it was cancelled after the backup\n\
              hint: to cancel it, start the server and run `eccfg scheduled cancel {name} --subcluster {subcluster}`"

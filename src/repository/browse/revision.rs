@@ -7,7 +7,7 @@ use ecconfigd_momentum::masking::mask;
 use git2::{DiffFormat, DiffOptions, ObjectType, Oid, Repository};
 
 use crate::browse::authors::author_name;
-use crate::push_rules::changed_between;
+use crate::objects::changed_paths::changed_between;
 use crate::{Error, Subcluster};
 
 /// Maximum length of a displayed commit message, in bytes.

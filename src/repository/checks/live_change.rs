@@ -17,7 +17,7 @@ use super::Findings;
 use super::rules::{ClusterFacts, paths_of, problems_in, warnings_of};
 use super::site_cache::{SiteChange, SiteTrees};
 use super::site_files::{RevisionTree, SiteFiles, with_global};
-use crate::push_rules::changed_paths;
+use crate::objects::changed_paths::changed_paths;
 use crate::settings::settings_at;
 use crate::{ConfigStore, Error, Subcluster};
 

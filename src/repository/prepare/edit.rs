@@ -6,8 +6,9 @@ use ecconfigd_api::FileOperation;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use git2::{ObjectType, Oid, Repository};
 
-use super::{MergedFile, file_operations, new_objects};
-use crate::changes::signature;
+use super::{MergedFile, file_operations};
+use crate::incoming::new_objects;
+use crate::updates::signature;
 use crate::{Author, BOOT, Error, Quarantine, Subcluster, browse};
 
 /// The files of a new revision.

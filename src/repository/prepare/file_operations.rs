@@ -9,8 +9,8 @@ use ecconfigd_momentum::path_obstacle;
 use git2::{ErrorCode, FileMode, Oid, Repository, Tree};
 
 use super::MergedFile;
-use super::new_objects::blob_mode;
 use crate::Error;
+use crate::incoming::new_objects::blob_mode;
 
 /// Maximum length of a path in an error, in characters.
 const MAX_SHOWN: usize = 120;

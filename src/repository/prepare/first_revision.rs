@@ -4,7 +4,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use git2::{Buf, Commit, Oid, Repository};
 
-use crate::changes::signature;
+use crate::updates::signature;
 use crate::{Author, BOOT, Error, PreparedChange, Quarantine, RefUpdate, Store, SubclusterName};
 
 macro_rules! template {

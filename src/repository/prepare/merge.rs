@@ -5,10 +5,9 @@ use std::path::Path;
 use ecconfigd_git::protocol::RefCommand;
 use git2::{Commit, MergeOptions, Oid, Repository};
 
-use super::new_objects;
-use crate::changes::signature;
-use crate::proposals::{ProposalHalf, base_of, entries_between, outdated};
-use crate::push_rules::changed_entries;
+use crate::incoming::new_objects;
+use crate::proposals::{ProposalHalf, base_of, entries_between, outdated, patch_entries};
+use crate::updates::signature;
 use crate::{Author, BOOT, Error, Quarantine};
 
 /// Prepares exactly one revision, which applies the reviewed patch to the head of the half's snapshot. A single commit
@@ -79,7 +78,7 @@ fn merged_tree(
     )?;
     if !merged.has_conflicts() {
         let tree = merged.write_tree_to(repository)?;
-        if changed_entries(repository, Some(head.id()), Some(tree))? == reviewed {
+        if patch_entries(repository, Some(head.id()), Some(tree))? == reviewed {
             return Ok(tree);
         }
     }

@@ -7,7 +7,6 @@ mod file_operations;
 mod first_revision;
 mod imported_history;
 mod merge;
-pub(crate) mod new_objects;
 mod overlay;
 mod pick;
 mod rebase;

@@ -9,9 +9,9 @@ use ecconfigd_momentum::MAX_DEPTH;
 use git2::build::TreeUpdateBuilder;
 use git2::{ObjectType, Oid, Repository};
 
-use super::new_objects;
-use crate::changes::signature;
+use crate::incoming::new_objects;
 use crate::incoming::quarantine::add_objects;
+use crate::updates::signature;
 use crate::{Author, BOOT, Error, Head, PreparedChange, RefUpdate, Subcluster};
 
 /// The source's secrets, by their paths without the suffix.

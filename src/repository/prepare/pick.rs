@@ -10,8 +10,8 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_git::tree_files::{TreeFiles, read_tree};
 use git2::Repository;
 
-use super::new_objects;
 use crate::browse::commit_of;
+use crate::incoming::new_objects;
 use crate::incoming::quarantine::add_objects;
 use crate::{Error, Subcluster};
 

@@ -7,8 +7,8 @@ use ecconfigd_git::protocol::RefCommand;
 use git2::build::TreeUpdateBuilder;
 use git2::{Commit, Oid, Repository};
 
-use super::new_objects;
-use crate::push_rules::changed_between;
+use crate::incoming::new_objects;
+use crate::objects::changed_paths::changed_between;
 use crate::{BOOT, Error, Quarantine, Subcluster};
 
 /// Maximum number of revisions to rebase across.

@@ -7,8 +7,8 @@ use ecconfigd_git::protocol::Id;
 use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Tree};
 
-use super::new_objects;
-use crate::changes::signature;
+use crate::incoming::new_objects;
+use crate::updates::signature;
 use crate::{Author, Error, PreparedChange, RUNNING, RefUpdate, Subcluster};
 
 /// A file uploaded by a node.

@@ -18,8 +18,8 @@ mod schedule;
 
 pub(crate) use self::patch::PatchWriter;
 pub use self::patch::ShownPatch;
-pub use self::records::records;
 pub(crate) use self::records::{APPROVALS, is_proposal_name};
+pub use self::records::{ProposalRefs, records};
 pub use self::review::{OpenProposal, ProposalHalf, Review, no_proposal};
-pub(crate) use self::review::{base_of, entries_between, outdated};
-pub use self::schedule::ScheduleEntry;
+pub(crate) use self::review::{base_of, entries_between, outdated, patch_entries};
+pub use self::schedule::{ScheduleEntry, ScheduleRefs, pending_changes};

@@ -22,6 +22,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 
 use super::review::pending_commits;
 use super::schedule;
+use super::schedule::ScheduleRefs;
 use crate::{Error, Quarantine, RefValue, Snapshot, Subcluster};
 
 /// The prefix of the branches that only the server writes.
@@ -100,81 +101,53 @@ impl<'a> ProposalRecord<'a> {
 /// New values of refs, by their full names.
 type NewValues = BTreeMap<String, Id>;
 
-impl Snapshot {
+/// Reads proposals from the refs of a subcluster.
+pub trait ProposalRefs {
     /// All proposals, sorted by name. A joint proposal is listed only in the subcluster, not in `global`.
-    pub fn proposals(&self) -> impl Iterator<Item = ChangeProposal> {
+    fn proposals(&self) -> impl Iterator<Item = ChangeProposal>;
+
+    /// The proposal with this name. Its `approved_by` is empty, because only a [review](super::Review) can tell which
+    /// approvals count.
+    fn proposal(&self, name: &str) -> Option<ChangeProposal>;
+
+    /// The subcluster that has the other half of this proposal, if it is a joint one.
+    fn joint_with(&self, name: &str) -> Option<&str>;
+
+    /// The commands that store an approval in place of the account's earlier ones, provided that the proposal has not
+    /// moved or been deleted.
+    fn approval(&self, proposal: &ChangeProposal, approval: ApprovalRecord) -> Vec<RefCommand>;
+}
+
+impl ProposalRefs for Snapshot {
+    fn proposals(&self) -> impl Iterator<Item = ChangeProposal> {
         let names = self.refs_with_prefix(PROPOSALS.to_owned()).map(|(name, _)| name);
         let listed = names.filter(|name| self.joint_with(name).is_none_or(|other| other == GLOBAL));
         listed.filter_map(|name| self.proposal(name))
     }
 
-    /// The proposal with this name. Its `approved_by` is empty, because only a [review](super::Review) can tell which
-    /// approvals count.
-    pub fn proposal(&self, name: &str) -> Option<ChangeProposal> {
+    fn proposal(&self, name: &str) -> Option<ChangeProposal> {
         let commit =
             self.get(&format!("{PROPOSALS}{name}")).filter(|_| is_proposal_name(name))?.target;
-        Some(self.proposal_at(name, commit))
+        Some(proposal_at(self, name, commit))
     }
 
-    pub(super) fn proposal_at(&self, name: &str, commit: Id) -> ChangeProposal {
-        let (mut proposed_by, mut is_recorded) = (Vec::new(), false);
-        for (record, reference) in self.records_of(name) {
-            if let ProposalRecord::Proposed { account, .. } = record {
-                proposed_by.push(account);
-                is_recorded |= reference.target == commit;
-            }
-        }
-        proposed_by.retain(|_| is_recorded);
-        ChangeProposal { name: name.to_owned(), commit, proposed_by, approved_by: Vec::new() }
-    }
-
-    /// The subcluster that has the other half of this proposal, if it is a joint one.
-    pub fn joint_with(&self, name: &str) -> Option<&str> {
-        self.records_of(name).find_map(|(record, _)| match record {
+    fn joint_with(&self, name: &str) -> Option<&str> {
+        records_of(self, name).find_map(|(record, _)| match record {
             ProposalRecord::Proposed { joint_with, .. } => joint_with,
             _ => None,
         })
     }
 
-    /// The commands that store an approval in place of the account's earlier ones, provided that the proposal has not
-    /// moved or been deleted.
-    pub fn approval(&self, proposal: &ChangeProposal, approval: ApprovalRecord) -> Vec<RefCommand> {
+    fn approval(&self, proposal: &ChangeProposal, approval: ApprovalRecord) -> Vec<RefCommand> {
         let mut values = NewValues::new();
-        for (record, reference) in self.records_of(&proposal.name) {
+        for (record, reference) in records_of(self, &proposal.name) {
             if matches!(record, ProposalRecord::Approved(old) if old.account == approval.account) {
                 values.insert(reference.name.clone(), Id::ZERO);
             }
         }
         values.insert(ProposalRecord::Approved(approval).ref_name(&proposal.name), proposal.commit);
         let unmoved = RefCommand { new: proposal.commit, ..proposal.deletion() };
-        self.commands_for(values).chain([unmoved]).collect()
-    }
-
-    pub(super) fn records_of<'a>(
-        &'a self,
-        proposal: &str,
-    ) -> impl Iterator<Item = (ProposalRecord<'a>, &'a RefValue)> + use<'a> {
-        let records = self.refs_with_prefix(format!("{APPROVALS}{proposal}/"));
-        records.map(|(name, reference)| (ProposalRecord::parse(name), reference))
-    }
-
-    fn commands_for(&self, values: NewValues) -> impl Iterator<Item = RefCommand> {
-        let commands = values.into_iter().map(|(name, new)| RefCommand {
-            old: self.get(&name).map_or(Id::ZERO, |record| record.target),
-            new,
-            name,
-        });
-        commands.filter(|command| command.old != command.new)
-    }
-
-    /// The refs whose names start with `prefix`, each with the rest of its name.
-    pub(super) fn refs_with_prefix(
-        &self,
-        prefix: String,
-    ) -> impl Iterator<Item = (&str, &RefValue)> {
-        let rest = &self.refs()[self.refs().partition_point(|reference| reference.name < prefix)..];
-        rest.iter()
-            .map_while(move |reference| Some((reference.name.strip_prefix(&prefix)?, reference)))
+        commands_for(self, values).chain([unmoved]).collect()
     }
 }
 
@@ -212,7 +185,7 @@ pub fn records(
             )));
         }
     }
-    for (record, reference) in snapshot.records_of(name) {
+    for (record, reference) in records_of(&snapshot, name) {
         // An approval that raced with a deletion may be left over from an earlier proposal of this name.
         if command.old.is_zero() || command.new.is_zero() {
             values.entry(reference.name.clone()).or_insert(Id::ZERO);
@@ -237,7 +210,7 @@ pub fn records(
             None => subcluster.read(find)?,
         });
     }
-    Ok(snapshot.commands_for(values).collect())
+    Ok(commands_for(&snapshot, values).collect())
 }
 
 /// Records who pushed the commits that `tip` shares with other proposals. The author lines do not show that, because
@@ -251,7 +224,7 @@ fn contributions(
     let (pending, mut values) = (pending_commits(repository, snapshot, tip)?, NewValues::new());
     let others =
         snapshot.refs_with_prefix(PROPOSALS.to_owned()).filter(|(other, _)| *other != name);
-    for (record, reference) in others.flat_map(|(other, _)| snapshot.records_of(other)) {
+    for (record, reference) in others.flat_map(|(other, _)| records_of(snapshot, other)) {
         let (ProposalRecord::Proposed { account, .. }
         | ProposalRecord::Contributed { account, .. }) = record
         else {
@@ -270,4 +243,33 @@ fn contributions(
         }
     }
     Ok(values)
+}
+
+pub(super) fn proposal_at(snapshot: &Snapshot, name: &str, commit: Id) -> ChangeProposal {
+    let (mut proposed_by, mut is_recorded) = (Vec::new(), false);
+    for (record, reference) in records_of(snapshot, name) {
+        if let ProposalRecord::Proposed { account, .. } = record {
+            proposed_by.push(account);
+            is_recorded |= reference.target == commit;
+        }
+    }
+    proposed_by.retain(|_| is_recorded);
+    ChangeProposal { name: name.to_owned(), commit, proposed_by, approved_by: Vec::new() }
+}
+
+pub(super) fn records_of<'a>(
+    snapshot: &'a Snapshot,
+    proposal: &str,
+) -> impl Iterator<Item = (ProposalRecord<'a>, &'a RefValue)> + use<'a> {
+    let records = snapshot.refs_with_prefix(format!("{APPROVALS}{proposal}/"));
+    records.map(|(name, reference)| (ProposalRecord::parse(name), reference))
+}
+
+fn commands_for(snapshot: &Snapshot, values: NewValues) -> impl Iterator<Item = RefCommand> {
+    let commands = values.into_iter().map(|(name, new)| RefCommand {
+        old: snapshot.get(&name).map_or(Id::ZERO, |record| record.target),
+        new,
+        name,
+    });
+    commands.filter(|command| command.old != command.new)
 }

@@ -9,10 +9,10 @@ use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, Propos
 use git2::{ErrorCode, Oid, Repository};
 
 use super::patch::{PatchWriter, ShownPatch};
-use super::records::ProposalRecord;
-use super::schedule::ScheduleEntry;
+use super::records::{ProposalRecord, ProposalRefs, proposal_at, records_of};
+use super::schedule::{ScheduleEntry, ScheduleRefs};
 use crate::browse::authors::author_name;
-use crate::push_rules::changed_entries;
+use crate::objects::changed_paths::{ChangedEntry, changed_entries};
 use crate::{Error, Snapshot, Store, Subcluster};
 
 /// Maximum length of the commit message shown, in characters.
@@ -75,7 +75,7 @@ impl OpenProposal {
     pub fn find_scheduled(store: &Store, subcluster: &str, name: &str) -> Result<Self, Error> {
         let half = |snapshot: &Snapshot| {
             let commit = snapshot.schedule(name)?.commit;
-            Some(snapshot.proposal(name).unwrap_or_else(|| snapshot.proposal_at(name, commit)))
+            Some(snapshot.proposal(name).unwrap_or_else(|| proposal_at(snapshot, name, commit)))
         };
         Self::find_with(store, subcluster, name, half)?.ok_or_else(|| {
             Error::NotFound(format!(
@@ -201,7 +201,7 @@ impl ProposalHalf {
         if scheduled.is_some_and(|entry| entry.commit != self.proposal.commit) {
             return true;
         }
-        self.snapshot.records_of(&self.proposal.name).any(|(record, reference)| {
+        records_of(&self.snapshot, &self.proposal.name).any(|(record, reference)| {
             let ProposalRecord::Proposed { joint_with: Some(other), .. } = record else {
                 return false;
             };
@@ -239,7 +239,7 @@ impl ProposalHalf {
         own: &[PatchEntry],
     ) -> Result<bool, Error> {
         let Self { subcluster, snapshot, proposal } = self;
-        let mut records = snapshot.records_of(&proposal.name);
+        let mut records = records_of(snapshot, &proposal.name);
         let pushed_at = records.find(|(record, _)| matches!(record, ProposalRecord::PushedAt));
         let (Some((_, pushed_at)), Some(now)) = (pushed_at, subcluster.revision_number(base))
         else {
@@ -263,7 +263,7 @@ impl ProposalHalf {
         for commit in &pending {
             authors.push(author_name(&repository.find_commit(*commit)?));
         }
-        for (record, reference) in self.snapshot.records_of(&self.proposal.name) {
+        for (record, reference) in records_of(&self.snapshot, &self.proposal.name) {
             if let ProposalRecord::Contributed { account, .. } = record
                 && pending.contains(&reference.target.into())
             {
@@ -275,7 +275,7 @@ impl ProposalHalf {
     }
 
     fn approvals(&self) -> Vec<ApprovalRecord> {
-        let records = self.snapshot.records_of(&self.proposal.name);
+        let records = records_of(&self.snapshot, &self.proposal.name);
         let approvals = records.filter_map(|(record, reference)| {
             let ProposalRecord::Approved(mut approval) = record else { return None };
             if reference.target != self.proposal.commit {
@@ -330,7 +330,17 @@ pub(crate) fn entries_between(
     new: Oid,
 ) -> Result<Vec<PatchEntry>, Error> {
     let tree = |id: Oid| repository.find_commit(id).map(|commit| commit.tree_id());
-    changed_entries(repository, (!old.is_zero()).then(|| tree(old)).transpose()?, Some(tree(new)?))
+    patch_entries(repository, (!old.is_zero()).then(|| tree(old)).transpose()?, Some(tree(new)?))
+}
+
+/// The files that differ between two trees, sorted. `None` is an empty tree.
+pub(crate) fn patch_entries(
+    repository: &Repository,
+    old: Option<Oid>,
+    new: Option<Oid>,
+) -> Result<Vec<PatchEntry>, Error> {
+    let entries = changed_entries(repository, old, new)?.into_iter();
+    Ok(entries.map(|ChangedEntry { path, old, new }| PatchEntry { path, old, new }).collect())
 }
 
 /// The commits up to `tip` that are not in the history of the live configuration.

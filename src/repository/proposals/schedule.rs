@@ -16,7 +16,7 @@ use ecconfigd_policy::approval::{ChangeProposal, PROPOSALS};
 use ecconfigd_policy::schedule::{Schedule, ScheduleCredential};
 use percent_encoding::{percent_decode_str, utf8_percent_encode};
 
-use super::records::{APPROVALS, ESCAPED};
+use super::records::{APPROVALS, ESCAPED, records_of};
 use crate::refs::ref_names::MAX_COMPONENT;
 use crate::{Error, RefValue, RepositoryState, Snapshot};
 
@@ -33,27 +33,40 @@ pub struct ScheduleEntry {
     pub cancelled: Option<ScheduleCancellation>,
 }
 
-impl Snapshot {
+/// Reads scheduled changes from the refs of a subcluster.
+pub trait ScheduleRefs {
     /// All pending and cancelled changes, sorted by name. Includes the halves of joint ones in `global`.
-    pub fn schedules(&self) -> impl Iterator<Item = ScheduleEntry> {
+    fn schedules(&self) -> impl Iterator<Item = ScheduleEntry>;
+
+    /// The pending or cancelled change with this name.
+    fn schedule(&self, name: &str) -> Option<ScheduleEntry>;
+
+    /// The commands that cancel a change, provided that it is still as in this snapshot. A long reason is truncated.
+    fn cancellation(&self, proposal: &ChangeProposal, time: i64, reason: &str) -> Vec<RefCommand>;
+
+    /// The commands that delete the records of a cancelled change.
+    fn expiry(&self, name: &str) -> Vec<RefCommand>;
+}
+
+impl ScheduleRefs for Snapshot {
+    fn schedules(&self) -> impl Iterator<Item = ScheduleEntry> {
         self.refs_with_prefix(APPROVALS.to_owned()).filter_map(|(rest, _)| {
             let (name, record) = rest.split_once('/')?;
             record.starts_with("due/").then(|| self.schedule(name))?
         })
     }
 
-    /// The pending or cancelled change with this name.
-    pub fn schedule(&self, name: &str) -> Option<ScheduleEntry> {
-        let (due, reference) = self.records_of_kind(name, "due").next()?;
+    fn schedule(&self, name: &str) -> Option<ScheduleEntry> {
+        let (due, reference) = records_of_kind(self, name, "due").next()?;
         let (at, credential) = due.split_once('/')?;
         let credential = match credential.split_once('/')? {
             ("token", id) => ScheduleCredential::Token(decode(id)),
             (_, stamp) => ScheduleCredential::Password(decode(stamp)),
         };
         let mut options: Vec<_> =
-            self.records_of_kind(name, "option").map(|(option, _)| decode(option)).collect();
+            records_of_kind(self, name, "option").map(|(option, _)| decode(option)).collect();
         options.sort_unstable();
-        let cancelled = self.records_of_kind(name, "cancelled").find_map(|(record, _)| {
+        let cancelled = records_of_kind(self, name, "cancelled").find_map(|(record, _)| {
             let (time, reason) = record.split_once('/')?;
             Some(ScheduleCancellation { time: time.parse().ok()?, reason: decode(reason) })
         });
@@ -61,13 +74,7 @@ impl Snapshot {
         Some(ScheduleEntry { name: name.to_owned(), commit: reference.target, schedule, cancelled })
     }
 
-    /// The commands that cancel a change, provided that it is still as in this snapshot. A long reason is truncated.
-    pub fn cancellation(
-        &self,
-        proposal: &ChangeProposal,
-        time: i64,
-        reason: &str,
-    ) -> Vec<RefCommand> {
+    fn cancellation(&self, proposal: &ChangeProposal, time: i64, reason: &str) -> Vec<RefCommand> {
         let mut reason = reason.to_owned();
         while encode(&reason).len() > MAX_COMPONENT {
             reason.truncate(reason.rfind(' ').unwrap_or(0));
@@ -75,7 +82,7 @@ impl Snapshot {
         }
         let name = format!("{APPROVALS}{}/cancelled/{time}/{}", proposal.name, encode(&reason));
         let cancelled = RefCommand { name, old: Id::ZERO, new: proposal.commit };
-        let unmoved = self.records_of_kind(&proposal.name, "due").map(|(_, due)| RefCommand {
+        let unmoved = records_of_kind(self, &proposal.name, "due").map(|(_, due)| RefCommand {
             name: due.name.clone(),
             old: due.target,
             new: due.target,
@@ -83,33 +90,22 @@ impl Snapshot {
         unmoved.chain([proposal.deletion(), cancelled]).collect()
     }
 
-    /// The commands that delete the records of a cancelled change.
-    pub fn expiry(&self, name: &str) -> Vec<RefCommand> {
-        let records = self.records_of(name).map(|(_, record)| record);
+    fn expiry(&self, name: &str) -> Vec<RefCommand> {
+        let records = records_of(self, name).map(|(_, record)| record);
         records
             .map(|it| RefCommand { name: it.name.clone(), old: it.target, new: Id::ZERO })
             .collect()
     }
-
-    fn records_of_kind<'a>(
-        &'a self,
-        name: &str,
-        kind: &str,
-    ) -> impl Iterator<Item = (&'a str, &'a RefValue)> + use<'a> {
-        self.refs_with_prefix(format!("{APPROVALS}{name}/{kind}/"))
-    }
 }
 
-impl RepositoryState {
-    /// The names of the pending changes.
-    pub fn pending_changes(&self) -> impl Iterator<Item = &str> {
-        let names = || self.refs.iter().map(|(name, _)| name.as_str());
-        let scheduled = names().filter_map(|name| {
-            let (name, record) = name.strip_prefix(APPROVALS)?.split_once('/')?;
-            record.starts_with("due/").then_some(name)
-        });
-        scheduled.filter(move |name| names().any(|it| it.strip_prefix(PROPOSALS) == Some(name)))
-    }
+/// The names of the pending changes.
+pub fn pending_changes(state: &RepositoryState) -> impl Iterator<Item = &str> {
+    let names = || state.refs.iter().map(|(name, _)| name.as_str());
+    let scheduled = names().filter_map(|name| {
+        let (name, record) = name.strip_prefix(APPROVALS)?.split_once('/')?;
+        record.starts_with("due/").then_some(name)
+    });
+    scheduled.filter(move |name| names().any(|it| it.strip_prefix(PROPOSALS) == Some(name)))
 }
 
 /// The full names of the records that store a schedule.
@@ -137,4 +133,12 @@ fn encode(text: &str) -> String {
 
 fn decode(component: &str) -> String {
     percent_decode_str(&component.replace('+', " ")).decode_utf8_lossy().into_owned()
+}
+
+fn records_of_kind<'a>(
+    snapshot: &'a Snapshot,
+    name: &str,
+    kind: &str,
+) -> impl Iterator<Item = (&'a str, &'a RefValue)> + use<'a> {
+    snapshot.refs_with_prefix(format!("{APPROVALS}{name}/{kind}/"))
 }

@@ -9,8 +9,9 @@ use ecconfigd_settings::ActiveSettings;
 use ecconfigd_state::Origin;
 use git2::{ObjectType, Oid, Repository};
 
-use super::{changed_between, changed_paths};
-use crate::prepare::{new_objects, template_tree};
+use crate::incoming::new_objects;
+use crate::objects::changed_paths::{changed_between, changed_paths};
+use crate::prepare::template_tree;
 use crate::settings::global_head;
 use crate::subclusters::newest_removal;
 use crate::{

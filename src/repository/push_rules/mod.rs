@@ -17,7 +17,6 @@
 //! The rules for names and paths are in `momentum/checkout.rs`, because `eccfg` applies them too.
 
 mod attributes;
-mod changed_paths;
 mod commit_rules;
 mod content;
 mod fast_forward;
@@ -27,7 +26,6 @@ mod other_authors;
 mod tree_rules;
 mod validate;
 
-pub(super) use changed_paths::{changed_between, changed_entries, changed_paths};
 pub use commit_rules::{authorize_creation, is_signed_payload_stored};
 pub(super) use imported::check_imported;
 pub use imported::{entry_rejection_reason, is_ordinary_ref};

@@ -13,13 +13,13 @@ use ecconfigd_policy::{ChangeSource, ConfigChange, PolicyRejection};
 use ecconfigd_settings::ActiveSettings;
 use git2::{ErrorClass, ObjectType, Oid, Repository};
 
-use super::changed_paths::changed_between;
 use super::commit_rules;
 use super::content::PushedContent;
 use super::fast_forward;
 use super::other_authors::OtherAuthorRevisions;
 use crate::checks::{LiveChange, OtherHalf};
-use crate::proposals::{APPROVALS, base_of, is_proposal_name};
+use crate::objects::changed_paths::changed_between;
+use crate::proposals::{APPROVALS, ProposalRefs, base_of, is_proposal_name};
 use crate::refs::ref_names;
 use crate::settings::global_head;
 use crate::{BOOT, ConfigStore, Error, Findings, Quarantine, RUNNING, Subcluster, active_settings};

@@ -11,8 +11,7 @@ use ecconfigd_base::files::sync_dir;
 use git2::{Config, Odb, Oid};
 use sha1::{Digest, Sha1};
 
-use crate::changes::intent_record;
-use crate::changes::overrides;
+use crate::updates::{intent_record, overrides};
 use crate::{BOOT, ParseOverrides};
 
 /// The directory in the repository that corrupt files are moved to. A newer file replaces one with the same name.

@@ -6,12 +6,12 @@
 use ecconfigd_base::events;
 use git2::{ErrorCode, Oid, Repository};
 
-use crate::changes::write_refs;
 use crate::objects::pack_list;
 use crate::objects::reachable::{self, BlobCheck};
 use crate::refs::revisions::Revisions;
 use crate::refs::{ref_names, reflog};
 use crate::server_author;
+use crate::updates::write_refs;
 use crate::{BOOT, Error, RefUpdate, Subcluster, segments};
 
 /// Maximum number of missing values logged per ref.

@@ -12,11 +12,11 @@ use ecconfigd_git::libgit2;
 use git2::Repository;
 
 use super::{check, corruption, restore};
-use crate::changes::overrides;
 use crate::refs::ref_names;
 use crate::refs::snapshot::ref_on_disk;
 use crate::subclusters::create::create_files;
 use crate::subclusters::store::Slot;
+use crate::updates::overrides;
 use crate::{Error, Quarantine, Ref, RefUpdate, Store, StoredOverrides, SubclusterName};
 
 /// The refs that a repair corrected.

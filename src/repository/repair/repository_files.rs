@@ -13,12 +13,12 @@ use ecconfigd_momentum::is_subversion_repository;
 use git2::{Oid, Repository};
 
 use super::restore::Ref;
-use crate::changes::{intent_record, overrides};
 use crate::objects::reachable::{self, BlobCheck};
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::ref_on_disk;
 use crate::refs::{ref_names, reflog};
 use crate::subclusters::create::create_files;
+use crate::updates::{intent_record, overrides};
 use crate::{BOOT, Error, Head, RUNNING, SubclusterName};
 
 /// Maximum number of attempts to read the same refs twice in a row with no multi-ref update in progress.

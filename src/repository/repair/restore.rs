@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
 
-use crate::changes::write_refs;
 use crate::refs::snapshot::ref_on_disk;
+use crate::updates::write_refs;
 use crate::{
     Error, Quarantine, ReceiveOptions, RefUpdate, Store, StoredOverrides, Subcluster, server_author,
 };

@@ -7,8 +7,8 @@ use std::{fs, io};
 use ecconfigd_git::pack_intake::{INCOMING_PREFIX, remove_abandoned};
 
 use super::corruption::remove_if_exists;
-use crate::changes::{intent_record, overrides};
 use crate::segments;
+use crate::updates::{intent_record, overrides};
 
 /// Removes quarantines, lock files and temporary files. Only the server that owns the repository may call this, and
 /// only before serving it, when none of them can be in use.

@@ -8,7 +8,7 @@ use ecconfigd_git::libgit2;
 use git2::{Repository, RepositoryInitOptions};
 
 use super::store::{Slot, TEMP_PREFIX};
-use crate::changes::{overrides, write_refs};
+use crate::updates::{overrides, write_refs};
 use crate::{
     Applied, Author, Error, Quarantine, RefUpdate, Store, StoredOverrides, SubclusterName,
 };

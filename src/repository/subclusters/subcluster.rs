@@ -18,12 +18,12 @@ use tokio::sync::futures::OwnedNotified;
 
 use super::handles::{Handles, OldReaders};
 use super::maintenance::MaintenanceQueue;
-use crate::changes::unsynced::UnsyncedFiles;
-use crate::changes::{intent_record, overrides};
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::{RefValue, ref_on_disk};
 use crate::repair::{newest_intact, startup_cleanup};
 use crate::segments::Segments;
+use crate::updates::unsynced::UnsyncedFiles;
+use crate::updates::{intent_record, overrides};
 use crate::{
     Applied, Author, BOOT, Error, Head, RefUpdate, Snapshot, SubclusterName, SuspectedCorruption,
 };

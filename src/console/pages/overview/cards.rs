@@ -10,6 +10,7 @@ use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
+use ecconfigd_repository::proposals::{ProposalRefs, ScheduleRefs};
 use ecconfigd_repository::{RevisionInfo, SnapshotOverrides, browse};
 use ecconfigd_validation::counted;
 

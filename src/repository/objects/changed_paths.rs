@@ -1,10 +1,21 @@
-//! Lists the files that a push changes.
+//! Lists the files that differ between two trees.
 
-use ecconfigd_policy::proposal::PatchEntry;
+use ecconfigd_git::protocol::Id;
 use git2::{ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::Error;
 use crate::objects::tree_walk::differing_entries;
+
+/// A file that differs between two trees. The order is that of the paths.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ChangedEntry {
+    /// The path in the repository.
+    pub path: Vec<u8>,
+    /// The blob and the mode before the change, unless the file is new.
+    pub old: Option<(Id, u32)>,
+    /// The blob and the mode after the change, unless the file is deleted.
+    pub new: Option<(Id, u32)>,
+}
 
 /// The paths of all files that differ between two trees, sorted. `None` is an empty tree.
 ///
@@ -27,7 +38,7 @@ pub(crate) fn changed_entries(
     repository: &Repository,
     old: Option<Oid>,
     new: Option<Oid>,
-) -> Result<Vec<PatchEntry>, Error> {
+) -> Result<Vec<ChangedEntry>, Error> {
     let mut comparison = Comparison { repository, changed: Vec::new() };
     comparison.trees(old, new, b"")?;
     comparison.changed.sort_unstable();
@@ -46,7 +57,7 @@ pub(crate) fn changed_between(
 
 struct Comparison<'r> {
     repository: &'r Repository,
-    changed: Vec<PatchEntry>,
+    changed: Vec<ChangedEntry>,
 }
 
 impl Comparison<'_> {
@@ -90,7 +101,7 @@ impl Comparison<'_> {
             file.map(|file| (file.id().into(), file.filemode() as u32))
         });
         if old.is_some() || new.is_some() {
-            self.changed.push(PatchEntry { path, old, new });
+            self.changed.push(ChangedEntry { path, old, new });
         }
         Ok(())
     }

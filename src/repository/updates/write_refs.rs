@@ -6,7 +6,7 @@ use ecconfigd_base::files::sync_dir;
 use ecconfigd_git::refs::check_ref_names;
 use git2::{ErrorCode, Repository, Transaction};
 
-use crate::changes::signature;
+use super::signature;
 use crate::refs::snapshot::ref_on_disk;
 use crate::refs::{lock_retry, reflog};
 use crate::{Author, Error, RefUpdate, Snapshot};

@@ -20,7 +20,7 @@ pub(crate) fn in_memory(repository: Repository) -> Result<Repository, Error> {
 }
 
 /// Quarantines the objects that are reachable from `commit` but not from `parent`, as if they had been pushed.
-pub(super) fn quarantine(
+pub(crate) fn quarantine(
     subcluster: &Subcluster,
     repository: &Repository,
     commit: Oid,
@@ -43,7 +43,7 @@ pub(super) fn quarantine(
 }
 
 /// Converts the raw mode of a tree entry for a file or symlink.
-pub(super) fn blob_mode(raw: i32) -> FileMode {
+pub(crate) fn blob_mode(raw: i32) -> FileMode {
     let special = [FileMode::BlobExecutable, FileMode::Link];
     special.into_iter().find(|mode| i32::from(*mode) == raw).unwrap_or(FileMode::Blob)
 }
