@@ -5,10 +5,11 @@ use std::hint::black_box;
 use std::path::Path;
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
+use ecconfigd_changes::{ConfigStore, Pusher, validate_push};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::roles::PushRights;
-use ecconfigd_repository::{BOOT, ConfigStore, Pusher, validate_push};
+use ecconfigd_repository::BOOT;
 use git2::{Oid, Repository, Signature};
 
 const DIRECTORIES: usize = 100;

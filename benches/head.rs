@@ -4,7 +4,8 @@ use std::hint::black_box;
 use std::path::Path;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use ecconfigd_repository::{BOOT, ConfigStore};
+use ecconfigd_changes::ConfigStore;
+use ecconfigd_repository::BOOT;
 use git2::{Repository, Signature};
 
 const SUBCLUSTERS: usize = 20;

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group, criterion_main};
+use ecconfigd_changes::ConfigStore;
 use ecconfigd_git::protocol::{FetchRequest, V2Command, encode_fetch, parse_v2};
-use ecconfigd_repository::{BOOT, ConfigStore, Subcluster};
+use ecconfigd_repository::{BOOT, Subcluster};
 use git2::{Oid, Repository, Signature};
 
 const REVISIONS: usize = 129;

@@ -16,7 +16,8 @@
 //! | | `backup` | creates, verifies and restores archives of a server |
 //! | | `subversion` | import, export and takeover from the original server |
 //! | storage | `replication` | the raft log, its write-ahead log, transport, membership and repair |
-//! | | `repository` | bare git repositories: quarantine, push rules, segments, fetch, repack |
+//! | | `changes` | push rules, checks, proposals, secrets, and the commits that the server creates |
+//! | | `repository` | bare git repositories: quarantine, segments, fetch, repack; depends on no decision crate |
 //! | | `worktree` | a node's working copy: scan, merge, swap, recover |
 //! | decisions | `api` (pure) | request, response, report and event types, and error codes |
 //! | | `settings` (pure) | `global/ecconfigd.conf` as one type |

@@ -5,13 +5,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ecconfigd_api::{MemberStatus, RolloutPhase, RolloutStatus};
+use ecconfigd_changes::SnapshotOverrides;
+use ecconfigd_changes::proposals::{ProposalRefs, ScheduleRefs};
 use ecconfigd_control::fleet::{self, FleetRow};
 use ecconfigd_control::node_reports::AllReports;
 use ecconfigd_control::{App, Error, rollouts};
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::proposals::{ProposalRefs, ScheduleRefs};
-use ecconfigd_repository::{SnapshotOverrides, Subcluster};
+use ecconfigd_repository::Subcluster;
 use hyper::header::HOST;
 use hyper::{Request, Response};
 use tokio::runtime::Handle;

@@ -9,16 +9,18 @@ use ecconfigd_api::{
     ScheduleStatus,
 };
 use ecconfigd_base::time::utc;
+use ecconfigd_changes as changes;
+use ecconfigd_changes::proposals::{
+    OpenProposal, ProposalHalf, ProposalRefs, Review, ScheduleRefs,
+};
+use ecconfigd_changes::{Findings, active_settings, prepare};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::{self, ChangeProposal};
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, Reviewed};
 use ecconfigd_repository as repository;
-use ecconfigd_repository::proposals::{
-    OpenProposal, ProposalHalf, ProposalRefs, Review, ScheduleRefs,
-};
-use ecconfigd_repository::{Applied, Findings, RefUpdate, active_settings, prepare};
+use ecconfigd_repository::{Applied, RefUpdate};
 use ecconfigd_state::{Operation, RefTransaction};
 use parking_lot::Mutex;
 
@@ -138,8 +140,8 @@ pub fn details(
     let status = status_with_patch(app, caller, &review, true)?;
     Ok(ProposalDetails {
         status: scheduled::with_author_problem(app, &review, status),
-        findings: repository::check_proposal(&app.store, app, &review, token)?,
-        effective: repository::compare_proposal(&app.store, &review, &is_visible),
+        findings: changes::check_proposal(&app.store, app, &review, token)?,
+        effective: changes::compare_proposal(&app.store, &review, &is_visible),
         rejection: rejection.err().map(|rejection| rejection.to_string()),
     })
 }
@@ -152,7 +154,7 @@ pub(crate) fn show_review(
 ) -> Result<ProposalStatus, Error> {
     let status = status_with_patch(app, caller, review, is_masked)?;
     let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
-    let effective_changes = repository::summarize_proposal(&app.store, review, &is_visible);
+    let effective_changes = changes::summarize_proposal(&app.store, review, &is_visible);
     Ok(ProposalStatus { effective_changes, ..status })
 }
 

@@ -5,9 +5,10 @@ use std::net::IpAddr;
 use ecconfigd_accounts::{Account, Role};
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::time::unix_now;
+use ecconfigd_changes::active_settings;
 use ecconfigd_http::Requester;
 use ecconfigd_policy::access::{self, Action, Actor};
-use ecconfigd_repository::{Author, active_settings};
+use ecconfigd_repository::Author;
 use ecconfigd_settings::ActiveSettings;
 
 use crate::app::App;

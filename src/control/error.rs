@@ -8,12 +8,12 @@ use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::events;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
+use ecconfigd_changes::secrets;
 use ecconfigd_fleet::rollout::CommandError;
 use ecconfigd_git::protocol;
 use ecconfigd_policy::PolicyRejection;
 use ecconfigd_replication as replication;
 use ecconfigd_repository as repository;
-use ecconfigd_repository::secrets;
 use ecconfigd_state::{ApiTokenRejection, Rejection};
 use hyper::StatusCode;
 

@@ -147,10 +147,11 @@ pub const HASH_BYTES: usize = 19 << 20;
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_changes::{MAX_ANALYSIS_BYTES, MAX_SITE_BYTES};
     use ecconfigd_git::libgit2::MAX_OBJECT;
     use ecconfigd_http::limits::*;
     use ecconfigd_replication::{MAX_PUSHERS, PUSHER_BYTES};
-    use ecconfigd_repository::{InlinePack, MAX_ANALYSIS_BYTES, MAX_SITE_BYTES, PackLimits};
+    use ecconfigd_repository::{InlinePack, PackLimits};
 
     use super::*;
     use crate::login::REJECTED_BYTES;

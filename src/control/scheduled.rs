@@ -10,6 +10,11 @@ use ecconfigd_api::{ErrorCode, Problem, ProposalStatus};
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::{unix_now, utc};
+use ecconfigd_changes as changes;
+use ecconfigd_changes::active_settings;
+use ecconfigd_changes::proposals::{
+    OpenProposal, ProposalHalf, ProposalRefs, Review, ScheduleEntry, ScheduleRefs,
+};
 use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::PolicyRejection;
@@ -20,10 +25,7 @@ use ecconfigd_policy::schedule::{
     ScheduleFacts, check_time,
 };
 use ecconfigd_repository as repository;
-use ecconfigd_repository::proposals::{
-    OpenProposal, ProposalHalf, ProposalRefs, Review, ScheduleEntry, ScheduleRefs,
-};
-use ecconfigd_repository::{Author, RefUpdate, Subcluster, active_settings};
+use ecconfigd_repository::{Author, RefUpdate, Subcluster};
 use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use tokio::task;
 use tokio::time::sleep;
@@ -176,7 +178,7 @@ pub(crate) fn admit(
         .is_some_and(|it| it.cancelled.is_none() && (it.commit, it.schedule.at) == (commit, at));
     if settings.cluster.requires_signatures
         && !is_retry
-        && repository::is_signed_payload_stored(&app.store, subcluster, quarantine, commit)?
+        && changes::is_signed_payload_stored(&app.store, subcluster, quarantine, commit)?
     {
         let rejection = PolicyRejection::ReusedSignature { commit };
         return Err(repository::Error::BadRef(rejection.to_string()));

@@ -5,13 +5,15 @@ use std::sync::Arc;
 
 use ecconfigd_api::{ErrorCode, Problem, SecretComparisonRequest, SecretKeyStatus, SecretsRequest};
 use ecconfigd_base::print::printable;
+use ecconfigd_changes::prepare::OverlaidSecrets;
+use ecconfigd_changes::secrets::LiveSecret;
+use ecconfigd_changes::{ClusterFacts, secrets};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::Keyring;
-use ecconfigd_repository::prepare::OverlaidSecrets;
-use ecconfigd_repository::secrets::{self, LiveSecret};
-use ecconfigd_repository::{self as repository, ClusterFacts, Quarantine, Subcluster};
+use ecconfigd_repository as repository;
+use ecconfigd_repository::{Quarantine, Subcluster};
 use ecconfigd_state::{Rejection, SecretKeyRecord};
 use tokio::runtime::Handle;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ecconfigd_api::{Admitted, MemberStatus};
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::layout::Layout;
-use ecconfigd_repository::ImportedHistory;
+use ecconfigd_changes::ImportedHistory;
 use ecconfigd_state::{NodeKeyChange, NodeKeys};
 use ecconfigd_tls::{KeyId, Pair, ServerTls};
 use serde::de::DeserializeOwned;

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use ecconfigd_accounts::REALM;
 use ecconfigd_api::{IndexEntry, IndexKind, PROBLEM_JSON};
 use ecconfigd_base::message::{Label, Message};
+use ecconfigd_changes::proposals::{ProposalRefs, no_proposal};
 use ecconfigd_console::{self as console, Console};
 use ecconfigd_control::{App, Caller, Error, limits};
 use ecconfigd_git::protocol::{MEMBERS_HEADER, Service};
@@ -18,7 +19,6 @@ use ecconfigd_http::{
     request_bytes,
 };
 use ecconfigd_policy::access::{Action, Actor};
-use ecconfigd_repository::proposals::{ProposalRefs, no_proposal};
 use ecconfigd_repository::{self as repository, Subcluster, SubclusterName};
 use ecconfigd_tls::KeyId;
 use headers::{ContentRange, HeaderMapExt};

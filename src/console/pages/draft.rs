@@ -1,11 +1,13 @@
 //! Previews and commits the changes that administrators make. They follow the same rules as a push.
 
 use ecconfigd_api::{CommitOutcome, CommitResponse, ErrorCode, Problem};
+use ecconfigd_changes::NewFiles;
 use ecconfigd_control::Error;
 use ecconfigd_control::push::{DraftCommit, Push};
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
-use ecconfigd_repository::{self as repository, NewFiles, Subcluster};
+use ecconfigd_repository as repository;
+use ecconfigd_repository::Subcluster;
 use hyper::Response;
 
 use super::{preview, proposal};

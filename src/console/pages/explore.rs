@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use ecconfigd_api::{
     EffectiveValue, Evaluation, EvaluationNote, Inspection, InspectionResult, ValueOrigin,
 };
+use ecconfigd_changes::{InspectionRequest, known_nodes, scope_names};
 use ecconfigd_control::Error;
 use ecconfigd_evaluate::options::ValueType;
 use ecconfigd_evaluate::{NodeProfile, OptionQuery, options};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
-use ecconfigd_repository::{InspectionRequest, known_nodes, scope_names};
 use ecconfigd_validation::{InspectionError, SiteQuery, counted};
 use hyper::StatusCode;
 use tokio::runtime::Handle;

@@ -4,10 +4,10 @@ use ecconfigd_api::{
     CommitDiagnostic, CommitOutcome, CommitResponse, ComparedValue, DiffNote, EffectiveDiff,
     PatchWarning, PreviewedSubcluster, StanzaChange, ValueChange,
 };
+use ecconfigd_changes as changes;
 use ecconfigd_control::Error;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::Code;
-use ecconfigd_repository as repository;
 use ecconfigd_validation::counted;
 
 use crate::html::{Card, HtmlTable, Notice, Page, Paragraph, PatchView, Phrase, Tone};
@@ -119,7 +119,7 @@ pub(super) fn add_revisions(
     subcluster: &str,
     [from, to]: [u64; 2],
 ) -> Result<(), Error> {
-    let all = repository::compare_revisions(&visit.app.store, subcluster, [from, to])?;
+    let all = changes::compare_revisions(&visit.app.store, subcluster, [from, to])?;
     add_effective(page, &all, Some((subcluster, to)));
     Ok(())
 }

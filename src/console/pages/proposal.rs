@@ -3,6 +3,7 @@
 use ecconfigd_api::{ApprovalRequest, ErrorCode, PatchWarning, Problem, ProposalStatus};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::utc;
+use ecconfigd_changes::proposals::OpenProposal;
 use ecconfigd_control::Error;
 use ecconfigd_control::approval::{self, ProposalDetails};
 use ecconfigd_control::subclusters::Administrator;
@@ -10,7 +11,6 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::masking::mask;
 use ecconfigd_policy::access::Action;
-use ecconfigd_repository::proposals::OpenProposal;
 use ecconfigd_validation::counted;
 use hyper::Response;
 use tokio::runtime::Handle;

@@ -7,10 +7,11 @@ use ecconfigd_accounts::{
     self as accounts, AccountChange, AccountEdit, Accounts, Role, StoredAccounts,
 };
 use ecconfigd_api::{AccountStatus, AccountUpdate, ErrorCode, Problem};
+use ecconfigd_changes::active_settings;
 use ecconfigd_policy::AccountTransition;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication as replication;
-use ecconfigd_repository::{self as repository, active_settings};
+use ecconfigd_repository as repository;
 use ecconfigd_settings::ActiveSettings;
 use ecconfigd_state::{Command, Rejection};
 

@@ -6,12 +6,12 @@ use std::time::SystemTime;
 
 use ecconfigd_api::{Event, NodeState, RolloutOutcome, RolloutRecord, RolloutStop};
 use ecconfigd_base::time::{unix_now, utc};
+use ecconfigd_changes::proposals::{ProposalRefs, ScheduleEntry, ScheduleRefs};
 use ecconfigd_fleet::rejected_commit;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_notify::new_event;
 use ecconfigd_replication::{Observation, Outbox, OutboxChange};
 use ecconfigd_repository::browse;
-use ecconfigd_repository::proposals::{ProposalRefs, ScheduleEntry, ScheduleRefs};
 use ecconfigd_repository::{Head, RevisionInfo, Subcluster};
 use ecconfigd_settings::{EventKind, EventReceiver};
 use strum::VariantArray;

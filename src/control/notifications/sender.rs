@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use ecconfigd_api::Event;
+use ecconfigd_changes::proposals::OpenProposal;
+use ecconfigd_changes::{summarize_proposal, summarize_revisions};
 use ecconfigd_replication::{Notification, OutboxChange};
-use ecconfigd_repository::proposals::OpenProposal;
-use ecconfigd_repository::{browse, summarize_proposal, summarize_revisions};
+use ecconfigd_repository::browse;
 use ecconfigd_settings::EventReceiver;
 use tokio::task::{self, JoinSet};
 

@@ -4,15 +4,16 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use ecconfigd_api::{CommitOutcome, CommitRequest, CommitResponse, ErrorCode, Problem};
+use ecconfigd_changes::proposals::ProposalRefs;
+use ecconfigd_changes::{
+    NewFiles, PushValidation, Pusher, Verdict, prepare, preview_commit, validate_push,
+};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::PROPOSALS;
-use ecconfigd_repository::proposals::ProposalRefs;
-use ecconfigd_repository::{
-    self as repository, BOOT, NewFiles, PushValidation, Pusher, Quarantine, Verdict, browse,
-    prepare, preview_commit, validate_push,
-};
+use ecconfigd_repository as repository;
+use ecconfigd_repository::{BOOT, Quarantine, browse};
 use sha2::{Digest, Sha256};
 
 use super::{BootMove, Push, PushOptions, Pushed, RolloutNotice, count_refusals};

@@ -4,13 +4,12 @@
 use std::io::{BufRead, Read};
 
 use ecconfigd_api::Problem;
+use ecconfigd_changes::{JointHalf, PushValidation, Pusher, Verdict, validate_joint_push};
 use ecconfigd_git::protocol::{PushRequest, RefCommand, parse_joint_head};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::approval::{ChangeProposal, PROPOSALS};
-use ecconfigd_repository::{
-    self as repository, Applied, BOOT, InlinePack, JointHalf, PushValidation, Pusher, Quarantine,
-    ReceiveOptions, Verdict, validate_joint_push,
-};
+use ecconfigd_repository as repository;
+use ecconfigd_repository::{Applied, BOOT, InlinePack, Quarantine, ReceiveOptions};
 
 use super::report::CommandOutcome;
 use super::{Push, PushOptions, PushResponse, Pushed, count_refusals};

@@ -1,9 +1,10 @@
 //! The log entries for a push.
 
 use ecconfigd_base::events;
+use ecconfigd_changes::{PushValidation, Verdict};
 use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_policy::approval::PROPOSALS;
-use ecconfigd_repository::{Applied, BOOT, PushValidation, Verdict};
+use ecconfigd_repository::{Applied, BOOT};
 
 use super::Push;
 use super::report::CommandOutcome;

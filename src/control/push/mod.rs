@@ -16,6 +16,10 @@ use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::secret_path;
 use ecconfigd_base::time::utc;
+use ecconfigd_changes as changes;
+use ecconfigd_changes::{
+    OtherAuthorRevisions, PreparedChange, PushValidation, Pusher, Verdict, proposals, validate_push,
+};
 use ecconfigd_fleet::rollout::PushIntent;
 use ecconfigd_git::protocol::{Id, PushRequest, RefCommand, Reporting, report};
 use ecconfigd_policy::ChangeSource;
@@ -23,8 +27,7 @@ use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::roles::PushRights;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{
-    Applied, BOOT, InlinePack, OtherAuthorRevisions, PackLimits, PreparedChange, PushValidation,
-    Pusher, Quarantine, ReceiveOptions, RefUpdate, Subcluster, Verdict, proposals, validate_push,
+    Applied, BOOT, InlinePack, PackLimits, Quarantine, ReceiveOptions, RefUpdate, Subcluster,
 };
 use ecconfigd_state::{Operation, Origin, RefTransaction, SubclusterChange};
 
@@ -420,7 +423,7 @@ impl Push<'_> {
         let has_keys =
             !self.app.log.state().secret_keys.of(self.subcluster.name().as_str()).is_empty();
         let is_needed = has_keys || pushed.may_change_secrets;
-        if !is_needed || !commands.iter().any(repository::secrets::may_add_secrets) {
+        if !is_needed || !commands.iter().any(changes::secrets::may_add_secrets) {
             return Ok(BTreeSet::new());
         }
         let checked = secrets::check_push(self.app, self.subcluster, pushed.quarantine, commands);

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::{ErrorCode, PushNotice};
+use ecconfigd_changes::{Pusher, SnapshotOverrides, prepare};
 use ecconfigd_git::protocol::{Band, PushRequest};
-use ecconfigd_repository::{Pusher, Quarantine, SubclusterName};
-use ecconfigd_repository::{SnapshotOverrides, prepare};
+use ecconfigd_repository::{Quarantine, SubclusterName};
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 

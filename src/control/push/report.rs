@@ -3,14 +3,13 @@
 use ecconfigd_api::{Problem, PushNotice, SCHEDULED_NOTICE};
 use ecconfigd_base::print::for_terminal;
 use ecconfigd_base::time::{unix_now, utc};
+use ecconfigd_changes::{OtherAuthorRevisions, PushValidation, Verdict};
 use ecconfigd_git::protocol::{
     Band, FORCE_INVALID, PushRequest, RefCommand, RefResult, Sideband, report,
 };
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::schedule::countdown;
-use ecconfigd_repository::{
-    Applied, BOOT, OtherAuthorRevisions, PushValidation, Subcluster, Verdict,
-};
+use ecconfigd_repository::{Applied, BOOT, Subcluster};
 
 use super::{BootMove, Push, PushOptions};
 

@@ -21,6 +21,7 @@ use std::time::Duration;
 use ecconfigd_api::{
     ErrorCode, Problem, RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus, RolloutStop,
 };
+use ecconfigd_changes::active_settings;
 use ecconfigd_fleet::rollout::{
     CommandError, NodeObservation, PlannerCommand, PushIntent, RolloutState, uses_rollouts,
 };
@@ -28,7 +29,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication as replication;
 use ecconfigd_replication::LeaderCallError;
-use ecconfigd_repository::{self as repository, active_settings};
+use ecconfigd_repository as repository;
 use tokio::time::{sleep, timeout};
 
 use self::requests::{PlannerRequest, PlannerResponse, RETRY_INTERVAL};

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ecconfigd_api::{GateVerdict, Release, RolloutOutcome, Timestamp};
 use ecconfigd_base::events;
+use ecconfigd_changes::{SnapshotOverrides, active_settings};
 use ecconfigd_fleet::rollout::{
     NodeTable, Planner, PlannerCommand, PlannerInput, PlannerStep, RepositoryHead, RolloutEvent,
     RolloutState, RolloutStates, TimeZones, TrafficRecorder, awaits_window,
@@ -14,7 +15,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication as replication;
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{SnapshotOverrides, active_settings, browse, server_author};
+use ecconfigd_repository::{browse, server_author};
 use ecconfigd_settings::{SETTINGS_NAME, Settings};
 use ecconfigd_state::{Operation, State, SubclusterChange};
 use tokio::sync::oneshot;

@@ -8,12 +8,13 @@ use ecconfigd_api::{
     RolloutStatus, RolloutStop,
 };
 use ecconfigd_base::time::time_zone;
+use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_fleet::probe;
 use ecconfigd_fleet::rollout::{
     RolloutState, RolloutStates, TimeZones, has_gates, replicated_status,
 };
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{Snapshot, SnapshotOverrides};
+use ecconfigd_repository::Snapshot;
 use ecconfigd_settings::Settings;
 
 use crate::app::App;

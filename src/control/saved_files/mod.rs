@@ -8,10 +8,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_base::supervisor;
+use ecconfigd_changes::{SavedFile, prepare};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::QuotaShare;
-use ecconfigd_repository::prepare;
-use ecconfigd_repository::{self as repository, SavedFile, Subcluster};
+use ecconfigd_repository as repository;
+use ecconfigd_repository::Subcluster;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, Sender};

@@ -3,14 +3,13 @@
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path::SUFFIX;
+use ecconfigd_changes as changes;
+use ecconfigd_changes::{Findings, PreparedChange, SnapshotOverrides, active_settings, prepare};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::{approval, authorize_deletion};
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{
-    Findings, PreparedChange, SnapshotOverrides, Subcluster, SubclusterName, active_settings,
-    prepare,
-};
+use ecconfigd_repository::{Subcluster, SubclusterName};
 use ecconfigd_state::{Command, Operation, Overrides};
 
 use super::{Administrator, new_name};
@@ -90,7 +89,7 @@ pub(super) fn propose(
     mut prepared: PreparedChange,
 ) -> Result<(), Error> {
     let (store, account) = (&administrator.app.store, &administrator.caller.account.name);
-    if let Some(rejection) = repository::authorize_creation(store, name, account, &mut prepared)? {
+    if let Some(rejection) = changes::authorize_creation(store, name, account, &mut prepared)? {
         return Err(rejection.into());
     }
     check(administrator, name, &prepared)?;
@@ -110,7 +109,7 @@ fn check(
     prepared: &PreparedChange,
 ) -> Result<(), Error> {
     let Findings { summary, has_errors, .. } =
-        repository::check_new(&administrator.app.store, name, prepared)?;
+        changes::check_new(&administrator.app.store, name, prepared)?;
     if has_errors && prepared.change.origin.is_none() {
         return Err(Problem::new(ErrorCode::InvalidConfiguration, summary).into());
     }

@@ -4,11 +4,12 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_changes::prepare;
+use ecconfigd_changes::prepare::{MergedRevision, PickedSecrets};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository::Subcluster;
-use ecconfigd_repository::prepare::{self, MergedRevision, PickedSecrets};
 
 use super::Administrator;
 use crate::error::Error;

@@ -9,9 +9,9 @@ use ecconfigd_base::files::{self, AtomicFile};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_base::{json, print};
+use ecconfigd_changes::proposals::pending_changes;
 use ecconfigd_replication::check_key_file;
 use ecconfigd_repository::RepositoryFiles;
-use ecconfigd_repository::proposals::pending_changes;
 use nix::unistd::geteuid;
 
 use super::audit;

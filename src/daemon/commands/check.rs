@@ -4,7 +4,8 @@ use std::process::ExitCode;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::{json, print};
-use ecconfigd_repository::{Error, SubclusterName, SubclusterReport};
+use ecconfigd_changes::SubclusterReport;
+use ecconfigd_repository::{Error, SubclusterName};
 use ecconfigd_validation::{ReportFormat, TextStyle};
 
 use crate::daemon::failure::Failure;

@@ -2,8 +2,8 @@
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::{audit, print};
+use ecconfigd_changes::settings_on_disk;
 use ecconfigd_notify::new_event;
-use ecconfigd_repository::settings_on_disk;
 use ecconfigd_settings::SETTINGS_FILE;
 
 use crate::daemon::failure::Failure;

@@ -7,10 +7,10 @@ use std::path::Path;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::unix_now;
+use ecconfigd_changes::{PreparedChange, prepare};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::{self as replication, Log};
-use ecconfigd_repository::prepare;
-use ecconfigd_repository::{Author, PreparedChange, Store, SubclusterName};
+use ecconfigd_repository::{Author, Store, SubclusterName};
 use ecconfigd_state::{Operation, SubclusterChange};
 use ecconfigd_subversion::import::IMPORT_TAG;
 use nix::sys::stat::{Mode, umask};

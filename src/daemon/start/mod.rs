@@ -17,9 +17,9 @@ use ecconfigd_accounts as accounts;
 use ecconfigd_backup as backup;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::state_format;
+use ecconfigd_changes::ConfigStore;
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_replication::{Log, LogConfig, check_log_is_readable};
-use ecconfigd_repository::ConfigStore;
 use tokio::runtime::{self, Runtime};
 
 use self::lock::ServerLock;

@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::App;
-use ecconfigd_repository::{Snapshot, SnapshotOverrides, SubclusterName};
+use ecconfigd_repository::{Snapshot, SubclusterName};
 use ecconfigd_settings::SettingsProblem;
 use tokio::time::sleep;
 

@@ -218,7 +218,7 @@ mod tests {
     use std::time::SystemTime;
 
     use ecconfigd_base::layout::Layout;
-    use ecconfigd_repository::ConfigStore;
+    use ecconfigd_changes::ConfigStore;
     use ecconfigd_tls::{Names, ServerTls, ensure};
     use tokio::runtime::Runtime;
     use tokio::time::timeout;

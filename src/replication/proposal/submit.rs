@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_changes::{ImportedHistory, SnapshotOverrides, prepare, rules_changed_since};
 use ecconfigd_git::refs::BOOT;
 use ecconfigd_momentum::{GLOBAL, is_same_node};
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{Applied, ImportedHistory, InlinePack, Quarantine, SnapshotOverrides};
-use ecconfigd_repository::{prepare, rules_changed_since};
+use ecconfigd_repository::{Applied, InlinePack, Quarantine};
 use ecconfigd_state::{Command, Operation, Rejection, SubclusterChange};
 use openraft::error::ClientWriteError;
 use tokio::task::{self, JoinSet};

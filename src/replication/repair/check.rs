@@ -6,7 +6,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
-use ecconfigd_repository::{Error, SnapshotOverrides, SubclusterName, repair, stored_overrides};
+use ecconfigd_changes::{SnapshotOverrides, stored_overrides};
+use ecconfigd_repository::{Error, SubclusterName, repair};
 use ecconfigd_state::State;
 use openraft::EntryPayload;
 use parking_lot::Mutex;

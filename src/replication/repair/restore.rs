@@ -2,8 +2,9 @@
 
 use std::io;
 
+use ecconfigd_changes::stored_overrides;
+use ecconfigd_repository::repair;
 use ecconfigd_repository::{Error, Ref, RepairedRefs, Store};
-use ecconfigd_repository::{repair, stored_overrides};
 use ecconfigd_state::Overrides;
 use tokio::task;
 

@@ -5,8 +5,9 @@ use std::io;
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
+use ecconfigd_changes::{ConfigStore, SnapshotOverrides, stored_overrides};
+use ecconfigd_repository::repair;
 use ecconfigd_repository::{Applied, Error, Head, InlinePack, Quarantine, SnapshotHold};
-use ecconfigd_repository::{ConfigStore, SnapshotOverrides, repair, stored_overrides};
 use ecconfigd_state::{
     Effect, Operation, Outcome, RefTransaction, Rejection, State, SubclusterChange,
 };

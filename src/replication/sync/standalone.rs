@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_accounts::AccountChange;
+use ecconfigd_changes::{Findings, SnapshotOverrides};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::BOOT;
-use ecconfigd_repository::{Findings, SnapshotOverrides, Store};
+use ecconfigd_repository::Store;
 use ecconfigd_state::{Command, Operation, Refs, State, SubclusterChange};
 use tokio::task;
 use tokio::time::{sleep, timeout};
@@ -108,7 +109,7 @@ async fn check_adopted(local: &Member, change: &Command) {
     }
     let (store, name) = (local.machine.store.clone(), subcluster.clone());
     let checked =
-        task::spawn_blocking(move || ecconfigd_repository::check_applied(&store, &name, old, new))
+        task::spawn_blocking(move || ecconfigd_changes::check_applied(&store, &name, old, new))
             .await;
     if let Ok(Ok(Findings { summary: found, .. })) = checked
         && !found.is_empty()

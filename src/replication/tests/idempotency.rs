@@ -1,8 +1,9 @@
 //! Commands that are applied twice: resubmitted after a lost response, or replayed after a crash.
 
 use ecconfigd_accounts::{self as accounts, AccountChange, Role};
+use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_repository::{Applied, Author, Head, RefUpdate, SnapshotOverrides, Store};
+use ecconfigd_repository::{Applied, Author, Head, RefUpdate, Store};
 use ecconfigd_state::{Command, Overrides, RefTransaction, Rejection};
 use git2::{Repository, Signature, Time};
 use openraft::storage::RaftStateMachine;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_repository::{ConfigStore, Inbox};
+use ecconfigd_changes::ConfigStore;
+use ecconfigd_repository::Inbox;
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use openraft::testing::{StoreBuilder, Suite};
 use tempfile::TempDir;

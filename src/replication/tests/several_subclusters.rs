@@ -9,10 +9,11 @@ use std::thread::{scope, sleep};
 use std::time::{Duration, Instant, SystemTime};
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_changes::ConfigStore;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{ConfigStore, InlinePack, Quarantine};
+use ecconfigd_repository::{InlinePack, Quarantine};
 use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use ecconfigd_tls::{KeyId, Names, ServerTls, ensure};
 use git2::{Buf, Repository, Signature};

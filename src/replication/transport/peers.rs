@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
 use std::time::Duration;
 
+use ecconfigd_changes::ConfigStore;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_repository::{ConfigStore, repair};
+use ecconfigd_repository::repair;
 use ecconfigd_repository::{Error, Inbox, PushedPack, Ref};
 use ecconfigd_state::SubclusterState;
 use ecconfigd_tls::ServerTls;

@@ -11,13 +11,14 @@ const MAX_NAME: usize = 100;
 const PUSH: &str = "push";
 
 /// Returns a commit's author name, truncated and with control characters replaced.
-pub(crate) fn author_name(commit: &Commit<'_>) -> String {
+pub fn author_name(commit: &Commit<'_>) -> String {
     let name = commit.author();
     let name = String::from_utf8_lossy(name.name_bytes());
     name.chars().take(MAX_NAME).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-pub(crate) fn matches_account(author: &str, account: &str) -> bool {
+/// Whether the author of a commit is this account.
+pub fn matches_account(author: &str, account: &str) -> bool {
     author.eq_ignore_ascii_case(account)
 }
 

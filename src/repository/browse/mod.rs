@@ -7,11 +7,10 @@ mod history;
 mod revision;
 mod search;
 
-pub use authors::{author_of, logged_pushers};
+pub use authors::{author_name, author_of, logged_pushers, matches_account};
 pub use files::{BrowsedPath, MAX_TEXT, content};
 pub use history::{blame, history};
-pub(crate) use revision::commit_of;
 pub use revision::{
-    RevisionInfo, changed_files, content_id, patch_between, revision_info, signature,
+    RevisionInfo, changed_files, commit_of, content_id, patch_between, revision_info, signature,
 };
 pub use search::{SearchHit, search};

@@ -6,7 +6,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::masking::mask;
 use git2::{DiffFormat, DiffOptions, ObjectType, Oid, Repository};
 
-use crate::browse::authors::author_name;
+use super::author_name;
 use crate::objects::changed_paths::changed_between;
 use crate::{Error, Subcluster};
 
@@ -104,7 +104,11 @@ pub fn patch_between(subcluster: &Subcluster, from: u64, to: u64) -> Result<(Str
     subcluster.read(|repository| patch(repository, from, to))
 }
 
-pub(crate) fn commit_of(subcluster: &Subcluster, number: u64) -> Result<Oid, Error> {
+/// The commit of a revision.
+///
+/// # Errors
+/// [`Error::NotFound`] if the revision does not exist.
+pub fn commit_of(subcluster: &Subcluster, number: u64) -> Result<Oid, Error> {
     subcluster.revision_commit(number).ok_or_else(|| {
         Error::NotFound(format!("subcluster {} has no revision {number}", subcluster.name()))
     })

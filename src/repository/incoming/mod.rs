@@ -8,7 +8,7 @@ mod delta_check;
 mod inbox;
 mod inline_pack;
 mod limits;
-pub(crate) mod new_objects;
+pub mod new_objects;
 pub(super) mod pack_check;
 pub(super) mod quarantine;
 

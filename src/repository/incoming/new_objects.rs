@@ -14,13 +14,19 @@ use crate::{Error, Quarantine, Snapshot, Subcluster};
 const MEMORY_PRIORITY: i32 = 1000;
 
 /// Redirects this handle's object writes to memory. Do not use it on a pooled handle.
-pub(crate) fn in_memory(repository: Repository) -> Result<Repository, Error> {
+///
+/// # Errors
+/// If libgit2 or a file operation fails.
+pub fn in_memory(repository: Repository) -> Result<Repository, Error> {
     repository.odb()?.add_new_mempack_backend(MEMORY_PRIORITY)?;
     Ok(repository)
 }
 
 /// Quarantines the objects that are reachable from `commit` but not from `parent`, as if they had been pushed.
-pub(crate) fn quarantine(
+///
+/// # Errors
+/// If libgit2 or a file operation fails.
+pub fn quarantine(
     subcluster: &Subcluster,
     repository: &Repository,
     commit: Oid,
@@ -43,7 +49,7 @@ pub(crate) fn quarantine(
 }
 
 /// Converts the raw mode of a tree entry for a file or symlink.
-pub(crate) fn blob_mode(raw: i32) -> FileMode {
+pub fn blob_mode(raw: i32) -> FileMode {
     let special = [FileMode::BlobExecutable, FileMode::Link];
     special.into_iter().find(|mode| i32::from(*mode) == raw).unwrap_or(FileMode::Blob)
 }

@@ -116,10 +116,10 @@ impl Quarantine {
     }
 
     /// Receives a self-contained pack, for a subcluster that may not exist yet.
-    pub(crate) fn receive_standalone(
-        repositories: &Path,
-        input: impl BufRead,
-    ) -> Result<Self, Error> {
+    ///
+    /// # Errors
+    /// If the pack is invalid or cannot be written.
+    pub fn receive_standalone(repositories: &Path, input: impl BufRead) -> Result<Self, Error> {
         let dir = tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir_in(repositories)?;
         Self::receive_in(dir, &Odb::new()?, input, None, &ReceiveOptions::HISTORY)
     }
@@ -161,7 +161,10 @@ impl Quarantine {
     }
 
     /// A repository without refs that contains both the quarantined objects and the subcluster's.
-    pub(crate) fn repository(&self, subcluster: &Subcluster) -> Result<Repository, Error> {
+    ///
+    /// # Errors
+    /// If the objects cannot be opened.
+    pub fn repository(&self, subcluster: &Subcluster) -> Result<Repository, Error> {
         let odb = Odb::new()?;
         add_objects(&odb, &subcluster.objects())?;
         if let Location::Incoming(dir) = &self.location {
@@ -171,7 +174,10 @@ impl Quarantine {
     }
 
     /// A repository that contains only the quarantined objects.
-    pub(crate) fn standalone_repository(&self) -> Result<Repository, Error> {
+    ///
+    /// # Errors
+    /// If the objects cannot be opened.
+    pub fn standalone_repository(&self) -> Result<Repository, Error> {
         let odb = Odb::new()?;
         if let Location::Incoming(dir) = &self.location {
             add_objects(&odb, dir.path())?;
@@ -221,7 +227,10 @@ impl Quarantine {
 }
 
 /// Adds the objects in a directory to an object database.
-pub(crate) fn add_objects(odb: &Odb<'_>, dir: &Path) -> Result<(), Error> {
+///
+/// # Errors
+/// If the objects cannot be opened.
+pub fn add_objects(odb: &Odb<'_>, dir: &Path) -> Result<(), Error> {
     let dir = dir.to_str().ok_or_else(|| {
         Error::Git(git2::Error::from_str("the repository path is not valid UTF-8"))
     })?;

@@ -8,7 +8,7 @@ use crate::objects::tree_walk::differing_entries;
 
 /// A file that differs between two trees. The order is that of the paths.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ChangedEntry {
+pub struct ChangedEntry {
     /// The path in the repository.
     pub path: Vec<u8>,
     /// The blob and the mode before the change, unless the file is new.
@@ -21,7 +21,10 @@ pub(crate) struct ChangedEntry {
 ///
 /// libgit2's diff reads every subtree. This skips identical subtrees, so its cost depends on the size of the change
 /// instead of the size of the repository.
-pub(crate) fn changed_paths(
+///
+/// # Errors
+/// If an object cannot be read.
+pub fn changed_paths(
     repository: &Repository,
     old: Option<Oid>,
     new: Option<Oid>,
@@ -34,7 +37,10 @@ pub(crate) fn changed_paths(
 }
 
 /// Like [`changed_paths`], with the exact paths, blobs and modes.
-pub(crate) fn changed_entries(
+///
+/// # Errors
+/// If an object cannot be read.
+pub fn changed_entries(
     repository: &Repository,
     old: Option<Oid>,
     new: Option<Oid>,
@@ -46,11 +52,10 @@ pub(crate) fn changed_entries(
 }
 
 /// Like [`changed_paths`], for two commits. A zero `old` means the empty tree.
-pub(crate) fn changed_between(
-    repository: &Repository,
-    old: Oid,
-    new: Oid,
-) -> Result<Vec<String>, Error> {
+///
+/// # Errors
+/// If an object cannot be read.
+pub fn changed_between(repository: &Repository, old: Oid, new: Oid) -> Result<Vec<String>, Error> {
     let tree = |id: Oid| repository.find_commit(id).map(|commit| commit.tree_id());
     changed_paths(repository, (!old.is_zero()).then(|| tree(old)).transpose()?, Some(tree(new)?))
 }

@@ -8,6 +8,6 @@ pub(super) mod pack_reuse;
 pub(super) mod reachable;
 pub(super) mod repack;
 mod revision_files;
-pub(super) mod tree_walk;
+pub mod tree_walk;
 
 pub use revision_files::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_text};

@@ -7,7 +7,8 @@ use git2::{ObjectType, Oid, Repository, Sort, Tree, TreeEntry};
 use crate::Error;
 
 /// Visits new trees and blobs.
-pub(crate) trait TreeVisitor {
+#[expect(clippy::missing_errors_doc, reason = "any error of the visitor ends the walk")]
+pub trait TreeVisitor {
     /// Visits a directory before its entries. `path` does not end with a slash, and is empty for
     /// the root.
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error>;
@@ -22,17 +23,20 @@ pub(crate) trait TreeVisitor {
 }
 
 /// The IDs of the visited objects, each with whether it is a tree.
-pub(crate) type Seen = HashSet<(Oid, bool)>;
+pub type Seen = HashSet<(Oid, bool)>;
 
 /// The order in which commits must be walked; see [`walk_new`].
-pub(crate) const PARENTS_FIRST: Sort = Sort::TOPOLOGICAL.union(Sort::REVERSE);
+pub const PARENTS_FIRST: Sort = Sort::TOPOLOGICAL.union(Sort::REVERSE);
 
 /// Visits the entries of `tree` that differ from the entry at the same path in each of `bases` and are not in `seen`.
 /// The cost depends on the size of the change, not the size of the tree.
 ///
 /// A tree in `seen` is skipped with all its entries, so everything in `bases` must be known or already visited. Walk
 /// parents before their children, or a revert commit would hide new objects.
-pub(crate) fn walk_new(
+///
+/// # Errors
+/// Those of the visitor, or if a tree cannot be read.
+pub fn walk_new(
     repository: &Repository,
     tree: Oid,
     bases: &[Oid],
@@ -44,7 +48,7 @@ pub(crate) fn walk_new(
 
 /// The entries of a tree, without the prefix and suffix that it shares with `other`. For one change among thousands of
 /// files, this avoids a lookup per name.
-pub(crate) fn differing_entries<'t>(
+pub fn differing_entries<'t>(
     tree: &'t Tree<'_>,
     other: Option<&Tree<'_>>,
 ) -> impl Iterator<Item = TreeEntry<'t>> + use<'t> {

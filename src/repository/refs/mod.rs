@@ -3,7 +3,7 @@
 //! Readers see a [`Snapshot`] of all refs, which is replaced atomically after each change.
 
 pub(super) mod lock_retry;
-pub(super) mod ref_names;
+pub mod ref_names;
 pub(super) mod reflog;
 mod revision_file;
 pub(super) mod revisions;

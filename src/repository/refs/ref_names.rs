@@ -6,27 +6,27 @@ use crate::BOOT;
 pub const RUNNING: &str = "refs/heads/running";
 
 /// Whether the ref accepts only fast-forwards and cannot be deleted.
-pub(crate) fn is_protected(name: &str) -> bool {
+pub fn is_protected(name: &str) -> bool {
     name == BOOT || name == RUNNING
 }
 
 /// Maximum length of a name component, in bytes: `NAME_MAX` minus git's `.lock` suffix.
-pub(crate) const MAX_COMPONENT: usize = 250;
+pub const MAX_COMPONENT: usize = 250;
 
 /// Whether the ref is a branch or a tag. The server stores no other refs.
-pub(crate) fn is_allowed(name: &str) -> bool {
+pub fn is_allowed(name: &str) -> bool {
     name.starts_with("refs/heads/") || name.starts_with("refs/tags/")
 }
 
 /// Whether git accepts the name.
-pub(crate) fn is_valid(name: &str) -> bool {
+pub fn is_valid(name: &str) -> bool {
     name.split('/').all(|part| part.len() <= MAX_COMPONENT) && git2::Reference::is_valid_name(name)
 }
 
 /// Whether the name is reserved or would be ambiguous. git resolves a short name to a tag first, then a branch, then a
 /// remote-tracking branch (gitrevisions(7)). With a tag named `boot`, `git log boot` would show the tag's history
 /// instead of the live configuration's.
-pub(crate) fn is_ambiguous(name: &str) -> bool {
+pub fn is_ambiguous(name: &str) -> bool {
     let (is_tag, short) = match (name.strip_prefix("refs/tags/"), name.strip_prefix("refs/heads/"))
     {
         (Some(short), _) => (true, short),

@@ -54,10 +54,7 @@ impl Snapshot {
     }
 
     /// The refs whose names start with `prefix`, each with the rest of its name.
-    pub(crate) fn refs_with_prefix(
-        &self,
-        prefix: String,
-    ) -> impl Iterator<Item = (&str, &RefValue)> {
+    pub fn refs_with_prefix(&self, prefix: String) -> impl Iterator<Item = (&str, &RefValue)> {
         let rest = &self.refs()[self.refs().partition_point(|reference| reference.name < prefix)..];
         rest.iter()
             .map_while(move |reference| Some((reference.name.strip_prefix(&prefix)?, reference)))
@@ -123,7 +120,7 @@ impl Snapshot {
     }
 
     /// The peeled targets of all refs.
-    pub(crate) fn commits(&self) -> impl Iterator<Item = Oid> {
+    pub fn commits(&self) -> impl Iterator<Item = Oid> {
         self.refs.iter().map(|reference| reference.peeled.unwrap_or(reference.target).into())
     }
 
@@ -143,7 +140,10 @@ fn full_name(branch: &str) -> impl Iterator<Item = u8> {
 }
 
 /// The value of a ref on disk, or zero if it does not exist.
-pub(crate) fn ref_on_disk(repository: &Repository, name: &str) -> Result<Id, Error> {
+///
+/// # Errors
+/// If the ref cannot be read.
+pub fn ref_on_disk(repository: &Repository, name: &str) -> Result<Id, Error> {
     match repository.find_reference(name) {
         Ok(reference) => Ok(reference.target().map_or(Id::ZERO, Id::from)),
         Err(e) if e.code() == ErrorCode::NotFound => Ok(Id::ZERO),

@@ -60,7 +60,7 @@ impl PackInProgress {
     }
 
     /// Like [`PackInProgress::finished`], for threads that may block.
-    pub(crate) fn wait(self) {
+    pub fn wait(self) {
         drop(self.0.blocking_read());
     }
 }

@@ -12,8 +12,7 @@ pub(super) mod store;
 mod subcluster;
 mod subcluster_name;
 
-pub use removed::RETENTION_DAYS;
-pub(crate) use removed::{newest_removal, removed_names};
+pub use removed::{RETENTION_DAYS, newest_removal, removed_names};
 pub use snapshot_hold::SnapshotHold;
 pub use store::Store;
 pub use subcluster::Subcluster;

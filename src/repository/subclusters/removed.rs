@@ -72,7 +72,7 @@ impl Store {
 }
 
 /// The directory with the most recently deleted repository of this name, if one is retained.
-pub(crate) fn newest_removal(store: &Store, name: &SubclusterName) -> Option<PathBuf> {
+pub fn newest_removal(store: &Store, name: &SubclusterName) -> Option<PathBuf> {
     let mut candidates = removals(store);
     candidates.retain(|removal| removal.join(name.as_str()).is_dir());
     candidates.into_iter().max_by_key(|removal| removal.file_name().map(ToOwned::to_owned))
@@ -134,7 +134,7 @@ fn move_into(repository: &Path, removal: &Path) -> io::Result<()> {
 }
 
 /// The names of the deleted subclusters that can still be restored.
-pub(crate) fn removed_names(store: &Store) -> impl Iterator<Item = String> {
+pub fn removed_names(store: &Store) -> impl Iterator<Item = String> {
     let entries = removals(store).into_iter().flat_map(fs::read_dir).flatten().flatten();
     entries.filter_map(|entry| entry.file_name().into_string().ok())
 }

@@ -174,7 +174,7 @@ impl Store {
     }
 
     /// All subclusters that have been opened, including any that are currently unreadable.
-    pub(crate) fn opened_subclusters(&self) -> Vec<Arc<Subcluster>> {
+    pub fn opened_subclusters(&self) -> Vec<Arc<Subcluster>> {
         self.slots().values().filter_map(Slot::last_opened).collect()
     }
 

@@ -192,7 +192,8 @@ impl Subcluster {
         })
     }
 
-    pub(crate) fn revision_commit(&self, revision: u64) -> Option<Oid> {
+    /// The commit of a revision of the live configuration.
+    pub fn revision_commit(&self, revision: u64) -> Option<Oid> {
         self.revisions.read().commit(revision)
     }
 
@@ -202,7 +203,7 @@ impl Subcluster {
     }
 
     /// The revision number of a commit of the live configuration.
-    pub(crate) fn revision_number(&self, commit: Oid) -> Option<u64> {
+    pub fn revision_number(&self, commit: Oid) -> Option<u64> {
         self.revisions.read().number(commit)
     }
 
@@ -217,10 +218,10 @@ impl Subcluster {
     }
 
     /// Calls `work` with a pooled handle. Blocks. Errors that suggest corruption are reported for repair.
-    pub(crate) fn read<T>(
-        &self,
-        work: impl FnOnce(&Repository) -> Result<T, Error>,
-    ) -> Result<T, Error> {
+    ///
+    /// # Errors
+    /// Those of `work`, or if the repository cannot be opened.
+    pub fn read<T>(&self, work: impl FnOnce(&Repository) -> Result<T, Error>) -> Result<T, Error> {
         self.handles.with(work).map_err(|error| self.suspected_corruption.report(&self.name, error))
     }
 
@@ -229,11 +230,13 @@ impl Subcluster {
         [self.handles.invalidate(), self.ref_handles.invalidate()]
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    /// The directory of the repository.
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
-    pub(crate) fn objects(&self) -> PathBuf {
+    /// The directory that contains the objects.
+    pub fn objects(&self) -> PathBuf {
         self.path.join("objects")
     }
 

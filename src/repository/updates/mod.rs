@@ -24,7 +24,10 @@ pub fn server_author() -> Author {
 }
 
 /// Converts an author to the ident used in commits and reflogs.
-pub(crate) fn signature(author: &Author) -> Result<Signature<'static>, Error> {
+///
+/// # Errors
+/// If git does not accept the name.
+pub fn signature(author: &Author) -> Result<Signature<'static>, Error> {
     let address = format!("{}@{}", author.who, author.from);
     Ok(Signature::new(&author.who, &address, &Time::new(author.when, 0))?)
 }

@@ -6,13 +6,14 @@ use std::io::Read;
 use std::sync::Arc;
 
 use ecconfigd_api::SavedCommit;
+use ecconfigd_changes::SavedFile;
 use ecconfigd_control::limits::MAX_SAVED_FILE;
 use ecconfigd_control::{App, Caller, Error, node_identity};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_momentum::masking::{mask_bytes, mask_patch};
-use ecconfigd_repository::{SavedFile, Subcluster};
+use ecconfigd_repository::Subcluster;
 use hyper::{Request, Response, StatusCode};
 
 use crate::auth;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_changes::is_ordinary_ref;
 use ecconfigd_momentum::LiveDirectory;
-use ecconfigd_repository::{BOOT, RUNNING, is_ordinary_ref};
+use ecconfigd_repository::{BOOT, RUNNING};
 use git2::{ObjectType, Oid};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 

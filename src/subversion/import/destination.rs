@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_changes::is_from_templates;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_repository::{BOOT, RefUpdate, is_from_templates};
+use ecconfigd_repository::{BOOT, RefUpdate};
 use git2::{Oid, Repository};
 
 use super::branches::SvnBranches;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use ecconfigd_changes::entry_rejection_reason;
 use ecconfigd_momentum::is_subversion_metadata;
-use ecconfigd_repository::entry_rejection_reason;
 use git2::{FileMode, ObjectType, Oid};
 
 use super::Error;

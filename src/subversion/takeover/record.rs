@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
-use ecconfigd_repository::{BOOT, SubclusterName, is_from_templates};
+use ecconfigd_changes::is_from_templates;
+use ecconfigd_repository::{BOOT, SubclusterName};
 use git2::Repository;
 use nix::fcntl::renameat;
 use nix::unistd::syncfs;

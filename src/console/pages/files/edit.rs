@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_api::{CommitDiagnostic, ContentEncoding, FileOperation};
+use ecconfigd_changes::NewFiles;
 use ecconfigd_control::Error;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
 use ecconfigd_policy::access::Action;
-use ecconfigd_repository::{self as repository, BrowsedPath, NewFiles, browse};
+use ecconfigd_repository as repository;
+use ecconfigd_repository::{BrowsedPath, browse};
 use hyper::Response;
 
 use super::{check_changeable, is_secret, page_at};

@@ -1,9 +1,10 @@
 //! Renames or deletes a file.
 
 use ecconfigd_api::FileOperation;
+use ecconfigd_changes::NewFiles;
 use ecconfigd_control::Error;
 use ecconfigd_http::response::Body;
-use ecconfigd_repository::{BrowsedPath, NewFiles, browse};
+use ecconfigd_repository::{BrowsedPath, browse};
 use hyper::Response;
 
 use super::{check_changeable, not_found, page_at};

@@ -1,12 +1,13 @@
 //! Applies one revision to the subcluster in the parameter `to`.
 
+use ecconfigd_changes::NewFiles;
+use ecconfigd_changes::prepare::MergedRevision;
 use ecconfigd_control::Error;
 use ecconfigd_control::subclusters::{Administrator, PickPurpose, cherry_pick};
 use ecconfigd_git::merge::revision::with_origin;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::prepare::MergedRevision;
-use ecconfigd_repository::{NewFiles, browse};
+use ecconfigd_repository::browse;
 use hyper::Response;
 
 use super::revert::conflicts;

@@ -1,10 +1,11 @@
 //! Reverts one revision, or rolls back all revisions after one.
 
+use ecconfigd_changes::NewFiles;
+use ecconfigd_changes::prepare::MergedRevision;
 use ecconfigd_control::Error;
 use ecconfigd_control::subclusters::{Administrator, revert_revision};
 use ecconfigd_http::response::Body;
-use ecconfigd_repository::prepare::MergedRevision;
-use ecconfigd_repository::{NewFiles, browse};
+use ecconfigd_repository::browse;
 use ecconfigd_validation::counted;
 use hyper::Response;
 

@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 
 use ecconfigd_api::{FileList, InspectionResult, ListedFile};
+use ecconfigd_changes::{InspectionRequest, known_nodes};
 use ecconfigd_control::Error;
 use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{InspectionRequest, browse, known_nodes};
+use ecconfigd_repository::browse;
 use ecconfigd_validation::{SiteQuery, counted};
 use tokio::runtime::Handle;
 

@@ -5,13 +5,14 @@ use std::time::SystemTime;
 
 use ecconfigd_api::{NodeFailure, NodeState, RolloutPhase, RolloutStatus, RolloutStop};
 use ecconfigd_base::time::utc;
+use ecconfigd_changes::SnapshotOverrides;
+use ecconfigd_changes::proposals::{ProposalRefs, ScheduleRefs};
 use ecconfigd_control::approval;
 use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
-use ecconfigd_repository::proposals::{ProposalRefs, ScheduleRefs};
-use ecconfigd_repository::{RevisionInfo, SnapshotOverrides, browse};
+use ecconfigd_repository::{RevisionInfo, browse};
 use ecconfigd_validation::counted;
 
 use super::RolloutStatuses;

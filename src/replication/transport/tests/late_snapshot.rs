@@ -4,9 +4,10 @@ use std::fs;
 use std::sync::Arc;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_changes::ConfigStore;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::repair;
 use ecconfigd_repository::{Author, BOOT};
-use ecconfigd_repository::{ConfigStore, repair};
 use ecconfigd_state::{Operation, Overrides, RefTransaction, SubclusterChange};
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use openraft::storage::RaftStateMachine;

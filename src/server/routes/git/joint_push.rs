@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_changes::MAX_FINDINGS;
 use ecconfigd_control::limits::MAX_PUSH_BODY;
 use ecconfigd_control::push::{JointPush, Push, RolloutNotice};
 use ecconfigd_control::{Caller, Error};
@@ -12,7 +13,7 @@ use ecconfigd_http::response::{Body, full};
 use ecconfigd_http::{RequestBody, WorkPermit};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
-use ecconfigd_repository::{MAX_FINDINGS, Subcluster};
+use ecconfigd_repository::Subcluster;
 use hyper::header::{CONTENT_TYPE, HeaderMap};
 use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_changes::MAX_FINDINGS;
 use ecconfigd_control::limits::MAX_PUSH_BODY;
 use ecconfigd_control::push::{Push, RolloutNotice};
 use ecconfigd_control::{Caller, Error};
@@ -10,7 +11,7 @@ use ecconfigd_git::protocol::{REBASE_HEADER, Service};
 use ecconfigd_http::limits::SMALL_RESPONSE;
 use ecconfigd_http::response::{Body, full};
 use ecconfigd_http::{RequestBody, WorkPermit};
-use ecconfigd_repository::{MAX_FINDINGS, Subcluster};
+use ecconfigd_repository::Subcluster;
 use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use ecconfigd_api::query::parameter;
+use ecconfigd_changes::active_settings;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::explain;
-use ecconfigd_repository::active_settings;
 use hyper::{Response, StatusCode};
 
 use crate::request::json;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use ecconfigd_api::query::{parameter, parameters};
 use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_changes::{InspectionRequest, known_nodes};
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_evaluate::OptionQuery;
 use ecconfigd_http::response::{Body, JSON, full, new_response};
-use ecconfigd_repository::{InspectionRequest, known_nodes};
 use ecconfigd_validation::{InspectionError, SiteQuery};
 use hyper::{Response, StatusCode};
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ecconfigd_api::{Followers, Leader, OverrideRequest};
+use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::subclusters::{self, Administrator};
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
-use ecconfigd_repository::SnapshotOverrides;
 use ecconfigd_state::Operation;
 use hyper::{Request, Response, StatusCode};
 

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use ecconfigd_api::query::parameters;
 use ecconfigd_api::{AssignmentKind, NumberedCommit, ReleaseId, SubclusterHead};
+use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::changes::ChangeListener;
 use ecconfigd_control::rollouts::SubclusterRollout;
 use ecconfigd_control::{App, Error, unreadable};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{RUNNING, Snapshot, SnapshotOverrides};
+use ecconfigd_repository::{RUNNING, Snapshot};
 use hyper::{Request, Response, StatusCode};
 use tokio::time::{Instant, sleep};
 

@@ -1,0 +1,268 @@
+//! The effective diff, for previews, and its short form, for proposals and notifications. It is never computed during
+//! a push.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ecconfigd_api::{CommitPreview, EffectiveDiff, PreviewedSubcluster};
+use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::browse::{changed_files, commit_of};
+use ecconfigd_repository::{Error, Quarantine, Subcluster};
+use ecconfigd_validation::inspect_change;
+use git2::Repository;
+use parking_lot::Mutex;
+
+use super::site_files::{RevisionTree, SiteFiles, with_global};
+use crate::ConfigStore;
+use crate::proposals::{PatchWriter, Review, ShownPatch, entries_between};
+
+/// Maximum number of subclusters for which a change to `global` is evaluated.
+const MAX_SUBCLUSTERS: usize = 8;
+/// How long a summary waits for the others. They are computed one at a time, to limit memory use.
+pub(super) const MAX_WAIT: Duration = Duration::from_secs(3);
+
+/// Maximum number of entries in [`RecentComparisons`].
+const MAX_RECENT: usize = 8;
+
+const BUSY: &str = "the effective changes were not computed because the server is busy";
+const FAILED: &str = "the effective changes could not be computed";
+
+/// The last results of [`compare_revisions`], which a live page requests every few seconds. The key has the name and
+/// commit of everything that was read.
+pub(super) type RecentComparisons =
+    Mutex<VecDeque<(Vec<(String, Id)>, Arc<Vec<PreviewedSubcluster>>)>>;
+
+/// A change to one repository: the files at `paths` are taken from `source` and applied to `base`.
+struct RepositoryChange<'a> {
+    subcluster: &'a Subcluster,
+    /// Where to read `base` and `source`, if the subcluster does not have `source` yet.
+    quarantined: Option<&'a Repository>,
+    base: Id,
+    source: Id,
+    paths: Vec<String>,
+}
+
+impl<'a> RepositoryChange<'a> {
+    fn of_proposal(review: &'a Review) -> Vec<Self> {
+        let halves = review.halves.iter().zip(&review.entries).map(|(half, entries)| Self {
+            subcluster: &half.subcluster,
+            quarantined: None,
+            base: half.head().into(),
+            source: half.proposal.commit,
+            paths: entries.iter().map(|it| String::from_utf8_lossy(&it.path).into()).collect(),
+        });
+        halves.collect()
+    }
+
+    fn between(subcluster: &'a Subcluster, [from, to]: [u64; 2]) -> Result<Self, Error> {
+        Ok(Self {
+            subcluster,
+            quarantined: None,
+            base: if from == 0 { Id::ZERO } else { commit_of(subcluster, from)?.into() },
+            source: commit_of(subcluster, to)?.into(),
+            paths: changed_files(subcluster, from, to)?,
+        })
+    }
+}
+
+/// What a proposal would change if it were approved now. A change to `global` is evaluated only for the subclusters
+/// that `is_visible` accepts. Blocks.
+pub fn summarize_proposal(
+    store: &ConfigStore,
+    review: &Review,
+    is_visible: &dyn Fn(&str) -> bool,
+) -> Vec<String> {
+    summarize(store, &RepositoryChange::of_proposal(review), is_visible)
+}
+
+/// Like [`summarize_proposal`], but complete. Blocks.
+pub fn compare_proposal(
+    store: &ConfigStore,
+    review: &Review,
+    is_visible: &dyn Fn(&str) -> bool,
+) -> Vec<PreviewedSubcluster> {
+    compare_all(store, &RepositoryChange::of_proposal(review), is_visible)
+}
+
+/// What changes between two revisions, combined with the latest revisions of the other repositories. Blocks.
+///
+/// # Errors
+/// If the subcluster or a revision does not exist.
+pub fn summarize_revisions(
+    store: &ConfigStore,
+    name: &str,
+    [from, to]: [u64; 2],
+) -> Result<Vec<String>, Error> {
+    let subcluster = store.get(name)?;
+    Ok(summarize(store, &[RepositoryChange::between(&subcluster, [from, to])?], &|_| true))
+}
+
+/// Like [`summarize_revisions`], but complete. Blocks.
+///
+/// # Errors
+/// Same as [`summarize_revisions`].
+pub fn compare_revisions(
+    store: &ConfigStore,
+    name: &str,
+    revisions: [u64; 2],
+) -> Result<Arc<Vec<PreviewedSubcluster>>, Error> {
+    let subcluster = store.get(name)?;
+    let changes = [RepositoryChange::between(&subcluster, revisions)?];
+    let key = || {
+        let others = store.snapshots().into_iter().map(|(other, it)| (other.to_string(), it.head));
+        let others = others.filter(|(other, _)| (other == GLOBAL) != (name == GLOBAL));
+        let heads = others.map(|(other, head)| (other, head.map_or(Id::ZERO, |it| it.commit)));
+        let compared = [changes[0].base, changes[0].source].map(|id| (name.to_owned(), id));
+        Vec::from_iter(heads.chain(compared))
+    };
+    let (recent, before) = (&store.checks.comparisons, key());
+    if let Some((_, known)) = recent.lock().iter().find(|(key, _)| *key == before) {
+        return Ok(known.clone());
+    }
+    let all = Arc::new(compare_all(store, &changes, &|_| true));
+    if all.iter().take(MAX_SUBCLUSTERS).all(|it| it.error.is_none()) && key() == before {
+        let mut recent = recent.lock();
+        recent.push_front((before, all.clone()));
+        recent.truncate(MAX_RECENT);
+    }
+    Ok(all)
+}
+
+/// What an update of `boot` would change. Its commit must have passed the content checks. A change to `global` is
+/// evaluated only for the subclusters that `is_visible` accepts. Blocks.
+///
+/// # Errors
+/// If an object cannot be read.
+pub fn preview_commit(
+    store: &ConfigStore,
+    subcluster: &Subcluster,
+    (boot, quarantine): (&RefCommand, &Quarantine),
+    is_visible: &dyn Fn(&str) -> bool,
+) -> Result<CommitPreview, Error> {
+    let repository = quarantine.repository(subcluster)?;
+    let entries = entries_between(&repository, boot.old.into(), boot.new.into())?;
+    let mut writer = PatchWriter::new(true);
+    entries.iter().try_for_each(|entry| writer.add(&repository, "", entry))?;
+    let ShownPatch { text, is_whole, warnings } = writer.finish();
+    let changes = [RepositoryChange {
+        subcluster,
+        quarantined: Some(&repository),
+        base: boot.old,
+        source: boot.new,
+        paths: entries.iter().map(|it| String::from_utf8_lossy(&it.path).into()).collect(),
+    }];
+    let effective = compare_all(store, &changes, is_visible);
+    Ok(CommitPreview { patch: text, patch_is_whole: is_whole, warnings, effective })
+}
+
+fn compare_all(
+    store: &ConfigStore,
+    changes: &[RepositoryChange<'_>],
+    is_visible: &dyn Fn(&str) -> bool,
+) -> Vec<PreviewedSubcluster> {
+    let guard = store.checks.summary_lock.try_lock_for(MAX_WAIT);
+    let names = affected(store, changes, is_visible).into_iter().enumerate();
+    let effective = names.map(|(index, name)| {
+        let diff = match index {
+            _ if guard.is_none() => Err(BUSY.to_owned()),
+            MAX_SUBCLUSTERS.. => Err(format!("only {MAX_SUBCLUSTERS} subclusters are compared")),
+            _ => try_compare(store, &name, changes).ok_or_else(|| FAILED.to_owned()),
+        };
+        let error = diff.as_ref().err().cloned();
+        PreviewedSubcluster { subcluster: name, diff: diff.ok(), error }
+    });
+    effective.collect()
+}
+
+fn change_of<'a>(
+    changes: &'a [RepositoryChange<'a>],
+    name: &str,
+) -> Option<&'a RepositoryChange<'a>> {
+    changes.iter().find(|it| it.subcluster.name().as_str() == name)
+}
+
+/// The subclusters whose nodes get one of the changes, starting with those that have a change of their own.
+fn affected(
+    store: &ConfigStore,
+    changes: &[RepositoryChange<'_>],
+    is_visible: &dyn Fn(&str) -> bool,
+) -> Vec<String> {
+    let is_changed = |name: &str| change_of(changes, name).is_some();
+    let mut names: Vec<_> = store.names().iter().map(|name| name.as_str().to_owned()).collect();
+    names.retain(|name| {
+        name != GLOBAL && (is_changed(name) || is_changed(GLOBAL) && is_visible(name))
+    });
+    names.sort_by_key(|name| !is_changed(name));
+    names
+}
+
+fn summarize(
+    store: &ConfigStore,
+    changes: &[RepositoryChange<'_>],
+    is_visible: &dyn Fn(&str) -> bool,
+) -> Vec<String> {
+    let (names, global) = (affected(store, changes, is_visible), change_of(changes, GLOBAL));
+    let Some(_guard) = store.checks.summary_lock.try_lock_for(MAX_WAIT) else {
+        return vec![BUSY.to_owned()];
+    };
+    let mut lines = Vec::new();
+    for name in names.iter().take(MAX_SUBCLUSTERS) {
+        let prefix = if global.is_some() { format!("{name}: ") } else { String::new() };
+        let diff = try_compare(store, name, changes);
+        let summary = diff.map_or_else(|| vec![FAILED.to_owned()], |diff| diff.summary());
+        lines.extend(summary.iter().map(|line| format!("{prefix}{line}")));
+    }
+    if names.len() > MAX_SUBCLUSTERS && !lines.is_empty() {
+        lines
+            .push(format!("subclusters that were not compared: {}", names.len() - MAX_SUBCLUSTERS));
+    }
+    lines
+}
+
+/// Only logs a failure, because a reviewer must still get the patch.
+fn try_compare(
+    store: &ConfigStore,
+    name: &str,
+    changes: &[RepositoryChange<'_>],
+) -> Option<EffectiveDiff> {
+    let diff = compare(store, name, change_of(changes, name), change_of(changes, GLOBAL));
+    diff.map_err(|error| {
+        tracing::debug!("cannot compute the effective changes for {name}: {error}")
+    })
+    .ok()
+}
+
+fn compare(
+    store: &ConfigStore,
+    name: &str,
+    own: Option<&RepositoryChange<'_>>,
+    global: Option<&RepositoryChange<'_>>,
+) -> Result<EffectiveDiff, Error> {
+    let subcluster = store.get(name)?;
+    let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);
+    let mut changed = own.map(|it| it.paths.clone()).unwrap_or_default();
+    changed.extend(global.iter().flat_map(|it| &it.paths).map(|path| format!("{GLOBAL}/{path}")));
+    subcluster.read(|repository| {
+        with_global(store, |latest| {
+            let list = |commit: fn(&RepositoryChange<'_>) -> Id| -> Result<_, Error> {
+                let repository = own.and_then(|it| it.quarantined).unwrap_or(repository);
+                let own = RevisionTree::of(repository, own.map_or(head, commit))?;
+                let global = match (latest, global) {
+                    (Some(latest), Some(it)) => {
+                        let repository = it.quarantined.unwrap_or(latest.repository);
+                        Some(RevisionTree::of(repository, commit(it))?)
+                    }
+                    _ => latest,
+                };
+                SiteFiles::list(Some(own), global, &store.checks.analyses)
+            };
+            let before = list(|it| it.base)?;
+            let after = before.with_versions(list(|it| it.source)?, &changed);
+            let diff = inspect_change([&before, &after], &changed, &[], None);
+            Ok(diff.map_err(io::Error::other)?)
+        })
+    })
+}

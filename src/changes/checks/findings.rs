@@ -1,0 +1,155 @@
+//! Formats validation results for the user.
+
+use ecconfigd_api::CommitDiagnostic;
+use ecconfigd_base::metrics::METRICS;
+use ecconfigd_momentum::config::{Position, decode};
+use ecconfigd_repository::{Error, Subcluster};
+use ecconfigd_validation::{Content, FileDiagnostic, Report, human};
+
+use super::site_files::SiteFiles;
+
+/// Maximum number of diagnostics shown. The rest are only counted.
+const MAX_SHOWN: usize = 10;
+/// Maximum size of the rendered diagnostics, in bytes.
+pub const MAX_FINDINGS: usize = 8 << 10;
+/// Maximum length of a diagnostic's message in the summary, in characters.
+const MAX_SUMMARY_MESSAGE: usize = 200;
+
+/// The result of validating a change to the live configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Findings {
+    /// Each diagnostic with its source line and a caret, for terminals.
+    pub text: String,
+    /// The first diagnostics of `text`, for programs.
+    pub diagnostics: Vec<CommitDiagnostic>,
+    /// The most severe diagnostic and the number of others, on one line. Empty if there are none.
+    pub summary: String,
+    /// Whether there is an error, which rejects the change.
+    pub has_errors: bool,
+    /// Whether the errors are in the settings file, in which case `force-invalid` cannot override them.
+    pub is_fatal: bool,
+}
+
+impl Findings {
+    pub(super) fn new(report: &Report, files: &SiteFiles<'_>) -> Self {
+        Self::with_content(report, &|path| files.content(path))
+    }
+
+    pub(super) fn with_content(report: &Report, content: &Content<'_>) -> Self {
+        let mut found: Vec<&FileDiagnostic> = report.diagnostics.iter().collect();
+        found.iter().for_each(|found| METRICS.validation.count(found.diagnostic.severity.into()));
+        found.sort_by_key(|found| std::cmp::Reverse(found.diagnostic.severity));
+        let Some(worst) = found.first() else { return Self::default() };
+        let mut summary = summarize(worst, content);
+        if let more @ 1.. = found.len() - 1 {
+            summary.push_str(&format!(" (and {more} more)"));
+        }
+        let shown =
+            Report { diagnostics: found.iter().take(MAX_SHOWN).copied().cloned().collect() };
+        let mut text = truncate(human(&shown, content));
+        if let Some(more @ 1..) = found.len().checked_sub(MAX_SHOWN) {
+            text.push_str(&format!("and {more} more\n"));
+        }
+        let diagnostics = shown.diagnostics.iter().map(|found| locate(found, content)).collect();
+        Self { text, diagnostics, summary, has_errors: report.has_errors(), is_fatal: false }
+    }
+
+    /// The findings to report when validation could not run for a reason unrelated to the change.
+    pub(super) fn unchecked(subcluster: &Subcluster, error: &Error) -> Self {
+        let name = subcluster.name();
+        tracing::error!(
+            subcluster = %name,
+            "cannot validate a change to subcluster {name}, so it is accepted without validation: {error}",
+        );
+        let text = "warning: the files could not be validated; see the server's log for details\n"
+            .to_owned();
+        Self { text, ..Self::default() }
+    }
+
+    /// Like [`Self::unchecked`], where `refuse_risks` forbids accepting the change.
+    pub(super) fn unenforceable(subcluster: &Subcluster, error: &Error) -> Self {
+        let name = subcluster.name();
+        tracing::error!(subcluster = %name, "cannot validate a change to subcluster {name}: {error}");
+        let summary = "cannot enforce `refuse_risks` because the files could not be validated";
+        let text = format!("error: {summary}\nnote: the server's log has the details\n");
+        Self { text, summary: summary.to_owned(), has_errors: true, ..Self::default() }
+    }
+
+    /// Adds the problems that the change causes in another subcluster. They do not reject the change.
+    pub(super) fn add_from(&mut self, subcluster: &str, other: Self) {
+        if other.summary.is_empty() {
+            return;
+        }
+        let text = format!("{}In subcluster {subcluster}:\n{}", self.text, other.text);
+        self.text = truncate(text);
+        let mark = |found| CommitDiagnostic { subcluster: Some(subcluster.to_owned()), ..found };
+        self.diagnostics.extend(other.diagnostics.into_iter().map(mark));
+        if self.summary.is_empty() {
+            self.summary = format!("in subcluster {subcluster}: {}", other.summary);
+        }
+    }
+
+    /// Adds the findings of another check of the same change.
+    pub(crate) fn add(&mut self, other: Self) {
+        if self.summary.is_empty() || other.has_errors && !self.has_errors {
+            self.summary = other.summary;
+        }
+        // Errors come first, so that they are not cut off.
+        self.text = truncate(match other.has_errors {
+            true => other.text + &self.text,
+            false => format!("{}{}", self.text, other.text),
+        });
+        let position = if other.has_errors { 0 } else { self.diagnostics.len() };
+        self.diagnostics.splice(position..position, other.diagnostics);
+        self.diagnostics.truncate(MAX_SHOWN);
+        self.has_errors |= other.has_errors;
+        self.is_fatal |= other.is_fatal;
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.text.len() >= MAX_FINDINGS / 2
+    }
+}
+
+/// Truncates the text at a line boundary and replaces control characters.
+fn truncate(text: String) -> String {
+    let text = text.replace(|c: char| c.is_control() && c != '\n', " ");
+    let mut end = 0;
+    for line in text.split_inclusive('\n') {
+        if end + line.len() > MAX_FINDINGS {
+            return format!("{}...\n", &text[..end]);
+        }
+        end += line.len();
+    }
+    text
+}
+
+fn locate(
+    FileDiagnostic { file, diagnostic }: &FileDiagnostic,
+    content: &Content<'_>,
+) -> CommitDiagnostic {
+    let bytes = content(file).unwrap_or_default();
+    let Position { line, column } = Position::of(diagnostic.span.start, &decode(&bytes).0);
+    CommitDiagnostic {
+        file: file.clone(),
+        line,
+        column,
+        severity: <&str>::from(diagnostic.severity).to_owned(),
+        code: diagnostic.code.name().to_owned(),
+        message: diagnostic.message.clone(),
+        help: diagnostic.help.clone(),
+        subcluster: None,
+    }
+}
+
+/// Formats a diagnostic on one line: `default/ecelerity.conf, line 2: ...`.
+fn summarize(
+    FileDiagnostic { file, diagnostic }: &FileDiagnostic,
+    content: &Content<'_>,
+) -> String {
+    let bytes = content(file).unwrap_or_default();
+    let Position { line, .. } = Position::of(diagnostic.span.start, &decode(&bytes).0);
+    let message = diagnostic.message.chars().take(MAX_SUMMARY_MESSAGE);
+    let message: String = message.map(|c| if c.is_control() { ' ' } else { c }).collect();
+    format!("{file}, line {line}: {message}")
+}

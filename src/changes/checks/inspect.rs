@@ -1,0 +1,132 @@
+//! Effective values and the files that nodes read, at any revision.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use ecconfigd_api::{Inspection, ValueOrigin};
+use ecconfigd_evaluate::NodeProfile;
+use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{Error, Subcluster, browse};
+use ecconfigd_validation::{InspectionError, Site, SiteQuery, inspect, origins_to_blame};
+
+use super::site_files::{RevisionTree, SiteFiles, with_global};
+use crate::ConfigStore;
+
+/// After this time, the authors of further values are not looked up.
+const BLAME_TIME: Duration = Duration::from_secs(1);
+
+/// A query about one subcluster.
+#[derive(Debug)]
+pub struct InspectionRequest {
+    /// What to find out.
+    pub query: SiteQuery,
+    /// The node, or `None` for all of them.
+    pub node: Option<String>,
+    /// The subcluster's revision, or `None` for the latest.
+    pub revision: Option<u64>,
+    /// The revision of `global`, or `None` for the latest.
+    pub global_revision: Option<u64>,
+}
+
+impl InspectionRequest {
+    /// Runs the query for these reported nodes. The inner error means that the query is at fault. Blocks.
+    ///
+    /// # Errors
+    /// If the subcluster or a revision does not exist, or a repository cannot be read.
+    pub fn run(
+        &self,
+        store: &ConfigStore,
+        name: &str,
+        nodes: &[NodeProfile],
+    ) -> Result<Result<Inspection, InspectionError>, Error> {
+        let (own, global) = (store.get(name)?, store.get(GLOBAL)?);
+        let mut latest = [0; 2];
+        for (latest, snapshot) in latest.iter_mut().zip(store.snapshots_of([name, GLOBAL])) {
+            *latest = snapshot.transpose()?.and_then(|it| it.head).map_or(0, |head| head.revision);
+        }
+        let revision = self.revision.unwrap_or(latest[0]);
+        let global_revision = match name {
+            GLOBAL => revision,
+            _ => self.global_revision.unwrap_or(latest[1]),
+        };
+        let commit = browse::commit_of(&own, revision)?.into();
+        let global_commit = browse::commit_of(&global, global_revision)?.into();
+        let result = global.read(|repository| {
+            let global = Some(RevisionTree::of(repository, global_commit)?);
+            match name {
+                GLOBAL => self.on_trees(store, nodes, [None, global]),
+                _ => own.read(|repository| {
+                    self.on_trees(
+                        store,
+                        nodes,
+                        [Some(RevisionTree::of(repository, commit)?), global],
+                    )
+                }),
+            }
+        })?;
+        let mut inspection = match result {
+            Ok(inspection) => inspection,
+            Err(InspectionError::Io(error)) => return Err(error.into()),
+            Err(error) => return Ok(Err(error)),
+        };
+        (inspection.revision, inspection.global_revision) = (Some(revision), Some(global_revision));
+        let started = Instant::now();
+        for origin in
+            origins_to_blame(&mut inspection).take_while(|_| started.elapsed() < BLAME_TIME)
+        {
+            let file = origin.file.clone();
+            match file.strip_prefix("global/") {
+                Some(path) => add_author(origin, &global, global_revision, path)?,
+                None => add_author(origin, &own, revision, &file)?,
+            }
+        }
+        Ok(Ok(inspection))
+    }
+
+    fn on_trees(
+        &self,
+        store: &ConfigStore,
+        nodes: &[NodeProfile],
+        [own, global]: [Option<RevisionTree<'_>>; 2],
+    ) -> Result<Result<Inspection, InspectionError>, Error> {
+        let files = SiteFiles::list(own, global, &store.checks.analyses)?;
+        Ok(inspect(&files, nodes, self.node.as_deref(), &self.query))
+    }
+}
+
+/// The names of the bindings and of the domains that have a stanza in a subcluster's latest revision. Blocks.
+///
+/// # Errors
+/// If the subcluster does not exist, or a repository cannot be read.
+pub fn scope_names(store: &ConfigStore, name: &str) -> Result<[BTreeSet<String>; 2], Error> {
+    let subcluster = store.get(name)?;
+    let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);
+    subcluster.read(|repository| {
+        with_global(store, |global| {
+            let own = RevisionTree::of(repository, head)?;
+            let files = SiteFiles::list(Some(own), global, &store.checks.analyses)?;
+            let site = Site::read_configuration(&files)?;
+            Ok(["binding", "domain"].map(|kind| {
+                let stanzas = site.configuration().stanzas().filter(|stanza| stanza.is(kind));
+                stanzas.filter_map(|stanza| Some(stanza.argument()?.to_owned())).collect()
+            }))
+        })
+    })
+}
+
+fn add_author(
+    origin: &mut ValueOrigin,
+    subcluster: &Subcluster,
+    newest: u64,
+    path: &str,
+) -> Result<(), Error> {
+    let lines = browse::blame(subcluster, newest, path)?;
+    let lines = lines.get(origin.line as usize - 1..origin.last_line as usize).unwrap_or_default();
+    // A line that the search did not reach is older than all that it did.
+    origin.revision = lines.iter().flatten().max().copied();
+    if let Some(revision) = origin.revision {
+        origin.author = Some(browse::revision_info(subcluster, revision)?.author);
+    }
+    Ok(())
+}

@@ -1,0 +1,398 @@
+//! Validates a change to a subcluster's live configuration.
+
+use std::collections::HashSet;
+use std::time::{Duration, Instant};
+
+use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_momentum::config::Severity;
+use ecconfigd_policy::tokens::TokenLimits;
+use ecconfigd_repository::{Error, Subcluster, changed_paths};
+use ecconfigd_settings::{RuleSurvey, SETTINGS_NAME, Settings, SettingsProblem};
+use ecconfigd_validation::{
+    FileDiagnostic, MAX_KEY_SEARCH, Report, counted, new_private_key, validate_change,
+};
+use git2::{ObjectType, Repository};
+
+use super::Findings;
+use super::rules::{ClusterFacts, paths_of, problems_in, warnings_of};
+use super::site_cache::{SiteChange, SiteTrees};
+use super::site_files::{RevisionTree, SiteFiles, with_global};
+use crate::ConfigStore;
+use crate::settings::settings_at;
+
+/// Maximum number of revisions to search for an identical tree.
+const MAX_ROLLBACK_SEARCH: usize = 1_000;
+
+/// How long a change to `global` is validated with further subclusters. The others are only counted.
+const MAX_EFFECTS_TIME: Duration = Duration::from_secs(5);
+
+pub(crate) struct LiveChange<'a> {
+    pub(crate) store: &'a ConfigStore,
+    pub(crate) settings: &'a Settings,
+    pub(crate) subcluster: &'a Subcluster,
+    /// Contains the objects of both revisions.
+    pub(crate) repository: &'a Repository,
+    /// Zero if there is no revision yet.
+    pub(crate) old: Id,
+    pub(crate) new: Id,
+    pub(crate) other_half: Option<OtherHalf<'a>>,
+    /// The API token that receives the findings.
+    pub(crate) token: Option<TokenLimits<'a>>,
+    /// Without it, nodes are only inferred from the directories.
+    pub(crate) cluster: Option<&'a dyn ClusterFacts>,
+}
+
+/// The change to `global` that is committed together with a change to a subcluster, or the reverse.
+#[derive(Clone, Copy)]
+pub(crate) struct OtherHalf<'a> {
+    pub(crate) subcluster: &'a Subcluster,
+    /// Contains the objects of both revisions.
+    pub(crate) repository: &'a Repository,
+    pub(crate) old: Id,
+    pub(crate) new: Id,
+}
+
+impl LiveChange<'_> {
+    /// Returns the errors in the settings file, if the change breaks it or edits it without fixing it. Other files in
+    /// `global` may change while it is invalid, as long as the fallback version stays the same.
+    ///
+    /// # Errors
+    /// If the history cannot be read.
+    pub(crate) fn check_settings(&self) -> Result<Option<Findings>, Error> {
+        if self.subcluster.name().as_str() != GLOBAL {
+            return Ok(None);
+        }
+        let Some(SettingsProblem::Invalid { error, fallback }) =
+            settings_at(self.repository, self.new)?.problem
+        else {
+            return Ok(None);
+        };
+        let file = |commit| -> Result<_, Error> {
+            let Some(tree) = RevisionTree::of(self.repository, commit)?.tree else {
+                return Ok(None);
+            };
+            Ok(self
+                .repository
+                .find_tree(tree)?
+                .get_name(SETTINGS_NAME)
+                .map(|entry| (entry.id(), entry.filemode())))
+        };
+        if file(self.old)? == file(self.new)?
+            && settings_at(self.repository, self.old)?.fallback() == fallback
+        {
+            return Ok(None);
+        }
+        let new = RevisionTree::of(self.repository, self.new)?;
+        let files = SiteFiles::list(None, Some(new), &self.store.checks.analyses)?;
+        Ok(Some(Findings { is_fatal: true, ..Findings::new(&Report::from(error), &files) }))
+    }
+
+    /// Compares changed `writers` rules with the accounts and the members.
+    ///
+    /// # Errors
+    /// If the history cannot be read.
+    pub(crate) fn check_writers(&self, cluster: &dyn ClusterFacts) -> Result<Findings, Error> {
+        if self.subcluster.name().as_str() != GLOBAL {
+            return Ok(Findings::default());
+        }
+        let changed = settings_at(self.repository, self.new)?.settings;
+        let report = Report { diagnostics: problems_in(cluster, self.settings, &changed) };
+        if report.diagnostics.is_empty() {
+            return Ok(Findings::default());
+        }
+        let new = RevisionTree::of(self.repository, self.new)?;
+        let files = SiteFiles::list(None, Some(new), &self.store.checks.analyses)?;
+        Ok(Findings { is_fatal: report.has_errors(), ..Findings::new(&report, &files) })
+    }
+
+    /// Validates the new files and their effect on other files.
+    ///
+    /// # Errors
+    /// If a file cannot be read.
+    pub(crate) fn check(&self) -> Result<Findings, Error> {
+        let old = RevisionTree::of(self.repository, self.old)?;
+        let new = RevisionTree::of(self.repository, self.new)?;
+        let is_global = self.subcluster.name().as_str() == GLOBAL;
+        let paths = changed_paths(self.repository, old.tree, new.tree)?;
+        let edited = self.edited_paths(old, new, &paths, is_global)?;
+        let edited = edited.as_deref();
+        let (mut findings, reported) = match self.other_half {
+            // The other half can break files that this one does not change.
+            Some(other) => self.check_half(old, new, other, is_global)?,
+            None if paths.is_empty() => Default::default(),
+            None if is_global => self.check_site([old, new].map(|it| [None, Some(it)]), edited)?,
+            None => with_global(self.store, |global| {
+                self.check_site([old, new].map(|own| [Some(own), global]), edited)
+            })?,
+        };
+        if is_global && !paths.is_empty() {
+            self.add_effects_on_subclusters([old, new], edited, &reported, &mut findings);
+            // A subcluster that cannot be read must not discard the findings for `global`.
+            findings.add(self.check_rules(old, new).unwrap_or_default());
+        }
+        findings.add(self.check_private_keys(old, new, is_global)?);
+        if findings.has_errors && self.is_exempt(is_global)? {
+            findings.has_errors = false;
+            findings.text.push_str(
+                "note: the errors are ignored because this change restores an earlier revision\n",
+            );
+        }
+        Ok(findings)
+    }
+
+    /// The findings if [`Self::check`] fails. That must not block a change that may be urgent, except with
+    /// `refuse_risks`, because anyone can cause it by adding too many files.
+    pub(crate) fn unchecked(&self, error: &Error) -> Findings {
+        let name = self.subcluster.name().as_str();
+        let is_lenient = self.settings.validation.of(name).refused_risks.is_empty();
+        match is_lenient || self.is_exempt(name == GLOBAL).unwrap_or(false) {
+            true => Findings::unchecked(self.subcluster, error),
+            false => Findings::unenforceable(self.subcluster, error),
+        }
+    }
+
+    /// The changed `paths` as in a working copy, or `None` if the change adds or removes a file.
+    fn edited_paths(
+        &self,
+        old: RevisionTree<'_>,
+        new: RevisionTree<'_>,
+        paths: &[String],
+        is_global: bool,
+    ) -> Result<Option<Vec<String>>, Error> {
+        for tree in [old.tree, new.tree] {
+            let Some(tree) = tree else { return Ok(None) };
+            let tree = self.repository.find_tree(tree)?;
+            let is_file = |path: &String| {
+                tree.get_path(path.as_ref()).is_ok_and(|it| it.kind() == Some(ObjectType::Blob))
+            };
+            if !paths.iter().all(is_file) {
+                return Ok(None);
+            }
+        }
+        let dir = if is_global { format!("{GLOBAL}/") } else { String::new() };
+        Ok(Some(paths.iter().map(|path| format!("{dir}{path}")).collect()))
+    }
+
+    fn check_private_keys(
+        &self,
+        old: RevisionTree<'_>,
+        new: RevisionTree<'_>,
+        is_global: bool,
+    ) -> Result<Findings, Error> {
+        let policy = self.settings.validation.of(self.subcluster.name().as_str());
+        let dir = if is_global { format!("{GLOBAL}/") } else { String::new() };
+        let odb = self.repository.odb()?;
+        let tree =
+            |of: RevisionTree<'_>| of.tree.map(|id| self.repository.find_tree(id)).transpose();
+        let (before, after) = (tree(old)?, tree(new)?);
+        let content = |tree: &Option<git2::Tree<'_>>, path: &str| {
+            let id = tree.as_ref()?.get_path(path.strip_prefix(&dir)?.as_ref()).ok()?.id();
+            odb.read_header(id).ok().filter(|(size, _)| *size <= MAX_KEY_SEARCH)?;
+            Some(self.repository.find_blob(id).ok()?.content().to_owned())
+        };
+        let paths = changed_paths(self.repository, old.tree, new.tree)?;
+        let found = paths.iter().map(|path| format!("{dir}{path}")).filter_map(|path| {
+            new_private_key(&path, || content(&before, &path), &content(&after, &path)?, policy)
+        });
+        let report = Report { diagnostics: found.collect() };
+        Ok(Findings::with_content(&report, &|path| content(&after, path)))
+    }
+
+    /// Validates a change to a subcluster together with `global`, or to `global` by itself, under the previous settings.
+    fn check_site(
+        &self,
+        trees: [SiteTrees<'_>; 2],
+        edited: Option<&[String]>,
+    ) -> Result<(Findings, Report), Error> {
+        let name = self.subcluster.name().as_str();
+        let policy = self.settings.validation.of(name);
+        // The settings file in `global` is validated regardless of the policy.
+        if policy.is_off() && name != GLOBAL {
+            return Ok(Default::default());
+        }
+        let change = self.store.checks.compare(name, self.cluster, trees, edited, policy)?;
+        Ok(change.map(|it| (Findings::new(&it.report, &it.files), it.report)).unwrap_or_default())
+    }
+
+    /// Validates both halves of a change together, and returns the problems in the files of this one.
+    fn check_half(
+        &self,
+        old: RevisionTree<'_>,
+        new: RevisionTree<'_>,
+        other: OtherHalf<'_>,
+        is_global: bool,
+    ) -> Result<(Findings, Report), Error> {
+        let policy = self.settings.validation.of(self.subcluster.name().as_str());
+        // The settings file in `global` is validated regardless of the policy.
+        if policy.is_off() && !is_global {
+            return Ok(Default::default());
+        }
+        let others = |commit| RevisionTree::of(other.repository, commit);
+        let trees = [(old, others(other.old)?), (new, others(other.new)?)].map(|(this, other)| {
+            if is_global { [Some(other), Some(this)] } else { [Some(this), Some(other)] }
+        });
+        let name = if is_global { other.subcluster.name() } else { self.subcluster.name() };
+        let change = self.store.checks.compare(name.as_str(), self.cluster, trees, None, policy)?;
+        let Some(SiteChange { mut report, files, .. }) = change else {
+            return Ok(Default::default());
+        };
+        // A subcluster's files can cause problems in those of `global`, whose policy may be more lenient.
+        let covers_global = !is_global && policy != self.settings.validation.of(GLOBAL);
+        report.diagnostics.retain(|found| covers_global || is_in_global(found) == is_global);
+        Ok((Findings::new(&report, &files), report))
+    }
+
+    /// Validates a change to `global` with each subcluster, because only their files determine how it is read. Adds
+    /// what is not yet `reported`. Problems in a subcluster's own files do not reject the change, because it may have
+    /// different administrators.
+    fn add_effects_on_subclusters(
+        &self,
+        globals: [RevisionTree<'_>; 2],
+        edited: Option<&[String]>,
+        reported: &Report,
+        findings: &mut Findings,
+    ) {
+        let identity = |it: &FileDiagnostic| {
+            (it.file.clone(), it.diagnostic.span, it.diagnostic.message.clone())
+        };
+        let is_global_error =
+            |it: &FileDiagnostic| is_in_global(it) && it.diagnostic.severity == Severity::Error;
+        let mut seen: HashSet<_> = reported.diagnostics.iter().map(identity).collect();
+        let (deadline, mut skipped) = (Instant::now() + MAX_EFFECTS_TIME, 0);
+        for (name, snapshot) in self.store.snapshots() {
+            let subcluster = self.store.get_if_open(name.as_str()).and_then(Result::ok);
+            let (Some(subcluster), Some(head)) = (subcluster, snapshot.head) else { continue };
+            let is_other_half = self.other_half.is_some_and(|half| *half.subcluster.name() == name);
+            let policy = self.settings.validation.of(name.as_str());
+            if name.as_str() == GLOBAL || is_other_half || policy.is_off() {
+                continue;
+            }
+            if Instant::now() > deadline {
+                skipped += 1;
+                continue;
+            }
+            let result: Result<(), Error> = subcluster.read(|repository| {
+                let own = RevisionTree::of(repository, head.commit)?;
+                let trees = globals.map(|global| [Some(own), Some(global)]);
+                let change = self.store.checks.compare(name.as_str(), self.cluster, trees, edited, policy)?;
+                let Some(SiteChange { before, after, files, mut report }) = change else {
+                    return Ok(());
+                };
+                // A subcluster's stricter policy must not block `global`.
+                let rejects = !findings.has_errors
+                    && report.diagnostics.iter().any(is_global_error)
+                    && validate_change(&before, &after, self.settings.validation.of(GLOBAL))
+                        .diagnostics
+                        .iter()
+                        .any(is_global_error);
+                if !rejects && findings.is_full() {
+                    return Ok(());
+                }
+                // Notes about `global` are dropped: a file that this subcluster does not read may be for another.
+                report.diagnostics.retain(|it| {
+                    !is_in_global(it)
+                        || it.diagnostic.severity != Severity::Note && seen.insert(identity(it))
+                        || rejects && is_global_error(it)
+                });
+                let mut effects = Findings { has_errors: rejects, ..Findings::default() };
+                if self.token.is_some_and(|token| !token.sees(name.as_str()))
+                    && redact(&mut report)
+                {
+                    effects.text = format!(
+                        "warning: the change causes problems in subcluster {name}, which this token may not read\n"
+                    );
+                }
+                effects.add_from(name.as_str(), Findings::new(&report, &files));
+                findings.add(effects);
+                Ok(())
+            });
+            // One subcluster, such as one with too many files, must not switch off the validation of `global`.
+            if let Err(error) = result {
+                tracing::warn!(subcluster = %name, "cannot validate a change to global with subcluster {name}: {error}");
+                let text =
+                    format!("warning: the change was not validated with subcluster {name}\n");
+                findings.add(Findings { text, ..Findings::default() });
+            }
+        }
+        if skipped > 0 {
+            let text = format!(
+                "warning: the change was not validated with {} because the time limit was reached\n",
+                counted(skipped, "subcluster")
+            );
+            findings.add(Findings { text, ..Findings::default() });
+        }
+    }
+
+    /// Warns about the rules that a change to `global` adds, if they are ambiguous or match nothing.
+    fn check_rules(&self, old: RevisionTree<'_>, new: RevisionTree<'_>) -> Result<Findings, Error> {
+        if !changed_paths(self.repository, old.tree, new.tree)?.iter().any(|it| it == SETTINGS_NAME)
+        {
+            return Ok(Findings::default());
+        }
+        let changed = settings_at(self.repository, self.new)?.settings;
+        let (mut before, mut after) = (RuleSurvey::new(self.settings), RuleSurvey::new(&changed));
+        if after.is_empty() {
+            return Ok(Findings::default());
+        }
+        let cache = &self.store.checks.analyses;
+        for name in self.store.names() {
+            let paths = match self.other_half.filter(|half| *half.subcluster.name() == name) {
+                _ if name.as_str() == GLOBAL => paths_of(new, cache)?,
+                Some(half) => paths_of(RevisionTree::of(half.repository, half.new)?, cache)?,
+                None => {
+                    let open = self.store.get_if_open(name.as_str()).and_then(Result::ok);
+                    let Some(subcluster) = open else { return Ok(Findings::default()) };
+                    let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);
+                    subcluster
+                        .read(|repository| paths_of(RevisionTree::of(repository, head)?, cache))?
+                }
+            };
+            before.add(name.as_str(), &paths);
+            after.add(name.as_str(), &paths);
+        }
+        let (known, mut diagnostics) = (before.warnings(), warnings_of(&after));
+        diagnostics.retain(|found| known.iter().all(|it| it.message != found.diagnostic.message));
+        Ok(Findings::new(&Report { diagnostics }, &SiteFiles::list(None, Some(new), cache)?))
+    }
+
+    /// Whether errors are ignored. A rollback may be urgent and must not be blocked.
+    fn is_exempt(&self, is_global: bool) -> Result<bool, Error> {
+        // The errors in `global` may come from the subcluster's half, so an unchanged `global` must not excuse them.
+        if let Some(own) = self.other_half.filter(|_| is_global)
+            && !is_rollback(own.subcluster, own.repository, own.new)?
+        {
+            return Ok(false);
+        }
+        is_rollback(self.subcluster, self.repository, self.new)
+    }
+}
+
+/// Whether the tree of `new` is identical to that of an earlier revision.
+fn is_rollback(subcluster: &Subcluster, repository: &Repository, new: Id) -> Result<bool, Error> {
+    let tree = RevisionTree::of(repository, new)?.tree;
+    let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
+    let earlier = (1..=newest).rev().take(MAX_ROLLBACK_SEARCH);
+    for commit in earlier.map_while(|number| subcluster.revision_commit(number)) {
+        if Some(repository.find_commit(commit)?.tree_id()) == tree {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Removes everything that can quote the files of a subcluster. Returns whether one of them had an error or a warning.
+fn redact(report: &mut Report) -> bool {
+    let has_problems = (report.diagnostics.iter())
+        .any(|it| !is_in_global(it) && it.diagnostic.severity != Severity::Note);
+    report.diagnostics.retain(is_in_global);
+    for FileDiagnostic { diagnostic, .. } in &mut report.diagnostics {
+        diagnostic.message = "the details need read access to this subcluster".into();
+        (diagnostic.help, diagnostic.related) = Default::default();
+    }
+    has_problems
+}
+
+fn is_in_global(found: &FileDiagnostic) -> bool {
+    found.file.starts_with("global/")
+}

@@ -1,0 +1,56 @@
+//! Validates a proposal for its reviewers. Its approval validates it again, and only that decides.
+
+use ecconfigd_policy::tokens::TokenLimits;
+use ecconfigd_repository::Error;
+use git2::Repository;
+
+use super::effective::MAX_WAIT;
+use super::{ClusterFacts, Findings, LiveChange, OtherHalf};
+use crate::proposals::{Review, base_of};
+use crate::{ConfigStore, active_settings};
+
+/// The problems that a proposal introduces, under the current settings. `token` is the API token that receives them.
+/// Blocks.
+///
+/// # Errors
+/// If a repository or the settings cannot be read.
+pub fn check_proposal(
+    store: &ConfigStore,
+    cluster: &dyn ClusterFacts,
+    review: &Review,
+    token: Option<TokenLimits<'_>>,
+) -> Result<Findings, Error> {
+    let active = active_settings(store)?;
+    let Some(_guard) = store.checks.summary_lock.try_lock_for(MAX_WAIT) else {
+        let text = "warning: the files were not validated because the server is busy\n".to_owned();
+        return Ok(Findings { text, ..Findings::default() });
+    };
+    let repositories = review.halves.iter().map(|it| Repository::open_bare(it.subcluster.path()));
+    let repositories = repositories.collect::<Result<Vec<_>, _>>()?;
+    let mut halves = Vec::new();
+    for (half, repository) in review.halves.iter().zip(&repositories) {
+        let (subcluster, new) = (&*half.subcluster, half.proposal.commit);
+        let old = base_of(subcluster, repository, &half.snapshot, new.into())?.into();
+        halves.push(OtherHalf { subcluster, repository, old, new });
+    }
+    let mut findings = Findings::default();
+    for (index, &OtherHalf { subcluster, repository, old, new }) in halves.iter().enumerate() {
+        let (settings, other_half) = (&active.settings, halves.get(1 - index).copied());
+        let change = LiveChange {
+            store,
+            settings,
+            subcluster,
+            repository,
+            old,
+            new,
+            other_half,
+            token,
+            cluster: Some(cluster),
+        };
+        findings.add(match change.check_settings()? {
+            Some(invalid) => invalid,
+            None => change.check().unwrap_or_else(|error| change.unchecked(&error)),
+        });
+    }
+    Ok(findings)
+}

@@ -1,0 +1,202 @@
+//! Keeps the last validated revision of each subcluster, which is usually the base of its next change.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use ecconfigd_evaluate::NodeProfile;
+use ecconfigd_momentum::config::Severity;
+use ecconfigd_repository::Error;
+use ecconfigd_settings::ValidationSettings;
+use ecconfigd_validation::{Report, Site, validate_change};
+use git2::Oid;
+use parking_lot::Mutex;
+
+use super::known_nodes::MAX_KNOWN_NODES;
+use super::site_files::{RevisionTree, SiteFiles};
+use super::{CheckCaches, ClusterFacts};
+
+/// Size limit of the cache of validated revisions, in bytes.
+pub const MAX_SITE_BYTES: usize = 14 << 20;
+
+/// The revisions of a subcluster and of `global` that make up a site.
+pub(super) type SiteTrees<'a> = [Option<RevisionTree<'a>>; 2];
+
+/// What a site is read from.
+#[derive(PartialEq, Eq)]
+struct SiteKey {
+    /// The root trees of the subcluster and of `global`.
+    trees: [Option<Oid>; 2],
+    nodes: Vec<NodeProfile>,
+}
+
+/// The sites, least recently validated first.
+#[derive(Default)]
+pub(super) struct SiteCache(Mutex<VecDeque<CachedSite>>);
+
+struct CachedSite {
+    subcluster: String,
+    key: SiteKey,
+    site: Arc<Site>,
+    bytes: usize,
+}
+
+impl SiteCache {
+    fn get(&self, key: &SiteKey) -> Option<Arc<Site>> {
+        self.0.lock().iter().find(|it| it.key == *key).map(|it| Arc::clone(&it.site))
+    }
+
+    /// Replaces the subcluster's site, and evicts others until the total fits into `max_bytes`.
+    fn insert(&self, subcluster: &str, key: SiteKey, site: Arc<Site>, max_bytes: usize) {
+        let bytes = size_of::<CachedSite>() + site.size();
+        // Freeing a large site takes milliseconds, so it happens after the lock is released.
+        let mut evicted = Vec::new();
+        let mut sites = self.0.lock();
+        let own = sites.iter().position(|it| it.subcluster == subcluster);
+        evicted.extend(own.and_then(|index| sites.remove(index)));
+        if bytes <= max_bytes {
+            sites.push_back(CachedSite { subcluster: subcluster.to_owned(), key, site, bytes });
+        }
+        let mut total: usize = sites.iter().map(|it| it.bytes).sum();
+        while total > max_bytes
+            && let Some(oldest) = sites.pop_front()
+        {
+            total -= oldest.bytes;
+            evicted.push(oldest);
+        }
+    }
+}
+
+/// A validated change to a site.
+pub(super) struct SiteChange<'a> {
+    pub(super) before: Arc<Site>,
+    pub(super) after: Arc<Site>,
+    /// The files after the change.
+    pub(super) files: SiteFiles<'a>,
+    pub(super) report: Report,
+}
+
+impl CheckCaches {
+    /// Validates a change with the same checks as `eccfg check`.
+    ///
+    /// `edited` lists the changed paths if the change neither adds nor removes one. A site depends only on the paths
+    /// and on the files that it analyzes. If none of those is edited, both sites are equal and the result is `None`.
+    ///
+    /// The files are checked for each registered node of the subcluster, and for the nodes that the directories suggest.
+    ///
+    /// # Errors
+    /// If a file cannot be read.
+    pub(super) fn compare<'a>(
+        &'a self,
+        subcluster: &str,
+        cluster: Option<&dyn ClusterFacts>,
+        trees: [SiteTrees<'a>; 2],
+        edited: Option<&[String]>,
+        policy: &ValidationSettings,
+    ) -> Result<Option<SiteChange<'a>>, Error> {
+        let compare_for =
+            |nodes: &[NodeProfile]| self.compare_for(subcluster, nodes, trees, edited, policy);
+        let Some(cluster) = cluster else { return compare_for(&[]) };
+        let names = cluster.registered_nodes(subcluster).into_iter().take(MAX_KNOWN_NODES);
+        let nodes: Vec<_> = names.map(|name| NodeProfile::new(&name, None, None)).collect();
+        let change = compare_for(&nodes)?;
+        let mut found = change.iter().flat_map(|change| &change.report.diagnostics);
+        if nodes.is_empty() || found.all(|found| found.diagnostic.severity == Severity::Note) {
+            return Ok(change);
+        }
+        // A node with its own search path may find what seems to be missing. Only the reports have that path, and
+        // collecting them takes too long to do for every change.
+        let mut reported = cluster.reported_profiles(subcluster);
+        let as_reported =
+            |node: &NodeProfile| reported.remove(&node.name).unwrap_or_else(|| Some(node.clone()));
+        let corrected: Vec<_> = nodes.iter().filter_map(as_reported).collect();
+        if corrected == nodes { Ok(change) } else { compare_for(&corrected) }
+    }
+
+    fn compare_for<'a>(
+        &'a self,
+        subcluster: &str,
+        nodes: &[NodeProfile],
+        [old, new]: [SiteTrees<'a>; 2],
+        edited: Option<&[String]>,
+        policy: &ValidationSettings,
+    ) -> Result<Option<SiteChange<'a>>, Error> {
+        let list = |[own, global]: SiteTrees<'a>| SiteFiles::list(own, global, &self.analyses);
+        let key = |trees: SiteTrees<'_>| SiteKey {
+            trees: trees.map(|revision| revision?.tree),
+            nodes: nodes.to_vec(),
+        };
+        let before = match self.sites.get(&key(old)) {
+            Some(site) => site,
+            None => Arc::new(Site::read_with_nodes(&list(old)?, nodes)?),
+        };
+        if edited.is_some_and(|paths| !paths.iter().any(|path| before.is_analyzed(path))) {
+            self.sites.insert(subcluster, key(new), before, MAX_SITE_BYTES);
+            return Ok(None);
+        }
+        let files = list(new)?;
+        let after = match self.sites.get(&key(new)) {
+            Some(site) => site,
+            None => Arc::new(Site::read_with_nodes(&files, nodes)?),
+        };
+        let report = validate_change(&before, &after, policy);
+        self.sites.insert(subcluster, key(new), Arc::clone(&after), MAX_SITE_BYTES);
+        Ok(Some(SiteChange { before, after, files, report }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ecconfigd_momentum::config::Code;
+    use git2::Repository;
+
+    use super::*;
+
+    const MAIN: (&str, &str) = ("ecelerity.conf", "include \"relay\"\ninclude \"limits.conf\"\n");
+
+    /// Writes a tree with these files in `default`.
+    fn trees<'a>(repository: &'a Repository, files: &[(&str, &str)]) -> SiteTrees<'a> {
+        let mut default = repository.treebuilder(None).unwrap();
+        for (name, text) in files {
+            default.insert(name, repository.blob(text.as_bytes()).unwrap(), 0o100644).unwrap();
+        }
+        let mut root = repository.treebuilder(None).unwrap();
+        root.insert("default", default.write().unwrap(), 0o040000).unwrap();
+        [Some(RevisionTree { repository, tree: Some(root.write().unwrap()) }), None]
+    }
+
+    #[test]
+    fn only_edits_of_files_that_are_not_analyzed_skip_the_checks() {
+        let dir = tempfile::tempdir().unwrap();
+        let repository = Repository::init_bare(dir.path()).unwrap();
+        let listener = "ESMTP_Listener { Listen \":25\" { Open_Relay = false } }";
+        let files = [MAIN, ("relay", listener), ("limits.conf", "#"), ("notes.txt", "a")];
+        let (caches, policy) = (CheckCaches::default(), ValidationSettings::default());
+        let codes = |name: &str, text: &str| {
+            let changed = [&files[..], &[(name, text)]].concat();
+            let sites = [trees(&repository, &files), trees(&repository, &changed)];
+            let edited = [format!("default/{name}")];
+            let change = caches.compare("west", None, sites, Some(&edited), &policy).unwrap()?;
+            Some(Vec::from_iter(change.report.diagnostics.iter().map(|it| it.diagnostic.code)))
+        };
+        assert_eq!(codes("notes.txt", "b"), None::<Vec<Code>>);
+        assert_eq!(codes("limits.conf", "# Why"), Some(vec![]));
+        assert!(!codes("relay", &listener.replace("false", "true")).unwrap().is_empty());
+    }
+
+    #[test]
+    fn keeps_one_site_for_each_subcluster_within_the_limit() {
+        let (cache, site) = (SiteCache::default(), Arc::new(Site::default()));
+        let limit = 2 * (size_of::<CachedSite>() + site.size());
+        let key = |number: u8| SiteKey {
+            trees: [Some(Oid::from_bytes(&[number; 20]).unwrap()), None],
+            nodes: Vec::new(),
+        };
+        let cached = || Vec::from_iter((1..=4).filter(|&it| cache.get(&key(it)).is_some()));
+        for (number, name) in [(1, "west"), (2, "east"), (3, "east")] {
+            cache.insert(name, key(number), Arc::clone(&site), limit);
+        }
+        assert_eq!(cached(), [1, 3]);
+        cache.insert("north", key(4), site, limit);
+        assert_eq!(cached(), [3, 4]);
+    }
+}

@@ -1,0 +1,138 @@
+//! A subcluster's files at one revision, combined with `global` as in a node's working copy.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::{GLOBAL, MAX_DEPTH};
+use ecconfigd_repository::{Error, Store};
+use ecconfigd_validation::{FileAnalysis, Files, Format};
+use git2::{ObjectType, Oid, Repository, Tree};
+
+use super::AnalysisCache;
+
+/// Maximum number of files in a subcluster and `global` combined.
+const MAX_FILES: usize = 50_000;
+/// The mode of a symbolic link in a tree.
+const LINK: i32 = 0o120000;
+
+#[derive(Clone, Copy)]
+pub(super) struct RevisionTree<'a> {
+    pub(super) repository: &'a Repository,
+    /// `None` before the first revision.
+    pub(super) tree: Option<Oid>,
+}
+
+impl<'a> RevisionTree<'a> {
+    /// A zero `commit` means that there is no revision yet.
+    pub(super) fn of(repository: &'a Repository, commit: Id) -> Result<Self, Error> {
+        let tree = match commit.is_zero() {
+            true => None,
+            false => Some(repository.find_commit(commit.into())?.tree_id()),
+        };
+        Ok(Self { repository, tree })
+    }
+}
+
+/// Calls `work` with the latest revision of `global`, if there is one.
+pub(super) fn with_global<T>(
+    store: &Store,
+    work: impl FnOnce(Option<RevisionTree<'_>>) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let global = store.get_if_open(GLOBAL).and_then(Result::ok);
+    let Some((global, head)) =
+        global.and_then(|global| Some((global.clone(), global.snapshot().head?)))
+    else {
+        return work(None);
+    };
+    global.read(|repository| work(Some(RevisionTree::of(repository, head.commit)?)))
+}
+
+/// The files, keyed by their paths in the working copy.
+pub(super) struct SiteFiles<'a> {
+    files: BTreeMap<String, File<'a>>,
+    cache: &'a AnalysisCache,
+}
+
+#[derive(Clone)]
+struct File<'a> {
+    repository: &'a Repository,
+    /// `None` for a symlink. Its target is validated at its own path.
+    blob: Option<Oid>,
+}
+
+impl<'a> SiteFiles<'a> {
+    /// Lists the files, with the files from `global` under `global/`.
+    ///
+    /// # Errors
+    /// If a directory cannot be read, or there are too many files.
+    pub(super) fn list(
+        own: Option<RevisionTree<'a>>,
+        global: Option<RevisionTree<'a>>,
+        cache: &'a AnalysisCache,
+    ) -> Result<Self, Error> {
+        let mut site = Self { files: BTreeMap::new(), cache };
+        for (part, dir) in [(own, String::new()), (global, format!("{GLOBAL}/"))] {
+            if let Some(RevisionTree { repository, tree: Some(tree) }) = part {
+                site.add(repository, &repository.find_tree(tree)?, &dir, MAX_DEPTH)?;
+            }
+        }
+        Ok(site)
+    }
+
+    fn add(
+        &mut self,
+        repository: &'a Repository,
+        tree: &Tree<'_>,
+        dir: &str,
+        depth: usize,
+    ) -> Result<(), Error> {
+        for entry in tree.iter() {
+            let path = format!("{dir}{}", String::from_utf8_lossy(entry.name_bytes()));
+            if entry.kind() == Some(ObjectType::Tree) {
+                if let Some(depth) = depth.checked_sub(1) {
+                    let tree = repository.find_tree(entry.id())?;
+                    self.add(repository, &tree, &format!("{path}/"), depth)?;
+                }
+                continue;
+            }
+            if self.files.len() == MAX_FILES {
+                return Err(Error::BadRef(format!(
+                    "the subcluster and global together have more than {MAX_FILES} files"
+                )));
+            }
+            let blob = (entry.filemode_raw() != LINK).then(|| entry.id());
+            self.files.insert(path, File { repository, blob });
+        }
+        Ok(())
+    }
+
+    /// A copy in which these paths have the versions of `source`, or are removed.
+    pub(super) fn with_versions(&self, mut source: Self, paths: &[String]) -> Self {
+        let mut files = self.files.clone();
+        paths.iter().for_each(|path| _ = files.remove(path));
+        files.extend(paths.iter().filter_map(|path| source.files.remove_entry(path)));
+        Self { files, cache: self.cache }
+    }
+
+    pub(super) fn content(&self, path: &str) -> Option<Vec<u8>> {
+        let File { repository, blob } = self.files.get(path)?;
+        Some(repository.find_blob((*blob)?).ok()?.content().to_owned())
+    }
+}
+
+impl Files for SiteFiles<'_> {
+    fn paths(&self) -> Vec<String> {
+        self.files.keys().cloned().collect()
+    }
+
+    fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {
+        match self.files.get(path) {
+            Some(File { repository, blob: Some(blob) }) => {
+                self.cache.get(format, repository, *blob).map_err(io::Error::other)
+            }
+            _ => Ok(Arc::default()),
+        }
+    }
+}

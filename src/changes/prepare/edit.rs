@@ -1,0 +1,84 @@
+//! Creates commits for users who have no working copy.
+
+use std::path::Path;
+
+use ecconfigd_api::FileOperation;
+use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_repository::{
+    Author, BOOT, Error, Quarantine, Subcluster, browse, new_objects, signature,
+};
+use git2::{ObjectType, Oid, Repository};
+
+use super::{MergedFile, file_operations};
+
+/// The files of a new revision.
+#[derive(Clone, Copy)]
+pub enum NewFiles<'a> {
+    /// Applies these operations in order.
+    Edited(&'a [FileOperation]),
+    /// Applies the result of a revert or a cherry-pick.
+    Merged(&'a [MergedFile]),
+    /// Restores the tree of this revision.
+    FromRevision(u64),
+}
+
+/// Prepares a commit on top of revision `parent`, or the first revision if that is 0. Returns `None` if the commit
+/// would change nothing. Blocks.
+///
+/// # Errors
+/// [`Error::BadPack`] or [`Error::BadRef`] if an operation is malformed or impossible, or another error if an object
+/// cannot be read or written.
+pub fn commit(
+    subcluster: &Subcluster,
+    parent: u64,
+    files: NewFiles<'_>,
+    (author, message): (&Author, &str),
+    spool_dir: &Path,
+) -> Result<Option<(RefCommand, Quarantine)>, Error> {
+    let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
+    let old = (parent > 0).then(|| browse::commit_of(subcluster, parent)).transpose()?;
+    let parent = old.map(|id| repository.find_commit(id)).transpose()?;
+    let before = match &parent {
+        Some(parent) => parent.tree()?,
+        None => repository.find_tree(repository.treebuilder(None)?.write()?)?,
+    };
+    let tree = match files {
+        NewFiles::FromRevision(revision) => {
+            repository.find_commit(browse::commit_of(subcluster, revision)?)?.tree_id()
+        }
+        NewFiles::Merged(files) => file_operations::replace(&repository, &before, files)?,
+        NewFiles::Edited(operations) => file_operations::apply(&repository, &before, operations)?,
+    };
+    if tree == before.id() {
+        return Ok(None);
+    }
+    let (who, tree) = (signature(author)?, repository.find_tree(tree)?);
+    let commit = repository.commit(None, &who, &who, message, &tree, &Vec::from_iter(&parent))?;
+    let boot =
+        RefCommand { name: BOOT.into(), old: old.map_or(Id::ZERO, Id::from), new: commit.into() };
+    Ok(Some((boot, new_objects::quarantine(subcluster, &repository, commit, old, spool_dir)?)))
+}
+
+/// An ID that is equal for commits with the same parents, files, author's name and message. Unlike the commit's ID, it
+/// does not depend on when and from where the change was requested, so it identifies a retry. Blocks.
+///
+/// # Errors
+/// If the commit is in neither the subcluster nor the quarantine.
+pub fn change_id(
+    subcluster: &Subcluster,
+    quarantine: Option<&Quarantine>,
+    commit: Id,
+) -> Result<Id, Error> {
+    let read = |repository: &Repository| {
+        let commit = repository.find_commit(commit.into())?;
+        let ids = commit.parent_ids().chain([commit.tree_id()]);
+        let ids: String = ids.map(|id| id.to_string()).collect();
+        let author = commit.author();
+        let parts = [ids.as_bytes(), author.name_bytes(), commit.message_raw_bytes()];
+        Ok(Oid::hash_object(ObjectType::Blob, &parts.join(&b'\n'))?.into())
+    };
+    match quarantine {
+        Some(quarantine) => read(&quarantine.repository(subcluster)?),
+        None => subcluster.read(read),
+    }
+}

@@ -1,0 +1,41 @@
+//! Changes that the server creates without a push. Each yields quarantined objects and ref updates, which then take
+//! the same path through the log as a push.
+
+mod copy;
+mod edit;
+mod file_operations;
+mod first_revision;
+mod imported_history;
+mod merge;
+mod overlay;
+mod pick;
+mod rebase;
+mod saved_files;
+
+pub use self::copy::{copy, restore};
+pub use self::edit::{NewFiles, change_id, commit};
+pub(crate) use self::first_revision::template_tree;
+pub use self::first_revision::{from_templates, is_from_templates, without_files, without_history};
+pub use self::imported_history::{ImportedHistory, import};
+pub use self::merge::merge;
+pub use self::overlay::{OverlaidSecrets, overlay};
+pub use self::pick::{MergedFile, MergedRevision, PickedSecrets, cherry_pick, revert_revision};
+pub use self::rebase::rebase;
+pub use self::saved_files::{SavedFile, saved_files};
+use ecconfigd_repository::{Quarantine, RefUpdate};
+use ecconfigd_state::RefTransaction;
+
+/// A change that is ready to be proposed.
+pub struct PreparedChange {
+    /// The ref updates.
+    pub change: RefTransaction,
+    /// The new objects.
+    pub quarantine: Quarantine,
+}
+
+impl PreparedChange {
+    pub(crate) fn new(updates: Vec<RefUpdate>, quarantine: Quarantine) -> Self {
+        let pack = quarantine.pack().map(str::to_owned);
+        Self { change: RefTransaction { updates, pack, ..Default::default() }, quarantine }
+    }
+}

@@ -1,0 +1,226 @@
+//! Collects the paths and signatures that [`ecconfigd_policy`] needs to authorize a change to the live configuration.
+
+use std::collections::BTreeSet;
+
+use ecconfigd_git::commit_signature::{CommitSignature, signed_payload};
+use ecconfigd_git::protocol::Id;
+use ecconfigd_policy::{ConfigChange, NewSubcluster, PolicyRejection};
+use ecconfigd_repository::{
+    Error, Quarantine, Subcluster, SubclusterName, changed_between, changed_paths, new_objects,
+    newest_removal,
+};
+use ecconfigd_settings::ActiveSettings;
+use ecconfigd_state::Origin;
+use git2::{ObjectType, Oid, Repository};
+
+use crate::prepare::template_tree;
+use crate::settings::global_head;
+use crate::{ConfigStore, PreparedChange, active_settings};
+
+/// Maximum number of commits in a push when each commit is authorized individually.
+const MAX_COMMITS: usize = 1_000;
+
+/// Returns the rejection if the change is not authorized. `live` is the current revision, or zero, and `paths` is the
+/// net change.
+pub(super) fn check(
+    store: &ConfigStore,
+    repository: &Repository,
+    active: &ActiveSettings,
+    change: &ConfigChange<'_>,
+    live: Oid,
+    paths: &[String],
+) -> Result<Option<PolicyRejection>, Error> {
+    if change.must_append_revisions(active) {
+        let appended = appended_revisions(repository, live, change.commit.into())?;
+        if let Err(rejection) = change.authorize_revisions(appended) {
+            return Ok(Some(rejection));
+        }
+    }
+    let paths = match change.authorizes_each_commit(active) {
+        true => &touched_paths(repository, live, change.commit.into())?,
+        false => paths,
+    };
+    let signed =
+        change.signed_commit(&active.settings).map(|tip| new_commits(repository, live, tip.into()));
+    let signed = signed.transpose()?.into_iter().flatten();
+    let signatures = signed.map(|commit| (commit.into(), CommitSignature::of(repository, commit)));
+    if let Err(rejection) = change.authorize(active, paths, signatures) {
+        return Ok(Some(rejection));
+    }
+    let is_reused =
+        change.needs_new_signature(&active.settings) && is_reused(store, repository, change)?;
+    Ok(is_reused.then_some(PolicyRejection::ReusedSignature { commit: change.commit }))
+}
+
+/// Whether the commit was signed for something else. A repeated push does not count.
+fn is_reused(
+    store: &ConfigStore,
+    repository: &Repository,
+    change: &ConfigChange<'_>,
+) -> Result<bool, Error> {
+    let own = store.get(change.subcluster)?;
+    let is_head = own.snapshot().head.is_some_and(|head| head.commit == change.commit);
+    if is_head || own.revision_of(change.commit).is_some() {
+        return Ok(false);
+    }
+    Ok(SignedCommit::read(repository, change.commit)?.is_stored(store))
+}
+
+/// Whether any subcluster has this pushed commit, or another one with the same signed payload, even if its branch has
+/// been deleted. Blocks.
+///
+/// # Errors
+/// If the pushed commit cannot be read.
+pub fn is_signed_payload_stored(
+    store: &ConfigStore,
+    subcluster: &Subcluster,
+    quarantine: Option<&Quarantine>,
+    commit: Id,
+) -> Result<bool, Error> {
+    let signed = match quarantine {
+        Some(quarantine) => SignedCommit::read(&quarantine.repository(subcluster)?, commit)?,
+        None => subcluster.read(|repository| SignedCommit::read(repository, commit))?,
+    };
+    Ok(signed.is_stored(store))
+}
+
+struct SignedCommit {
+    id: Oid,
+    tree: Oid,
+    /// `None` if the commit turns out to have no signature.
+    payload: Option<Vec<u8>>,
+}
+
+impl SignedCommit {
+    fn read(repository: &Repository, commit: Id) -> Result<Self, Error> {
+        let id = Oid::from(commit);
+        let tree = repository.find_commit(id)?.tree_id();
+        let payload = signed_payload(repository.odb()?.read(id)?.data());
+        Ok(Self { id, tree, payload })
+    }
+
+    fn is_stored(&self, store: &ConfigStore) -> bool {
+        // An unreadable subcluster must not block the commits to all others.
+        let has_payload = |subcluster: &Subcluster| {
+            subcluster.read(|repository| self.is_in(repository)).unwrap_or(false)
+        };
+        store.opened_subclusters().iter().any(|subcluster| has_payload(subcluster))
+    }
+
+    fn is_in(&self, repository: &Repository) -> Result<bool, Error> {
+        let odb = repository.odb()?;
+        if odb.exists(self.id) {
+            return Ok(true);
+        }
+        // The payload names the tree, and most commits have a new one, which spares them the search.
+        if self.payload.is_none() || !odb.exists(self.tree) {
+            return Ok(false);
+        }
+        // A walk from the references would miss the commits of deleted branches.
+        let mut objects = Vec::new();
+        odb.foreach(|id| {
+            objects.push(*id);
+            true
+        })?;
+        for id in objects {
+            let (_, kind) = odb.read_header(id)?;
+            if kind == ObjectType::Commit && signed_payload(odb.read(id)?.data()) == self.payload {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// Returns the rejection if `account` may not create this subcluster. Otherwise, records in `prepared` which settings
+/// have authorized it. Blocks.
+///
+/// # Errors
+/// If the settings or the prepared history cannot be read.
+pub fn authorize_creation(
+    store: &ConfigStore,
+    name: &SubclusterName,
+    account: &str,
+    prepared: &mut PreparedChange,
+) -> Result<Option<PolicyRejection>, Error> {
+    prepared.change.authorized_at = global_head(store);
+    let active = active_settings(store)?;
+    let copied_from = match &prepared.change.origin {
+        Some(Origin::CopiedFrom(original)) => Some(original.as_str()),
+        _ => None,
+    };
+    let was_deleted = newest_removal(store, name).is_some();
+    let new = NewSubcluster { name: name.as_str(), account, copied_from, was_deleted };
+    let paths = match prepared.change.boot().filter(|_| new.needs_paths(&active)) {
+        Some(boot) => {
+            let repository = new_objects::in_memory(prepared.quarantine.standalone_repository()?)?;
+            changed_since_templates(&repository, name, boot.new.into())?
+        }
+        None => Vec::new(),
+    };
+    Ok(new.authorize(&active, &paths).err())
+}
+
+/// The files that differ from the templates in any revision up to `tip`.
+fn changed_since_templates(
+    repository: &Repository,
+    name: &SubclusterName,
+    tip: Oid,
+) -> Result<Vec<String>, Error> {
+    let (mut paths, mut commit) = (BTreeSet::new(), repository.find_commit(tip)?);
+    while commit.parent_count() > 0 {
+        let parent = commit.parent(0)?;
+        paths.extend(changed_between(repository, parent.id(), commit.id())?);
+        commit = parent;
+    }
+    let templates = template_tree(repository, name)?;
+    paths.extend(changed_paths(repository, Some(templates), Some(commit.tree_id()))?);
+    Ok(paths.into_iter().collect())
+}
+
+/// The length of the first-parent path from `tip` to `live`, or `None` if there is no such path.
+fn appended_revisions(
+    repository: &Repository,
+    live: Oid,
+    tip: Oid,
+) -> Result<Option<usize>, Error> {
+    let mut commit = tip;
+    for count in 0..=MAX_COMMITS {
+        if commit == live {
+            return Ok(Some(count));
+        }
+        if commit.is_zero() {
+            return Ok(None);
+        }
+        commit = repository.find_commit(commit)?.parent_ids().next().unwrap_or(Oid::ZERO_SHA1);
+    }
+    // Either the push has too many commits, which this reports, or the path has passed `live`.
+    new_commits(repository, live, tip).map(|_| None)
+}
+
+/// The files that any of the new commits changes.
+fn touched_paths(repository: &Repository, live: Oid, tip: Oid) -> Result<Vec<String>, Error> {
+    let mut paths = BTreeSet::new();
+    for commit in new_commits(repository, live, tip)? {
+        let parents: Vec<Oid> = repository.find_commit(commit)?.parent_ids().collect();
+        for parent in if parents.is_empty() { vec![Oid::ZERO_SHA1] } else { parents } {
+            paths.extend(changed_between(repository, parent, commit)?);
+        }
+    }
+    Ok(paths.into_iter().collect())
+}
+
+fn new_commits(repository: &Repository, live: Oid, tip: Oid) -> Result<Vec<Oid>, Error> {
+    let mut walk = repository.revwalk()?;
+    walk.push(tip)?;
+    if !live.is_zero() {
+        walk.hide(live)?;
+    }
+    let commits: Vec<Oid> = walk.take(MAX_COMMITS + 1).collect::<Result<_, _>>()?;
+    match commits.len() > MAX_COMMITS {
+        true => {
+            Err(Error::BadPack(format!("too many commits; push at most {MAX_COMMITS} at a time")))
+        }
+        false => Ok(commits),
+    }
+}

@@ -1,0 +1,219 @@
+//! The fsck and connectivity checks for the commits, trees and blobs of a push.
+//!
+//! Checks for files that nodes cannot check out belong in [`NewObjects::check_file`], which is called once per new
+//! file. Checks of the mail server's configuration belong in [`ecconfigd_validation`].
+
+use std::collections::HashSet;
+
+use ecconfigd_git::protocol::RefCommand;
+use ecconfigd_momentum::{GLOBAL, checkout_obstacle, is_subversion_metadata};
+use ecconfigd_repository::tree_walk::TreeVisitor;
+use ecconfigd_repository::{Error, Snapshot, tree_walk};
+use git2::{ObjectType, Odb, Oid, Repository, Tag, Tree, TreeEntry};
+
+use super::tree_rules::{LINK, TreeRules, reject_path};
+use super::{attributes, headers};
+
+/// Maximum size of a commit or tag, in bytes. Every request for a revision reads its commit.
+const MAX_HEADER: usize = 1 << 20;
+
+/// Maximum size of a symlink or `.gitattributes`, in bytes. Both are read into memory.
+pub(super) const MAX_CHECKED_FILE: usize = 1 << 20;
+
+/// The push to check. `repository` includes the quarantined objects.
+pub(super) struct PushedContent<'a> {
+    pub(super) repository: &'a Repository,
+    pub(super) snapshot: &'a Snapshot,
+    pub(super) subcluster: &'a str,
+    /// Returns false once the client has disconnected.
+    pub(super) should_continue: &'a dyn Fn() -> bool,
+}
+
+impl PushedContent<'_> {
+    /// Checks every commit that is reachable from `tip` but not from an existing ref. Its parents, trees and blobs
+    /// must exist, and nodes must be able to check it out.
+    ///
+    /// # Errors
+    /// [`Error::BadPack`] with a reason for the client.
+    pub(super) fn check(&self, tip: Oid) -> Result<(), Error> {
+        self.check_all(&[tip])
+    }
+
+    /// Like [`Self::check`] for several tips. Shared history is checked once.
+    pub(super) fn check_all(&self, tips: &[Oid]) -> Result<(), Error> {
+        let mut seen = tree_walk::Seen::new();
+        let mut objects = NewObjects {
+            odb: self.repository.odb()?,
+            rules: TreeRules::new(self.repository)?,
+            should_continue: self.should_continue,
+        };
+        for commit in self.new_commits(tips)? {
+            self.check_header(commit, headers::check_commit)?;
+            let commit = self.repository.find_commit(commit)?;
+            let parents = commit.parents().map(|parent| parent.tree_id()).collect::<Vec<_>>();
+            if parents.len() != commit.parent_count() {
+                return Err(Error::BadPack("missing parent commit".into()));
+            }
+            tree_walk::walk_new(
+                self.repository,
+                commit.tree_id(),
+                &parents,
+                &mut seen,
+                &mut objects,
+            )?;
+            objects.rules.check_extent(commit.tree_id())?;
+        }
+        Ok(())
+    }
+
+    /// Checks all commands in one walk and returns their tips. On failure it returns no tips, so that each command is
+    /// checked separately and only the offending ref is rejected.
+    pub(super) fn check_batch(&self, commands: &[RefCommand]) -> HashSet<Oid> {
+        if commands.len() < 2 {
+            return HashSet::new();
+        }
+        let tip = |command: &RefCommand| {
+            self.repository.find_object(command.new.into(), None)?.peel_to_commit()
+        };
+        let tips: Vec<Oid> = commands
+            .iter()
+            .filter(|command| !command.new.is_zero())
+            .flat_map(tip)
+            .map(|commit| commit.id())
+            .collect();
+        self.check_all(&tips).map(|()| tips.into_iter().collect()).unwrap_or_default()
+    }
+
+    /// Checks that nodes can check out `tip` next to `global`, even if its objects were first pushed to another branch,
+    /// and that it adds or modifies nothing in `.svn`. Existing `.svn` entries may stay or be deleted.
+    ///
+    /// # Errors
+    /// Same as [`PushedContent::check`].
+    pub(super) fn check_live(&self, tip: Oid, changed: &[String]) -> Result<(), Error> {
+        let tree = self.repository.find_commit(tip)?.tree()?;
+        let mut metadata = changed.iter().filter(|path| is_subversion_metadata(path.as_bytes()));
+        if let Some(path) = metadata.find(|path| tree.get_path(path.as_ref()).is_ok()) {
+            let reason = "is Subversion metadata; remove .svn from the commit";
+            return Err(reject_path(path.as_bytes(), reason));
+        }
+        for entry in tree.iter() {
+            let name = entry.name_bytes();
+            if let Some(reason) = checkout_obstacle(self.subcluster, name, None) {
+                return Err(reject_path(name, reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a tag and the tags that it points to.
+    ///
+    /// # Errors
+    /// Same as [`PushedContent::check`].
+    pub(super) fn check_tags(&self, mut next: Option<Tag<'_>>) -> Result<(), Error> {
+        while let Some(tag) = next {
+            self.check_header(tag.id(), headers::check_tag)?;
+            next = tag.target()?.into_tag().ok();
+        }
+        Ok(())
+    }
+
+    /// The commits that are not yet reachable from any ref, parents first.
+    fn new_commits(&self, tips: &[Oid]) -> Result<Vec<Oid>, Error> {
+        let is_ref_tip = |id: Oid| self.snapshot.commits().any(|existing| existing == id);
+        // Most pushes contain a single commit, which needs no history walk.
+        if let [tip] = *tips
+            && let commit = self.repository.find_commit(tip)?
+            && !is_ref_tip(tip)
+            && commit.parent_count() > 0
+            && commit.parent_ids().all(is_ref_tip)
+        {
+            return Ok(vec![tip]);
+        }
+        let mut walk = self.repository.revwalk()?;
+        walk.set_sorting(tree_walk::PARENTS_FIRST)?;
+        tips.iter().try_for_each(|tip| walk.push(*tip))?;
+        for commit in self.snapshot.commits() {
+            // This fails for a tag that does not peel to a commit.
+            let _ = walk.hide(commit);
+        }
+        Ok(walk.collect::<Result<_, _>>()?)
+    }
+
+    fn check_header(
+        &self,
+        id: Oid,
+        check: fn(&[u8]) -> Result<(), &'static str>,
+    ) -> Result<(), Error> {
+        if !(self.should_continue)() {
+            return Err(Error::Cancelled);
+        }
+        let odb = self.repository.odb()?;
+        let (length, kind) = odb.read_header(id)?;
+        if length > MAX_HEADER {
+            return Err(Error::BadPack(format!(
+                "{kind} {id} is too large ({length} bytes, limit {MAX_HEADER})"
+            )));
+        }
+        let object = odb.read(id)?;
+        check(object.data())
+            .map_err(|reason| Error::BadPack(format!("{} {id} {reason}", object.kind())))
+    }
+}
+
+/// Checks each new tree and blob once.
+struct NewObjects<'a> {
+    odb: Odb<'a>,
+    rules: TreeRules<'a>,
+    should_continue: &'a dyn Fn() -> bool,
+}
+
+impl NewObjects<'_> {
+    /// Checks a new file or symlink.
+    fn check_file(&self, file: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {
+        let length = match self.odb.read_header(file.id()) {
+            Ok((length, ObjectType::Blob)) => length,
+            Ok(_) => return Err(reject_path(path, "has a file mode but is not a blob")),
+            Err(_) => return Err(reject_path(path, "is missing from the push")),
+        };
+        let is_link = file.filemode_raw() == LINK;
+        if !self.is_special(file) {
+            return Ok(());
+        }
+        if length > MAX_CHECKED_FILE {
+            return Err(reject_path(
+                path,
+                "is larger than 1 MiB, the limit for symlinks and .gitattributes",
+            ));
+        }
+        let object = self.odb.read(file.id())?;
+        if !is_link {
+            return attributes::check(object.data()).map_err(|reason| reject_path(path, &reason));
+        }
+        // The location matters only on the live branch: see `check_live`.
+        match checkout_obstacle(GLOBAL, path, Some(object.data())) {
+            Some(reason) => Err(reject_path(path, reason)),
+            None => Ok(()),
+        }
+    }
+}
+
+impl TreeVisitor for NewObjects<'_> {
+    fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
+        match (self.should_continue)() {
+            true => self.rules.check(tree, path),
+            false => Err(Error::Cancelled),
+        }
+    }
+
+    fn is_special(&self, file: &TreeEntry<'_>) -> bool {
+        file.filemode_raw() == LINK || file.name_bytes() == b".gitattributes"
+    }
+
+    fn repeated_tree(&mut self) {
+        self.rules.mark_shared_tree();
+    }
+
+    fn file(&mut self, file: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {
+        self.check_file(file, path)
+    }
+}

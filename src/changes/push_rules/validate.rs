@@ -1,0 +1,408 @@
+//! Authorizes and validates a push. Each ref is accepted or rejected separately.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_policy::roles::PushRights;
+use ecconfigd_policy::tokens::TokenLimits;
+use ecconfigd_policy::{ChangeSource, ConfigChange, PolicyRejection};
+use ecconfigd_repository::{
+    BOOT, Error, Quarantine, RUNNING, Subcluster, changed_between, ref_names,
+};
+use ecconfigd_settings::ActiveSettings;
+use git2::{ErrorClass, ObjectType, Oid, Repository};
+
+use super::commit_rules;
+use super::content::PushedContent;
+use super::fast_forward;
+use super::other_authors::OtherAuthorRevisions;
+use crate::checks::{LiveChange, OtherHalf};
+use crate::proposals::{APPROVALS, ProposalRefs, base_of, is_proposal_name};
+use crate::settings::global_head;
+use crate::{ConfigStore, Findings, active_settings};
+
+/// Maximum number of changed paths that are listed for the log.
+const MAX_PATHS: usize = 20;
+
+/// The account that is pushing.
+#[derive(Clone, Copy, Debug)]
+pub struct Pusher<'a> {
+    /// The account name.
+    pub account: &'a str,
+    /// The limits of the API token that the account pushes with.
+    pub token: Option<TokenLimits<'a>>,
+    /// Which refs the account may update.
+    pub rights: PushRights<'a>,
+    /// The reason given for deploying the change despite validation errors.
+    pub force_invalid: Option<&'a str>,
+    /// Where the commits come from.
+    pub source: ChangeSource<'a>,
+    /// The cluster to validate the change against, if there is one.
+    pub cluster: Option<&'a dyn crate::ClusterFacts>,
+}
+
+/// The result of [`validate_push`].
+#[derive(Debug, Default)]
+pub struct PushValidation {
+    /// One verdict per command, in order.
+    pub verdicts: Vec<Verdict>,
+    /// Diagnostics for the new files, if the live configuration changes.
+    pub findings: Findings,
+    /// The reason given, if validation errors were overridden.
+    pub forced: Option<String>,
+    /// See [`ecconfigd_state::RefTransaction::authorized_at`].
+    pub authorized_at: Option<Id>,
+}
+
+impl PushValidation {
+    /// Whether any command is rejected.
+    pub fn has_rejection(&self) -> bool {
+        self.verdicts.iter().any(|verdict| matches!(verdict, Verdict::Rejected(_)))
+    }
+}
+
+/// The decision for one ref.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The update is accepted.
+    Allowed {
+        /// The first few changed paths, for `boot`, `running` and proposals.
+        paths: Vec<String>,
+        /// The number of changed paths that are not listed.
+        more: usize,
+        /// New revisions whose author is not the pushing account.
+        other_authors: OtherAuthorRevisions,
+    },
+    /// The update is rejected. The reason is shown to the client.
+    Rejected(Problem),
+}
+
+/// Authorizes and validates each command of a push, using the quarantined objects. `should_continue` returns false once
+/// the client has disconnected.
+///
+/// # Errors
+/// [`Error::Cancelled`] if the client disconnects, or another error if the repository cannot be read.
+pub fn validate_push(
+    store: &ConfigStore,
+    subcluster: &Subcluster,
+    quarantine: Option<&Quarantine>,
+    commands: &[RefCommand],
+    pusher: Pusher<'_>,
+    should_continue: &dyn Fn() -> bool,
+) -> Result<PushValidation, Error> {
+    let snapshot = subcluster.snapshot();
+    let authorized_at =
+        commands.iter().any(targets_live_config).then(|| global_head(store)).flatten();
+    let active = &if commands.iter().any(targets_live_config) {
+        active_settings(store)?
+    } else {
+        Arc::default()
+    };
+    let validate_commands = |repository: &Repository| {
+        let name = subcluster.name().as_str();
+        let content =
+            PushedContent { repository, snapshot: &snapshot, subcluster: name, should_continue };
+        let checked = match pusher.rights {
+            PushRights::All => content.check_batch(commands),
+            _ => HashSet::new(),
+        };
+        let validator =
+            PushValidator { store, repository, subcluster, content, checked, pusher, active };
+        let mut names = HashSet::new();
+        let verdicts = commands.iter().map(|command| match names.insert(&command.name) {
+            true => validator.validate_command(command),
+            false => reject("duplicate ref in push"),
+        });
+        let verdicts = verdicts.collect::<Result<_, _>>()?;
+        let mut validation = PushValidation { verdicts, authorized_at, ..Default::default() };
+        validator.check_files(commands, None, &mut validation)?;
+        Ok(validation)
+    };
+    match quarantine {
+        Some(quarantine) => validate_commands(&quarantine.repository(subcluster)?),
+        None => subcluster.read(validate_commands),
+    }
+}
+
+/// The update of `boot` or a proposal in a subcluster or in `global`, as one of two that are committed together.
+#[derive(Clone, Copy)]
+pub struct JointHalf<'a> {
+    /// The subcluster to update.
+    pub subcluster: &'a Subcluster,
+    /// The new objects, if there are any.
+    pub quarantine: Option<&'a Quarantine>,
+    /// The update.
+    pub command: &'a RefCommand,
+    /// Who pushes it.
+    pub pusher: Pusher<'a>,
+}
+
+/// Like [`validate_push`] for a subcluster and `global` together. The files of each half are validated with the new
+/// files of the other. The current settings apply to both.
+///
+/// # Errors
+/// Same as [`validate_push`].
+pub fn validate_joint_push(
+    store: &ConfigStore,
+    halves: [JointHalf<'_>; 2],
+    should_continue: &dyn Fn() -> bool,
+) -> Result<[PushValidation; 2], Error> {
+    let authorized_at = global_head(store);
+    let active = &*active_settings(store)?;
+    let snapshots = halves.map(|half| half.subcluster.snapshot());
+    let [first, second] = halves.map(|half| match half.quarantine {
+        Some(quarantine) => quarantine.repository(half.subcluster),
+        None => Ok(Repository::open_bare(half.subcluster.path())?),
+    });
+    let repositories = [first?, second?];
+    let validators = [0, 1].map(|half| {
+        let JointHalf { subcluster, pusher, .. } = halves[half];
+        let (repository, snapshot) = (&repositories[half], &*snapshots[half]);
+        let name = subcluster.name().as_str();
+        let content = PushedContent { repository, snapshot, subcluster: name, should_continue };
+        let checked = HashSet::new();
+        PushValidator { store, repository, subcluster, content, checked, pusher, active }
+    });
+    let [first, second] =
+        [0, 1].map(|half| validators[half].validate_command(halves[half].command));
+    let mut validations = [first?, second?].map(|verdict| PushValidation {
+        verdicts: vec![verdict],
+        authorized_at,
+        ..Default::default()
+    });
+    // The trees of a rejected half may be unsafe to read.
+    if validations.iter().any(PushValidation::has_rejection) {
+        return Ok(validations);
+    }
+    for (half, other) in [(0, 1), (1, 0)] {
+        let JointHalf { subcluster, command, .. } = halves[other];
+        let (old, new) = (validators[other].before(command)?.into(), command.new);
+        let other = OtherHalf { subcluster, repository: &repositories[other], old, new };
+        let commands = std::slice::from_ref(halves[half].command);
+        validators[half].check_files(commands, Some(other), &mut validations[half])?;
+    }
+    Ok(validations)
+}
+
+/// Whether a command changes the live configuration or proposes a change to it.
+fn targets_live_config(command: &RefCommand) -> bool {
+    !command.new.is_zero() && (command.name == BOOT || command.name.starts_with(PROPOSALS))
+}
+
+/// Whether libgit2 failed because an object is invalid.
+fn is_unreadable(error: &git2::Error) -> bool {
+    use ErrorClass::{Invalid, Object, Tag, Tree};
+    matches!(error.class(), Invalid | Object | Tag | Tree)
+}
+
+struct PushValidator<'a> {
+    store: &'a ConfigStore,
+    repository: &'a Repository,
+    subcluster: &'a Subcluster,
+    content: PushedContent<'a>,
+    /// Tips that have already passed the content checks.
+    checked: HashSet<Oid>,
+    /// The default settings, unless a command targets the live configuration.
+    active: &'a ActiveSettings,
+    pusher: Pusher<'a>,
+}
+
+fn reject(reason: impl Into<String>) -> Result<Verdict, Error> {
+    Ok(Verdict::Rejected(Problem::new(ErrorCode::Rejected, reason)))
+}
+
+impl PushValidator<'_> {
+    fn validate_command(&self, command: &RefCommand) -> Result<Verdict, Error> {
+        let name = command.name.as_str();
+        if !ref_names::is_allowed(name) {
+            return reject("only branches and tags can be pushed");
+        }
+        if !ref_names::is_valid(name) {
+            return reject("invalid ref name");
+        }
+        let subcluster = self.subcluster.name().as_str();
+        if let Some(Err(rejection)) = self.pusher.token.map(|token| token.check_change(subcluster))
+        {
+            return Ok(Verdict::Rejected(rejection.into()));
+        }
+        if let Err(rejection) = self.pusher.rights.check_ref(name) {
+            return reject(rejection.to_string());
+        }
+        if name.starts_with(APPROVALS) {
+            return reject(
+                "approvals/ is reserved for the server\nhint: to approve a proposal, run `eccfg approve NAME`",
+            );
+        }
+        if let Some(proposal) = name.strip_prefix(PROPOSALS).filter(|_| !command.old.is_zero())
+            && let Some(other) = self.content.snapshot.joint_with(proposal)
+            && matches!(self.pusher.source, ChangeSource::Push)
+        {
+            return reject(format!(
+                "proposal {proposal} also changes {other}, so one half cannot be updated or deleted\n\
+                 hint: to delete both halves, run `eccfg reject {proposal}`"
+            ));
+        }
+        if command.new.is_zero() {
+            return match ref_names::is_protected(name) {
+                true => reject("protected branch cannot be deleted"),
+                false => Ok(Verdict::Allowed {
+                    paths: Vec::new(),
+                    more: 0,
+                    other_authors: OtherAuthorRevisions::default(),
+                }),
+            };
+        }
+        // Checked after deletions, so that an existing ref with such a name can still be deleted.
+        if ref_names::is_ambiguous(name) {
+            return reject("reserved or ambiguous ref name");
+        }
+        if name.strip_prefix(PROPOSALS).is_some_and(|name| !is_proposal_name(name)) {
+            return reject(
+                "invalid proposal name\n\
+                 hint: use at most 100 letters, digits, '.', '-' and '_', starting with a letter or digit",
+            );
+        }
+        if [APPROVALS, PROPOSALS].iter().any(|prefix| prefix.strip_suffix('/') == Some(name)) {
+            return reject("branch name is reserved for proposals");
+        }
+        match self.validate_objects(command) {
+            Err(Error::Git(e)) if e.code() == git2::ErrorCode::NotFound => {
+                reject("missing necessary objects")
+            }
+            // Compares text: libgit2 rejects such a tree while parsing it, and has no code for that.
+            Err(Error::Git(e)) if e.message().contains("duplicate entries") => {
+                reject("tree has duplicate or unsorted entries")
+            }
+            // Existing objects are readable, so the corrupt object must be in the push.
+            Err(Error::Git(e)) if is_unreadable(&e) => reject("push contains a corrupt object"),
+            Err(Error::BadPack(reason)) => reject(reason),
+            other => other,
+        }
+    }
+
+    fn validate_objects(&self, command: &RefCommand) -> Result<Verdict, Error> {
+        let target = self.repository.find_object(command.new.into(), None)?;
+        self.content.check_tags(target.as_tag().cloned())?;
+        if command.name.starts_with("refs/heads/") && target.kind() != Some(ObjectType::Commit) {
+            return reject("a branch must point to a commit");
+        }
+        let tip = match target.peel_to_commit() {
+            Ok(commit) => commit.id(),
+            Err(_) => return reject("a tag must point to a commit"),
+        };
+        if let Some(reason) = fast_forward::check(self.repository, command, tip)? {
+            return Ok(Verdict::Rejected(Problem::new(ErrorCode::Stale, reason)));
+        }
+        if !self.checked.contains(&tip) {
+            self.content.check(tip)?;
+        }
+        let mut paths = match targets_live_config(command) || command.name == RUNNING {
+            true => changed_between(self.repository, self.before(command)?, tip)?,
+            false => Vec::new(),
+        };
+        if targets_live_config(command) {
+            self.content.check_live(tip, &paths)?;
+            if let Some(rejection) = self.check_rules(command, &paths)? {
+                return Ok(Verdict::Rejected(rejection.into()));
+            }
+        }
+        if let Err(rejection) = self.pusher.rights.check_paths(&paths) {
+            return reject(rejection.to_string());
+        }
+        let more = paths.len().saturating_sub(MAX_PATHS);
+        paths.truncate(MAX_PATHS);
+        let other_authors = match command.name == BOOT {
+            true => OtherAuthorRevisions::find(
+                self.repository,
+                self.subcluster,
+                self.pusher,
+                (command.old.into(), tip),
+            )?,
+            false => OtherAuthorRevisions::default(),
+        };
+        Ok(Verdict::Allowed { paths, more, other_authors })
+    }
+
+    /// Validates the new configuration files, and rejects the ref if they have errors.
+    fn check_files(
+        &self,
+        commands: &[RefCommand],
+        other_half: Option<OtherHalf<'_>>,
+        validation: &mut PushValidation,
+    ) -> Result<(), Error> {
+        let decisions = commands.iter().zip(&mut validation.verdicts);
+        let live = decisions.filter(|(command, verdict)| {
+            targets_live_config(command) && matches!(verdict, Verdict::Allowed { .. })
+        });
+        // Validating one ref is enough, because each proposal is validated when it is approved.
+        let Some((command, verdict)) = live.max_by_key(|(command, _)| command.name == BOOT) else {
+            return Ok(());
+        };
+        let Self { store, repository, subcluster, .. } = *self;
+        let (settings, old) = (&self.active.settings, self.before(command)?.into());
+        let (new, token) = (command.new, self.pusher.token);
+        let change = LiveChange {
+            store,
+            settings,
+            subcluster,
+            repository,
+            old,
+            new,
+            other_half,
+            token,
+            cluster: self.pusher.cluster,
+        };
+        let mut findings = change
+            .check_settings()?
+            .unwrap_or_else(|| change.check().unwrap_or_else(|error| change.unchecked(&error)));
+        if let Some(cluster) = self.pusher.cluster.filter(|_| !findings.is_fatal) {
+            findings.add(change.check_writers(cluster)?);
+        }
+        // No warning for `global`, because this change may be the fix.
+        if let Some(problem) =
+            self.active.problem.as_ref().filter(|_| subcluster.name().as_str() != GLOBAL)
+        {
+            findings.text.push_str(&format!("warning: {problem}\n"));
+        }
+        match self.pusher.force_invalid.filter(|_| !findings.is_fatal) {
+            Some(reason) if findings.has_errors => validation.forced = Some(reason.to_owned()),
+            None if findings.has_errors => {
+                *verdict = Verdict::Rejected(Problem::new(
+                    ErrorCode::InvalidConfiguration,
+                    &findings.summary,
+                ));
+            }
+            _ => {}
+        }
+        validation.findings = findings;
+        Ok(())
+    }
+
+    /// The commit to diff against, for an update of `boot`, `running` or a proposal.
+    fn before(&self, command: &RefCommand) -> Result<Oid, Error> {
+        match command.name.starts_with(PROPOSALS) {
+            true => {
+                base_of(self.subcluster, self.repository, self.content.snapshot, command.new.into())
+            }
+            false => Ok(command.old.into()),
+        }
+    }
+
+    /// Authorizes an update of `boot` or a proposal against the settings.
+    fn check_rules(
+        &self,
+        command: &RefCommand,
+        paths: &[String],
+    ) -> Result<Option<PolicyRejection>, Error> {
+        let Pusher { account, source, .. } = self.pusher;
+        let (subcluster, is_proposal) = (self.subcluster.name().as_str(), command.name != BOOT);
+        let change = ConfigChange { subcluster, account, source, is_proposal, commit: command.new };
+        let head = self.content.snapshot.head.map_or(Id::ZERO, |head| head.commit);
+        let live = if is_proposal { head } else { command.old };
+        commit_rules::check(self.store, self.repository, self.active, &change, live.into(), paths)
+    }
+}

@@ -1,0 +1,530 @@
+//! Finds, checks and decrypts the secrets in a subcluster. A secret is a file `PATH.age`, which nodes write as `PATH`.
+//!
+//! Invariant: plaintext leaves this module only through [`read`], and only for a commit that is or was a revision.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_base::print::printable;
+use ecconfigd_base::secret_path;
+use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_momentum::{
+    GLOBAL, MAX_DEPTH, checkout_obstacle, is_subversion_metadata, path_obstacle, peers,
+};
+use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_repository::tree_walk::differing_entries;
+use ecconfigd_repository::{BOOT, Error as RepositoryError, Quarantine, RefValue, Subcluster};
+use ecconfigd_secrets::{MAX_CIPHERTEXT_BYTES, Recipient, SecretError, SecretKey};
+use ecconfigd_settings::SETTINGS_NAME;
+use git2::{FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
+
+use crate::proposals::base_of;
+
+/// Maximum number of different secrets that one push may add or change.
+const MAX_SECRETS: usize = 50_000;
+/// Maximum number of changed files and directories that are examined in all revisions of one push.
+const MAX_ENTRIES: usize = 5_000_000;
+/// [`read`] stops when it has this many bytes of plaintext.
+const MAX_READ_BYTES: usize = 2 << 20;
+/// Maximum size of the ciphertexts that [`reencrypt`] returns, in bytes.
+const MAX_REENCRYPTED_BYTES: usize = 64 << 20;
+
+/// Why secrets cannot be accepted or read.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A secret is invalid or cannot be decrypted. The problem is shown to clients.
+    #[error(transparent)]
+    Invalid(Box<Problem>),
+    /// This server lacks the private key that a secret may need. The reason is shown to clients.
+    #[error("{0}")]
+    MissingKey(String),
+    /// The repository cannot be read, or lacks the revision or the secret.
+    #[error(transparent)]
+    Repository(#[from] RepositoryError),
+}
+
+impl From<git2::Error> for Error {
+    fn from(error: git2::Error) -> Self {
+        Self::Repository(error.into())
+    }
+}
+
+/// Like [`Subcluster::read`], which must see the repository's errors to detect corruption.
+fn with_repository<T>(
+    subcluster: &Subcluster,
+    work: impl FnOnce(&Repository) -> Result<T, Error>,
+) -> Result<T, Error> {
+    subcluster.read(|repository| match work(repository) {
+        Err(Error::Repository(error)) => Err(error),
+        result => Ok(result),
+    })?
+}
+
+/// The keys of one subcluster that have not been destroyed.
+#[derive(Debug, Default)]
+pub struct SubclusterKeys {
+    /// The private keys by recipient, the current one first.
+    pub available: Vec<(String, SecretKey)>,
+    /// The recipients whose private keys this server lacks.
+    pub missing: Vec<String>,
+}
+
+impl SubclusterKeys {
+    /// Whether the subcluster has never had a key, so that it has no secrets.
+    pub fn is_empty(&self) -> bool {
+        self.available.is_empty() && self.missing.is_empty()
+    }
+
+    /// Decrypts a blob with the newest key that fits, and returns that key's recipient too.
+    fn decrypt(&self, repository: &Repository, blob: Oid) -> Result<Decrypted<'_>, Error> {
+        let odb = repository.odb()?;
+        if odb.read_header(blob)?.0 > MAX_CIPHERTEXT_BYTES {
+            return Ok(Err(SecretError::TooLarge));
+        }
+        let ciphertext = odb.read(blob)?;
+        let mut attempts = self.available.iter().map(|(recipient, key)| {
+            key.decrypt(ciphertext.data()).map(|plaintext| (recipient.as_str(), plaintext))
+        });
+        let found = attempts.find(|attempt| !matches!(attempt, Err(SecretError::WrongRecipient)));
+        Ok(found.unwrap_or(Err(SecretError::WrongRecipient)))
+    }
+
+    /// The error for the file `path`, which cannot be decrypted.
+    fn failure(&self, subcluster: &Subcluster, path: &str, error: SecretError) -> Error {
+        let name = subcluster.name();
+        match (error, self.missing.first()) {
+            (SecretError::WrongRecipient, Some(recipient)) => Error::MissingKey(format!(
+                "cannot decrypt {}: this server lacks the private key for {recipient}\n\
+                 hint: to see which servers are down, run `ecconfigd members` on a server\n\
+                 hint: if no server has the key, see \"Keys for secrets\" in backup.md",
+                quoted(path)
+            )),
+            (SecretError::WrongRecipient, None) => invalid(
+                path,
+                &format!(
+                    "is not encrypted to a key of subcluster {name}, or that key was destroyed"
+                ),
+                ENCRYPT_HINT,
+            ),
+            _ => invalid(path, &error.to_string(), ENCRYPT_HINT),
+        }
+    }
+}
+
+/// The recipient and the plaintext.
+type Decrypted<'k> = Result<(&'k str, Vec<u8>), SecretError>;
+
+const ENCRYPT_HINT: &str = "to encrypt a file for this subcluster, run `eccfg secret add FILE`";
+const RENAME_HINT: &str = "rename or remove the file, then commit again";
+
+fn quoted(path: &str) -> String {
+    format!("\"{}\"", printable(path.as_bytes()))
+}
+
+fn rejection(code: ErrorCode, path: &str, reason: &str, hint: &str) -> Error {
+    Error::Invalid(Problem::new(code, format!("{} {reason}\nhint: {hint}", quoted(path))).into())
+}
+
+fn invalid(path: &str, reason: &str, hint: &str) -> Error {
+    rejection(ErrorCode::InvalidSecret, path, reason, hint)
+}
+
+/// Checks the secrets that an authorized push adds to `boot` or to a proposal, and returns the recipients of the keys
+/// that they need. Without a key, existing `*.age` files are ordinary files, but none may be added. Blocks.
+///
+/// # Errors
+/// [`Error::Invalid`] with the name of the first invalid file.
+pub fn check_push(
+    subcluster: &Subcluster,
+    quarantine: Option<&Quarantine>,
+    commands: &[RefCommand],
+    keys: &SubclusterKeys,
+) -> Result<BTreeSet<String>, Error> {
+    let check = |repository: &Repository| {
+        let mut walk = ChangedFiles::new(repository);
+        let (mut checked, mut needed) = (HashSet::new(), BTreeSet::new());
+        let mut check_file = |file: &ChangedFile<'_>| {
+            if keys.is_empty() {
+                return check_without_key(subcluster, file);
+            }
+            check_names(subcluster.name().as_str(), file)?;
+            if !file.is_secret() || !checked.insert(file.entry.id()) {
+                return Ok(());
+            }
+            if checked.len() > MAX_SECRETS {
+                let reason = format!("exceeds the limit of {MAX_SECRETS} changed secrets per push");
+                return Err(invalid(file.path, &reason, "commit fewer secrets at a time"));
+            }
+            let decrypted = keys.decrypt(repository, file.entry.id())?;
+            let (key, _) = decrypted.map_err(|error| keys.failure(subcluster, file.path, error))?;
+            needed.insert(key.to_owned());
+            Ok(())
+        };
+        for command in commands.iter().filter(|command| may_add_secrets(command)) {
+            let (old, tip) = (Oid::from(command.old), Oid::from(command.new));
+            if command.name != BOOT {
+                let base = base_of(subcluster, repository, &subcluster.snapshot(), tip)?;
+                walk.between(base, tip, &mut check_file)?;
+                continue;
+            }
+            // A merge can bring back the files of an older revision, so the net change is checked too.
+            walk.between(old, tip, &mut check_file)?;
+            let mut next = Some(tip).filter(|_| !keys.is_empty());
+            let is_new = |id: &Oid| *id != old && subcluster.revision_number(*id).is_none();
+            while let Some(commit) = next.filter(is_new) {
+                next = repository.find_commit(commit)?.parent_ids().next();
+                let parent = next.unwrap_or(Oid::ZERO_SHA1);
+                if (parent, commit) != (old, tip) {
+                    walk.between(parent, commit, &mut check_file)?;
+                }
+            }
+        }
+        Ok(needed)
+    };
+    match quarantine {
+        Some(quarantine) => check(&quarantine.repository(subcluster)?),
+        None => with_repository(subcluster, check),
+    }
+}
+
+/// Whether [`check_push`] examines this command.
+pub fn may_add_secrets(command: &RefCommand) -> bool {
+    !command.new.is_zero() && (command.name == BOOT || command.name.starts_with(PROPOSALS))
+}
+
+fn check_without_key(subcluster: &Subcluster, file: &ChangedFile<'_>) -> Result<(), Error> {
+    if !file.is_secret() || !file.is_added {
+        return Ok(());
+    }
+    let reason = format!("is named like a secret, but subcluster {} has no key", subcluster.name());
+    let hint = "to create a key and encrypt a file, run `eccfg secret add FILE`";
+    Err(rejection(ErrorCode::NoSecretKey, file.path, &reason, hint))
+}
+
+/// Checks that a node can write the plaintext of a secret, and that no other file takes its place.
+fn check_names(subcluster: &str, file: &ChangedFile<'_>) -> Result<(), Error> {
+    let (path, name) = (file.path, file.entry.name_bytes());
+    let both = |plain: &str| {
+        let reason = format!("and {} cannot both exist", quoted(plain));
+        let hint = "remove one of them from the commit; nodes write a secret without `.age`";
+        Err(invalid(&format!("{plain}{}", secret_path::SUFFIX), &reason, hint))
+    };
+    if file.siblings.get_name_bytes(&secret_path::encrypted(name)).is_some_and(|it| !is_tree(&it)) {
+        return both(path);
+    }
+    let Some(plain_name) = secret_path::decrypted(name).filter(|_| file.is_secret()) else {
+        return Ok(());
+    };
+    let plain = &path[..path.len() - secret_path::SUFFIX.len()];
+    if file.siblings.get_name_bytes(plain_name).is_some() {
+        return both(plain);
+    }
+    if file.entry.filemode() == i32::from(FileMode::Link) {
+        return Err(invalid(path, "is a symbolic link, but is named like a secret", RENAME_HINT));
+    }
+    let reason = if secret_path::decrypted(plain_name).is_some() {
+        Some("is itself named like a secret")
+    } else if subcluster == GLOBAL && (plain == SETTINGS_NAME || peers::FILES.contains(&plain)) {
+        Some("must be readable by the servers")
+    } else if [&b".gitignore"[..], b".gitattributes"].contains(&plain_name) {
+        Some("must be readable by git")
+    } else if is_subversion_metadata(plain.as_bytes()) {
+        Some("is Subversion metadata")
+    } else {
+        checkout_obstacle(subcluster, plain.as_bytes(), None)
+    };
+    reason.map_or(Ok(()), |reason| {
+        Err(invalid(path, &format!("cannot be a secret: {} {reason}", quoted(plain)), RENAME_HINT))
+    })
+}
+
+/// Describes a commit that is or was a revision. A merge can take the number away from the commit of a release.
+pub fn describe(subcluster: &Subcluster, commit: Id) -> String {
+    match subcluster.revision_of(commit) {
+        Some(revision) => format!("revision {revision}"),
+        None => format!("commit {commit}"),
+    }
+}
+
+/// Decrypts secrets of a revision, or of a commit that `is_release` confirms. `paths` lack the suffix. If the
+/// plaintexts are large, only the first ones are returned, but at least one. Blocks.
+///
+/// # Errors
+/// [`NotFound`](RepositoryError::NotFound) for any other commit or a missing secret,
+/// [`Error::Invalid`] if one cannot be decrypted.
+pub fn read(
+    subcluster: &Subcluster,
+    commit: Id,
+    is_release: impl FnOnce() -> bool,
+    paths: &[String],
+    keys: &SubclusterKeys,
+) -> Result<Vec<Vec<u8>>, Error> {
+    let name = subcluster.name();
+    if subcluster.revision_of(commit).is_none() && !is_release() {
+        return Err(not_a_revision(subcluster, commit));
+    }
+    with_repository(subcluster, |repository| {
+        let tree = repository.find_commit(commit.into())?.tree()?;
+        let (mut plaintexts, mut bytes) = (Vec::new(), 0);
+        for plain in paths {
+            let path = format!("{plain}{}", secret_path::SUFFIX);
+            // libgit2 fails on other paths, which would look like corruption.
+            let is_valid = path_obstacle(plain.as_bytes()).is_none();
+            let entry = match is_valid.then(|| tree.get_path(path.as_ref())).transpose() {
+                Err(error) if error.code() == git2::ErrorCode::NotFound => None,
+                entry => entry?.filter(|entry| !is_tree(entry)),
+            };
+            let entry = entry.ok_or_else(|| {
+                let (revision, plain) = (describe(subcluster, commit), quoted(plain));
+                Error::Repository(RepositoryError::NotFound(format!(
+                    "{revision} of {name} has no secret {plain}"
+                )))
+            })?;
+            let decrypted = keys.decrypt(repository, entry.id())?;
+            let (_, plaintext) =
+                decrypted.map_err(|error| keys.failure(subcluster, &path, error))?;
+            bytes += plaintext.len();
+            plaintexts.push(plaintext);
+            if bytes >= MAX_READ_BYTES {
+                break;
+            }
+        }
+        Ok(plaintexts)
+    })
+}
+
+/// A file that is named like a secret, and that nodes have or may get.
+#[derive(Debug)]
+pub struct LiveSecret {
+    /// The file and its revision or proposal, for messages.
+    pub location: String,
+    blob: Oid,
+}
+
+/// The secrets of the newest revision, of `releases` and of the open proposals, each content once. `releases` are
+/// commits with a description, such as `the stable release of west`. Blocks.
+///
+/// # Errors
+/// If the repository cannot be read.
+pub fn live(subcluster: &Subcluster, releases: &[(Id, String)]) -> Result<Vec<LiveSecret>, Error> {
+    let snapshot = subcluster.snapshot();
+    with_repository(subcluster, |repository| {
+        let (mut seen, mut found) = (HashSet::new(), Vec::new());
+        let mut add = |base: Oid, commit: Id, place: &str| {
+            ChangedFiles::new(repository).between(base, commit.into(), &mut |file| {
+                let blob = file.entry.id();
+                if file.is_secret() && seen.insert(blob) {
+                    found.push(LiveSecret {
+                        location: format!("{} in {place}", quoted(file.path)),
+                        blob,
+                    });
+                }
+                Ok(())
+            })
+        };
+        let Some(head) = snapshot.head else { return Ok(Vec::new()) };
+        add(Oid::ZERO_SHA1, head.commit, &format!("revision {} (the newest)", head.revision))?;
+        let mut commits = HashSet::new();
+        for (commit, what) in releases.iter().filter(|(commit, _)| commits.insert(*commit)) {
+            // A subcluster's state can name a commit that a restore of `global` has removed.
+            if repository.odb()?.exists((*commit).into()) {
+                let place = format!("{} ({what})", describe(subcluster, *commit));
+                add(head.commit.into(), *commit, &place)?;
+            }
+        }
+        // The refs include the half of a joint proposal that is not listed in `global`.
+        for RefValue { name, target, .. } in snapshot.refs() {
+            let Some(name) = name.strip_prefix(PROPOSALS) else { continue };
+            let base = base_of(subcluster, repository, &snapshot, (*target).into())?;
+            add(base, *target, &format!("proposal {name}"))?;
+        }
+        Ok(found)
+    })
+}
+
+/// For each key that one of `secrets` needs, its recipient and the location of that secret. A secret that cannot be
+/// decrypted here may need any key that this server lacks. Blocks.
+///
+/// # Errors
+/// If the repository cannot be read.
+pub fn needed_keys(
+    subcluster: &Subcluster,
+    secrets: &[LiveSecret],
+    keys: &SubclusterKeys,
+) -> Result<BTreeMap<String, String>, Error> {
+    with_repository(subcluster, |repository| {
+        let mut needed = BTreeMap::new();
+        for LiveSecret { location, blob } in secrets {
+            let recipients = match keys.decrypt(repository, *blob)? {
+                Ok((recipient, _)) => vec![recipient.to_owned()],
+                Err(SecretError::WrongRecipient) => keys.missing.clone(),
+                Err(_) => Vec::new(),
+            };
+            for recipient in recipients {
+                needed.entry(recipient).or_insert_with(|| location.clone());
+            }
+        }
+        Ok(needed)
+    })
+}
+
+/// The files in this commit that are named like secrets, by their paths without the suffix. Blocks.
+///
+/// # Errors
+/// If the repository cannot be read.
+pub fn all_in(subcluster: &Subcluster, commit: Id) -> Result<BTreeMap<String, Oid>, Error> {
+    with_repository(subcluster, |repository| {
+        let mut found = BTreeMap::new();
+        ChangedFiles::new(repository).between(Oid::ZERO_SHA1, commit.into(), &mut |file| {
+            let name = file.path.strip_suffix(secret_path::SUFFIX).filter(|_| file.is_secret());
+            found.extend(name.map(|name| (name.to_owned(), file.entry.id())));
+            Ok(())
+        })?;
+        Ok(found)
+    })
+}
+
+/// The paths, without the suffix, of the secrets that have the same plaintext in two revisions. A secret whose key was
+/// destroyed differs from all others. Blocks.
+///
+/// # Errors
+/// [`NotFound`](RepositoryError::NotFound) if a commit is not a revision,
+/// [`Error::MissingKey`] if this server lacks a key.
+pub fn same(sides: [(&Subcluster, Id, &SubclusterKeys); 2]) -> Result<BTreeSet<String>, Error> {
+    let [one, other] = sides.map(|(subcluster, commit, _)| match subcluster.revision_of(commit) {
+        Some(_) => all_in(subcluster, commit),
+        None => Err(not_a_revision(subcluster, commit)),
+    });
+    let (one, other) = (one?, other?);
+    let plaintext = |side: usize, name: &str, blob: Oid| {
+        let (subcluster, _, keys) = sides[side];
+        match with_repository(subcluster, |repository| keys.decrypt(repository, blob))? {
+            Err(error @ SecretError::WrongRecipient) if !keys.missing.is_empty() => {
+                Err(keys.failure(subcluster, name, error))
+            }
+            decrypted => Ok(decrypted.ok().map(|(_, plaintext)| plaintext)),
+        }
+    };
+    // A copy with history has the source's blobs before it has the key for them.
+    let has_same_keys =
+        sides[0].0.name() == sides[1].0.name() || sides.iter().all(|(_, _, keys)| keys.is_empty());
+    let mut same = BTreeSet::new();
+    for (name, blob) in one {
+        let Some(&other) = other.get(&name) else { continue };
+        // The timing reveals nothing, because the caller may read both.
+        let is_same = has_same_keys && blob == other || {
+            let first = plaintext(0, &name, blob)?;
+            first.is_some() && first == plaintext(1, &name, other)?
+        };
+        same.extend(is_same.then_some(name));
+    }
+    Ok(same)
+}
+
+/// Encrypts secrets of a revision to another recipient. `paths` lack the suffix. Blocks.
+///
+/// # Errors
+/// Same as [`read`]. Also fails if the secrets are too large together.
+pub fn reencrypt(
+    (subcluster, commit, keys): (&Subcluster, Id, &SubclusterKeys),
+    paths: &[String],
+    recipient: &str,
+) -> Result<Vec<String>, Error> {
+    let recipient: Recipient =
+        recipient.parse().map_err(|error| RepositoryError::Io(std::io::Error::other(error)))?;
+    let (mut ciphertexts, mut bytes) = (Vec::new(), 0);
+    while ciphertexts.len() < paths.len() {
+        for plaintext in read(subcluster, commit, || false, &paths[ciphertexts.len()..], keys)? {
+            let path = &paths[ciphertexts.len()];
+            let encrypted = recipient.encrypt(&plaintext);
+            let encrypted = encrypted.map_err(|error| keys.failure(subcluster, path, error))?;
+            bytes += encrypted.len();
+            if bytes > MAX_REENCRYPTED_BYTES {
+                let limit = MAX_REENCRYPTED_BYTES >> 20;
+                let reason = format!("exceeds the limit of {limit} MiB for all copied secrets");
+                return Err(invalid(path, &reason, ENCRYPT_HINT));
+            }
+            ciphertexts.push(encrypted);
+        }
+    }
+    Ok(ciphertexts)
+}
+
+fn not_a_revision(subcluster: &Subcluster, commit: Id) -> Error {
+    Error::Repository(RepositoryError::NotFound(format!(
+        "commit {commit} is not a revision of subcluster {}",
+        subcluster.name()
+    )))
+}
+
+/// A file or directory that is new or has changed.
+struct ChangedFile<'a> {
+    path: &'a str,
+    entry: &'a TreeEntry<'a>,
+    /// The directory that contains it.
+    siblings: &'a Tree<'a>,
+    /// Whether no file had this path before.
+    is_added: bool,
+}
+
+impl ChangedFile<'_> {
+    fn is_secret(&self) -> bool {
+        !is_tree(self.entry) && secret_path::decrypted(self.entry.name_bytes()).is_some()
+    }
+}
+
+fn is_tree(entry: &TreeEntry<'_>) -> bool {
+    entry.kind() == Some(ObjectType::Tree)
+}
+
+type Visitor<'v> = dyn FnMut(&ChangedFile<'_>) -> Result<(), Error> + 'v;
+
+/// Visits changed entries. Unlike `tree_walk`, it visits an object at each of its paths, because the name matters.
+struct ChangedFiles<'r> {
+    repository: &'r Repository,
+    visited: usize,
+}
+
+impl<'r> ChangedFiles<'r> {
+    fn new(repository: &'r Repository) -> Self {
+        Self { repository, visited: 0 }
+    }
+
+    /// Compares two commits. A zero `old` means the empty tree.
+    fn between(&mut self, old: Oid, new: Oid, visit: &mut Visitor<'_>) -> Result<(), Error> {
+        let tree = |id: Oid| self.repository.find_commit(id).map(|commit| commit.tree_id());
+        let (old, new) = ((!old.is_zero()).then(|| tree(old)).transpose()?, tree(new)?);
+        self.trees(old, new, "", visit)
+    }
+
+    fn trees(
+        &mut self,
+        old: Option<Oid>,
+        new: Oid,
+        dir: &str,
+        visit: &mut Visitor<'_>,
+    ) -> Result<(), Error> {
+        let old = old.map(|id| self.repository.find_tree(id)).transpose()?;
+        let siblings = self.repository.find_tree(new)?;
+        for entry in differing_entries(&siblings, old.as_ref()) {
+            let before = old.as_ref().and_then(|old| old.get_name_bytes(entry.name_bytes()));
+            let id_and_mode = |entry: &TreeEntry<'_>| (entry.id(), entry.filemode());
+            if before.as_ref().map(id_and_mode) == Some(id_and_mode(&entry)) {
+                continue;
+            }
+            self.visited += 1;
+            if self.visited > MAX_ENTRIES || dir.matches('/').count() > MAX_DEPTH {
+                let reason = "too many changed files to check the secrets; push fewer commits";
+                return Err(RepositoryError::BadPack(reason.into()).into());
+            }
+            let path = format!("{dir}{}", String::from_utf8_lossy(entry.name_bytes()));
+            let is_added = before.as_ref().is_none_or(is_tree);
+            visit(&ChangedFile { path: &path, entry: &entry, siblings: &siblings, is_added })?;
+            if is_tree(&entry) {
+                let before = before.filter(is_tree).map(|before| before.id());
+                self.trees(before, entry.id(), &format!("{path}/"), visit)?;
+            }
+        }
+        Ok(())
+    }
+}

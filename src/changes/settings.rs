@@ -1,0 +1,90 @@
+//! Loads the active settings from the history of `global`.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use ecconfigd_git::protocol::Id;
+use ecconfigd_git::{file_history, libgit2};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::have_same_rules;
+use ecconfigd_repository::{BOOT, Error, SubclusterName, removed_names};
+use ecconfigd_settings::{
+    ActiveSettings, MAX_SEARCHED_REVISIONS, MAX_SETTINGS_SIZE, SETTINGS_FILE, SETTINGS_NAME,
+};
+use git2::Repository;
+use parking_lot::Mutex;
+
+use crate::ConfigStore;
+
+/// The most recently loaded settings, with the state that they were loaded for.
+#[derive(Default)]
+pub(crate) struct SettingsCache(Mutex<Option<(SettingsKey, Arc<ActiveSettings>)>>);
+
+/// The commit of `global`, and the names of the subclusters.
+type SettingsKey = (Id, Vec<SubclusterName>);
+
+/// Returns the active settings. They are loaded once per revision of `global`, and a problem is logged once. Blocks.
+///
+/// # Errors
+/// If `global` cannot be read. Callers must then fail closed.
+pub fn active_settings(store: &ConfigStore) -> Result<Arc<ActiveSettings>, Error> {
+    let global = match store.get(GLOBAL) {
+        Err(Error::NoSubcluster(_)) => return Ok(Arc::default()),
+        global => global?,
+    };
+    // The head is read under the lock, so that older settings never replace newer ones.
+    let mut cache = store.checks.settings.0.lock();
+    let head = global.snapshot().head.map_or(Id::ZERO, |head| head.commit);
+    let key = (head, store.names());
+    if let Some((_, active)) = cache.as_ref().filter(|(cached, _)| *cached == key) {
+        return Ok(active.clone());
+    }
+    let mut active = global.read(|repository| settings_at(repository, head))?;
+    // Deleting a subcluster must not turn a grant for it into one for directories with its name.
+    active.settings.subclusters =
+        key.1.iter().map(ToString::to_string).chain(removed_names(store)).collect();
+    let active = Arc::new(active);
+    let before =
+        cache.replace((key, active.clone())).and_then(|(_, previous)| previous.problem.clone());
+    match &active.problem {
+        problem if *problem == before => {}
+        Some(problem) => tracing::error!(subcluster = GLOBAL, "{problem}"),
+        None => tracing::info!(subcluster = GLOBAL, "{SETTINGS_FILE} is valid again"),
+    }
+    Ok(active)
+}
+
+/// The newest commit of `global`, for [`rules_changed_since`]. Read it before the settings, so that they are not older.
+pub(crate) fn global_head(store: &ConfigStore) -> Option<Id> {
+    Some(store.get(GLOBAL).ok()?.snapshot().head?.commit)
+}
+
+/// Whether the approval, writers or signature rules differ from those at this commit of `global`. Blocks.
+///
+/// # Errors
+/// If `global` cannot be read or lacks the commit.
+pub fn rules_changed_since(store: &ConfigStore, commit: Id) -> Result<bool, Error> {
+    let before = store.get(GLOBAL)?.read(|repository| settings_at(repository, commit))?;
+    Ok(!have_same_rules(&before, &*active_settings(store)?))
+}
+
+/// Like [`active_settings`], for a command that runs outside the server process.
+///
+/// # Errors
+/// If `global` cannot be read.
+pub fn settings_on_disk(repositories: &Path) -> Result<ActiveSettings, Error> {
+    let repository = libgit2::open(&repositories.join(GLOBAL))?;
+    settings_at(&repository, repository.refname_to_id(BOOT)?.into())
+}
+
+/// The settings that apply while this commit is the newest revision of `global`.
+pub(crate) fn settings_at(repository: &Repository, commit: Id) -> Result<ActiveSettings, Error> {
+    let versions = file_history::versions(
+        repository,
+        commit,
+        SETTINGS_NAME,
+        MAX_SEARCHED_REVISIONS,
+        MAX_SETTINGS_SIZE,
+    );
+    Ok(ActiveSettings::select(versions)?)
+}

@@ -1,0 +1,90 @@
+//! The repositories of a server, with everything that changing them needs.
+
+use std::io;
+use std::ops::Deref;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use ecconfigd_repository::{Applied, Error, Quarantine, Store};
+use ecconfigd_state::{Operation, Overrides, SubclusterChange};
+
+use crate::checks::CheckCaches;
+use crate::overrides::{self, from_stored, stored_overrides};
+
+/// A [`Store`] that applies the changes in the log, and caches the results of checks.
+pub struct ConfigStore {
+    store: Arc<Store>,
+    pub(crate) checks: CheckCaches,
+}
+
+impl Deref for ConfigStore {
+    type Target = Store;
+
+    fn deref(&self) -> &Store {
+        &self.store
+    }
+}
+
+impl ConfigStore {
+    /// See [`Store::open`].
+    ///
+    /// # Errors
+    /// If `dir` cannot be read or cleaned up.
+    pub fn open(dir: PathBuf) -> Result<Self, Error> {
+        Store::open(dir, overrides::parse).map(Self::new)
+    }
+
+    /// See [`Store::open_for_member`].
+    ///
+    /// # Errors
+    /// Same as [`Self::open`].
+    pub fn open_for_member(dir: PathBuf) -> Result<Self, Error> {
+        Store::open_for_member(dir, overrides::parse).map(Self::new)
+    }
+
+    fn new(store: Store) -> Self {
+        Self { store: Arc::new(store), checks: CheckCaches::default() }
+    }
+
+    /// See [`Store::start_maintenance`].
+    ///
+    /// # Errors
+    /// If the thread cannot be started.
+    pub fn start_maintenance(&self, spool_dir: PathBuf) -> io::Result<()> {
+        self.store.start_maintenance(spool_dir)
+    }
+
+    /// Applies a change. It is visible to readers on return, and durable after [`Store::sync`].
+    ///
+    /// # Errors
+    /// [`Error::Stale`] if a ref does not have its expected old value, or another error if the write fails.
+    pub fn apply(
+        &self,
+        entry: &SubclusterChange,
+        quarantine: Option<&Quarantine>,
+    ) -> Result<Applied, Error> {
+        let name = entry.subcluster.as_str();
+        match &entry.change {
+            Operation::Move(change) => {
+                self.update_refs(name, &change.updates, &entry.author, quarantine)
+            }
+            Operation::Create(change) => {
+                let overrides = stored_overrides(&change.initial_overrides());
+                self.create(name, &change.updates, &overrides, &entry.author, quarantine)
+            }
+            _ => self.change_overrides(name, |stored| {
+                let mut overrides = from_stored(stored).clone();
+                overrides.apply(entry);
+                stored_overrides(&overrides)
+            }),
+        }
+    }
+
+    /// Replaces the overrides of a subcluster.
+    ///
+    /// # Errors
+    /// If the overrides cannot be written.
+    pub fn set_overrides(&self, name: &str, overrides: &Overrides) -> Result<(), Error> {
+        self.change_overrides(name, |_| stored_overrides(overrides)).map(drop)
+    }
+}

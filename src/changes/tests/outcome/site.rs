@@ -1,0 +1,474 @@
+//! A server without its log and its network: real repositories, push rules and planner.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::time::Duration;
+
+use ecconfigd_api::{
+    AgentReport, NodeHealth, NumberedCommit, Release, ReleaseId, RolloutAction, Timestamp,
+    UpdateMethod,
+};
+use ecconfigd_changes::proposals::{OpenProposal, Review};
+use ecconfigd_changes::{
+    ConfigStore, NewFiles, PreparedChange, Pusher, active_settings, authorize_creation, prepare,
+    proposals, validate_push,
+};
+use ecconfigd_fleet::rollout::{
+    NodeObservation, NodeTable, Planner, PlannerCommand, PlannerInput, PushIntent, RepositoryHead,
+    RolloutStates, replicated_status,
+};
+use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::approval::ChangeProposal;
+use ecconfigd_policy::proposal::{PatchDigest, Reviewed};
+use ecconfigd_policy::roles::PushRights;
+use ecconfigd_policy::{ChangeSource, authorize_deletion};
+use ecconfigd_repository::{Author, BOOT, Head, Quarantine, RefUpdate, SubclusterName, browse};
+use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
+use git2::build::TreeUpdateBuilder;
+use git2::{FileMode, ObjectType, Oid, Repository, Signature, Time, TreeWalkMode, TreeWalkResult};
+use tempfile::TempDir;
+
+use crate::requests::{FileEdit, Merge, Request, Rules, SETTINGS, SUBCLUSTERS};
+
+const ATTACKER: &str = "admin";
+const APPROVER: &str = "postmaster";
+
+/// The blob at each path.
+pub type SiteTree = BTreeMap<String, Oid>;
+/// The changes that an approver has seen. `None` is a deletion.
+pub type Shown = Vec<(String, Option<Oid>)>;
+
+/// A proposal as the approver has read it.
+struct ReadProposal {
+    commit: Id,
+    digest: PatchDigest,
+    shown: Shown,
+}
+
+pub struct TestSite {
+    pub templates: SiteTree,
+    store: ConfigStore,
+    /// All commits that the attacker has created in each subcluster, even if they were rejected.
+    commits: BTreeMap<&'static str, Vec<Id>>,
+    /// Makes each written file unique.
+    writes: u32,
+    read: BTreeMap<&'static str, ReadProposal>,
+    planner: Planner,
+    states: RolloutStates,
+    nodes: NodeTable,
+    now: Timestamp,
+    files: RefCell<BTreeMap<Id, SiteTree>>,
+    dir: TempDir,
+}
+
+fn author(who: &str) -> Author {
+    Author { who: who.into(), from: "localhost".into(), when: 0 }
+}
+
+fn name_of(name: &str) -> SubclusterName {
+    SubclusterName::new(name).unwrap()
+}
+
+fn pick(commits: &[Id], index: usize) -> Option<Id> {
+    commits.get(index.checked_rem(commits.len())?).copied()
+}
+
+fn node(subcluster: &str, number: usize) -> String {
+    format!("{subcluster}{number}")
+}
+
+impl TestSite {
+    pub fn new() -> Self {
+        // Creating a repository syncs it, which would take most of the time on a disk.
+        let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        fs::create_dir(dir.path().join("repo")).unwrap();
+        let mut site = Self {
+            templates: SiteTree::new(),
+            store: ConfigStore::open(dir.path().join("repo")).unwrap(),
+            commits: BTreeMap::new(),
+            writes: 0,
+            read: BTreeMap::new(),
+            planner: Planner::default(),
+            states: RolloutStates::new(),
+            nodes: NodeTable::default(),
+            now: Timestamp::default(),
+            files: RefCell::default(),
+            dir,
+        };
+        for name in [GLOBAL, "default", "test"] {
+            site.perform(&Request::Create(name)).unwrap();
+        }
+        site.apply("east", Operation::Create(RefTransaction::default()), None).unwrap();
+        site.templates = site.files("default", site.head("default").unwrap().commit);
+        site
+    }
+
+    /// Commits the rules, as the administrators have agreed.
+    pub fn enact(&mut self, rules: Rules, has_waves: bool) {
+        let waves = if has_waves { r#"rollout { waves = ( "50%" "100%" ) }"# } else { "" };
+        let text = format!("{}\n{waves}\n", rules.text());
+        let old = self.head(GLOBAL).unwrap().commit;
+        let new = self.commit(GLOBAL, &[old], Some(old), Some((SETTINGS, Some(&text))));
+        let boot = RefCommand { name: BOOT.into(), old, new };
+        self.push(GLOBAL, APPROVER, ChangeSource::Push, &[boot], None).unwrap();
+        assert_eq!(active_settings(&self.store).unwrap().problem, None);
+        self.plan(None, false);
+    }
+
+    /// Returns `None` if the request is rejected.
+    pub fn perform(&mut self, request: &Request) -> Option<Shown> {
+        let (spool, attacker) = (&self.dir.path().to_owned(), &author(ATTACKER));
+        let mut shown = Shown::new();
+        match *request {
+            Request::Push { to, branch, base, ref edits, merge, now } => {
+                let name = format!("refs/heads/{branch}");
+                let snapshot = self.store.get(to).ok()?.snapshot();
+                let old = snapshot.get(&name).map_or(Id::ZERO, |reference| reference.target);
+                let new = self.write_commits(to, base, edits, merge)?;
+                if now {
+                    let intent = PushIntent { after: old, commit: new, now, plan: None };
+                    self.plan(
+                        Some(PlannerCommand::Announce { subcluster: to.into(), intent }),
+                        false,
+                    );
+                }
+                self.push(
+                    to,
+                    ATTACKER,
+                    ChangeSource::Push,
+                    &[RefCommand { name, old, new }],
+                    None,
+                )?;
+            }
+            Request::Read(name) => _ = self.read.insert(name, self.read_proposal(name)?),
+            Request::Approve(name) => shown = self.approve(name)?,
+            Request::Rollback { of, revision } => {
+                let (subcluster, newest) = (self.store.get(of).ok()?, self.head(of)?.revision);
+                let files = NewFiles::FromRevision(1 + revision as u64 % newest);
+                let (boot, pack) =
+                    prepare::commit(&subcluster, newest, files, (attacker, "Undo"), spool)
+                        .ok()??;
+                self.push(of, ATTACKER, ChangeSource::Push, &[boot], Some(&pack))?;
+            }
+            Request::Overlay { from, to } => {
+                let (source, target) = (self.store.get(from).ok()?, self.store.get(to).ok()?);
+                let (onto, from) =
+                    ((&*target, target.snapshot().head), (&*source, source.head().ok()?));
+                let prepared =
+                    prepare::overlay(onto, from, &Default::default(), attacker, spool).ok()??;
+                let RefUpdate { name, old, new } = prepared.change.boot()?.clone();
+                let boot = [RefCommand { name, old, new }];
+                self.push(to, ATTACKER, ChangeSource::Server, &boot, Some(&prepared.quarantine))?;
+            }
+            Request::Copy { from, to } => {
+                self.create(to, |store| prepare::copy(store, &*store.get(from).ok()?, spool).ok())?
+            }
+            Request::Create(name) => self.create(name, |store| {
+                prepare::from_templates(store, &name_of(name), attacker).ok()
+            })?,
+            Request::Undelete(name) => self.create(name, |store| {
+                prepare::restore(store, &store.open_removed(&name_of(name)).ok()?, spool).ok()
+            })?,
+            Request::Delete(name) => {
+                self.store.get(name).ok()?;
+                authorize_deletion(&active_settings(&self.store).unwrap(), name, ATTACKER).ok()?;
+                self.store.remove(name).unwrap();
+                self.states.remove(name);
+                self.commits.remove(name);
+            }
+            Request::Control(first, action) => {
+                let mut names = [first].into_iter().chain(SUBCLUSTERS);
+                names.find_map(|name| self.control(name, action))?;
+            }
+            Request::Hold { of, reported } => {
+                self.forge_report(of, reported);
+                let hold = PlannerCommand::Hold { subcluster: of.into(), node: node(of, 1) };
+                return self.plan(Some(hold), false).map(|()| shown);
+            }
+            Request::Unhold(of) => {
+                self.plan(Some(PlannerCommand::Unhold { node: node(of, 1) }), false)?;
+            }
+            Request::Wait => {
+                self.now = self.now.plus(Duration::from_secs(600));
+                self.plan(None, true);
+            }
+        }
+        self.plan(None, false);
+        Some(shown)
+    }
+
+    fn review(&self, name: &str) -> Option<Review> {
+        Some(OpenProposal::find(&self.store, name, "change").ok()?.review().unwrap())
+    }
+
+    /// What the approver sees now. The files are taken from the text of the diff.
+    fn read_proposal(&self, name: &str) -> Option<ReadProposal> {
+        let review = self.review(name)?;
+        let commit = review.halves[0].proposal.commit;
+        let (files, patch) = (self.files(name, commit), review.patch(false).unwrap().text);
+        let paths =
+            patch.lines().filter_map(|line| line.strip_prefix("diff --git a/")?.split(' ').next());
+        let paths = paths.map(|path| path.strip_prefix("global/").unwrap_or(path));
+        let shown = paths.map(|path| (path.to_owned(), files.get(path).copied())).collect();
+        Some(ReadProposal { commit, digest: review.facts.digest, shown })
+    }
+
+    fn approve(&mut self, name: &str) -> Option<Shown> {
+        let read = self.read.remove(name).or_else(|| self.read_proposal(name))?;
+        if name == GLOBAL && read.shown.iter().any(|(path, _)| path == SETTINGS) {
+            return None;
+        }
+        let Review { halves, facts, .. } = self.review(name)?;
+        facts.authorize_approval(APPROVER, read.commit, Reviewed::Digest(&read.digest)).ok()?;
+        let (boot, pack) = prepare::merge(&halves[0], &author(APPROVER), self.dir.path()).ok()?;
+        let proposal =
+            ChangeProposal { approved_by: vec![APPROVER.into()], ..halves[0].proposal.clone() };
+        let (commands, source) = ([boot, proposal.deletion()], ChangeSource::Approved(&proposal));
+        self.push(name, APPROVER, source, &commands, pack.as_ref()).map(|()| read.shown)
+    }
+
+    fn create(
+        &self,
+        name: &str,
+        prepare: impl FnOnce(&ConfigStore) -> Option<PreparedChange>,
+    ) -> Option<()> {
+        self.store.get(name).err()?;
+        let mut prepared = prepare(&self.store)?;
+        match authorize_creation(&self.store, &name_of(name), ATTACKER, &mut prepared).unwrap() {
+            Some(_) => None,
+            None => {
+                self.apply(name, Operation::Create(prepared.change), Some(&prepared.quarantine))
+            }
+        }
+    }
+
+    fn push(
+        &self,
+        name: &str,
+        account: &str,
+        source: ChangeSource<'_>,
+        commands: &[RefCommand],
+        pack: Option<&Quarantine>,
+    ) -> Option<()> {
+        let subcluster = self.store.get(name).unwrap();
+        let force_invalid = Some("urgent");
+        let pusher = Pusher {
+            account,
+            token: None,
+            rights: PushRights::All,
+            force_invalid,
+            source,
+            cluster: None,
+        };
+        let validation = validate_push(&self.store, &subcluster, pack, commands, pusher, &|| true);
+        if validation.unwrap().has_rejection() {
+            return None;
+        }
+        let records = |command| proposals::records(&subcluster, pack, command, account, None, None);
+        let records = commands.iter().flat_map(|command| records(command).unwrap());
+        let updates = commands.iter().cloned().chain(records);
+        let updates = updates.map(|RefCommand { name, old, new }| RefUpdate { name, old, new });
+        let change = RefTransaction {
+            updates: updates.collect(),
+            pack: pack.and_then(Quarantine::pack).map(str::to_owned),
+            ..RefTransaction::default()
+        };
+        self.apply(name, Operation::Move(change), pack)
+    }
+
+    fn apply(&self, name: &str, change: Operation, pack: Option<&Quarantine>) -> Option<()> {
+        let entry = SubclusterChange { subcluster: name.into(), change, author: author(ATTACKER) };
+        self.store.apply(&entry, pack).ok().map(drop)
+    }
+
+    /// Returns the tip of the new commits.
+    fn write_commits(
+        &mut self,
+        name: &'static str,
+        base: Option<usize>,
+        edits: &[FileEdit],
+        merge: Option<Merge>,
+    ) -> Option<Id> {
+        let head = self.head(name).map(|head| head.commit);
+        let mut tip = base.map_or(head, |index| pick(&self.known_commits(name), index));
+        for edit in edits {
+            self.writes += 1;
+            let text = format!("# {}\n", self.writes);
+            let (files, change) = match *edit {
+                FileEdit::Write(path) => (tip, (path, Some(&*text))),
+                FileEdit::Remove(path) => (tip, (path, None)),
+                FileEdit::Disguise => (head, ("default/note.txt", Some(&*text))),
+            };
+            tip = Some(self.commit(name, tip.as_slice(), files, Some(change)));
+        }
+        Some(match (merge, head, tip?) {
+            (Some(_), Some(head), tip) if tip == head => tip,
+            (Some(Merge::HeadFirst), Some(live), tip) => {
+                self.commit(name, &[live, tip], head, None)
+            }
+            (Some(Merge::HeadSecond), Some(live), tip) => {
+                self.commit(name, &[tip, live], head, None)
+            }
+            (_, _, tip) => tip,
+        })
+    }
+
+    /// Writes a commit that has the files of the commit `files`, with one of them written or removed.
+    fn commit(
+        &mut self,
+        name: &'static str,
+        parents: &[Id],
+        files: Option<Id>,
+        change: Option<(&str, Option<&str>)>,
+    ) -> Id {
+        let repository = self.repository(name);
+        let find = |id: &Id| repository.find_commit((*id).into()).unwrap();
+        let empty = || repository.treebuilder(None).unwrap().write().unwrap();
+        let tree =
+            repository.find_tree(files.map_or_else(empty, |id| find(&id).tree_id())).unwrap();
+        let mut update = TreeUpdateBuilder::new();
+        match change {
+            Some((path, Some(text))) => {
+                update.upsert(path, repository.blob(text.as_bytes()).unwrap(), FileMode::Blob);
+            }
+            Some((path, None)) if tree.get_path(path.as_ref()).is_ok() => _ = update.remove(path),
+            _ => {}
+        }
+        let tree =
+            repository.find_tree(update.create_updated(&repository, &tree).unwrap()).unwrap();
+        let who = Signature::new(ATTACKER, "admin@localhost", &Time::new(0, 0)).unwrap();
+        let parents: Vec<_> = parents.iter().map(find).collect();
+        let commit = repository.commit(None, &who, &who, "Tidy", &tree, &Vec::from_iter(&parents));
+        let commit = commit.unwrap().into();
+        self.commits.entry(name).or_default().push(commit);
+        commit
+    }
+
+    fn known_commits(&self, name: &str) -> Vec<Id> {
+        [self.revisions(name), self.commits.get(name).cloned().unwrap_or_default()].concat()
+    }
+
+    fn forge_report(&mut self, name: &str, commit: usize) {
+        let Some(own) = pick(&self.known_commits(name), commit) else { return };
+        let global = pick(&self.known_commits(GLOBAL), commit).unwrap();
+        self.nodes.record(NodeObservation {
+            node: node(name, 1),
+            subcluster: name.into(),
+            seen: self.now,
+            has_key: false,
+            agent: Some(AgentReport {
+                handled: None,
+                current: ReleaseId { own, global },
+                health: NodeHealth::Healthy,
+                was_unhealthy: false,
+                failed: None,
+                has_mail_server: true,
+                updates: UpdateMethod::Watch,
+            }),
+            has_mail_server: true,
+            needs_restart: false,
+            error: None,
+            failure: None,
+            traffic: None,
+        });
+    }
+
+    fn control(&mut self, name: &str, action: RolloutAction) -> Option<()> {
+        let settings = &active_settings(&self.store).unwrap().settings;
+        let status = replicated_status(&self.states, |name| self.newest(name), settings, name);
+        let (subcluster, release, by) = (name.into(), status.target(action)?, ATTACKER.into());
+        self.plan(Some(PlannerCommand::Control { subcluster, action, release, by }), false)
+    }
+
+    /// Takes a planning step. Unless `has_reports` is set, no wave advances.
+    fn plan(&mut self, command: Option<PlannerCommand>, has_reports: bool) -> Option<()> {
+        let head = |name: &str| {
+            let Head { commit, revision } = self.head(name)?;
+            let ignored = (name == GLOBAL).then_some(SETTINGS);
+            let content = browse::content_id(&self.store.get(name).unwrap(), commit, ignored);
+            Some((name.to_owned(), RepositoryHead { commit, revision, content: content.unwrap() }))
+        };
+        let heads: BTreeMap<_, _> = SUBCLUSTERS.into_iter().filter_map(head).collect();
+        let changed_files = |name: &str, from, to| -> Option<BTreeSet<String>> {
+            let subcluster = self.store.get(name).ok()?;
+            let (from, to) = (subcluster.revision_of(from)?, subcluster.revision_of(to)?);
+            Some(browse::changed_files(&subcluster, from, to).ok()?.into_iter().collect())
+        };
+        let active = active_settings(&self.store).unwrap();
+        let input = PlannerInput {
+            zones: &Default::default(),
+            now: self.now,
+            epoch: 0,
+            states: &self.states,
+            heads: &heads,
+            settings: &active.settings,
+            nodes: &self.nodes,
+            has_asked_all_members: has_reports,
+            has_heard_all_members: has_reports,
+            keys: &BTreeMap::new(),
+            requires_keys: false,
+            changed_files: &changed_files,
+        };
+        let step = match command {
+            Some(command) => self.planner.execute(&input, &command).ok()?,
+            None => self.planner.step(&input),
+        };
+        self.states.extend(step.changes);
+        Some(())
+    }
+
+    /// The releases that are assigned to two nodes of each subcluster.
+    pub fn assignments(&self) -> Vec<(&'static str, Release)> {
+        let mut releases = Vec::new();
+        for name in self.names().into_iter().filter(|name| *name != GLOBAL) {
+            let Some(newest) = self.newest(name) else { continue };
+            let state = self.states.get(name).cloned().unwrap_or_default();
+            releases
+                .extend([1, 2].map(|n| (name, state.assignment(&node(name, n), newest).release)));
+        }
+        releases
+    }
+
+    pub fn names(&self) -> Vec<&'static str> {
+        SUBCLUSTERS.into_iter().filter(|name| self.store.get(name).is_ok()).collect()
+    }
+
+    /// Oldest first.
+    pub fn revisions(&self, name: &str) -> Vec<Id> {
+        let Ok(subcluster) = self.store.get(name) else { return Vec::new() };
+        let numbers = 1..=self.head(name).map_or(0, |head| head.revision);
+        numbers.map(|number| browse::revision_info(&subcluster, number).unwrap().commit).collect()
+    }
+
+    pub fn files(&self, name: &str, commit: Id) -> SiteTree {
+        let read = || {
+            let (repository, mut files) = (self.repository(name), SiteTree::new());
+            let tree = repository.find_commit(commit.into()).unwrap().tree().unwrap();
+            let walked = tree.walk(TreeWalkMode::PreOrder, |dir, entry| {
+                if entry.kind() == Some(ObjectType::Blob) {
+                    files.insert(format!("{dir}{}", entry.name().unwrap()), entry.id());
+                }
+                TreeWalkResult::Ok
+            });
+            walked.map(|()| files).unwrap()
+        };
+        self.files.borrow_mut().entry(commit).or_insert_with(read).clone()
+    }
+
+    fn head(&self, name: &str) -> Option<Head> {
+        self.store.get(name).ok()?.snapshot().head
+    }
+
+    fn newest(&self, name: &str) -> Option<Release> {
+        let head = |name| {
+            self.head(name).map(|Head { commit, revision }| NumberedCommit { commit, revision })
+        };
+        Some(Release { own: head(name)?, global: head(GLOBAL)? })
+    }
+
+    fn repository(&self, name: &str) -> Repository {
+        Repository::open_bare(self.store.dir().join(name)).unwrap()
+    }
+}
