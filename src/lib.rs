@@ -8,9 +8,10 @@
 //! | layer | crate | purpose |
 //! |---|---|---|
 //! | programs | `daemon` | this package: arguments, socket activation, sd_notify, the journal, commands on the host |
-//! | | `eccfg` | the command on the nodes, and their agent: pull, watch, check, confirm, revert |
+//! | | `eccfg` | the command on the nodes and for users: arguments, credentials, commits, output |
 //! | interfaces | `server` | routes, authentication and metrics: parses a request, calls `control`, formats the response |
 //! | | `console` | the web console, which calls the same `control` functions |
+//! | | `agent` | keeps a node up to date: pull, watch, check, confirm, probe, revert |
 //! | | `client` | the typed HTTP and git client, trust and pinning |
 //! | services | `control` | use cases: push, approve, roll out, register a node, save a file, notify |
 //! | | `backup` | creates, verifies and restores archives of a server |

@@ -129,6 +129,39 @@ fn clippy_keeps_clocks_and_files_out_of_pure_crates() {
     }
 }
 
+/// The agent reports events, so that the program that runs it decides what is shown, and how.
+#[test]
+fn agent_cannot_print() {
+    // `ecconfigd_base::print` also has functions that only make text safe to show.
+    const ESCAPING: [&str; 3] = [
+        "print::printable;",
+        "print::printable_truncated_list;",
+        "print::{printable, printable_truncated_list};",
+    ];
+    const BANNED_MODULES: [&str; 2] = ["print", "json"];
+    const BANNED_CALLS: [&str; 5] = ["print!", "println!", "stdout()", "stderr()", "stdin()"];
+    let mut found = Vec::new();
+    for (path, text) in sources().into_iter().filter(|(path, _)| path.starts_with("src/agent")) {
+        for (index, line) in text.lines().enumerate() {
+            let code = line.split("//").next().unwrap();
+            let is_import = code.contains("ecconfigd_base::");
+            let is_escaping = ESCAPING.iter().any(|import| code.ends_with(import));
+            let mut words = code.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+            let imports_output =
+                is_import && !is_escaping && words.any(|word| BANNED_MODULES.contains(&word));
+            let writes = BANNED_CALLS.iter().any(|call| code.contains(call));
+            if imports_output || writes {
+                found.push(format!("{}:{}: {}", path.display(), index + 1, code.trim()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "emit an `AgentEvent` instead: {found:#?}");
+    let manifest = fs::read_to_string(manifest("agent")).unwrap();
+    for banned in ["indicatif", "libsystemd", "rpassword"] {
+        assert!(!manifest.contains(banned), "agent depends on {banned}");
+    }
+}
+
 #[test]
 fn every_crate_states_its_invariant() {
     for Crate { name, .. } in crates() {

@@ -62,7 +62,7 @@ fn logging_page_lists_exactly_the_logged_fields() {
         .collect();
     let mut logged = BTreeSet::new();
     // eccfg logs to the terminal, not to the journal.
-    let eccfg_crates = ["src/eccfg", "src/client", "src/worktree"];
+    let eccfg_crates = ["src/eccfg", "src/agent", "src/client", "src/worktree"];
     let server = sources(Path::new("src")).into_iter();
     for file in server.filter(|file| !eccfg_crates.iter().any(|it| file.starts_with(it))) {
         let source = fs::read_to_string(file).unwrap();

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_accounts::SERVICE;
+use ecconfigd_agent as agent;
 use ecconfigd_api::ErrorCode;
 use ecconfigd_base::json::{self, JsonError};
 use ecconfigd_base::print::{printable, printable_truncated_list};
@@ -15,7 +16,6 @@ use ecconfigd_settings::SETTINGS_FILE;
 use ecconfigd_worktree as worktree;
 use ecconfigd_worktree::TakeoverError;
 
-use crate::agent;
 use crate::cli::paths::shell_quoted;
 
 /// The exit codes and their meanings, for `--help`, the manual page and the journal.

@@ -1,11 +1,11 @@
 //! What eccfg does for the agent.
 
+use ecconfigd_agent::{AgentEvent, AgentHost, Error, Login};
 use ecconfigd_client::{Credentials, PasswordSource, Remote, TransferProgress};
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
 use rustls::ClientConfig;
 
-use crate::agent::{AgentEvent, AgentHost, Error, Login};
 use crate::commit::saved::reset_proposed;
 use crate::connection::best_effort::try_report;
 use crate::login::LoginAs;

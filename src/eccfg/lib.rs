@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `cli` | defines and normalizes the command line |
 //! | `commands` | one file per command |
-//! | `agent` | keeps the node up to date: pull, watch, check, confirm, revert, report |
+//! | `host` | what `ecconfigd_agent`, which keeps the node up to date, leaves to eccfg |
 //! | `commit`, `history` | create and push revisions; number and search them |
 //! | `validate` | validates the configuration before it is committed |
 //! | `connection`, `login` | selects the server and the credentials |
@@ -13,11 +13,10 @@
 //! | `session` | state shared by all commands: paths, settings and the working copy lock |
 //!
 //! Invariant: the configuration files change only through `ecconfigd_worktree`, and servers are reached only through
-//! `ecconfigd_client`. A revision that the check or the mail server rejects does not stay live.
+//! `ecconfigd_client`.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-mod agent;
 mod cli;
 mod commands;
 mod commit;

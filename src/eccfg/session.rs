@@ -4,6 +4,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
+use ecconfigd_agent::{AgentState, Context, NodeEnvironment, lock};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_client::Credentials;
 use ecconfigd_momentum::ClusterBoot;
@@ -12,9 +13,6 @@ use ecconfigd_worktree::{SavedProposal, WorkingCopy, WorkingCopyLock, WorkingCop
 use tempfile::TempDir;
 
 use crate::Error;
-use crate::agent::node::environment::NodeEnvironment;
-use crate::agent::state::AgentState;
-use crate::agent::{Context, lock};
 use crate::cli::args::GlobalOptions;
 use crate::cli::requirement::Requirement;
 use crate::commit::signer::Signer;

@@ -15,6 +15,8 @@ mod subcluster;
 mod token;
 mod watch;
 
+use ecconfigd_agent::report_end_of_conflict;
+
 use self::change::copy_directory::ExtraFiles;
 use self::change::{
     add, commit, copy_directory, delete, mv_cp, put, resolve, restore, revert, rollback,
@@ -24,7 +26,6 @@ use self::inspect::{access, blame, cat, check, diff, eval, info, log, ls, status
 use self::promote::{cherry_pick, compare};
 use self::setup::{bootstrap, checkout, join, login, password, register, takeover, trust};
 use crate::Error;
-use crate::agent::report::report_end_of_conflict;
 use crate::cli::args::{
     AccessCommand, EccfgCommand, NodesCommand, ProposalsCommand, ScheduledCommand,
     SubclusterCommand,

@@ -1,12 +1,10 @@
 //! `eccfg pull`: updates the working copy to the newest revision.
 
+use ecconfigd_agent::{UpdateMode, preview_pull, pull};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_worktree::{FileStatus, MergeStrategy};
 
 use crate::Error;
-use crate::agent::preview::preview_pull;
-use crate::agent::pull::pull;
-use crate::agent::update::UpdateMode;
 use crate::cli::args::PullOptions;
 use crate::login::registration::warn_if_renamed;
 use crate::session::Session;

@@ -2,10 +2,10 @@
 
 use std::{io, process};
 
+use ecconfigd_agent::{Shutdown, watch};
 use ecconfigd_base::{files, print};
 
 use crate::Error;
-use crate::agent::watch::{Shutdown, watch};
 use crate::session::Session;
 
 pub fn run(session: &Session) -> Result<(), Error> {

@@ -1,5 +1,6 @@
 //! Commits to a subcluster and to `global` atomically, so that no node gets half of the change.
 
+use ecconfigd_agent::{fetch_commit, request_heads};
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{BootUpdate, ConnectionError, PushResult, Remote, SubclusterHead};
@@ -12,7 +13,6 @@ use super::{
     too_many_attempts, with_progress,
 };
 use crate::Error;
-use crate::agent::heads::{fetch_commit, request_heads};
 use crate::error::CreatedProposal;
 use crate::session::Session;
 

@@ -7,6 +7,7 @@ pub mod saved;
 pub mod schedule;
 pub mod signer;
 
+use ecconfigd_agent::{fetch_commit, request_heads};
 use ecconfigd_base::json;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
@@ -17,7 +18,6 @@ use git2::{Commit, FileMode, Oid, Repository, Signature};
 use self::joint::UnpushedCommit;
 use self::saved::with_saved_copy;
 use crate::Error;
-use crate::agent::heads::{fetch_commit, request_heads};
 use crate::error::CreatedProposal;
 use crate::output::Output;
 use crate::output::diagnostics::print_server_messages;

@@ -1,12 +1,12 @@
 //! Takes proposed changes out of the working copy, so that the mail server cannot load them before they are approved.
 
+use ecconfigd_agent::expire_scan;
 use ecconfigd_base::print::{self, printable, printable_truncated_list};
 use ecconfigd_client as client;
 use ecconfigd_worktree::{SavedProposal, WorkingCopy, WorkingCopyLock};
 
 use super::joint::UnpushedCommit;
 use crate::Error;
-use crate::agent::drift::expire_scan;
 use crate::session::Session;
 
 const MAX_LISTED: usize = 10;

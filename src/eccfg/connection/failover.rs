@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use ecconfigd_agent::is_node_working_copy;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_client::Remote;
 use ecconfigd_client::trust::{KnownMembers, PinnedKey, TrustStore};
@@ -12,7 +13,6 @@ use ecconfigd_worktree::WorkingCopy;
 use serde_json::Value;
 
 use crate::Error;
-use crate::agent::report::is_node_working_copy;
 use crate::session::Session;
 
 impl Session {

@@ -4,6 +4,7 @@ pub mod best_effort;
 mod failover;
 pub mod trust;
 
+use ecconfigd_agent::NodeIdentity;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
@@ -16,7 +17,6 @@ use rustls::ClientConfig;
 
 use self::failover::Learned;
 use crate::Error;
-use crate::agent::node::identity::NodeIdentity;
 use crate::login::password::load_service_credentials;
 use crate::login::{LoginAs, api_token};
 use crate::session::Session;

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_agent::AgentState;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{
     Checkout, FileStatus, MergeConflict, ReversedFiles, TreeFiles, WorkingCopy, revisions,
@@ -11,7 +12,6 @@ use git2::{Commit, Oid};
 
 use super::{History, Revision, decode, format_time};
 use crate::Error;
-use crate::agent::state::AgentState;
 
 /// Which revisions are undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,11 +8,11 @@ pub mod registration;
 use std::fs;
 
 use ecconfigd_accounts::SERVICE;
+use ecconfigd_agent::NodeIdentity;
 use ecconfigd_client::Credentials;
 
 use self::password::{CallingUser, is_account_given};
 use crate::Error;
-use crate::agent::node::identity::NodeIdentity;
 use crate::session::Session;
 
 /// Who to log in as.

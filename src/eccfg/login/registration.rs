@@ -1,5 +1,6 @@
 //! Registers this node's key with the servers.
 
+use ecconfigd_agent::{NodeIdentity, configured_name};
 use ecconfigd_api::Done;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, TOKEN_VARIABLE, percent_encode};
@@ -8,8 +9,6 @@ use hyper::Method;
 
 use super::password::first_line;
 use crate::Error;
-use crate::agent::node::identity::NodeIdentity;
-use crate::agent::report::configured_name;
 use crate::session::Session;
 
 /// Matches any key that is registered for the node.

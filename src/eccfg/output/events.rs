@@ -1,5 +1,6 @@
 //! Prints the agent's events.
 
+use ecconfigd_agent::{AgentEvent, quote_details};
 use ecconfigd_base::json;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::{Message, quote};
@@ -7,8 +8,6 @@ use ecconfigd_base::print::{printable, printable_truncated_list};
 
 use super::logging::log_to_journal;
 use super::{Output, changes};
-use crate::agent::AgentEvent;
-use crate::agent::rejection::quote_details;
 
 /// Maximum number of repaired files that the warning lists.
 const MAX_LISTED: usize = 3;

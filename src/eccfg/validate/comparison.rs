@@ -3,6 +3,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
+use ecconfigd_agent::settings_at;
 use ecconfigd_api::EffectiveDiff;
 use ecconfigd_base::secret_path;
 use ecconfigd_evaluate::NodeProfile;
@@ -19,7 +20,6 @@ use git2::{Oid, Repository};
 use super::is_missing;
 use super::parsed_files::{ComparisonSide, ParsedFiles};
 use crate::Error;
-use crate::agent::node::settings::settings_at;
 
 /// The directory of `global` in a node's working copy.
 pub const GLOBAL_PREFIX: &str = "global/";

@@ -2,6 +2,10 @@
 
 use std::path::PathBuf;
 
+use ecconfigd_agent::{
+    AgentState, UpdateMode, check_own_commit, checked_out, is_node_working_copy, is_reload_enabled,
+    pull, reload_command, report_status, secrets,
+};
 use ecconfigd_base::print::{printable, printable_list, printable_truncated_list};
 use ecconfigd_client::Remote;
 use ecconfigd_worktree::{
@@ -11,14 +15,6 @@ use ecconfigd_worktree::{
 use git2::Oid;
 
 use crate::Error;
-use crate::agent::assignment::checked_out;
-use crate::agent::check::check_own_commit;
-use crate::agent::pull::pull;
-use crate::agent::reload::{self, reload_command};
-use crate::agent::report::{is_node_working_copy, report_status};
-use crate::agent::secrets;
-use crate::agent::state::AgentState;
-use crate::agent::update::UpdateMode;
 use crate::cli::args::CommitOptions;
 use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::selected_changes;
@@ -102,7 +98,7 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
         options.wait.wait && is_node_working_copy(session.agent(), &working_copy)?;
     if awaits_this_node
         && !is_in_rollout
-        && reload::is_enabled(session.agent())?
+        && is_reload_enabled(session.agent())?
         && reload_command(session.agent())?.is_some()
     {
         load_commit(session)?;
@@ -199,7 +195,7 @@ fn print_reload_hint(
     if is_in_rollout && command.is_none() {
         return Ok(());
     }
-    if is_in_rollout && reload::is_enabled(session.agent())? {
+    if is_in_rollout && is_reload_enabled(session.agent())? {
         session.output.info("This node will reload its mail server when the rollout reaches it.");
     } else if let Some(reason) = check_own_commit(session.agent(), working_copy)? {
         session.output.warn(format_args!(

@@ -3,6 +3,9 @@
 use std::path::Path;
 use std::process::Output;
 
+use ecconfigd_agent::{
+    Redactor, ShellCommand, compare_running, configured_name, console_command, has_succeeded,
+};
 use ecconfigd_base::print::printable;
 use ecconfigd_client::{PasswordSource, Remote, SaveResult};
 use ecconfigd_validation::RUNNING_FILE;
@@ -11,10 +14,6 @@ use ecconfigd_worktree::{
 };
 
 use crate::Error;
-use crate::agent::drift::compare_running;
-use crate::agent::redaction::Redactor;
-use crate::agent::report::configured_name;
-use crate::agent::shell::{ShellCommand, console_command, has_succeeded};
 use crate::cli::args::PutOptions;
 use crate::cli::paths::resolve;
 use crate::commit::next_step::print_next_steps;

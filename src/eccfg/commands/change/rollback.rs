@@ -1,5 +1,7 @@
 //! `eccfg rollback` and `eccfg revert-revision`: commit a revision that undoes earlier ones, and pull it.
 
+use ecconfigd_agent as agent;
+use ecconfigd_agent::{UpdateMode, fetch_newest, pull};
 use ecconfigd_base::json;
 use ecconfigd_base::print::{self, printable};
 use ecconfigd_client as client;
@@ -9,9 +11,7 @@ use ecconfigd_worktree::{
 };
 use git2::Oid;
 
-use crate::agent::heads::fetch_newest;
-use crate::agent::pull::pull;
-use crate::agent::update::UpdateMode;
+use crate::Error;
 use crate::cli::args::UndoOptions;
 use crate::commands::rollout::{request_status, wait_for_commit};
 use crate::commit::joint::{UnpushedCommit, propose_both, push_both};
@@ -25,7 +25,6 @@ use crate::output::diagnostics::print_diagnostics;
 use crate::output::{changes, require_confirmation};
 use crate::session::{Session, only_on_node};
 use crate::validate::Comparison;
-use crate::{Error, agent};
 
 /// With `is_manual`, conflicts are written to the working copy for the user to resolve.
 pub fn run(

@@ -1,5 +1,6 @@
 //! `eccfg proposals saved` and `eccfg proposals restore`: the local copies of this node's proposals.
 
+use ecconfigd_agent::expire_scan;
 use ecconfigd_base::json;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::time::format_utc;
@@ -7,7 +8,6 @@ use ecconfigd_worktree::{MergeStrategy, RestoredProposal, SavedProposal};
 
 use super::rollback::print_conflicts;
 use crate::Error;
-use crate::agent::drift::expire_scan;
 use crate::commands::nodes::fitted_lines;
 use crate::output::changes;
 use crate::session::{Session, only_on_node};

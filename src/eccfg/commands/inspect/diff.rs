@@ -3,13 +3,13 @@
 
 use std::path::PathBuf;
 
+use ecconfigd_agent::fetch_newest;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, WorkingCopy};
 use git2::Oid;
 
 use super::effective_diff::EffectiveView;
 use crate::Error;
-use crate::agent::heads::fetch_newest;
 use crate::cli::args::DiffOptions;
 use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::{selected_changes, split_subcluster, take_revisions};

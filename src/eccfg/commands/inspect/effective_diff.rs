@@ -1,5 +1,6 @@
 //! `eccfg diff --effective`: shows which effective values change, for which scopes and nodes.
 
+use ecconfigd_agent::own_profile;
 use ecconfigd_api::{ComparedValue, EffectiveDiff};
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::is_same_node;
@@ -8,7 +9,6 @@ use git2::Commit;
 
 use super::eval::Versions;
 use crate::Error;
-use crate::agent::node::profile::own_profile;
 use crate::cli::args::{DiffOptions, OutputFormat};
 use crate::history::RevisionRange;
 use crate::output::color::{Highlight, PaintedText};

@@ -1,5 +1,6 @@
 //! `eccfg cherry-pick`: commits the changes of another subcluster's revision, and pulls the result.
 
+use ecconfigd_agent::fetch_newest;
 use ecconfigd_api::ErrorCode;
 use ecconfigd_base::json;
 use ecconfigd_base::print::printable_truncated_list;
@@ -16,7 +17,6 @@ use super::{
     same_secrets,
 };
 use crate::Error;
-use crate::agent::heads::fetch_newest;
 use crate::cli::args::CherryPickOptions;
 use crate::cli::paths::{is_within, shell_quoted};
 use crate::commands::change::commit::print_effective_changes;

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use ecconfigd_agent::fetch_commit;
 use ecconfigd_api::NumberedCommit;
 use ecconfigd_client::Remote;
 use ecconfigd_momentum::GLOBAL;
@@ -10,7 +11,6 @@ use ecconfigd_worktree::{WorkingCopy, revisions};
 use git2::{Oid, Repository};
 
 use crate::Error;
-use crate::agent::heads::fetch_commit;
 use crate::session::Session;
 
 /// Whether `later`, a revision of `subcluster`, has nothing left of the change in `revision`.

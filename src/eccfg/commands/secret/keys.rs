@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_agent::{fetch_commit, request_heads};
 use ecconfigd_api::{ErrorCode, SecretKeyStatus};
 use ecconfigd_base::json;
 use ecconfigd_base::print::printable;
@@ -14,7 +15,6 @@ use git2::Oid;
 
 use super::files::encrypt;
 use crate::Error;
-use crate::agent::heads::{fetch_commit, request_heads};
 use crate::cli::args::{KeyOwner, OutputFormat, RotateKeyOptions};
 use crate::commands::nodes::fitted_lines;
 use crate::commit::next_step::print_next_steps;

@@ -1,6 +1,10 @@
 //! `eccfg bootstrap`: checks out the configuration for the first time, or sets up a node again whose state is in
 //! another format.
 
+use ecconfigd_agent::{
+    AgentState, NodeIdentity, TreeCheck, checked_out, commits_of, fetch_commit, head_release,
+    is_node_working_copy, known_name, lock, secrets, send_report,
+};
 use ecconfigd_api::{Assignment, AssignmentKind};
 use ecconfigd_base::json;
 use ecconfigd_base::print::printable_truncated_list;
@@ -17,13 +21,6 @@ use super::enrollment::Enrollment;
 use super::register::is_registered_as;
 use super::{cluster_boot_file, join};
 use crate::Error;
-use crate::agent::assignment::{checked_out, commits_of};
-use crate::agent::check::TreeCheck;
-use crate::agent::heads::{fetch_commit, head_release};
-use crate::agent::node::identity::NodeIdentity;
-use crate::agent::report::{is_node_working_copy, known_name, send_report};
-use crate::agent::state::AgentState;
-use crate::agent::{lock, secrets};
 use crate::cli::args::BootstrapOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::output::changes;

@@ -4,6 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_agent::{AgentState, checked_out, commits_of, fetch_upstream, head_release};
 use ecconfigd_base::json;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client::{Remote, SubclusterHead};
@@ -14,9 +15,6 @@ use ecconfigd_worktree::{
 };
 
 use crate::Error;
-use crate::agent::assignment::{checked_out, commits_of};
-use crate::agent::heads::{fetch_upstream, head_release};
-use crate::agent::state::AgentState;
 use crate::cli::args::CheckoutOptions;
 use crate::cli::paths::shell_quoted;
 use crate::login::LoginAs;

@@ -1,12 +1,11 @@
 //! `eccfg register`: creates the key that identifies this node to the servers.
 
+use ecconfigd_agent::{NodeIdentity, configured_name};
 use ecconfigd_base::json;
 use ecconfigd_client as client;
 use ecconfigd_client::{Credentials, Remote};
 
 use crate::Error;
-use crate::agent::node::identity::NodeIdentity;
-use crate::agent::report::configured_name;
 use crate::cli::args::RegisterOptions;
 use crate::login::LoginAs;
 use crate::login::registration::{Registration, token};

@@ -1,5 +1,6 @@
 //! `eccfg takeover`: converts a Subversion working copy in place.
 
+use ecconfigd_agent::fetch_newest;
 use ecconfigd_base::json;
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_base::print::printable_truncated_list;
@@ -14,7 +15,6 @@ use git2::Oid;
 use super::cluster_boot_file;
 use super::enrollment::Enrollment;
 use crate::Error;
-use crate::agent::heads::fetch_newest;
 use crate::cli::args::NodeTakeoverOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::history::History;

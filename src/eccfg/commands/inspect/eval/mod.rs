@@ -9,8 +9,9 @@ use ecconfigd_validation::{Files, InspectionError, SiteQuery, inspect};
 use ecconfigd_worktree::WorkingCopy;
 
 pub(super) use self::versions::Versions;
+use ecconfigd_agent::{custom_profile, ignored_variables, own_profile};
+
 use crate::Error;
-use crate::agent::node::profile::{custom_profile, ignored_variables, own_profile};
 use crate::cli::args::{EvalOptions, FilesOptions, InspectionOptions, OutputFormat};
 use crate::session::Session;
 use crate::validate::nodes::reported;

@@ -3,6 +3,7 @@
 mod revision_text;
 mod selection;
 
+use ecconfigd_agent::checked_out_settings;
 use ecconfigd_base::print::printable_list;
 use ecconfigd_worktree::Checkout;
 use serde_json::Value;
@@ -10,7 +11,6 @@ use serde_json::Value;
 use self::revision_text::{RevisionText, SEPARATOR};
 use self::selection::{SelectedRevision, select};
 use crate::Error;
-use crate::agent::node::settings::checked_out_settings;
 use crate::cli::args::{LogOptions, OutputFormat};
 use crate::cli::paths::{resolve, versioned_path};
 use crate::cli::selection::{split_revision, take_revisions};

@@ -1,0 +1,125 @@
+//! Reads the node's assignment from a server's response. If there is none, the heads are assigned.
+
+use ecconfigd_api::{Assignment, AssignmentKind, Release, ReleaseId};
+use ecconfigd_client::{Remote, SubclusterHead};
+use ecconfigd_fleet::agent::{AgentMemory, NodeFiles};
+use ecconfigd_worktree::{WorkingCopy, revisions};
+use git2::Oid;
+
+use super::heads::head_release;
+use crate::Error;
+
+/// A server's response to a poll.
+pub struct ServerAssignment {
+    pub assignment: Assignment,
+    /// Whether the server sent no assignment, so that the counters in `assignment` mean nothing outside this update.
+    pub is_derived: bool,
+    /// Whether the server confirmed with a majority that it is up to date.
+    pub is_confirmed: bool,
+    heads: Vec<SubclusterHead>,
+}
+
+impl ServerAssignment {
+    /// The server sends no assignment for a working copy other than the node's own.
+    ///
+    /// # Errors
+    /// If the server reports no revision, or an error, for a subcluster of the working copy.
+    pub fn new(
+        remote: &Remote,
+        working_copy: &WorkingCopy,
+        heads: Vec<SubclusterHead>,
+        memory: &AgentMemory,
+    ) -> Result<Self, Error> {
+        let release = head_release(working_copy, remote.address(), &heads)?;
+        if let Some(assignment) = heads.iter().find_map(|head| head.assignment.clone()) {
+            return Ok(Self { assignment, is_derived: false, is_confirmed: false, heads });
+        }
+        let assignment = derive(release, memory);
+        Ok(Self { assignment, is_derived: true, is_confirmed: false, heads })
+    }
+
+    /// An assignment that the node has stored, for an update without a server.
+    pub fn remembered(assignment: Assignment) -> Self {
+        Self { assignment, is_derived: false, is_confirmed: false, heads: Vec::new() }
+    }
+
+    /// Finds a release among those that the server has named.
+    pub fn find(&self, id: ReleaseId) -> Option<Release> {
+        let Assignment { release, stable, newest, .. } = self.assignment;
+        let named = [Some(release), newest.map(|newest| newest.release)];
+        let stable = Some(stable).filter(|_| !self.is_derived);
+        named.into_iter().chain([stable]).flatten().find(|release| release.id() == id)
+    }
+
+    /// The heads of the response, with the revision numbers of a release that the node has.
+    pub fn heads_at(&self, working_copy: &WorkingCopy, id: ReleaseId) -> Vec<SubclusterHead> {
+        let named = self.find(id);
+        let head_at = |head: &SubclusterHead| {
+            let number = working_copy.subclusters().iter().position(|name| *name == head.name)?;
+            let revision = match named {
+                Some(release) => [release.own, release.global][number].revision,
+                None => {
+                    let commit = [id.own, id.global][number].into();
+                    revisions(&working_copy.checkouts[number].repository, commit).ok()?.len() as u64
+                }
+            };
+            let name = head.name.clone();
+            Some(SubclusterHead { name, revision: Some(revision), ..SubclusterHead::default() })
+        };
+        self.heads.iter().filter_map(head_at).collect()
+    }
+}
+
+fn derive(release: Release, memory: &AgentMemory) -> Assignment {
+    let (epoch, generation) =
+        memory.seen.as_ref().map_or((0, 0), |seen| (seen.epoch, seen.generation));
+    Assignment {
+        epoch,
+        generation,
+        release,
+        kind: AssignmentKind::Newest,
+        stable: release,
+        reverted_at: memory.reverted_at,
+        attempt: 0,
+        traffic_interval: None,
+        newest: None,
+        settings: None,
+    }
+}
+
+/// The checked-out release of a working copy that has been opened.
+///
+/// # Errors
+/// If a checkout has no revision.
+pub fn checked_out(working_copy: &WorkingCopy) -> Result<ReleaseId, Error> {
+    let own = working_copy.head(&working_copy.checkouts[0])?;
+    let global =
+        working_copy.checkouts.get(1).map_or(Ok(own), |global| working_copy.head(global))?;
+    Ok(ReleaseId { own: own.into(), global: global.into() })
+}
+
+/// The commit of each checkout in a release.
+pub fn commits_of(working_copy: &WorkingCopy, release: ReleaseId) -> Vec<Oid> {
+    let commits = [release.own, release.global].into_iter().map(Oid::from);
+    commits.take(working_copy.checkouts.len()).collect()
+}
+
+/// A working copy and its checked-out release.
+pub struct CheckedOutFiles<'a>(pub &'a WorkingCopy, pub ReleaseId);
+
+impl NodeFiles for CheckedOutFiles<'_> {
+    fn current(&self) -> ReleaseId {
+        self.1
+    }
+
+    fn is_newer(&self, release: ReleaseId, other: ReleaseId) -> bool {
+        let pairs = [(release.own, other.own), (release.global, other.global)];
+        // A copied subcluster shares its history, but a node that switches to it is not ahead.
+        !self.0.is_moving()
+            && self.0.checkouts.iter().zip(pairs).any(|(checkout, (commit, other))| {
+                let repository = &checkout.repository;
+                commit != other
+                    && repository.graph_descendant_of(commit.into(), other.into()).unwrap_or(false)
+            })
+    }
+}

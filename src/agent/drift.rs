@@ -1,0 +1,240 @@
+//! Drift: differences between a node and its revision. Detects uncommitted changes and changed running options,
+//! uploads the patch, and reverts the changes if the settings say so.
+
+use std::time::Duration;
+
+use ecconfigd_base::print::printable_truncated_list;
+use ecconfigd_base::time::{timed, unix_now};
+use ecconfigd_client::Remote;
+use ecconfigd_git::masked_diff::DiffMask;
+use ecconfigd_momentum::include_path::IncludeTarget;
+use ecconfigd_validation::{EDITS_FILE, drifted_options};
+use ecconfigd_worktree::{
+    Checkout, LocalChange, TreeFiles, WorkingCopy, WorkingCopyLock, write_tree,
+};
+use git2::{DiffFindOptions, DiffFormat, DiffOptions, ObjectType, Oid, TreeEntry};
+
+use super::redaction::Redactor;
+use super::report::known_name;
+use super::state::{AgentState, checked_out_commits};
+use crate::mail_server::reload::set_pending;
+use crate::node::profile::{ignored_variables, own_profile};
+use crate::{AgentEvent, Context, Error, lock};
+
+/// The minimum time between scans of a clean tree. `eccfg watch` reports less often, but the timer runs every minute.
+const SCAN_INTERVAL_SECONDS: i64 = 300;
+
+/// Maximum number of paths or options listed in a report.
+const MAX_LISTED: usize = 3;
+
+/// Summarizes the changed paths, ignoring untracked files. A new change can take five minutes to be detected, but a
+/// reverted one disappears from the next report.
+///
+/// # Errors
+/// If the tree or a repository cannot be read.
+pub fn local_edits(
+    working_copy: &WorkingCopy,
+    record: &AgentState,
+) -> Result<Option<String>, Error> {
+    let (state, commits, now) =
+        (&working_copy.paths.state, checked_out_commits(working_copy)?, unix_now());
+    // A time in the future is not trusted.
+    let is_recent = |time: i64| (0..SCAN_INTERVAL_SECONDS).contains(&now.saturating_sub(time));
+    if record.clean_scan.as_ref().is_some_and(|(ids, time)| *ids == commits && is_recent(*time)) {
+        return Ok(None);
+    }
+    let edits = timed("scan for local changes", || find(working_copy))?;
+    AgentState::update_if_possible(state, |record| {
+        record.clean_scan = edits.is_none().then_some((commits, now))
+    });
+    Ok(edits)
+}
+
+/// Makes the next report scan the tree.
+pub fn expire_scan(working_copy: &WorkingCopy) {
+    AgentState::update_if_possible(&working_copy.paths.state, |record| record.clean_scan = None);
+}
+
+fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
+    let changes = working_copy.tracked_changes()?;
+    let paths: Vec<Vec<u8>> = changes.iter().map(|change| working_copy.path_of(change)).collect();
+    Ok((!paths.is_empty()).then(|| printable_truncated_list(&paths, MAX_LISTED)))
+}
+
+/// Maximum patch size in bytes. Every patch stays in the history of the `running` branch forever.
+const MAX_PATCH: usize = 256 << 10;
+
+/// Uploads the patch of the uncommitted changes in the node's own working copy, unless it is empty or was already
+/// uploaded.
+///
+/// # Errors
+/// If the working copy cannot be read, or the server rejects the patch.
+pub fn save_edits(
+    context: Context<'_>,
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+) -> Result<(), Error> {
+    let record = AgentState::load(&working_copy.paths.state);
+    if working_copy.paths.is_updating() || local_edits(working_copy, &record)?.is_none() {
+        return Ok(());
+    }
+    let Some(node) = known_name(context)?.map(|name| name.to_ascii_lowercase()) else {
+        return Ok(());
+    };
+    let (subcluster, patch) = (&working_copy.checkouts[0].subcluster, patch(context)?);
+    let upload_key = format!("{subcluster} {node} {}", Oid::hash_object(ObjectType::Blob, &patch)?);
+    if record.saved_edits.as_ref() == Some(&upload_key) {
+        return Ok(());
+    }
+    remote.save_file(subcluster, &format!("{node}/{EDITS_FILE}"), &patch)?;
+    AgentState::update(&working_copy.paths.state, |record| record.saved_edits = Some(upload_key))
+}
+
+/// The patch without secrets. Opens the working copy again, because it can no longer write objects to disk afterwards.
+fn patch(context: Context<'_>) -> Result<Vec<u8>, Error> {
+    let working_copy = context.host.open_working_copy()?;
+    let mut patch = Vec::new();
+    for (number, checkout) in working_copy.checkouts.iter().enumerate() {
+        checkout.keep_new_objects_in_memory()?;
+        let committed = checkout.files(Some(working_copy.head(checkout)?))?;
+        patch.extend(masked_patch(checkout, &committed, &working_copy.current_files(number)?)?);
+    }
+    let mut patch = Redactor::load(context)?.redact_secrets(&patch);
+    if patch.len() > MAX_PATCH {
+        patch.truncate(MAX_PATCH);
+        patch.extend(b"\nPatch truncated. To see all of it, run `eccfg diff` on the node.\n");
+    }
+    Ok(patch)
+}
+
+/// The patch between two sets of files, with private keys and passwords masked.
+fn masked_patch(
+    checkout: &Checkout,
+    before: &TreeFiles,
+    after: &TreeFiles,
+) -> Result<Vec<u8>, Error> {
+    let repository = &checkout.repository;
+    let changed_tree = |files: &TreeFiles, others: &TreeFiles| {
+        let mut changed = files.clone();
+        changed.retain(|path, version| others.get(path) != Some(version));
+        repository.find_tree(write_tree(repository, &changed)?)
+    };
+    let old = changed_tree(before, after)?;
+    let new = changed_tree(after, before)?;
+    let mut options = DiffOptions::new();
+    options.old_prefix(format!("a/{}", checkout.prefix));
+    options.new_prefix(format!("b/{}", checkout.prefix));
+    let mut diff = repository.diff_tree_to_tree(Some(&old), Some(&new), Some(&mut options))?;
+    diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
+    let mut mask = DiffMask::default();
+    let mut patch = String::new();
+    diff.print(DiffFormat::Patch, |delta, _, line| {
+        if matches!(line.origin(), '+' | '-' | ' ') {
+            patch.push(line.origin());
+        }
+        patch.push_str(&mask.line(repository, &delta, &line));
+        true
+    })?;
+    Ok(patch.into_bytes())
+}
+
+/// Records which options of the running configuration differ from the committed files.
+///
+/// # Errors
+/// If the node's state cannot be written.
+pub fn compare_running(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+    running: &[u8],
+) -> Result<(), Error> {
+    let find = &mut |path: &str| committed(working_copy, path);
+    let drifted = match ignored_variables(context)?.is_empty() {
+        true => drifted_options(running, &own_profile(context)?, find),
+        // The mail server may be reading entirely different files.
+        false => Vec::new(),
+    };
+    // The name of an option includes those of its scopes, which may come from a secret.
+    let redactor = Redactor::load(context)?;
+    let names: Vec<Vec<u8>> =
+        drifted.iter().map(|option| redactor.redact_secrets(option.name.as_bytes())).collect();
+    let found = (checked_out_commits(working_copy)?, printable_truncated_list(&names, MAX_LISTED));
+    AgentState::update(&working_copy.paths.state, |record| {
+        record.running_differences = (!names.is_empty()).then_some(found)
+    })
+}
+
+fn committed(working_copy: &WorkingCopy, path: &str) -> Option<IncludeTarget> {
+    let (checkout, path) = working_copy.locate(path.as_bytes());
+    let name = format!("{}:{}", working_copy.head(checkout).ok()?, String::from_utf8_lossy(path));
+    let object = checkout.repository.revparse_single(&name).ok()?;
+    let Some(directory) = object.as_tree() else {
+        return Some(IncludeTarget::File(object.as_blob()?.content().to_vec()));
+    };
+    let name = |entry: TreeEntry<'_>| {
+        let slash = if entry.kind() == Some(ObjectType::Tree) { "/" } else { "" };
+        format!("{}{slash}", String::from_utf8_lossy(entry.name_bytes()))
+    };
+    Some(IncludeTarget::Directory(directory.iter().map(name).collect()))
+}
+
+/// Restores modified and deleted files, saving a backup next to each. Added files are left alone. Does nothing if any
+/// of the files was modified within `quiet_time`, since someone may still be editing. If `reloads` is set, schedules a
+/// reload.
+///
+/// # Errors
+/// If the tree or a repository cannot be read or changed. The other files are still restored.
+pub fn restore_files(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+    quiet_time: Duration,
+    reloads: bool,
+) -> Result<(), Error> {
+    if undoable_changes(working_copy)?.is_empty() {
+        return Ok(());
+    }
+    let Some((lock, working_copy)) = lock::acquire_unless_busy(context, true)? else {
+        return Ok(());
+    };
+    let changes = undoable_changes(&working_copy)?;
+    let is_quiet = |change| is_untouched(&working_copy, change, quiet_time);
+    if changes.is_empty() || !changes.iter().all(is_quiet) {
+        return Ok(());
+    }
+    let must_schedule_reload =
+        reloads && !AgentState::load(&working_copy.paths.state).memory.reload_pending;
+    if must_schedule_reload {
+        set_pending(&working_copy.paths, true)?;
+    }
+    let undone = changes.iter().map(|change| undo(context, &lock, &working_copy, change));
+    let undone: Vec<Result<(), Error>> = undone.collect();
+    if must_schedule_reload && undone.iter().all(Result::is_err) {
+        set_pending(&working_copy.paths, false)?;
+    }
+    undone.into_iter().collect()
+}
+
+fn undo(
+    context: Context<'_>,
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
+    change: &LocalChange,
+) -> Result<(), Error> {
+    let backup = working_copy.editor(lock).set_aside(change)?;
+    working_copy.editor(lock).revert(change)?;
+    let path = working_copy.path_of(change);
+    context.emit(AgentEvent::DriftReverted { path: &path, backup: backup.as_deref() });
+    Ok(())
+}
+
+/// The changes to files that have a committed version to restore.
+fn undoable_changes(working_copy: &WorkingCopy) -> Result<Vec<LocalChange>, Error> {
+    let mut changes = working_copy.changes()?;
+    changes.retain(|change| change.before.is_some());
+    Ok(changes)
+}
+
+/// Whether the file has been untouched for `time`. A modification time in the future is ignored.
+fn is_untouched(working_copy: &WorkingCopy, change: &LocalChange, time: Duration) -> bool {
+    let age = working_copy.last_touched(change).and_then(|touched| touched.elapsed().ok());
+    age.is_none_or(|age| age >= time)
+}

@@ -1,0 +1,97 @@
+//! What the agent reports while it works. The [`AgentHost`](super::AgentHost) decides how to show it.
+
+use std::path::Path;
+use std::time::Duration;
+
+use ecconfigd_api::NodeFailure;
+use ecconfigd_client::SubclusterHead;
+use ecconfigd_momentum::Address;
+use ecconfigd_worktree::{MergeConflict, UpdatedFiles, WorkingCopy};
+
+use super::Error;
+
+/// Something that the user should know about. Paths are relative to the working copy.
+#[derive(Clone, Copy)]
+#[expect(missing_docs, reason = "the comment of each variant covers its fields")]
+pub enum AgentEvent<'a> {
+    /// Another process has locked the working copy, and the agent waits for it.
+    WaitingForLock,
+    /// Another process has locked the working copy, and the agent does not wait.
+    SkippedWhileLocked,
+    /// cluster.boot forbids automatic updates.
+    AutomaticUpdatesOff,
+    /// An automatic update has to wait, for this reason.
+    Postponed(&'a Error),
+    /// A server responds again after an error.
+    Reconnected(&'a Address),
+    /// The node moves to a revision that does not follow its own.
+    SwitchingToOlder { subcluster: &'a str, server: &'a Address },
+    /// The node leaves a release whose rollout was stopped.
+    RevertingStoppedRollout { subcluster: &'a str },
+    /// The files of a stopped release are checked out for editing, and are not loaded.
+    EditingStoppedChange { subcluster: &'a str },
+    /// The files of a release have been checked out.
+    FilesUpdated { updated: &'a UpdatedFiles, is_new_release: bool },
+    /// The working copy is at these revisions.
+    AtRevisions(&'a [SubclusterHead]),
+    /// The whole tree was exchanged. `directory` was the current directory before that.
+    TreeReplaced { working_copy: &'a WorkingCopy, directory: &'a Path },
+    /// Local edits conflict with the new revision.
+    Conflicts(&'a [MergeConflict]),
+    /// Edits that were made during an update could not be merged, and were saved at these paths.
+    EditsSetAside(&'a [Vec<u8>]),
+    /// These files did not match their secrets, and were rewritten.
+    PlaintextsRepaired(&'a [Vec<u8>]),
+    /// An uncommitted change was reverted, as the settings require.
+    DriftReverted { path: &'a [u8], backup: Option<&'a [u8]> },
+    /// An uncommitted change could not be reverted.
+    DriftNotReverted(&'a Error),
+    /// An update that was interrupted before it passed its checks has been reverted.
+    InterruptedUpdateReverted,
+    /// After that, the mail server could not be asked to reload.
+    RecoveryReloadFailed(&'a Error),
+    /// The mail server failed to reload the previous files after a revert.
+    RevertReloadFailed(&'a NodeFailure),
+    /// The mail server has to reload, but its console is not installed and `variable` is not set.
+    NoReloadCommand { variable: &'a str },
+    /// The update of another working copy does not reload, because the node's own files must not be loaded.
+    ReloadWithheld,
+    /// The mail server is about to be restarted.
+    Restarting,
+    /// A change takes effect only after a restart of the mail server.
+    RestartNeeded { reason: &'a str },
+    /// It could not be determined whether a change needs a restart.
+    RestartUnknown(&'a Error),
+    /// A pending restart could not be stored for the reports.
+    RestartNotRecorded(&'a Error),
+    /// The mail server is not healthy yet after it has loaded the files.
+    WaitingForHealth { time_limit: Duration },
+    /// A mail server that was healthy has failed its health check, and no release is at fault.
+    Unhealthy(&'a NodeFailure),
+    /// The update gets no trial, because the mail server is already unhealthy.
+    UnhealthyBeforeUpdate(&'a NodeFailure),
+    /// These checks of the SMTP probe already fail, so they are not part of the trial.
+    ProbeFailedBeforeUpdate(&'a [String]),
+    /// A rollout waits for this node's health, which could not be stored.
+    HealthNotReported(&'a Error),
+    /// The hook has failed in an update that ends with a more important error.
+    HookFailed(&'a Error),
+    /// The traffic counters have stopped being readable.
+    CountersUnreadable { cause: &'a str },
+    /// A variable is not set, but shell code in this line of the `environment` file might set it.
+    VariableMayBeHidden { name: &'a str, line: usize },
+    /// An error after which the agent continues.
+    Failed(&'a Error),
+    /// A release has failed, and so has the one that the node then turned to.
+    FailedEarlier(&'a Error),
+    /// A release has failed for the first time. The update also returns this error, but later automatic ones do not.
+    Rejected(&'a Error),
+    /// In a preview: what a pull would do to the files.
+    WouldUpdate { files: &'a UpdatedFiles, conflicts: &'a [MergeConflict] },
+    /// In a preview: the new files pass the configuration check.
+    WouldPassCheck,
+    /// In a preview: the configuration check cannot run.
+    CheckNeedsInstalledFiles,
+    /// In a preview: a change would need a restart of the mail server.
+    WouldNeedRestart { reason: &'a str },
+}

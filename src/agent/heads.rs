@@ -1,0 +1,165 @@
+//! Polls the server for this node's revisions, sending the node's report in the same request, and fetches them.
+
+use std::time::Duration;
+
+use ecconfigd_api::{NumberedCommit, Release};
+use ecconfigd_base::time::timed;
+use ecconfigd_client as client;
+use ecconfigd_client::{HeadsQuery, HeadsResponse, Remote, ServerRejectionKind, SubclusterHead};
+use ecconfigd_momentum::Address;
+use ecconfigd_worktree::{Checkout, WorkingCopy};
+use git2::Oid;
+
+use super::assignment::commits_of;
+use super::report::{own_name, report_parameters};
+use crate::{Context, Error};
+
+/// Sends the node's report and requests its assignment. The server holds the request for up to `wait` while its
+/// response would still match `etag`.
+pub fn poll_heads(
+    context: Context<'_>,
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+    etag: Option<&str>,
+    wait: Duration,
+    skips_waves: bool,
+) -> Result<HeadsResponse, Error> {
+    let names = working_copy.subclusters();
+    let mut parameters = Vec::new();
+    if let Some(node) = own_name(context, working_copy)? {
+        parameters.extend(report_parameters(context, working_copy, &node)?);
+        parameters.push(format!("rollouts={node}"));
+        parameters.extend(skips_waves.then(|| "newest=1".to_owned()));
+    }
+    let query = HeadsQuery { names: &names, etag, wait, node_status: &parameters.join("&") };
+    timed(format_args!("poll {}", names.join(" and ")), || Ok(remote.poll_heads(&query)?))
+}
+
+/// Requests the node's assignment from a server that must first confirm with a majority that it is up to date.
+pub fn confirmed_heads(
+    context: Context<'_>,
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+    skips_waves: bool,
+) -> Result<Vec<SubclusterHead>, Error> {
+    let names = working_copy.subclusters();
+    Ok(match own_name(context, working_copy)? {
+        Some(node) => remote.confirmed_assignment(&names, &node, skips_waves)?,
+        None => remote.confirmed_subclusters(&names)?,
+    })
+}
+
+/// Like [`poll_heads`], but without waiting.
+pub fn newest_heads(
+    context: Context<'_>,
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+    skips_waves: bool,
+) -> Result<Vec<SubclusterHead>, Error> {
+    match poll_heads(context, remote, working_copy, None, Duration::ZERO, skips_waves)? {
+        HeadsResponse::Heads { heads, .. } => Ok(heads),
+        HeadsResponse::Unchanged { .. } => Err(Error::refused(
+            format!(
+                "unexpected response from {}: \"not modified\" instead of the latest revision\n\
+                 note: the server does not appear to be an ecconfigd",
+                remote.address()
+            ),
+            [],
+        )),
+    }
+}
+
+/// Requests the newest revisions of these subclusters without sending the node's report.
+///
+/// # Errors
+/// If the request fails.
+pub fn request_heads(
+    remote: &mut Remote,
+    names: &[&str],
+) -> Result<Vec<SubclusterHead>, client::Error> {
+    timed(format_args!("poll {}", names.join(" and ")), || remote.subclusters(names))
+}
+
+/// The release that the heads of a response describe.
+///
+/// # Errors
+/// If `server` reports no revision, or an error, for a subcluster of the working copy.
+pub fn head_release(
+    working_copy: &WorkingCopy,
+    server: &Address,
+    heads: &[SubclusterHead],
+) -> Result<Release, Error> {
+    let commit_of = |checkout: &Checkout| {
+        let head = heads.iter().find(|head| head.name == checkout.subcluster);
+        if let Some(reason) = head.and_then(|head| head.error.as_ref()) {
+            return Err(ServerRejectionKind::Other.server_error(server, reason));
+        }
+        let numbered = |head: &SubclusterHead| {
+            Some(NumberedCommit { commit: head.commit?, revision: head.revision.unwrap_or(0) })
+        };
+        head.and_then(numbered).ok_or_else(|| {
+            let kind = ServerRejectionKind::NoRevision { subcluster: checkout.subcluster.clone() };
+            client::Error::NotFound(kind.rejection(server, ""))
+        })
+    };
+    let own = commit_of(&working_copy.checkouts[0])?;
+    Ok(Release { own, global: working_copy.checkouts.get(1).map_or(Ok(own), commit_of)? })
+}
+
+/// Fetches a commit and its history, unless it is already present.
+///
+/// # Errors
+/// If the fetch fails.
+pub fn fetch_commit(
+    context: Context<'_>,
+    remote: &mut Remote,
+    checkout: &Checkout,
+    commit: Oid,
+) -> Result<(), Error> {
+    if checkout.repository.find_commit(commit).is_ok() {
+        return Ok(());
+    }
+    let have: Vec<Oid> = checkout.upstream().into_iter().collect();
+    let progress = &mut *context.host.show_transfer();
+    let name = &checkout.subcluster;
+    timed(format_args!("fetch {name}"), || {
+        Ok(remote.fetch(name, &checkout.repository, commit, &have, progress)?)
+    })
+}
+
+/// Fetches one commit for each checkout, and records them as the server's.
+///
+/// # Errors
+/// [`Error::Older`] if a commit is older than the node's revision.
+pub fn fetch_upstream(
+    context: Context<'_>,
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+    commits: &[Oid],
+) -> Result<(), Error> {
+    for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
+        fetch_commit(context, remote, checkout, commit)?;
+        if !working_copy.is_fast_forward(checkout, commit)? {
+            let (server, subcluster) = (remote.address().clone(), checkout.subcluster.clone());
+            return Err(Error::Older { server, subcluster });
+        }
+        checkout.set_upstream(commit)?;
+    }
+    Ok(())
+}
+
+/// Fetches the newest revisions and returns one commit for each checkout.
+///
+/// # Errors
+/// [`Error::Older`] if the server has older revisions than the node.
+pub fn fetch_newest(
+    context: Context<'_>,
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+) -> Result<Vec<Oid>, Error> {
+    let heads = request_heads(remote, &working_copy.subclusters())?;
+    let commits =
+        commits_of(working_copy, head_release(working_copy, remote.address(), &heads)?.id());
+    fetch_upstream(context, remote, working_copy, &commits)?;
+    Ok(commits)
+}

@@ -1,0 +1,63 @@
+//! The node agent: pulls a revision, checks it, has the mail server confirm it, reverts it if that fails, and
+//! reports the result. `ecconfigd_fleet` makes the decisions.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `context`, `event`, `error` | what the agent needs from the program that runs it, and what it reports back |
+//! | `pull`, `preview`, `watch` | one update, its dry run, and an update for each new revision |
+//! | `heads`, `assignment`, `secrets` | poll the server, and fetch a release |
+//! | `update`, `run`, `lock` | carry out an update |
+//! | `mail_server`, `probe` | check the files, have them loaded, and test the result |
+//! | `report`, `drift`, `rejection`, `redaction` | what the node reports, without its secrets |
+//! | `node`, `state` | what the agent knows about the node, and what it stores there |
+//!
+//! Invariant: a revision that the check or the mail server rejects does not stay live. The agent neither prints nor
+//! prompts: it passes each [`AgentEvent`] to its [`AgentHost`], which `tests/architecture.rs` enforces.
+
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+mod assignment;
+mod context;
+mod drift;
+mod error;
+mod event;
+mod heads;
+pub mod lock;
+mod mail_server;
+mod node;
+mod preview;
+mod probe;
+mod pull;
+mod redaction;
+mod rejection;
+mod report;
+mod run;
+pub mod secrets;
+mod state;
+mod update;
+mod watch;
+
+pub use assignment::{checked_out, commits_of};
+pub use context::{AgentHost, Context, Login};
+pub use drift::{compare_running, expire_scan};
+pub use error::Error;
+pub use event::AgentEvent;
+pub use heads::{fetch_commit, fetch_newest, fetch_upstream, head_release, request_heads};
+pub use mail_server::check::{TreeCheck, check_own_commit};
+pub use mail_server::reload::{ReloadError, is_enabled as is_reload_enabled, reload_command};
+pub use mail_server::shell::{CommandFailure, ShellCommand, console_command, has_succeeded};
+pub use node::environment::NodeEnvironment;
+pub use node::identity::NodeIdentity;
+pub use node::profile::{custom_profile, ignored_variables, own_profile};
+pub use node::settings::{checked_out_settings, settings_at};
+pub use preview::preview_pull;
+pub use pull::pull;
+pub use redaction::Redactor;
+pub use rejection::{UpdateRejection, quote_details};
+pub use report::{
+    configured_name, is_node_working_copy, known_name, report_end_of_conflict, report_status,
+    send_report,
+};
+pub use state::AgentState;
+pub use update::UpdateMode;
+pub use watch::{NewHost, Shutdown, watch};

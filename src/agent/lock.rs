@@ -1,0 +1,98 @@
+//! Locks the working copy. Whoever takes the lock first recovers from any interrupted command.
+
+use ecconfigd_worktree::{SavedProposal, WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
+
+use super::{AgentEvent, Context, Error};
+use crate::mail_server::reload;
+
+/// Waits for the lock, and opens the working copy.
+///
+/// # Errors
+/// If there is no working copy, or the recovery fails.
+pub fn acquire(context: Context<'_>) -> Result<(WorkingCopyLock, WorkingCopy), Error> {
+    Ok(acquire_unless_busy(context, false)?.expect("a blocking lock is always acquired"))
+}
+
+/// Like [`acquire`], but with `skips_if_locked` returns `None` instead of waiting for the lock.
+pub(crate) fn acquire_unless_busy(
+    context: Context<'_>,
+    skips_if_locked: bool,
+) -> Result<Option<(WorkingCopyLock, WorkingCopy)>, Error> {
+    let paths = context.host.working_copy_paths()?;
+    // Taking the lock creates directories, which must not happen if there is no working copy.
+    if !WorkingCopy::exists_at(&paths)? {
+        drop(context.host.open_working_copy()?);
+    }
+    let Some(lock) = take(context, &paths, skips_if_locked)? else { return Ok(None) };
+    // Open the working copy only after locking, because the previous lock holder may have swapped the tree.
+    let mut working_copy = context.host.open_working_copy()?;
+    recover(context, &lock, &mut working_copy)?;
+    Ok(Some((lock, working_copy)))
+}
+
+/// Like [`acquire_unless_busy`] for a working copy that is already open.
+pub(crate) fn acquire_opened(
+    context: Context<'_>,
+    working_copy: &mut WorkingCopy,
+    skips_if_locked: bool,
+) -> Result<Option<WorkingCopyLock>, Error> {
+    let Some(lock) = take(context, &working_copy.paths, skips_if_locked)? else { return Ok(None) };
+    refresh(context, working_copy)?;
+    recover(context, &lock, working_copy)?;
+    Ok(Some(lock))
+}
+
+/// Reopens the working copy if another eccfg has replaced its tree or its repositories.
+pub(crate) fn refresh(context: Context<'_>, working_copy: &mut WorkingCopy) -> Result<(), Error> {
+    if !working_copy.is_current() {
+        *working_copy = context.host.open_working_copy()?;
+    }
+    Ok(())
+}
+
+fn take(
+    context: Context<'_>,
+    paths: &WorkingCopyPaths,
+    skips_if_locked: bool,
+) -> Result<Option<WorkingCopyLock>, Error> {
+    match WorkingCopyLock::try_acquire(paths)? {
+        Some(lock) => Ok(Some(lock)),
+        None if skips_if_locked => {
+            context.emit(AgentEvent::SkippedWhileLocked);
+            Ok(None)
+        }
+        None => {
+            context.emit(AgentEvent::WaitingForLock);
+            Ok(Some(WorkingCopyLock::acquire(paths)?))
+        }
+    }
+}
+
+/// Completes or reverts the work of an interrupted command.
+///
+/// # Errors
+/// If the working copy cannot be read or changed.
+pub fn recover(
+    context: Context<'_>,
+    lock: &WorkingCopyLock,
+    working_copy: &mut WorkingCopy,
+) -> Result<(), Error> {
+    let recovered = working_copy.updater(lock).recover()?;
+    context.emit(AgentEvent::EditsSetAside(&recovered.set_aside));
+    if recovered.has_reverted {
+        reload::recover_from_interrupted_trial(context, working_copy);
+    }
+    context.host.reset_proposed(lock, working_copy)
+}
+
+/// Recovers from an interrupted update, unless another eccfg holds the lock. This needs no server, so that unconfirmed
+/// files do not stay live during an outage.
+pub(crate) fn recover_update(context: Context<'_>) -> Result<(), Error> {
+    let paths = context.host.working_copy_paths()?;
+    if (paths.is_updating() || SavedProposal::is_any_pending(&paths))
+        && let Some(lock) = WorkingCopyLock::try_acquire(&paths)?
+    {
+        recover(context, &lock, &mut context.host.open_working_copy()?)?;
+    }
+    Ok(())
+}

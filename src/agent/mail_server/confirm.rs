@@ -1,0 +1,137 @@
+//! The mail server's commands, and the trial of a new configuration: the mail server must load it and then pass its
+//! health check.
+
+use std::path::Path;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use ecconfigd_api::{FailureStage, NodeFailure};
+use ecconfigd_fleet::probation::{MailServerSignal, Probation, ProbationVerdict};
+use ecconfigd_fleet::probe::ProbeBaseline;
+use ecconfigd_worktree::{TreeRejection, TreeValidator};
+
+use super::reload::reload_command;
+use super::shell::{ShellCommand, has_succeeded, mail_server_command};
+use super::traffic::around_reload;
+use crate::probe::verify;
+use crate::rejection::reject;
+use crate::{AgentEvent, Context, Error};
+
+/// Overrides the health check command. Set in the process environment or the `environment` file.
+const HEALTH_VARIABLE: &str = "ECCFG_HEALTH";
+/// The command that restarts the mail server. It has no default.
+const RESTART_VARIABLE: &str = "ECCFG_RESTART";
+/// The default health check: a console command that succeeds whenever the mail server is running.
+const REQUEST: &str = "version";
+/// The timeout of a health check that does not follow a reload.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The commands that control this node's mail server.
+pub struct MailServer<'a> {
+    context: Context<'a>,
+    reload: String,
+    health: Option<String>,
+    restart: Option<String>,
+}
+
+impl<'a> MailServer<'a> {
+    /// `None` if this node has no reload command.
+    ///
+    /// # Errors
+    /// If the `environment` file is invalid or unreadable.
+    pub fn of(context: Context<'a>) -> Result<Option<Self>, Error> {
+        let Some(reload) = reload_command(context)? else { return Ok(None) };
+        let health = mail_server_command(context, HEALTH_VARIABLE, REQUEST)?;
+        let restart = context.variable(RESTART_VARIABLE)?.filter(|line| !line.trim().is_empty());
+        Ok(Some(Self { context, reload, health, restart }))
+    }
+
+    pub fn can_restart(&self) -> bool {
+        self.restart.is_some()
+    }
+
+    /// Has the mail server load the checked-out files, with a restart if `restarts` is set and it has such a command.
+    pub fn load(&self, restarts: bool) -> Result<(), Box<NodeFailure>> {
+        let (purpose, line) = match self.restart.as_ref().filter(|_| restarts) {
+            Some(restart) => {
+                self.context.emit(AgentEvent::Restarting);
+                ("restart", restart)
+            }
+            None => ("reload", &self.reload),
+        };
+        let command = ShellCommand::new(self.context, purpose, line);
+        let result = around_reload(self.context, || command.run(has_succeeded).map(drop));
+        result.map_err(|failure| failure.at_stage(FailureStage::Reload))
+    }
+
+    /// Runs the health check once.
+    pub fn check_health(&self) -> Result<(), Box<NodeFailure>> {
+        self.check_health_within(HEALTH_TIMEOUT)
+    }
+
+    /// Loads the files, and checks the health until [`Probation`] reaches a verdict. A failure of the SMTP probe ends
+    /// the wait at once. A restarted mail server is probed only when it is healthy.
+    pub fn load_and_wait(
+        &self,
+        restarts: bool,
+        time_limit: Duration,
+        baseline: Option<&ProbeBaseline>,
+    ) -> Result<(), Box<NodeFailure>> {
+        let probe = || baseline.map_or(Ok(()), |baseline| verify(self.context, baseline));
+        let loaded = self.load(restarts);
+        if loaded.is_ok() && !restarts {
+            probe()?;
+        }
+        let (mut probation, start) = (Probation::new(time_limit), Instant::now());
+        let mut is_announced = false;
+        loop {
+            let signal = match &loaded {
+                Err(failure) => MailServerSignal::ReloadFailed(failure.clone()),
+                Ok(()) => {
+                    match self.check_health_within(time_limit.saturating_sub(start.elapsed())) {
+                        Ok(()) => MailServerSignal::Healthy,
+                        Err(failure) => MailServerSignal::Unhealthy(failure),
+                    }
+                }
+            };
+            match probation.observe(signal, start.elapsed()) {
+                ProbationVerdict::Keep if restarts || is_announced => return probe(),
+                ProbationVerdict::Keep => return Ok(()),
+                ProbationVerdict::Revert { reason } => return Err(reason),
+                ProbationVerdict::Wait { pause } => {
+                    if !std::mem::replace(&mut is_announced, true) {
+                        self.context.emit(AgentEvent::WaitingForHealth { time_limit });
+                    }
+                    sleep(pause);
+                    if !restarts {
+                        probe()?;
+                    }
+                }
+            }
+        }
+    }
+
+    fn check_health_within(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
+        let Some(line) = &self.health else { return Ok(()) };
+        let command =
+            ShellCommand { time_limit, ..ShellCommand::new(self.context, "health", line) };
+        let result = command.run(has_succeeded);
+        result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Health))
+    }
+}
+
+/// The trial of a new configuration. If it fails, the update restores the previous files, which needs no server.
+pub struct MailServerTrial<'a> {
+    pub mail_server: &'a MailServer<'a>,
+    pub restarts: bool,
+    pub time_limit: Duration,
+    pub baseline: Option<ProbeBaseline>,
+}
+
+impl TreeValidator for MailServerTrial<'_> {
+    fn validate(&self, _tree: &Path) -> Result<(), TreeRejection> {
+        let baseline = self.baseline.as_ref();
+        let result = self.mail_server.load_and_wait(self.restarts, self.time_limit, baseline);
+        result.map_err(|failure| reject(*failure))
+    }
+}

@@ -1,0 +1,16 @@
+//! Runs the mail server's commands.
+//!
+//! | file | content |
+//! |---|---|
+//! | `shell` | runs one command, and redacts its output |
+//! | `check` | the configuration check |
+//! | `reload`, `restart` | has the mail server load the files, and tracks what needs a restart |
+//! | `confirm` | the health check, and the trial of a new configuration |
+//! | `traffic` | the counters |
+
+pub mod check;
+pub mod confirm;
+pub mod reload;
+pub mod restart;
+pub mod shell;
+pub mod traffic;

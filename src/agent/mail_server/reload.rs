@@ -1,0 +1,136 @@
+//! Reloads the mail server and then runs `ECCFG_HOOK`. Both stay pending in the [`AgentState`] until they succeed.
+
+use ecconfigd_api::{FailureStage, NodeFailure};
+use ecconfigd_momentum::ClusterBoot;
+use ecconfigd_worktree::{TreeValidator, WorkingCopy, WorkingCopyPaths};
+
+use super::check::TreeCheck;
+use super::confirm::MailServer;
+use super::restart;
+use super::shell::{ShellCommand, mail_server_command};
+use crate::assignment::checked_out;
+use crate::rejection::quote_details;
+use crate::state::AgentState;
+use crate::{AgentEvent, Context, Error};
+
+/// The console command that reloads the mail server by default.
+const REQUEST: &str = "config reload";
+/// Overrides the reload command. Set in the process environment or the `environment` file.
+const VARIABLE: &str = "ECCFG_RELOAD";
+/// The variable that holds the hook command.
+pub const HOOK: &str = "ECCFG_HOOK";
+
+/// The files are up to date, but the mail server may not be using them.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the message describes each variant")]
+pub enum ReloadError {
+    #[error(
+        "the mail server failed to reload{}\n\
+         note: the files are up to date, and the next pull retries the reload",
+        quote_details(.0)
+    )]
+    Reload(Box<NodeFailure>),
+    #[error(
+        "{HOOK} failed{}\nnote: the files are up to date, and the next pull retries the hook",
+        quote_details(.0)
+    )]
+    Hook(Box<NodeFailure>),
+}
+
+impl ReloadError {
+    pub(crate) fn failure(&self) -> &NodeFailure {
+        let (Self::Reload(failure) | Self::Hook(failure)) = self;
+        failure
+    }
+}
+
+/// Records whether the mail server has to reload.
+pub fn set_pending(paths: &WorkingCopyPaths, is_pending: bool) -> Result<(), Error> {
+    AgentState::update(&paths.state, |record| record.memory.reload_pending = is_pending)
+}
+
+/// `None` if no command is configured and the mail server's console is not installed.
+///
+/// # Errors
+/// If the node's settings cannot be read.
+pub fn reload_command(context: Context<'_>) -> Result<Option<String>, Error> {
+    mail_server_command(context, VARIABLE, REQUEST)
+}
+
+/// Whether updates reload the mail server, which requires a reload command and that cluster.boot allows it.
+///
+/// # Errors
+/// If the node's settings cannot be read.
+pub fn is_enabled(context: Context<'_>) -> Result<bool, Error> {
+    let is_disabled = |boot: ClusterBoot| !boot.reload_config_on_update;
+    Ok(!context.cluster_boot()?.is_some_and(is_disabled) && reload_command(context)?.is_some())
+}
+
+pub fn warn_of_missing_command(context: Context<'_>) {
+    context.emit(AgentEvent::NoReloadCommand { variable: VARIABLE });
+}
+
+/// Reports that an interrupted update was reverted. The mail server may have read the new files, so it is reloaded
+/// without waiting for a server. If that fails, the next pull retries.
+pub fn recover_from_interrupted_trial(context: Context<'_>, working_copy: &WorkingCopy) {
+    context.emit(AgentEvent::InterruptedUpdateReverted);
+    if let Err(error) = reload_previous_files(context, working_copy) {
+        context.emit(AgentEvent::RecoveryReloadFailed(&error));
+    }
+}
+
+fn reload_previous_files(context: Context<'_>, working_copy: &WorkingCopy) -> Result<(), Error> {
+    let (paths, state) = (&working_copy.paths, AgentState::load(&working_copy.paths.state));
+    if !state.memory.reload_pending || !is_enabled(context)? {
+        return Ok(());
+    }
+    if state.memory.may_have_restarted {
+        restart::renew(paths)?;
+    }
+    if let Some(mail_server) = MailServer::of(context)?
+        && may_load_node_files(context)?
+    {
+        let restarts = state.memory.may_have_restarted && restart::is_pending(paths);
+        match mail_server.load(restarts) {
+            Ok(()) if restarts && mail_server.can_restart() => restart::clear(paths)?,
+            Ok(()) => {}
+            Err(failure) => {
+                context.emit(AgentEvent::RevertReloadFailed(&failure));
+                return Ok(());
+            }
+        }
+        set_pending(paths, false)?;
+    }
+    Ok(())
+}
+
+/// Whether the mail server may load the node's own working copy at a time when its assignment is unknown. The files
+/// must have passed the check, and must not be a stopped release that was fetched for editing.
+///
+/// # Errors
+/// If the working copy or the node's settings cannot be read.
+pub fn may_load_node_files(context: Context<'_>) -> Result<bool, Error> {
+    let paths = WorkingCopyPaths::of(&context.layout.working_copy())?;
+    let Some(working_copy) = WorkingCopy::open(&paths)? else { return Ok(true) };
+    let (state, current) = (AgentState::load(&paths.state), Some(checked_out(&working_copy)?));
+    if state.memory.installed == current {
+        return Ok(true);
+    }
+    let check = TreeCheck::of(context, &working_copy)?;
+    let is_own_commit = !state.has_rollouts && !state.memory.has_unproven_files;
+    Ok((state.memory.last_stable == current || is_own_commit)
+        && check.is_none_or(|check| check.validate(&paths.tree).is_ok()))
+}
+
+/// Runs the hook, passing one changed path per line on standard input.
+///
+/// # Errors
+/// [`Error::Reload`] if the command fails.
+pub fn run_hook(context: Context<'_>, line: &str, changed: &[String]) -> Result<(), Error> {
+    let input = changed.join("\n") + "\n";
+    let command =
+        ShellCommand { input: input.as_bytes(), ..ShellCommand::new(context, "hook", line) };
+    let result = command.run(|output| output.status.success());
+    result.map_err(|failure| ReloadError::Hook(failure.at_stage(FailureStage::Hook)))?;
+    Ok(())
+}

@@ -1,0 +1,252 @@
+//! Some changes take effect only after a restart of the mail server. An update warns about them, and the node reports
+//! them until the restart. In a rollout, a node with `ECCFG_RESTART` restarts the mail server itself.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use ecconfigd_base::print::printable;
+use ecconfigd_base::time::timed;
+use ecconfigd_git::protocol::Id;
+use ecconfigd_validation::{RestartNeeded, counted};
+use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
+use git2::Oid;
+use nix::time::{ClockId, clock_gettime};
+use serde::{Deserialize, Serialize};
+
+use super::reload::reload_command;
+use crate::node::changed_options::may_need_restart;
+use crate::node::profile::own_profile;
+use crate::node::site::CommittedFiles;
+use crate::state::{AgentState, ids};
+use crate::{AgentEvent, Context, Error};
+
+const MAX_LISTED: usize = 5;
+
+/// The changes made by an update.
+pub struct Change {
+    /// The commit of each checkout before the update.
+    pub before: Vec<Oid>,
+    /// The commit of each checkout after the update.
+    pub after: Vec<Oid>,
+    /// This node's directory, if it is new: the mail server looks for it only at startup.
+    pub new_directory: Option<String>,
+    /// When the files were swapped.
+    pub moment: Moment,
+}
+
+/// Why the mail server must be restarted. Stored in the [`AgentState`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingRestart {
+    /// The commits that the mail server was started with, one for each checkout.
+    commits: Vec<Id>,
+    /// The options that have changed since then, each with its file and line.
+    options: Vec<String>,
+    /// This node's directory, if it was created since then.
+    directory: Option<String>,
+    /// When the files were swapped.
+    since: Moment,
+}
+
+/// Records the changes that need a restart, and warns about them unless the node is about to restart the mail server.
+/// A failure here does not fail the update.
+pub fn record(context: Context<'_>, working_copy: &WorkingCopy, change: &Change, warns: bool) {
+    if !context.is_node() {
+        return;
+    }
+    let pending = timed("find changes that need a restart", || {
+        PendingRestart::after(context, working_copy, change)
+    });
+    let pending = match pending {
+        Ok(Some(pending)) => pending,
+        Ok(None) => return,
+        Err(error) => return context.emit(AgentEvent::RestartUnknown(&error)),
+    };
+    for reason in pending.reasons().into_iter().filter(|_| warns) {
+        context.emit(AgentEvent::RestartNeeded { reason: &reason });
+    }
+    let pending = Some(pending).filter(|pending| !pending.reasons().is_empty());
+    if let Err(error) =
+        AgentState::update(&working_copy.paths.state, |record| record.restart = pending)
+    {
+        context.emit(AgentEvent::RestartNotRecorded(&error));
+    }
+}
+
+/// Reports the changes that would need a restart after a pull.
+pub fn preview(context: Context<'_>, working_copy: &WorkingCopy, change: &Change) {
+    if !context.is_node() {
+        return;
+    }
+    match PendingRestart::after(context, working_copy, change) {
+        Ok(pending) => pending.iter().flat_map(PendingRestart::reasons).for_each(|reason| {
+            context.emit(AgentEvent::WouldNeedRestart { reason: &reason });
+        }),
+        Err(error) => context.emit(AgentEvent::RestartUnknown(&error)),
+    }
+}
+
+/// If `change` needs a restart, the record that applies once the mail server has been restarted and the change is
+/// reverted.
+///
+/// # Errors
+/// If a repository or the node's settings cannot be read.
+pub fn after_revert(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+    change: &Change,
+) -> Result<Option<PendingRestart>, Error> {
+    let pending = PendingRestart::after(context, working_copy, change)?;
+    let pending = pending.filter(|pending| !pending.reasons().is_empty());
+    Ok(pending.map(|pending| PendingRestart { commits: ids(&change.after), ..pending }))
+}
+
+/// Replaces the record, and returns the previous one.
+pub fn replace(
+    paths: &WorkingCopyPaths,
+    mut pending: Option<PendingRestart>,
+) -> Result<Option<PendingRestart>, Error> {
+    AgentState::update(&paths.state, |record| std::mem::swap(&mut record.restart, &mut pending))?;
+    Ok(pending)
+}
+
+/// Records that the mail server has been restarted.
+pub fn clear(paths: &WorkingCopyPaths) -> Result<(), Error> {
+    replace(paths, None).map(drop)
+}
+
+/// Records that files were reverted just now, so that an earlier start of the mail server does not count.
+pub fn renew(paths: &WorkingCopyPaths) -> Result<(), Error> {
+    AgentState::update(&paths.state, |record| {
+        record.restart.iter_mut().for_each(|pending| pending.since = Moment::now());
+    })
+}
+
+pub fn is_pending(paths: &WorkingCopyPaths) -> bool {
+    PendingRestart::read(paths).is_some()
+}
+
+/// The changes that still need a restart, for the report.
+pub fn pending_restart(paths: &WorkingCopyPaths, state: &AgentState) -> Option<String> {
+    let pending = state.restart.as_ref().and_then(|_| PendingRestart::read(paths));
+    pending.map(|pending| pending.reasons().join(", "))
+}
+
+impl PendingRestart {
+    /// The stored record, unless the mail server has been restarted since.
+    fn read(paths: &WorkingCopyPaths) -> Option<Self> {
+        let pending = AgentState::load(&paths.state).restart?;
+        if !was_started_after(&pending.since) {
+            return Some(pending);
+        }
+        // An update may have recorded a newer one meanwhile.
+        AgentState::update_if_possible(&paths.state, |record| {
+            _ = record.restart.take_if(|stored| *stored == pending)
+        });
+        None
+    }
+
+    /// The record to store after a change. `None` if the change does not affect it, or there is no mail server.
+    fn after(
+        context: Context<'_>,
+        working_copy: &WorkingCopy,
+        change: &Change,
+    ) -> Result<Option<Self>, Error> {
+        let has_options = may_need_restart(working_copy, &change.before, &change.after)?;
+        if !has_options && change.new_directory.is_none() || reload_command(context)?.is_none() {
+            return Ok(None);
+        }
+        let mut pending = Self::read(&working_copy.paths).unwrap_or_else(|| Self {
+            commits: ids(&change.before),
+            options: Vec::new(),
+            directory: None,
+            since: change.moment.clone(),
+        });
+        pending.since = change.moment.clone();
+        if has_options {
+            pending.options = pending.changed_options(context, working_copy, change)?;
+        }
+        if let Some(directory) = &change.new_directory {
+            pending.directory = Some(directory.clone());
+        }
+        Ok(Some(pending))
+    }
+
+    /// The options that differ from when the mail server started. An option that was changed back is not listed.
+    fn changed_options(
+        &self,
+        context: Context<'_>,
+        working_copy: &WorkingCopy,
+        change: &Change,
+    ) -> Result<Vec<String>, Error> {
+        let started_with: Vec<Oid> = self.commits.iter().map(|&id| id.into()).collect();
+        let before = CommittedFiles::at(working_copy, &started_with)
+            // The repositories may have been recreated since.
+            .or_else(|_| CommittedFiles::at(working_copy, &change.before))?;
+        let after = CommittedFiles::at(working_copy, &change.after)?;
+        let needed = before.restarts(&after, &own_profile(context)?)?;
+        let text = |needed: &RestartNeeded| {
+            let RestartNeeded { file, line, option, .. } = needed;
+            printable(format!("{option} ({file}:{line})").as_bytes()).to_string()
+        };
+        Ok(needed.iter().map(text).collect())
+    }
+
+    /// One phrase for each reason. A long list of options is truncated.
+    fn reasons(&self) -> Vec<String> {
+        let directory = self.directory.iter();
+        let directory = directory.map(|name| format!("the new node directory {name}"));
+        let options = self.options.iter().take(MAX_LISTED).cloned();
+        let more = self.options.len().saturating_sub(MAX_LISTED);
+        let more = (more > 0).then(|| counted(more, "more option"));
+        directory.chain(options).chain(more).collect()
+    }
+}
+
+/// The mail server's process name.
+const NAME: &str = "ecelerity";
+
+/// The kernel reports process start times in hundredths of a second since boot.
+const TICKS_PER_SECOND: u64 = 100;
+
+/// A point in time on this machine that does not depend on the wall clock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Moment {
+    /// The kernel's boot ID.
+    boot: String,
+    /// The ticks since boot.
+    ticks: u64,
+}
+
+impl Moment {
+    pub fn now() -> Self {
+        let time = clock_gettime(ClockId::CLOCK_BOOTTIME).expect("Linux has this clock");
+        let time = Duration::from(time);
+        let part = u64::from(time.subsec_millis()) * TICKS_PER_SECOND / 1000;
+        Self { boot: boot(), ticks: time.as_secs() * TICKS_PER_SECOND + part }
+    }
+}
+
+/// Whether the running mail server started at or after `moment`. Uses its oldest process, because it can fork at any
+/// time.
+pub fn was_started_after(moment: &Moment) -> bool {
+    let Ok(processes) = fs::read_dir("/proc") else { return false };
+    let oldest = processes.flatten().filter_map(|process| start(&process.path())).min();
+    oldest.is_some_and(|start| moment.boot != boot() || start >= moment.ticks)
+}
+
+/// The start time of a mail server process. `None` for any other program.
+fn start(process: &Path) -> Option<u64> {
+    if fs::read_to_string(process.join("comm")).ok()?.trim_end() != NAME {
+        return None;
+    }
+    let status = fs::read_to_string(process.join("stat")).ok()?;
+    // The second field is the name, in parentheses. The start time is the 22nd.
+    let (_, from_third) = status.rsplit_once(") ")?;
+    from_third.split(' ').nth(22 - 3)?.parse().ok()
+}
+
+fn boot() -> String {
+    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id");
+    id.unwrap_or_default().trim_end().to_owned()
+}

@@ -1,0 +1,245 @@
+//! Runs the mail server's commands through the shell.
+
+use std::fs::File;
+use std::io::{self, Seek, Write};
+use std::os::unix::fs::FileExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+use std::sync::mpsc::channel;
+use std::time::Duration;
+use std::{env, thread};
+
+use ecconfigd_api::{FailureStage, NodeFailure};
+use ecconfigd_base::files::check_visible;
+use ecconfigd_base::message::quote;
+use ecconfigd_base::time::timed;
+use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
+use nix::fcntl::{FcntlArg, SealFlag, fcntl};
+use nix::sys::signal::{SIGKILL, killpg};
+use nix::unistd::Pid;
+use rustix::fs::{MemfdFlags, memfd_create};
+
+use crate::redaction::Redactor;
+use crate::{Context, Error};
+
+/// A command that runs longer is killed, along with its process group.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// The socket of the mail server's console.
+const CONSOLE: &str = "/tmp/2025";
+/// The client for the mail server's console.
+const CONSOLE_PROGRAM: &str = "ec_console";
+/// The console prints this when it rejects a configuration. Its exit status does not reflect the failure.
+const RECONFIGURE_FAILED: &str = "Reconfigure failed";
+
+/// Absolute, because searching the child's `PATH` would require forking this whole process.
+const SHELL: &str = "/bin/sh";
+/// Detaches a command from the terminal. Otherwise a command configured by the service user could inject input into
+/// root's terminal when root runs eccfg.
+const SETSID: &str = "/usr/bin/setsid";
+
+/// The shell command that sends `request` to the mail server's console. `CONTROL` overrides the socket.
+///
+/// # Errors
+/// If the `environment` file cannot be read.
+pub fn console_command(context: Context<'_>, request: &str) -> Result<String, Error> {
+    let socket = context.variable("CONTROL")?.unwrap_or_else(|| CONSOLE.to_owned());
+    // Quoting fails only for a NUL, which a variable cannot contain.
+    let socket = shlex::try_quote(&socket).unwrap_or_default();
+    Ok(format!("{CONSOLE_PROGRAM} {socket} {request}"))
+}
+
+/// The command in `variable`, or else the one that sends `request` to the mail server's console. `None` if the
+/// variable is empty and the console is not installed.
+pub fn mail_server_command(
+    context: Context<'_>,
+    variable: &str,
+    request: &str,
+) -> Result<Option<String>, Error> {
+    match context.variable(variable)?.filter(|command| !command.trim().is_empty()) {
+        Some(command) => Ok(Some(command)),
+        None if has_program(context, CONSOLE_PROGRAM) => {
+            console_command(context, request).map(Some)
+        }
+        None => Ok(None),
+    }
+}
+
+/// Whether one of the mail server's programs is installed. A user's checkout never runs them.
+pub fn has_program(context: Context<'_>, name: &str) -> bool {
+    context.is_node()
+        && env::split_paths(&context.search_path()).any(|directory| directory.join(name).exists())
+}
+
+/// A command line for `sh`.
+pub struct ShellCommand<'a> {
+    pub(crate) context: Context<'a>,
+    /// Names the step in the output of `--debug`.
+    pub(crate) purpose: &'a str,
+    pub(crate) line: &'a str,
+    pub(crate) input: &'a [u8],
+    /// An extra environment variable for the command.
+    pub(crate) variable: Option<(&'a str, &'a Path)>,
+    pub(crate) time_limit: Duration,
+}
+
+/// A command that failed, timed out or could not be started.
+#[derive(Debug, thiserror::Error)]
+#[error("`{}` {}{}", .0.command, .0.outcome(), quote(&.0.output.join("\n")))]
+pub struct CommandFailure(Box<NodeFailure>);
+
+impl CommandFailure {
+    /// The output is redacted here, because it is stored, logged and reported to the servers.
+    fn new(context: Context<'_>, command: &str, cause: CommandFailureCause) -> Self {
+        let mut failure = NodeFailure { command: command.to_owned(), ..NodeFailure::default() };
+        match cause {
+            CommandFailureCause::Exited(Output { status, stdout, stderr }) => {
+                (failure.exit_status, failure.signal) = (status.code(), status.signal());
+                let streams = match Redactor::load(context) {
+                    Ok(redactor) => [stdout, stderr].map(|stream| redactor.redact(&stream)),
+                    Err(error) => [format!("cannot redact the output: {error}").into(), Vec::new()],
+                };
+                for stream in streams {
+                    let text = String::from_utf8_lossy(&stream);
+                    let lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
+                    failure.output.extend(lines.map(str::to_owned));
+                }
+            }
+            CommandFailureCause::TimedOut(limit) => {
+                failure.timeout = Some(limit.as_secs_f64().ceil() as u64);
+            }
+            CommandFailureCause::Io(error) => failure.output.push(error.to_string()),
+        }
+        Self(Box::new(failure))
+    }
+
+    /// Attributes the failure to a step of an update.
+    pub(crate) fn at_stage(mut self, stage: FailureStage) -> Box<NodeFailure> {
+        self.0.stage = stage;
+        self.0
+    }
+}
+
+enum CommandFailureCause {
+    Exited(Output),
+    TimedOut(Duration),
+    Io(io::Error),
+}
+
+impl From<io::Error> for CommandFailureCause {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
+    }
+}
+
+impl<'a> ShellCommand<'a> {
+    /// Creates a command with no input and a two-minute timeout.
+    pub fn new(context: Context<'a>, purpose: &'a str, line: &'a str) -> Self {
+        Self { context, purpose, line, input: b"", variable: None, time_limit: TIMEOUT }
+    }
+
+    /// Returns when the command exits, even if a daemon that it started still has its output open.
+    ///
+    /// # Errors
+    /// If the command cannot be started, times out, or does not satisfy `is_success`.
+    pub fn run(&self, is_success: impl Fn(&Output) -> bool) -> Result<Output, CommandFailure> {
+        let cause = match timed(format_args!("{}: {}", self.purpose, self.line), || self.output()) {
+            Ok(output) if is_success(&output) => return Ok(output),
+            Ok(output) => CommandFailureCause::Exited(with_sandbox_hint(self.line, output)),
+            Err(cause) => cause,
+        };
+        Err(CommandFailure::new(self.context, self.line, cause))
+    }
+
+    fn output(&self) -> Result<Output, CommandFailureCause> {
+        let stdin = MemoryFile::new(self.input)?;
+        let (stdout, stderr) = (MemoryFile::new(b"")?, MemoryFile::new(b"")?);
+        let mut shell = detached_shell();
+        shell.args(["-c", self.line]).env("PATH", self.context.search_path()).envs(self.variable);
+        // The mail server does not need the password, and might disclose it.
+        shell.env_remove(PASSWORD_VARIABLE).env_remove(TOKEN_VARIABLE);
+        // The current directory may have been replaced by the update.
+        shell.current_dir("/");
+        shell.stdin(stdin.stream()?).stdout(stdout.stream()?).stderr(stderr.stream()?);
+        let mut child = shell.spawn()?;
+        let group = Pid::from_raw(child.id().cast_signed());
+        let (sender, receiver) = channel();
+        let waiter = thread::Builder::new().spawn(move || sender.send(child.wait()));
+        waiter.inspect_err(|_| _ = killpg(group, SIGKILL))?;
+        let Ok(status) = receiver.recv_timeout(self.time_limit) else {
+            // This fails if the command has just exited.
+            let _ = killpg(group, SIGKILL);
+            return Err(CommandFailureCause::TimedOut(self.time_limit));
+        };
+        Ok(Output { status: status?, stdout: stdout.finish()?, stderr: stderr.finish()? })
+    }
+}
+
+/// Explains a failure if the command names a file that the unit's sandbox hides: the shell only reports
+/// "Permission denied".
+fn with_sandbox_hint(command: &str, mut output: Output) -> Output {
+    if !output.status.success() {
+        let words = shlex::split(command).unwrap_or_default();
+        let mut paths = words.iter().map(Path::new).filter(|path| path.is_absolute());
+        if let Some(hidden) = paths.find_map(|path| check_visible(path).err()) {
+            output.stderr = [format!("{hidden}\n").as_bytes(), &output.stderr].concat();
+        }
+    }
+    output
+}
+
+/// A shell in its own session, so that its process group ID equals its process ID.
+fn detached_shell() -> Command {
+    if !Path::new(SETSID).exists() {
+        let mut shell = Command::new(SHELL);
+        shell.process_group(0);
+        return shell;
+    }
+    let mut shell = Command::new(SETSID);
+    // setsid forks only if it is a process group leader, which a new child is not. That avoids the need for `--wait`,
+    // which util-linux lacks before 2.24.
+    shell.arg(SHELL);
+    shell
+}
+
+/// Checks both the exit status and the output.
+pub fn has_succeeded(output: &Output) -> bool {
+    output.status.success() && !has_printed(output, RECONFIGURE_FAILED)
+}
+
+/// Searches both standard output and standard error.
+pub fn has_printed(output: &Output, text: &str) -> bool {
+    let contains =
+        |stream: &Vec<u8>| stream.windows(text.len()).any(|part| part == text.as_bytes());
+    [&output.stdout, &output.stderr].into_iter().any(contains)
+}
+
+/// An anonymous in-memory file. A pipe would have to be read until any daemon that the command started closes it, and
+/// that daemon would be killed by SIGPIPE when it writes later.
+struct MemoryFile(File);
+
+impl MemoryFile {
+    /// Creates a file with this content, positioned at its start.
+    fn new(content: &[u8]) -> io::Result<Self> {
+        let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
+        let mut file = File::from(memfd_create("eccfg", flags)?);
+        file.write_all(content)?;
+        file.rewind()?;
+        Ok(Self(file))
+    }
+
+    /// The file as a standard stream for a child process.
+    fn stream(&self) -> io::Result<Stdio> {
+        Ok(self.0.try_clone()?.into())
+    }
+
+    /// Seals the file and returns its content. Later writes fail with an error rather than a signal.
+    fn finish(&self) -> io::Result<Vec<u8>> {
+        let is_final = SealFlag::F_SEAL_GROW | SealFlag::F_SEAL_SHRINK;
+        fcntl(&self.0, FcntlArg::F_ADD_SEALS(is_final))?;
+        // A plain read would move the file offset that the writers share.
+        let mut content = vec![0; self.0.metadata()?.len() as usize];
+        self.0.read_exact_at(&mut content, 0)?;
+        Ok(content)
+    }
+}

@@ -1,0 +1,235 @@
+//! Reads the mail server's counters into the node's [`TrafficHistory`]: `.eccfg/conf/traffic.json`.
+//!
+//! Nothing here can fail an update. A reading that is lost leaves a gap, which gates treat as missing evidence.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::PathBuf;
+use std::sync::LazyLock;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use ecconfigd_api::{FailureStage, ReleaseId, TrafficReport};
+use ecconfigd_client::sanitize;
+use ecconfigd_fleet::traffic::{CounterReading, TrafficDemand, TrafficHistory};
+use ecconfigd_worktree::WorkingCopyPaths;
+use nix::time::{ClockId, clock_gettime};
+use serde::{Deserialize, Serialize};
+
+use super::shell::ShellCommand;
+use crate::state::AgentState;
+use crate::{AgentEvent, Context};
+
+/// The command that prints the counters. It has no default, because Momentum's manual warns that frequent calls of its
+/// console command `summary` can make the watchdog restart a busy mail server.
+const VARIABLE: &str = "ECCFG_METRICS";
+const FILE: &str = "traffic.json";
+/// Locked during a reading and during a reload, so that neither overlaps with a reading.
+const READING_LOCK: &str = "traffic.lock";
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a reload waits for a reading.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(1);
+const LOCK_RETRY: Duration = Duration::from_millis(10);
+/// The minimum time between two readings.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+/// How soon the sampler notices that a rollout has started.
+const DEMAND_INTERVAL: Duration = Duration::from_secs(2);
+/// When a node that has no traffic to report yet reports again.
+const FIRST_REPORT: Duration = Duration::from_secs(12);
+
+/// Identifies this boot of the machine. The clock of the history starts over with each one.
+pub static BOOT: LazyLock<String> =
+    LazyLock::new(|| fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default());
+
+#[derive(Serialize, Deserialize)]
+struct StoredHistory {
+    boot: String,
+    written: u64,
+    history: TrafficHistory,
+}
+
+/// The counters of this node's mail server.
+pub struct MailCounters<'a> {
+    context: Context<'a>,
+    /// The state directory of the node's own working copy.
+    directory: PathBuf,
+    command: String,
+    demand: TrafficDemand,
+}
+
+impl<'a> MailCounters<'a> {
+    /// `None` if the node has no counters. An invalid `environment` file is reported as the node's failure.
+    pub fn of(context: Context<'a>) -> Option<Self> {
+        let command = context.variable(VARIABLE).ok()?.filter(|line| !line.trim().is_empty())?;
+        let directory = WorkingCopyPaths::of(&context.layout.working_copy()).ok()?.state;
+        let demand = AgentState::load(&directory).traffic;
+        Some(Self { context, directory, command, demand })
+    }
+
+    /// Takes the reading for the report of a timer's run.
+    pub fn read_once(&self) {
+        self.read_after(MIN_INTERVAL);
+    }
+
+    /// How soon the next report is due for the sake of the traffic.
+    pub fn report_interval(&self) -> Option<Duration> {
+        let requested = self.demand.interval.map(|seconds| Duration::from_secs(seconds.into()));
+        requested.or_else(|| self.load().is_blank().then_some(FIRST_REPORT))
+    }
+
+    /// See [`TrafficHistory::follow_release`].
+    pub fn follow_release(&self, release: ReleaseId, stable: Option<ReleaseId>) {
+        self.update(|history| history.follow_release(now(), release, stable));
+    }
+
+    /// See [`TrafficHistory::exclude_probe`].
+    pub fn exclude_probe(&self, rejections: u64) {
+        self.update(|history| history.exclude_probe(rejections));
+    }
+
+    /// Reads the counters if the last attempt is at least `interval` ago. Returns the time until that is so again.
+    fn read_after(&self, interval: Duration) -> Duration {
+        let remaining = |history: &TrafficHistory| {
+            history.idle_time(now()).map_or(Duration::ZERO, |idle| interval.saturating_sub(idle))
+        };
+        let Some(_lock) = self.lock_readings(Duration::ZERO) else { return MIN_INTERVAL };
+        let before = self.load();
+        if !remaining(&before).is_zero() {
+            return remaining(&before);
+        }
+        let (start, reading) = (now(), self.read(TIMEOUT));
+        if let Err(error) = &reading
+            && before.error().is_none()
+        {
+            self.context.emit(AgentEvent::CountersUnreadable { cause: error });
+        }
+        self.update(|history| {
+            history.record(start, reading);
+            if self.demand.interval.is_none() {
+                history.expire(start);
+            }
+        });
+        interval
+    }
+
+    /// Gives up silently, because a command that is too slow for a reload may still be fast enough otherwise.
+    fn read_quickly(&self, time_limit: Duration) {
+        if let (start, Ok(reading)) = (now(), self.read(time_limit)) {
+            self.update(|history| history.record(start, Ok(reading)));
+        }
+    }
+
+    fn read(&self, time_limit: Duration) -> Result<CounterReading, String> {
+        let line = &self.command;
+        let command =
+            ShellCommand { time_limit, ..ShellCommand::new(self.context, "metrics", line) };
+        // The command line is left out, because a long one would crowd out the cause.
+        let reading = match command.run(|output| output.status.success()) {
+            Ok(output) => {
+                CounterReading::parse(&output.stdout).map_err(|error| format!("printed {error}"))
+            }
+            Err(failure) => {
+                let failure = failure.at_stage(FailureStage::Unknown).truncated();
+                let cause = failure.output.last().map(|line| format!(": {line}"));
+                Err(failure.outcome() + &cause.unwrap_or_default())
+            }
+        };
+        reading.map_err(|error| sanitize(format!("the metrics command {error}").as_bytes()))
+    }
+
+    fn lock_readings(&self, time_limit: Duration) -> Option<File> {
+        let (path, start) = (self.directory.join(READING_LOCK), Instant::now());
+        let file = File::open(&path).or_else(|_| File::create(&path)).ok()?;
+        while file.try_lock().is_err() {
+            if start.elapsed() >= time_limit {
+                return None;
+            }
+            sleep(LOCK_RETRY);
+        }
+        Some(file)
+    }
+
+    /// A damaged history, or one from an earlier boot, is empty.
+    fn load(&self) -> TrafficHistory {
+        let text = fs::read(self.directory.join(FILE)).unwrap_or_default();
+        let stored = serde_json::from_slice::<StoredHistory>(&text).ok();
+        let stored = stored.filter(|stored| stored.boot == *BOOT && stored.written <= now());
+        stored.map(|stored| stored.history).unwrap_or_default()
+    }
+
+    /// The file is not synced, because it does not outlive a boot.
+    fn update(&self, change: impl FnOnce(&mut TrafficHistory)) {
+        let update = || -> io::Result<()> {
+            let lock = File::open(&self.directory)?;
+            lock.lock()?;
+            let before = self.load();
+            let mut history = before.clone();
+            change(&mut history);
+            if history == before {
+                return Ok(());
+            }
+            let stored = StoredHistory { boot: BOOT.clone(), written: now(), history };
+            let new = self.directory.join(format!("{FILE}.new"));
+            fs::write(&new, serde_json::to_vec(&stored)?)?;
+            fs::rename(new, self.directory.join(FILE))
+        };
+        if let Err(error) = update() {
+            tracing::debug!("cannot store the traffic history: {error}");
+        }
+    }
+}
+
+/// The periodic task of `eccfg watch`. Returns the delay before its next run.
+pub fn sample(context: Context<'_>) -> Duration {
+    match MailCounters::of(context) {
+        Some(counters) => {
+            let interval = counters.demand.sample_interval();
+            let (start, remaining) = (Instant::now(), counters.read_after(interval));
+            remaining.saturating_sub(start.elapsed()).clamp(LOCK_RETRY, DEMAND_INTERVAL)
+        }
+        None => TrafficDemand::default().sample_interval(),
+    }
+}
+
+/// Runs `reload` between two readings, so that the traffic before and after it can be told apart.
+///
+/// # Errors
+/// Those of `reload`.
+pub fn around_reload<E>(
+    context: Context<'_>,
+    reload: impl FnOnce() -> Result<(), E>,
+) -> Result<(), E> {
+    let Some(counters) = MailCounters::of(context) else {
+        return reload();
+    };
+    let (start, history) = (Instant::now(), counters.load());
+    // A command that hangs must not delay a revert.
+    let is_working = history.error().is_none();
+    let lock = is_working.then(|| counters.lock_readings(RELOAD_TIMEOUT)).flatten();
+    if lock.is_some() && history.idle_time(now()).is_some_and(|idle| idle >= MIN_INTERVAL) {
+        counters.read_quickly(RELOAD_TIMEOUT.saturating_sub(start.elapsed()));
+    }
+    counters.update(|history| history.begin_reload());
+    reload()?;
+    counters.update(|history| history.end_reload(now()));
+    if lock.is_some() {
+        counters.read_quickly(RELOAD_TIMEOUT);
+    }
+    Ok(())
+}
+
+/// The traffic for the node's report.
+pub fn report(context: Context<'_>, demand: TrafficDemand) -> Option<TrafficReport> {
+    let Some(counters) = MailCounters::of(context) else {
+        let error = Some(format!("gates need counters, but {VARIABLE} is not set"));
+        return demand.has_gates.then(|| TrafficReport { error, ..TrafficReport::default() });
+    };
+    let history = counters.load();
+    Some(if demand.interval.is_some() { history.series(now()) } else { history.total(now()) })
+}
+
+/// Milliseconds since the boot. All processes share this clock, and setting the time does not affect it.
+fn now() -> u64 {
+    let time = clock_gettime(ClockId::CLOCK_BOOTTIME).map(Duration::from).unwrap_or_default();
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,108 @@
+//! Quickly tests whether a change might need a mail server restart. Most changes do not, so a full check is skipped.
+
+use std::collections::HashSet;
+
+use ecconfigd_validation::{self as validation, FileAnalysis, Format, analyze, analyze_oversized};
+use ecconfigd_worktree::{FileVersion, WorkingCopy, difference};
+use git2::{Oid, Repository};
+
+use crate::Error;
+
+/// Maximum size of a file that is parsed although it is not named like configuration. Larger ones are taken for data.
+const MAX_UNNAMED: usize = 256 << 10;
+
+/// Whether any include or any option that needs a restart differs between two commits of each checkout, or a file that
+/// could hide another one is added or removed. Reads only the changed files.
+///
+/// # Errors
+/// [`Error::Worktree`] if a commit cannot be read.
+pub fn may_need_restart(
+    working_copy: &WorkingCopy,
+    before: &[Oid],
+    after: &[Oid],
+) -> Result<bool, Error> {
+    let commits = || working_copy.checkouts.iter().zip(before.iter().zip(after));
+    let mut added_or_removed = HashSet::new();
+    for (number, (checkout, (&before, &after))) in commits().enumerate() {
+        if before == after {
+            continue;
+        }
+        let repository = &checkout.repository;
+        let tree = |commit| repository.find_commit(commit).map(|commit| commit.tree_id());
+        for (path, [old, new]) in difference(repository, [tree(before)?, tree(after)?])? {
+            let format = Format::of(&String::from_utf8_lossy(&path));
+            if !matches!(format, None | Some(Format::Configuration | Format::MsgcServer)) {
+                continue;
+            }
+            if old.is_none() || new.is_none() {
+                added_or_removed.insert((number, path));
+            }
+            let (old, new) =
+                (analysis(repository, old, format)?, analysis(repository, new, format)?);
+            if validation::may_need_restart(&old, &new) {
+                return Ok(true);
+            }
+        }
+    }
+    if added_or_removed.is_empty() {
+        return Ok(false);
+    }
+    let mut kept = Vec::new();
+    for (number, (checkout, (_, &after))) in commits().enumerate() {
+        let files = checkout.files(Some(after))?.into_keys().map(|path| (number, path));
+        kept.extend(files.filter(|file| !added_or_removed.contains(file)));
+    }
+    Ok(may_hide(&added_or_removed, &kept))
+}
+
+/// A checkout's index, and a path in it.
+type CheckoutPath = (usize, Vec<u8>);
+
+/// Whether a file that is added or removed has the name of one that is kept, or its directory comes and goes with it.
+fn may_hide(added_or_removed: &HashSet<CheckoutPath>, kept: &[CheckoutPath]) -> bool {
+    fn split((checkout, path): &CheckoutPath) -> ((usize, &[u8]), &[u8]) {
+        let (directory, name) =
+            path.split_at(path.iter().rposition(|&byte| byte == b'/').map_or(0, |at| at + 1));
+        ((*checkout, directory), name)
+    }
+    let (directories, names): (HashSet<_>, HashSet<_>) = kept.iter().map(split).unzip();
+    added_or_removed
+        .iter()
+        .map(split)
+        .any(|(directory, name)| names.contains(name) || !directories.contains(&directory))
+}
+
+/// Parses one side of a changed file. A missing file or a symbolic link has no options.
+fn analysis(
+    repository: &Repository,
+    file: Option<FileVersion>,
+    format: Option<Format>,
+) -> Result<FileAnalysis, git2::Error> {
+    let Some(file) = file.filter(|file| !file.is_link()) else {
+        return Ok(FileAnalysis::default());
+    };
+    let (size, _) = repository.odb()?.read_header(file.id)?;
+    let Some(format) = format.or((size <= MAX_UNNAMED).then_some(Format::Configuration)) else {
+        return Ok(FileAnalysis::default());
+    };
+    match analyze_oversized(format, size) {
+        Some(analysis) => Ok(analysis),
+        None => Ok(analyze(format, repository.find_blob(file.id)?.content())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_file_can_hide_only_one_with_its_name_or_a_directory() {
+        let kept = ["default/ecelerity.conf", "default/d/a.conf", "mta1/node.conf"]
+            .map(|it| (0, it.into()));
+        let hides = |checkout, path: &str| may_hide(&[(checkout, path.into())].into(), &kept);
+        assert!(!hides(0, "default/d/b.conf") && !hides(0, "mta1/other.conf"));
+        assert!(
+            hides(0, "mta1/ecelerity.conf") && hides(1, "node.conf") && hides(0, "mta1/d/b.conf")
+        );
+    }
+}

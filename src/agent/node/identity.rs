@@ -1,0 +1,102 @@
+//! The key and name that identify this node to the servers.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_client::state_directory::{self, file_owner};
+use ecconfigd_tls::NodePrivateKey;
+use nix::libc::O_NOFOLLOW;
+
+use crate::Error;
+
+const MODE: u32 = 0o600;
+const MAX_FILE: u64 = 64 << 10;
+/// The prefix of the line that holds the node's name.
+const NAME: &str = "node ";
+
+/// A node key, with the name that it belongs to.
+#[derive(Debug)]
+pub struct NodeIdentity {
+    /// The name that the key is registered under.
+    pub name: String,
+    /// The key that the node presents to servers.
+    pub key: NodePrivateKey,
+}
+
+impl NodeIdentity {
+    /// This node's identity, or `None` if it is not registered.
+    ///
+    /// # Errors
+    /// [`Error::File`] if the file cannot be read or is invalid.
+    pub fn load(layout: &Layout) -> Result<Option<Self>, Error> {
+        read(&key_file(layout))
+    }
+
+    /// Creates a pending identity, which takes effect when it is [confirmed](Self::confirm). Reuses the pending
+    /// identity of an interrupted attempt, because a server may already know that key.
+    ///
+    /// # Errors
+    /// [`Error::File`] if the file cannot be read or written.
+    pub fn prepare(layout: &Layout, name: &str) -> Result<Self, Error> {
+        let path = next_key_file(layout);
+        if let Ok(Some(prepared)) = read(&path)
+            && prepared.name == name
+        {
+            return Ok(prepared);
+        }
+        let key = NodePrivateKey::generate().map_err(|error| io::Error::other(error.to_string()));
+        let key = key.map_err(Error::file(&path))?;
+        let text = format!("{NAME}{name}\n{}", key.pem());
+        fs::create_dir_all(layout.etc()).map_err(Error::file(&path))?;
+        state_directory::create(layout)?;
+        files::replace(&path, &text, MODE, file_owner()).map_err(Error::file(&path))?;
+        Ok(Self { name: name.to_owned(), key })
+    }
+
+    /// Deletes the pending identity, ignoring errors.
+    pub fn discard(layout: &Layout) {
+        let _ = fs::remove_file(next_key_file(layout));
+    }
+
+    /// Replaces the current identity with the pending one.
+    ///
+    /// # Errors
+    /// [`Error::File`] if the file cannot be renamed.
+    pub fn confirm(layout: &Layout) -> Result<(), Error> {
+        let path = key_file(layout);
+        // The servers no longer accept the old key, so a power failure must not restore it.
+        let renamed = fs::rename(next_key_file(layout), &path);
+        renamed.and_then(|()| files::sync_dir(&layout.eccfg())).map_err(Error::file(&path))
+    }
+}
+
+fn key_file(layout: &Layout) -> PathBuf {
+    layout.eccfg().join("key")
+}
+
+fn next_key_file(layout: &Layout) -> PathBuf {
+    layout.eccfg().join("next-key")
+}
+
+fn read(path: &Path) -> Result<Option<NodeIdentity>, Error> {
+    let mut text = String::new();
+    let file = OpenOptions::new().read(true).custom_flags(O_NOFOLLOW).open(path);
+    match file.and_then(|file| file.take(MAX_FILE).read_to_string(&mut text)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        read => read.map_err(Error::file(path))?,
+    };
+    let name = text.lines().find_map(|line| line.strip_prefix(NAME));
+    let identity = name.zip(NodePrivateKey::from_pem(&text));
+    let damaged = || Error::File {
+        path: path.to_owned(),
+        source: io::Error::other(
+            "not a valid node key\nhint: to create and register a new key, run `eccfg register --replace`",
+        ),
+    };
+    let (name, key) = identity.ok_or_else(damaged)?;
+    Ok(Some(NodeIdentity { name: name.trim().to_owned(), key }))
+}

@@ -1,0 +1,76 @@
+//! The search path and main file of this node.
+
+use ecconfigd_evaluate::NodeProfile;
+use ecconfigd_momentum::Environment;
+
+use crate::report::node_name;
+use crate::{Context, Error};
+
+/// The variables that determine which files the mail server reads.
+const VARIABLES: [&str; 2] = ["EC_CONF_SEARCH_PATH", "CONFFILE"];
+
+/// This node, as its `environment` file describes it. The caller's environment is not the mail server's.
+///
+/// # Errors
+/// If that file or cluster.boot cannot be read.
+pub fn own_profile(context: Context<'_>) -> Result<NodeProfile, Error> {
+    let [search_path, main_file] =
+        own_variables(context)?.map(|it| it.filter(|it| !needs_shell(it)));
+    let name = node_name(context)?.unwrap_or_default();
+    Ok(NodeProfile::new(&name, search_path.as_deref(), main_file.as_deref()))
+}
+
+/// The variables that [`own_profile`] ignores, because only a shell could expand their values.
+///
+/// # Errors
+/// If the `environment` file cannot be read.
+pub fn ignored_variables(context: Context<'_>) -> Result<Vec<&'static str>, Error> {
+    let variables = VARIABLES.into_iter().zip(own_variables(context)?);
+    let ignored = variables.filter(|(_, value)| value.as_deref().is_some_and(needs_shell));
+    Ok(ignored.map(|(name, _)| name).collect())
+}
+
+fn needs_shell(value: &str) -> bool {
+    value.contains(['$', '`'])
+}
+
+/// The values of [`VARIABLES`], without the directory of `--root`.
+fn own_variables(context: Context<'_>) -> Result<[Option<String>; 2], Error> {
+    let file = context.layout.environment();
+    let mut variables = Environment::read(&file).map_err(Error::file(&file))?.variables;
+    let root = context.layout.root().to_string_lossy();
+    let without_root = |value: String| {
+        let paths = value.split(':').map(|path| {
+            let rest = path.strip_prefix(root.trim_end_matches('/'));
+            rest.filter(|rest| rest.starts_with('/')).unwrap_or(path)
+        });
+        paths.collect::<Vec<_>>().join(":")
+    };
+    Ok(VARIABLES.map(|name| variables.remove(name).map(without_root)))
+}
+
+/// The search path and the main file to report, unless servers would derive them from the reported name.
+pub fn custom_profile(own: &NodeProfile, reported_name: &str) -> (Option<String>, Option<String>) {
+    let usual = NodeProfile::new(&reported_name.to_ascii_lowercase(), None, None);
+    (
+        (own.search_path != usual.search_path).then(|| own.search_path.join(":")),
+        (own.main_file != usual.main_file).then(|| own.main_file.clone()),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_differences_from_the_defaults_are_reported() {
+        let custom = |name, path, file| custom_profile(&NodeProfile::new(name, path, file), name);
+        let spelled_out =
+            "/opt/msys/ecelerity/etc:global/:mta1:/opt/msys/ecelerity/etc/conf/default";
+        assert_eq!(custom("mta1", Some(spelled_out), Some("ecelerity.conf")), (None, None));
+        assert_eq!(custom("mta1", None, Some("edge.conf")), (None, Some("edge.conf".into())));
+        assert_eq!(custom("mta1", Some("/a:/b"), None), (Some("/a:/b".into()), None));
+        // Reported names are in lower case, but the directory is not.
+        assert!(custom("MTA1", None, None).0.unwrap().contains("/MTA1:"));
+    }
+}

@@ -1,0 +1,102 @@
+//! Tries the node's servers in order until one can serve the pull.
+
+use ecconfigd_client::Remote;
+use ecconfigd_worktree::WorkingCopy;
+
+use super::assignment::checked_out;
+use super::heads::newest_heads;
+use super::probe::{monitor, status};
+use super::report::{is_watch_running, send_report};
+use super::state::AgentState;
+use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
+use crate::mail_server::check::check_own_commit;
+use crate::mail_server::traffic::MailCounters;
+use crate::node::identity::NodeIdentity;
+use crate::{AgentEvent, Context, Error, Login};
+
+/// Updates the working copy from the first server that can serve it. The node moves to an older revision only if no
+/// server has its current one, and then only with `--allow-older` or, in an automatic update, when a majority of the
+/// cluster has nothing newer. The same applies to an assignment that is older than one that the node has seen.
+///
+/// # Errors
+/// [`Error::Refused`] if the user has to act first, as on a conflict; [`Error::Rejected`] if the new files fail on
+/// this node, or failed earlier and the pull is manual; [`Error::Reload`] if the mail server does not reload.
+pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
+    let Some(update) = Update::prepare(context, mode)? else { return Ok(()) };
+    let login = if mode.is_automatic { Login::Service } else { Login::Reader };
+    let mut working_copy = working_copy_to_update(context)?;
+    if mode.retries_rejected {
+        let state = AgentState::load(&working_copy.paths.state);
+        if state.rejection_of_commit(checked_out(&working_copy)?).is_some() {
+            check_own_commit(context, &working_copy)?;
+        }
+    }
+    if mode.is_automatic
+        && !is_watch_running(context)
+        && let Some(counters) = MailCounters::of(context)
+    {
+        counters.read_once();
+    }
+    let servers = context.host.servers(&working_copy)?;
+    let mut pull_with_failover = |older| {
+        let pull_from =
+            &mut |remote: &mut Remote| pull_from(&update, remote, &mut working_copy, older);
+        context.host.with_failover(&servers, login, pull_from).map(drop)
+    };
+    let older = match mode {
+        UpdateMode { allows_older: true, .. } => OlderRevision::Accepted,
+        _ => OlderRevision::AcceptedIfConfirmed,
+    };
+    let result = match pull_with_failover(OlderRevision::Rejected) {
+        Err(error @ Error::Older { .. }) => pull_with_failover(older).map_err(|retry_error| {
+            if retry_error.is_server_specific() { error } else { retry_error }
+        }),
+        result => result,
+    };
+    match &result {
+        Err(error) if error.is_server_specific() => {
+            // An unproven release must not stay live because no server is reachable.
+            if let Some(alarm) = mode.is_automatic.then(|| monitor::check(context)).flatten() {
+                context.emit(AgentEvent::Failed(error));
+                return alarm.revert(context);
+            }
+        }
+        // `eccfg watch` does this in the background.
+        _ if is_watch_running(context) => {}
+        _ => _ = status::refresh(context),
+    }
+    match result {
+        // Already reported. Otherwise the timer would repeat the error every minute.
+        Err(Error::Rejected { is_repeat: true, .. }) if mode.is_automatic => Ok(()),
+        result => result,
+    }
+}
+
+/// Updates the working copy from one server, and reports the result if anything happened.
+fn pull_from(
+    update: &Update<'_>,
+    remote: &mut Remote,
+    working_copy: &mut WorkingCopy,
+    older: OlderRevision,
+) -> Result<(), Error> {
+    let context = update.context;
+    let heads = match older {
+        OlderRevision::AcceptedIfConfirmed => None,
+        _ => Some(newest_heads(context, remote, working_copy, update.mode.skips_waves)?),
+    };
+    // Loaded after the poll, because building the report may change the state.
+    let state_before = AgentState::load(&working_copy.paths.state);
+    let result = update.run(remote, working_copy, heads, older);
+    let has_state_changed = AgentState::load(&working_copy.paths.state) != state_before;
+    let has_done_nothing = matches!(
+        result,
+        Ok(UpdateResult::UpToDate | UpdateResult::Postponed)
+            | Err(Error::Rejected { is_repeat: true, .. } | Error::Older { .. })
+    );
+    let has_node_login = context.host.has_node_login();
+    let was_ignored = !has_node_login && matches!(NodeIdentity::load(context.layout), Ok(Some(_)));
+    if has_state_changed || !has_done_nothing || was_ignored {
+        send_report(context, remote, working_copy, has_node_login);
+    }
+    result.map(drop)
+}

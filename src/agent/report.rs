@@ -1,0 +1,265 @@
+//! Builds this node's report: its name, revisions, mail server status, last failure and drift.
+
+use std::fs::{File, TryLockError};
+use std::time::Duration;
+
+use ecconfigd_api::{
+    NodeFailure, NodeHealth, NodeReport, Obstacle, ReloadResult, ReportedSubcluster, UpdateMethod,
+};
+use ecconfigd_base::message::Message;
+use ecconfigd_client::{Credentials, HeadsQuery, Remote, sanitize};
+use ecconfigd_momentum::{AutoUpdate, is_node_name};
+use ecconfigd_worktree::{MergeStrategy, WorkingCopy, WorkingCopyPaths};
+
+use super::assignment::{checked_out, commits_of};
+use super::drift::local_edits;
+use super::probe;
+use super::rejection::failure_of;
+use super::state::{AgentState, ids};
+use crate::mail_server::reload::reload_command;
+use crate::mail_server::restart::pending_restart;
+use crate::mail_server::traffic;
+use crate::node::identity::NodeIdentity;
+use crate::node::profile::{custom_profile, own_profile};
+use crate::{Context, Error};
+
+/// The report as query parameters. Empty for any working copy other than the node's own.
+pub fn status_parameters(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+) -> Result<String, Error> {
+    let Some(node) = own_name(context, working_copy)? else { return Ok(String::new()) };
+    Ok(report_parameters(context, working_copy, &node)?.unwrap_or_default())
+}
+
+/// The report of the node's own working copy. `None` during an update, when it is not yet known which release the
+/// node will end up with.
+pub fn report_parameters(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+    node: &str,
+) -> Result<Option<String>, Error> {
+    let paths = &working_copy.paths;
+    let (record, current) = (AgentState::load(&paths.state), checked_out(working_copy)?);
+    let memory = &record.memory;
+    if paths.is_updating() || memory.trial.is_some() {
+        return Ok(None);
+    }
+    let boot = context.cluster_boot()?;
+    // An invalid `environment` file is reported as the node's failure.
+    let reloads = boot.as_ref().is_none_or(|boot| boot.reload_config_on_update)
+        && !matches!(reload_command(context), Ok(None));
+    let updates = match boot {
+        Some(boot) if boot.autoupdate == AutoUpdate::Never => UpdateMethod::Manual,
+        _ if is_watch_running(context) => UpdateMethod::Watch,
+        _ => UpdateMethod::Timer,
+    };
+    let agent = memory.report(current, reloads, updates);
+    let commits = ids(&commits_of(working_copy, current));
+    let part =
+        |commit| ReportedSubcluster { commit: Some(commit), ..ReportedSubcluster::default() };
+    let has_failed = reloads && memory.reload_pending;
+    // Without rollouts, the user reloads the mail server after a bootstrap or a commit on this node.
+    let rejection = record.rejection_of_commit(current);
+    let is_loaded =
+        [memory.installed, memory.last_stable].contains(&Some(current)) && rejection.is_none();
+    let edits = local_edits(working_copy, &record).unwrap_or_else(|error| {
+        tracing::debug!("cannot scan for local changes: {error}");
+        None
+    });
+    let cause = agent.failed.and_then(|failed| record.cause(failed.release));
+    let cause = cause.or(rejection).map(failure_of);
+    let (error, failure) = match &record.failure {
+        Some(error) => (Some(error.clone()), record.failure_details.clone()),
+        None => (cause.as_ref().map(one_line), cause.map(Box::new)),
+    };
+    let line = |text: String| sanitize(text.as_bytes());
+    // An unreadable `environment` file is reported as the node's failure.
+    let (search_path, main_file) =
+        own_profile(context).map(|own| custom_profile(&own, node)).unwrap_or_default();
+    let report = NodeReport {
+        node: node.to_owned(),
+        instance: Some(paths.instance()?),
+        parts: commits.iter().copied().map(part).collect(),
+        reload: Some(if has_failed { ReloadResult::Failed } else { ReloadResult::Ok }),
+        no_reload: !reloads,
+        error: error.map(line),
+        failure,
+        confirmed: Some(
+            reloads && is_loaded && !has_failed && memory.health == NodeHealth::Healthy,
+        ),
+        was_unhealthy: agent.was_unhealthy && memory.health != NodeHealth::Healthy,
+        restart: pending_restart(paths, &record).map(line),
+        edited: edits.map(line),
+        differs: record
+            .running_differences
+            .filter(|(compared, _)| *compared == commits)
+            .map(|(_, options)| line(options)),
+        probe: probe::status::failures(&paths.state),
+        version: Some(ecconfigd_base::version::full().to_owned()),
+        agent: Some(Box::new(agent)),
+        search_path,
+        main_file,
+        traffic: traffic::report(context, record.traffic).map(Box::new),
+    };
+    Ok(Some(report.to_query()))
+}
+
+/// Reports this node's status, if a server responds quickly.
+///
+/// # Errors
+/// [`Error::File`] if the node's status cannot be read.
+pub fn report_status(context: Context<'_>, working_copy: &WorkingCopy) -> Result<(), Error> {
+    if context.is_node() {
+        context.host.try_report(working_copy, status_parameters(context, working_copy)?);
+    }
+    Ok(())
+}
+
+/// Sends the report to the server of `remote`. Servers ignore a report that is sent with a password for a node that
+/// has a key, so unless `has_node_login` is set, such a node opens another connection. A failure is only logged.
+pub fn send_report(
+    context: Context<'_>,
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+    has_node_login: bool,
+) {
+    let mut send = || -> Result<(), Error> {
+        let node_status = status_parameters(context, working_copy)?;
+        if node_status.is_empty() {
+            return Ok(());
+        }
+        let (names, etag, wait) = (&working_copy.subclusters(), None, Duration::ZERO);
+        let query = HeadsQuery { names, etag, wait, node_status: &node_status };
+        match NodeIdentity::load(context.layout)?.filter(|_| !has_node_login) {
+            None => remote.poll_heads(&query)?,
+            Some(identity) => {
+                let credentials = Credentials::for_node(&identity.name);
+                let server = std::slice::from_ref(remote.address());
+                let mut remote = Remote::connect(server, context.host.tls(&credentials)?)?;
+                remote.log_in(&credentials);
+                remote.poll_heads(&query)?
+            }
+        };
+        Ok(())
+    };
+    if let Err(error) = send() {
+        tracing::debug!("cannot send the node's report: {error}");
+    }
+}
+
+/// Lets other commands see that `eccfg watch` is running, until the result is dropped. `None` before the bootstrap.
+pub fn announce_watch(context: Context<'_>) -> Option<File> {
+    File::open(context.layout.eccfg()).ok().filter(|directory| directory.lock_shared().is_ok())
+}
+
+/// Whether any process has called [`announce_watch`], including this one.
+pub fn is_watch_running(context: Context<'_>) -> bool {
+    File::open(context.layout.eccfg())
+        .is_ok_and(|directory| matches!(directory.try_lock(), Err(TryLockError::WouldBlock)))
+}
+
+/// The node's name, if this is its own working copy. Any other one gets the newest release and sends no report.
+pub fn own_name(context: Context<'_>, working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
+    match is_node_working_copy(context, working_copy)? {
+        true => known_name(context),
+        false => Ok(None),
+    }
+}
+
+/// Whether this is the node's own working copy, as opposed to a checkout or one created elsewhere with `--wc`.
+///
+/// # Errors
+/// If the path of the node's working copy cannot be resolved.
+pub fn is_node_working_copy(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+) -> Result<bool, Error> {
+    if !context.is_node() {
+        return Ok(false);
+    }
+    if !working_copy.paths.is_explicit {
+        return Ok(true);
+    }
+    let node_paths = WorkingCopyPaths::of(&context.layout.working_copy())?;
+    Ok(working_copy.paths.tree == node_paths.tree)
+}
+
+/// The name that servers know the node by: the name in its key, or else the configured name if valid.
+///
+/// # Errors
+/// If cluster.boot cannot be read.
+pub fn known_name(context: Context<'_>) -> Result<Option<String>, Error> {
+    match NodeIdentity::load(context.layout) {
+        Ok(Some(identity)) => Ok(Some(identity.name)),
+        _ => node_name(context),
+    }
+}
+
+/// The configured node name, if it is valid.
+pub fn node_name(context: Context<'_>) -> Result<Option<String>, Error> {
+    configured_name(context).map(|name| Some(name).filter(|name| is_node_name(name)))
+}
+
+/// The node name in cluster.boot, or else the short host name.
+///
+/// # Errors
+/// If cluster.boot cannot be read.
+pub fn configured_name(context: Context<'_>) -> Result<String, Error> {
+    let host = nix::unistd::gethostname().unwrap_or_default();
+    let host = host.to_string_lossy();
+    let boot = context.cluster_boot()?;
+    let short_host = || host.split('.').next().unwrap_or_default().to_owned();
+    Ok(boot.map_or_else(short_host, |boot| boot.node_name(&host).to_owned()))
+}
+
+/// Records the error of an update for the next report. A failed release is reported from [`AgentState::causes`].
+pub fn record_failure(record: &mut AgentState, error: Option<&Error>) {
+    let details = match error {
+        Some(Error::Reload(error)) => Some(error.failure().truncated()),
+        _ => None,
+    };
+    record.failure = match (&details, error) {
+        (Some(failure), _) => Some(one_line(failure)),
+        (None, None | Some(Error::Rejected { .. })) => None,
+        (None, Some(error)) => {
+            Some(Message { notes: Vec::new(), ..Message::new(error) }.one_line())
+        }
+    };
+    record.failure_details = details.map(Box::new);
+}
+
+fn one_line(failure: &NodeFailure) -> String {
+    format!("{}: {}", failure.summary(), failure.cause())
+}
+
+/// Clears the last failure and notifies the server once nothing blocks the newest revision. Otherwise `eccfg nodes`
+/// would keep showing a resolved conflict until the next update.
+///
+/// # Errors
+/// [`Error::Worktree`] if the working copy cannot be read.
+pub fn report_end_of_conflict(context: Context<'_>) -> Result<(), Error> {
+    let working_copy = context.host.open_working_copy()?;
+    let record = AgentState::load(&working_copy.paths.state);
+    if record.failure.is_some() && !is_blocked(&working_copy)? {
+        AgentState::update_if_possible(&working_copy.paths.state, |record| {
+            record_failure(record, None);
+            if let Some(handled) = &mut record.memory.handled {
+                handled.obstacle.take_if(|obstacle| *obstacle == Obstacle::Blocked);
+            }
+        });
+        report_status(context, &working_copy)?;
+    }
+    Ok(())
+}
+
+fn is_blocked(working_copy: &WorkingCopy) -> Result<bool, Error> {
+    if working_copy.ensure_no_conflicts().is_err() {
+        return Ok(true);
+    }
+    let mut newest = Vec::new();
+    for checkout in &working_copy.checkouts {
+        newest.push(checkout.upstream().map_or_else(|| working_copy.head(checkout), Ok)?);
+    }
+    Ok(!working_copy.plan(&newest, MergeStrategy::Abort)?.conflicts.is_empty())
+}

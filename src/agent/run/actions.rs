@@ -1,0 +1,519 @@
+//! The I/O behind each [`AgentAction`].
+
+use std::time::Duration;
+
+use ecconfigd_api::{AssignmentKind, ReleaseId};
+use ecconfigd_base::print::printable_truncated_list;
+use ecconfigd_client::Remote;
+use ecconfigd_fleet::agent::{ActionResult, AgentAction, AgentMemory, NodeFiles};
+use ecconfigd_momentum::AutoUpdate;
+use ecconfigd_worktree::{
+    Checkout, FileStatus, GLOBAL, MergeConflict, RejectedBy, TreeRejection, TreeValidator,
+    UpdateOutcome, UpdatedFiles, Validators,
+};
+use git2::Oid;
+
+use super::{Execution, older_error, probe};
+use crate::assignment::{CheckedOutFiles, commits_of};
+use crate::heads::fetch_commit;
+use crate::mail_server::confirm::MailServerTrial;
+use crate::mail_server::reload::may_load_node_files;
+use crate::mail_server::restart::{Moment, PendingRestart};
+use crate::mail_server::{check, restart};
+use crate::rejection::IncomingRevisions;
+use crate::report::node_name;
+use crate::state::ids;
+use crate::{AgentEvent, Error};
+
+/// A trial that is about to start.
+struct PreparedTrial<'a> {
+    trial: MailServerTrial<'a>,
+    /// The pending restart from before the trial, if the trial restarts the mail server.
+    replaced: Option<PendingRestart>,
+}
+
+impl<'a> Execution<'a> {
+    /// Carries out an action. `None` if the memory has been corrected instead, so that the next action differs.
+    pub(super) fn perform(
+        &mut self,
+        action: AgentAction,
+        before: &AgentMemory,
+    ) -> Result<Option<ActionResult>, Error> {
+        let result = match action {
+            AgentAction::CheckHealth => return Ok(Some(self.check_health())),
+            AgentAction::Done(_) => return Ok(None),
+            AgentAction::Reload { may_restart } => self.reload(may_restart)?,
+            AgentAction::CheckOut(release) => Some(self.check_out(release)?),
+            AgentAction::Install { release, is_trial, may_restart } => {
+                Some(self.install(release, (is_trial, may_restart), before)?)
+            }
+            AgentAction::Adopt { is_trial, may_restart } => {
+                self.working_copy.ensure_no_conflicts()?;
+                match self.events.take_secret_failure(self.current) {
+                    None => Some(self.adopt((is_trial, may_restart), before)?),
+                    Some(error) => return Err(error),
+                }
+            }
+        };
+        let baseline = self.events.baseline.take();
+        if matches!(result, Some(ActionResult::Installed { .. })) {
+            probe::start_guard(self, baseline);
+            self.update.context.warn_if_hidden(check::VARIABLE);
+        }
+        self.events.has_acted |= result != Some(ActionResult::Blocked);
+        Ok(result)
+    }
+
+    fn check_health(&mut self) -> ActionResult {
+        // The health says nothing about another working copy, which therefore never gets a trial.
+        let mail_server = self.commands.mail_server.as_ref().filter(|_| self.is_node);
+        let Some(mail_server) = mail_server else { return ActionResult::Failed };
+        self.events.health_failure = match self.update.probe_failure.take() {
+            None => mail_server.check_health().and_then(|()| probe::verify_guard(self)).err(),
+            found => found,
+        };
+        if self.events.health_failure.is_some() {
+            ActionResult::Failed
+        } else {
+            ActionResult::Succeeded
+        }
+    }
+
+    fn reload(&mut self, may_restart: bool) -> Result<Option<ActionResult>, Error> {
+        let (context, commands) = (self.update.context, self.commands);
+        let Some(mail_server) = &commands.mail_server else {
+            return Ok(Some(ActionResult::Succeeded));
+        };
+        self.working_copy.ensure_no_conflicts()?;
+        // The files may have passed only with local edits that are gone, or the check may have changed since.
+        if !self.events.is_checked && self.run_check().is_err() {
+            self.state.memory.installed = None;
+            return Ok(None);
+        }
+        if !self.is_node && !may_load_node_files(context)? {
+            context.emit(AgentEvent::ReloadWithheld);
+            return Ok(Some(ActionResult::Succeeded));
+        }
+        // The mail server must reload even if the state cannot be written.
+        if let Err(error) = self.store() {
+            tracing::debug!("{error}");
+        }
+        let may_restart = may_restart && mail_server.can_restart();
+        if may_restart {
+            self.record_restart(false);
+        }
+        let result = match may_restart && restart::is_pending(&self.working_copy.paths) {
+            false => mail_server.load(false),
+            true => {
+                let result = mail_server.load_and_wait(true, self.time_limit(), None);
+                if result.is_ok() {
+                    restart::clear(&self.working_copy.paths)?;
+                }
+                result
+            }
+        };
+        self.events.reload_failure = result.err();
+        Ok(Some(if self.events.reload_failure.is_some() {
+            ActionResult::Failed
+        } else {
+            ActionResult::Succeeded
+        }))
+    }
+
+    /// Switches to a subcluster that is at the checked-out commits, for which a run would see nothing to do.
+    pub(super) fn switch_without_change(&mut self) -> Result<(), Error> {
+        if self.working_copy.is_moving() && self.response.assignment.release.id() == self.current {
+            self.working_copy.ensure_no_conflicts()?;
+            self.swap(self.current, Validators::default())?;
+        }
+        Ok(())
+    }
+
+    fn check_out(&mut self, release: ReleaseId) -> Result<ActionResult, Error> {
+        if !self.prepare(release)? {
+            return Ok(ActionResult::Blocked);
+        }
+        match self.swap(release, Validators::default())? {
+            UpdateOutcome::Updated(updated) => {
+                self.note_files(release, &updated)?;
+                self.events.is_checked = false;
+                Ok(ActionResult::Succeeded)
+            }
+            UpdateOutcome::Conflicted(conflicts) => Ok(self.block_on(release, &conflicts)),
+            UpdateOutcome::Rejected { cause, .. } => Ok(self.note_rejection(release, &cause)),
+        }
+    }
+
+    fn install(
+        &mut self,
+        release: ReleaseId,
+        (is_trial, may_restart): (bool, bool),
+        before: &AgentMemory,
+    ) -> Result<ActionResult, Error> {
+        if !self.prepare(release)? {
+            return Ok(ActionResult::Blocked);
+        }
+        self.record_restart(true);
+        let (previous, mut change) = (self.current, self.change_to(release, before)?);
+        let prepared = self.prepare_trial(release, (is_trial, may_restart), &change)?;
+        let check = self.commands.check.as_ref();
+        let staged = check.filter(|check| !check.is_live).map(|check| check as &dyn TreeValidator);
+        let live_check =
+            check.filter(|check| check.is_live).map(|check| check as &dyn TreeValidator);
+        let trial = prepared.as_ref().map(|prepared| &prepared.trial as &dyn TreeValidator);
+        let live: Vec<&dyn TreeValidator> = live_check.into_iter().chain(trial).collect();
+        let outcome = self.swap(release, Validators { staged, live: &live });
+        let verdict = match &outcome {
+            Ok(UpdateOutcome::Updated(updated)) if was_validated(updated) => Some(true),
+            Ok(UpdateOutcome::Rejected { cause, .. }) if cause.by == RejectedBy::MailServer => {
+                Some(false)
+            }
+            _ => None,
+        };
+        let has_restarted = self.end_trial(prepared, verdict);
+        let updated = match outcome? {
+            UpdateOutcome::Updated(updated) => updated,
+            UpdateOutcome::Conflicted(conflicts) => return Ok(self.block_on(release, &conflicts)),
+            UpdateOutcome::Rejected { cause, set_aside } => {
+                self.update.context.emit(AgentEvent::EditsSetAside(&set_aside));
+                // Reverting a switch to another subcluster reopens the working copy, which forgets the switch.
+                self.update.follow_cluster_boot(self.working_copy)?;
+                // Nothing must keep the mail server from returning to the files that it had accepted.
+                self.events.is_checked = before.installed == Some(previous);
+                return Ok(self.note_rejection(release, &cause));
+            }
+        };
+        if !updated.files.is_empty() && !has_restarted {
+            change.moment = Moment::now();
+            self.events.change = Some(change);
+        }
+        self.note_files(release, &updated)?;
+        if !updated.files.is_empty() {
+            (self.events.is_checked, self.events.reload_failure) = (true, None);
+            return Ok(ActionResult::Installed {
+                needs_reload: !is_trial && self.update.reloads(),
+            });
+        }
+        if before.installed == Some(previous)
+            && self.has_same_files(previous)
+            && !(is_trial && before.reload_pending)
+        {
+            return Ok(ActionResult::Installed { needs_reload: false });
+        }
+        // The files were already there, as local edits or a local commit, so no validator has run. Without rollouts,
+        // reloading those is up to the user.
+        match self.state.has_rollouts || before.reload_pending {
+            true => self.adopt((is_trial, may_restart), before),
+            false => Ok(match self.run_check() {
+                Ok(()) => ActionResult::Installed { needs_reload: false },
+                Err(cause) => self.note_rejection(release, &cause),
+            }),
+        }
+    }
+
+    fn adopt(&mut self, trial: (bool, bool), before: &AgentMemory) -> Result<ActionResult, Error> {
+        if let Err(cause) = self.run_check() {
+            return Ok(self.note_rejection(self.current, &cause));
+        }
+        let change = self.change_to(self.current, before)?;
+        let prepared = self.prepare_trial(self.current, trial, &change)?;
+        let tree = &self.working_copy.paths.tree;
+        let verdict = prepared.as_ref().map(|prepared| prepared.trial.validate(tree));
+        // The files stay in place, so the mail server has been started with them in either case.
+        let has_restarted = self.end_trial(prepared, verdict.as_ref().map(|_| true));
+        if !has_restarted && change.before != change.after {
+            self.events.change = Some(change);
+        }
+        if let Some(Err(cause)) = verdict {
+            return Ok(self.note_rejection(self.current, &cause));
+        }
+        self.events.reload_failure = None;
+        Ok(ActionResult::Installed { needs_reload: verdict.is_none() && self.update.reloads() })
+    }
+
+    /// Runs the check on the checked-out files.
+    fn run_check(&mut self) -> Result<(), TreeRejection> {
+        let tree = &self.working_copy.paths.tree;
+        let result = self.commands.check.as_ref().map_or(Ok(()), |check| check.validate(tree));
+        self.events.is_checked = result.is_ok();
+        result
+    }
+
+    /// Fetches a release with its secrets, and announces it if it is a step back. Returns false if it is blocked.
+    fn prepare(&mut self, release: ReleaseId) -> Result<bool, Error> {
+        let (context, is_named) = (self.update.context, self.response.find(release).is_some());
+        if let Err(error) = self.working_copy.ensure_no_conflicts() {
+            self.events.obstacle = Some(error.into());
+            return Ok(false);
+        }
+        if self.working_copy.is_moving() && !is_named {
+            let message = "cannot revert while switching to another subcluster";
+            self.events.obstacle = Some(Error::refused(message, []));
+            return Ok(false);
+        }
+        if self.update.mode.is_automatic
+            && self.update.autoupdate() == AutoUpdate::IfUnchanged
+            && !self.working_copy.tracked_changes()?.is_empty()
+        {
+            let reason =
+                "there are uncommitted changes, and cluster.boot has autoupdate=ifunchanged";
+            let obstacle = Error::refused(reason, []);
+            context.emit(AgentEvent::Postponed(&obstacle));
+            self.events.obstacle = Some(obstacle);
+            self.events.is_postponed = true;
+            return Ok(false);
+        }
+        let is_withdrawn = self.state.memory.withdrawn == Some(self.current) && !self.is_restored;
+        let commits = commits_of(self.working_copy, release);
+        let mut older = Vec::new();
+        for (checkout, &commit) in self.working_copy.checkouts.iter().zip(&commits) {
+            if let Some(remote) = self.remote.as_deref_mut() {
+                fetch_commit(context, remote, checkout, commit)?;
+            }
+            if is_named && !self.is_expected(checkout, commit, is_withdrawn)? {
+                older.push(checkout.subcluster.clone());
+            }
+        }
+        for subcluster in &older {
+            let remote = self.remote.as_deref();
+            let Some(server) = remote.filter(|_| self.accepts_older).map(Remote::address) else {
+                return Err(older_error(remote, subcluster));
+            };
+            context.emit(AgentEvent::SwitchingToOlder { subcluster, server });
+        }
+        if !self.fetch_secrets(&commits)? {
+            return Ok(false);
+        }
+        let files = CheckedOutFiles(self.working_copy, self.current);
+        if is_withdrawn && older.is_empty() && files.is_newer(self.current, release) {
+            self.state.reverted = Some(self.current);
+            let own = &self.working_copy.checkouts[0].subcluster;
+            let subcluster = if self.current.own == release.own { GLOBAL } else { own };
+            context.emit(AgentEvent::RevertingStoppedRollout { subcluster });
+        }
+        Ok(true)
+    }
+
+    /// Whether a server with the node's history can have assigned this commit. Only a rollout goes back, and not even
+    /// that leaves the history.
+    fn is_expected(
+        &self,
+        checkout: &Checkout,
+        commit: Oid,
+        is_withdrawn: bool,
+    ) -> Result<bool, Error> {
+        if self.working_copy.is_fast_forward(checkout, commit)? {
+            return Ok(true);
+        }
+        let is_managed = self.response.assignment.kind != AssignmentKind::Newest;
+        let mut known =
+            [checkout.upstream(), Some(self.working_copy.head(checkout)?)].into_iter().flatten();
+        let is_ancestor =
+            |known| checkout.repository.graph_descendant_of(known, commit).unwrap_or(false);
+        Ok((is_managed || is_withdrawn) && !self.is_restored && known.any(is_ancestor))
+    }
+
+    fn swap(
+        &mut self,
+        release: ReleaseId,
+        validators: Validators<'_>,
+    ) -> Result<UpdateOutcome, Error> {
+        let lock = self.lock.as_ref().expect("files change only under the lock");
+        let (commits, was_moving) =
+            (commits_of(self.working_copy, release), self.working_copy.is_moving());
+        let outcome = self.working_copy.updater(lock).update(
+            &commits,
+            self.update.mode.strategy,
+            validators,
+        )?;
+        // After a failed switch, the commits belong to the other subcluster.
+        let is_own = !was_moving || matches!(outcome, UpdateOutcome::Updated(_));
+        if is_own && self.response.find(release).is_some() {
+            for (checkout, commit) in self.working_copy.checkouts.iter().zip(commits) {
+                if let Err(error) = checkout.set_upstream(commit) {
+                    tracing::debug!("cannot record the server's revision: {error}");
+                }
+            }
+        }
+        Ok(outcome)
+    }
+
+    /// Records and reports the changed files.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if they contain conflict markers.
+    fn note_files(&mut self, release: ReleaseId, updated: &UpdatedFiles) -> Result<(), Error> {
+        let context = self.update.context;
+        let previous = std::mem::replace(&mut self.current, release);
+        let changed = updated.files.iter().filter(|_| self.commands.hook.is_some());
+        self.state
+            .hook_paths
+            .extend(changed.map(|(_, path)| String::from_utf8_lossy(path).into_owned()));
+        // An update does not add local changes, and another scan would take longer than the update itself.
+        let is_merged = |(status, _): &(FileStatus, _)| {
+            matches!(status, FileStatus::Merged | FileStatus::Conflict)
+        };
+        if let Some((scanned, _)) = &mut self.state.clean_scan
+            && *scanned == ids(&commits_of(self.working_copy, previous))
+            && !updated.files.iter().any(is_merged)
+        {
+            *scanned = ids(&commits_of(self.working_copy, release));
+        }
+        context.emit(AgentEvent::FilesUpdated { updated, is_new_release: previous != release });
+        if updated.conflicts.is_empty() {
+            self.report_revisions();
+        }
+        if let Some(directory) = self.directory.as_deref().filter(|_| updated.is_new_tree) {
+            context.emit(AgentEvent::TreeReplaced { working_copy: self.working_copy, directory });
+        }
+        if updated.conflicts.is_empty() {
+            return Ok(());
+        }
+        context.emit(AgentEvent::Conflicts(&updated.conflicts));
+        let note = if context.is_node() { "\nnote: the mail server was not reloaded" } else { "" };
+        Err(Error::refused(
+            format!("merge conflict in {}{note}", conflicting_paths(&updated.conflicts)),
+            [
+                "after fixing the conflicts in an editor, run `eccfg resolve`",
+                "to keep one side, run `eccfg resolve --mine` or `eccfg resolve --theirs`",
+            ],
+        ))
+    }
+
+    fn block_on(&mut self, release: ReleaseId, conflicts: &[MergeConflict]) -> ActionResult {
+        self.update.context.emit(AgentEvent::Conflicts(conflicts));
+        self.events.obstacle = Some(Error::refused(
+            format!(
+                "pull aborted: local edits to {} conflict with {}\nnote: no files were changed",
+                conflicting_paths(conflicts),
+                IncomingRevisions::describe(&self.incoming(release))
+            ),
+            [
+                "to resolve the conflicts by hand, run `eccfg pull --manual`",
+                "to keep one side of each conflict, run `eccfg pull --mine` or `eccfg pull --theirs`",
+            ],
+        ));
+        ActionResult::Blocked
+    }
+
+    fn note_rejection(&mut self, release: ReleaseId, cause: &TreeRejection) -> ActionResult {
+        self.note_failure(release, cause);
+        match cause.by {
+            RejectedBy::Check => ActionResult::Rejected,
+            RejectedBy::MailServer => ActionResult::Failed,
+        }
+    }
+
+    fn has_same_files(&self, other: ReleaseId) -> bool {
+        let commits = commits_of(self.working_copy, self.current)
+            .into_iter()
+            .zip(commits_of(self.working_copy, other));
+        self.working_copy.checkouts.iter().zip(commits).all(|(checkout, (one, other))| {
+            let tree = |commit| {
+                checkout.repository.find_commit(commit).ok().map(|commit| commit.tree_id())
+            };
+            tree(one) == tree(other)
+        })
+    }
+
+    /// The change from the release that the mail server has loaded.
+    fn change_to(
+        &self,
+        release: ReleaseId,
+        memory: &AgentMemory,
+    ) -> Result<restart::Change, Error> {
+        // A failed trial of the checked-out files has left them in the mail server.
+        let has_failed = memory.failures.iter().any(|failed| failed.release == self.current)
+            && memory.reload_pending;
+        let loaded = memory
+            .installed
+            .or(memory.last_stable)
+            .filter(|_| self.state.has_rollouts && !has_failed);
+        let before = commits_of(self.working_copy, loaded.unwrap_or(self.current));
+        let after = commits_of(self.working_copy, release);
+        let is_new = |name: &String| {
+            let tree = self.working_copy.checkouts[0]
+                .repository
+                .find_commit(after[0])
+                .and_then(|commit| commit.tree());
+            !self.working_copy.exists(name.as_bytes())
+                && tree.is_ok_and(|tree| tree.get_name(name).is_some())
+        };
+        let new_directory = node_name(self.update.context)?.filter(is_new);
+        Ok(restart::Change { before, after, new_directory, moment: Moment::now() })
+    }
+
+    /// Stores the memory, so that a crash is noticed, and decides whether the trial restarts the mail server.
+    fn prepare_trial(
+        &mut self,
+        release: ReleaseId,
+        (is_trial, may_restart): (bool, bool),
+        change: &restart::Change,
+    ) -> Result<Option<PreparedTrial<'a>>, Error> {
+        let (context, commands) = (self.update.context, self.commands);
+        let Some(mail_server) = &commands.mail_server else { return Ok(None) };
+        // Taken first, because a crash during the baseline has not interrupted a trial.
+        if is_trial && self.events.baseline.is_none() {
+            self.events.baseline = probe::baseline(self, release)?;
+        }
+        self.store()?;
+        if !is_trial {
+            if let Some(failure) =
+                self.events.health_failure.take().filter(|_| self.events.failed.is_none())
+            {
+                context.emit(AgentEvent::UnhealthyBeforeUpdate(&failure));
+            }
+            return Ok(None);
+        }
+        let pending = match may_restart && mail_server.can_restart() {
+            true => restart::after_revert(context, self.working_copy, change)?,
+            false => None,
+        };
+        let trial = MailServerTrial {
+            mail_server,
+            restarts: pending.is_some(),
+            time_limit: self.time_limit(),
+            baseline: self.events.baseline.clone(),
+        };
+        // Stored first, so that the revert after a crash restarts the mail server too.
+        let replaced = if trial.restarts {
+            restart::replace(&self.working_copy.paths, pending)?
+        } else {
+            None
+        };
+        Ok(Some(PreparedTrial { trial, replaced }))
+    }
+
+    /// Updates the pending restart. `is_kept` is `None` if the trial did not run. Returns whether the mail server was
+    /// restarted with the files that are now checked out.
+    fn end_trial(&self, prepared: Option<PreparedTrial<'_>>, is_kept: Option<bool>) -> bool {
+        let Some(prepared) = prepared.filter(|prepared| prepared.trial.restarts) else {
+            return false;
+        };
+        let paths = &self.working_copy.paths;
+        let recorded = match is_kept {
+            Some(true) => restart::clear(paths),
+            Some(false) => restart::renew(paths),
+            None => restart::replace(paths, prepared.replaced).map(drop),
+        };
+        if let Err(error) = recorded {
+            tracing::debug!("cannot record the restart: {error}");
+        }
+        is_kept == Some(true)
+    }
+
+    fn time_limit(&self) -> Duration {
+        let settings = self.response.assignment.settings.as_ref();
+        Duration::from_secs(settings.map_or(0, |settings| settings.confirm).into())
+    }
+}
+
+/// Validators run only if files change and have no conflict markers.
+fn was_validated(updated: &UpdatedFiles) -> bool {
+    !updated.files.is_empty() && updated.conflicts.is_empty()
+}
+
+fn conflicting_paths(conflicts: &[MergeConflict]) -> String {
+    let paths: Vec<Vec<u8>> = conflicts.iter().map(|conflict| conflict.path().to_vec()).collect();
+    printable_truncated_list(&paths, 3)
+}

@@ -1,0 +1,531 @@
+//! Carries out the actions of an [`AgentRun`], which makes all decisions. [`actions`] has one function for each.
+
+mod actions;
+mod probe;
+mod secrets;
+
+use std::env;
+use std::path::PathBuf;
+
+use ecconfigd_api::{AssignmentKind, NodeFailure, NodeHealth, ReleaseId};
+use ecconfigd_client::{Remote, combine_small_packs};
+use ecconfigd_fleet::agent::{
+    ActionResult, AgentAction, AgentMemory, AgentOutcome, AgentRequest, AgentRun, NodeFiles,
+};
+use ecconfigd_fleet::probe::ProbeBaseline;
+use ecconfigd_fleet::traffic::TrafficDemand;
+use ecconfigd_worktree::{GLOBAL, RejectedBy, TreeRejection, WorkingCopy, WorkingCopyLock};
+
+use super::assignment::{CheckedOutFiles, ServerAssignment, checked_out, commits_of};
+use super::probe::EndpointOverride;
+use super::rejection::{IncomingRevisions, UpdateRejection, reject};
+use super::report::{is_node_working_copy, record_failure};
+use super::state::AgentState;
+use super::update::{OlderRevision, Update, UpdateResult};
+use crate::mail_server::check::TreeCheck;
+use crate::mail_server::confirm::MailServer;
+use crate::mail_server::reload::ReloadError;
+use crate::mail_server::traffic::MailCounters;
+use crate::mail_server::{reload, restart};
+use crate::report::report_status;
+use crate::{AgentEvent, Error};
+
+/// How a run ended, if it did not fail.
+pub enum RunEnd {
+    Finished(UpdateResult),
+    /// Another eccfg has changed the node, or may be changing it. The run has changed nothing.
+    Overtaken,
+}
+
+/// The node's commands, from the process environment and the `environment` file.
+#[derive(Default)]
+struct NodeCommands<'a> {
+    check: Option<TreeCheck<'a>>,
+    /// `None` if updates do not reload a mail server.
+    mail_server: Option<MailServer<'a>>,
+    hook: Option<String>,
+    probe: EndpointOverride,
+}
+
+impl<'a> NodeCommands<'a> {
+    fn of(update: &Update<'a>, working_copy: &WorkingCopy) -> Result<Self, Error> {
+        Ok(Self {
+            check: TreeCheck::of(update.context, working_copy)?,
+            mail_server: MailServer::of(update.context)?.filter(|_| update.reloads()),
+            hook: update.context.variable(reload::HOOK)?,
+            probe: EndpointOverride::of(update.context)?,
+        })
+    }
+}
+
+struct Execution<'a> {
+    update: &'a Update<'a>,
+    /// `None` for a revert that must not wait for a server.
+    remote: Option<&'a mut Remote>,
+    working_copy: &'a mut WorkingCopy,
+    lock: &'a mut Option<WorkingCopyLock>,
+    response: &'a ServerAssignment,
+    commands: &'a NodeCommands<'a>,
+    /// Whether the node may move to a revision that the server cannot have assigned in the normal course.
+    accepts_older: bool,
+    /// Whether the assignment is older than one that the node has seen.
+    is_restored: bool,
+    is_node: bool,
+    current: ReleaseId,
+    state: AgentState,
+    /// The state as it is on disk.
+    stored: AgentState,
+    /// The current directory at the start. Swapping the trees changes its path.
+    directory: Option<PathBuf>,
+    events: RunEvents,
+}
+
+/// What has happened in a run, for its messages and its result.
+#[derive(Default)]
+struct RunEvents {
+    /// Whether an action other than a health check has run.
+    has_acted: bool,
+    /// Whether the checked-out files are known to pass the check.
+    is_checked: bool,
+    has_reported_revisions: bool,
+    /// The release that has failed in this run.
+    failed: Option<ReleaseId>,
+    /// Why it failed. Unlike the stored cause, this has the complete output.
+    cause: Option<TreeRejection>,
+    /// Why the last action was blocked.
+    obstacle: Option<Error>,
+    /// Whether the obstacle is `autoupdate=ifunchanged`, which is not an error of the command.
+    is_postponed: bool,
+    /// Why the plaintexts of this release could not be repaired.
+    secret_failure: Option<(ReleaseId, Error)>,
+    health_failure: Option<Box<NodeFailure>>,
+    /// The baseline of the trial in progress.
+    baseline: Option<ProbeBaseline>,
+    reload_failure: Option<Box<NodeFailure>>,
+    /// The update that has yet to be searched for options that need a restart.
+    change: Option<restart::Change>,
+}
+
+/// Runs one update. Acquires `lock` before it changes any file.
+///
+/// # Errors
+/// As for [`Update::run`].
+pub fn execute(
+    update: &Update<'_>,
+    remote: Option<&mut Remote>,
+    working_copy: &mut WorkingCopy,
+    lock: &mut Option<WorkingCopyLock>,
+    (response, older): (&ServerAssignment, OlderRevision),
+    state: AgentState,
+) -> Result<RunEnd, Error> {
+    let current = checked_out(working_copy)?;
+    // Without the lock, an update in progress cannot be told from an interrupted one.
+    let is_settled = working_copy.is_at(&commits_of(working_copy, current))?;
+    if lock.is_none() && (!is_settled || state.memory.trial.is_some()) {
+        return Ok(RunEnd::Overtaken);
+    }
+    let (commands, invalid) = match NodeCommands::of(update, working_copy) {
+        Ok(commands) => (commands, None),
+        Err(error) => (NodeCommands::default(), Some(error)),
+    };
+    let is_trusted = response.is_confirmed || older == OlderRevision::Accepted;
+    let mut execution = Execution {
+        accepts_older: is_trusted && (update.mode.is_automatic || update.mode.allows_older),
+        is_restored: false,
+        is_node: is_node_working_copy(update.context, working_copy)?,
+        stored: state.clone(),
+        directory: env::current_dir().ok(),
+        events: RunEvents::default(),
+        commands: &commands,
+        update,
+        remote,
+        working_copy,
+        lock,
+        response,
+        current,
+        state,
+    };
+    let mut run = execution.start(is_trusted)?;
+    match invalid {
+        Some(error) => execution.abandon(&run, error),
+        None => execution.drive(&mut run),
+    }
+}
+
+impl Execution<'_> {
+    fn start(&mut self, is_trusted: bool) -> Result<AgentRun, Error> {
+        let (files, memory) =
+            (CheckedOutFiles(self.working_copy, self.current), &mut self.state.memory);
+        let subcluster = &self.working_copy.checkouts[0].subcluster;
+        let mut start = |is_confirmed| {
+            let has_mail_server = self.commands.mail_server.is_some();
+            let retries = self.update.mode.retries_rejected;
+            let request = AgentRequest { has_mail_server, is_confirmed, retries };
+            AgentRun::start(memory, &files, (subcluster, self.response.assignment.clone()), request)
+        };
+        let mut started = start(false);
+        self.is_restored = started.is_err();
+        if self.is_restored && is_trusted {
+            started = start(true);
+        }
+        let run = started.map_err(|_| {
+            let only_global =
+                ReleaseId { own: self.current.own, ..self.response.assignment.release.id() };
+            let name = if files.is_newer(self.current, only_global) { GLOBAL } else { subcluster };
+            older_error(self.remote.as_deref(), name)
+        })?;
+        if self.response.is_derived {
+            memory.seen.clone_from(&self.stored.memory.seen);
+            memory.reverted_at = self.stored.memory.reverted_at;
+        }
+        self.state.has_rollouts = self.response.assignment.kind != AssignmentKind::Newest;
+        self.state.traffic = TrafficDemand::of(&self.response.assignment);
+        probe::update_guard(self);
+        if let Some(release) = self.stored.memory.trial
+            && self.stored.memory.interrupted.contains(&release)
+            && self.state.memory.failures.last().is_some_and(|failed| failed.release == release)
+        {
+            let reason =
+                "the update was interrupted twice, for example by a crash or a reboot".to_owned();
+            self.note_failure(
+                release,
+                &TreeRejection { by: RejectedBy::MailServer, reason, failure: None },
+            );
+        }
+        Ok(run)
+    }
+
+    fn drive(&mut self, run: &mut AgentRun) -> Result<RunEnd, Error> {
+        self.switch_without_change()?;
+        if let Some(end) = self.repair_secrets()? {
+            return Ok(end);
+        }
+        loop {
+            let (before, previous) = (self.state.memory.clone(), self.current);
+            let action =
+                run.next(&mut self.state.memory, &CheckedOutFiles(self.working_copy, self.current));
+            let needs_lock = match action {
+                AgentAction::CheckHealth => false,
+                AgentAction::Done(_) => !self.state.hook_paths.is_empty(),
+                _ => true,
+            };
+            if needs_lock && let Some(end) = self.ensure_locked()? {
+                return Ok(end);
+            }
+            if let AgentAction::Done(outcome) = action {
+                return self.conclude(outcome);
+            }
+            let result = match self.perform(action, &before) {
+                Ok(Some(result)) => result,
+                Ok(None) => continue,
+                Err(error) => return self.fail(run, (action, before, previous), error),
+            };
+            let files = CheckedOutFiles(self.working_copy, self.current);
+            run.finish((&mut self.state.memory, &before), &files, action, result);
+            let failed = self
+                .state
+                .memory
+                .failures
+                .last()
+                .filter(|failed| !before.failures.contains(failed));
+            let failed = failed.map(|failed| failed.release);
+            if action == AgentAction::CheckHealth {
+                self.note_health(failed, before.health);
+            }
+            if failed.is_some() {
+                if let Some(end) = self.ensure_locked()? {
+                    return Ok(end);
+                }
+                self.report_failure();
+            }
+        }
+    }
+
+    /// Takes the lock, unless it is held. Returns the end of the run if that cannot continue.
+    fn ensure_locked(&mut self) -> Result<Option<RunEnd>, Error> {
+        if self.lock.is_some() {
+            return Ok(None);
+        }
+        *self.lock = self.update.lock(self.working_copy)?;
+        if self.lock.is_none() {
+            return Ok(Some(RunEnd::Finished(UpdateResult::Postponed)));
+        }
+        let found = AgentState::load(&self.working_copy.paths.state);
+        let is_unchanged = is_same_for_updates(&found, &self.stored)
+            && checked_out(self.working_copy)? == self.current;
+        Ok((!is_unchanged).then_some(RunEnd::Overtaken))
+    }
+
+    /// Stores the state if it has changed. Without the lock, returns false if another eccfg has changed it first.
+    fn store(&mut self) -> Result<bool, Error> {
+        let AgentState { memory, causes, .. } = &mut self.state;
+        let failures = || memory.failures.iter().chain(&memory.past_failures);
+        causes.retain(|(release, _)| failures().any(|failed| failed.release == *release));
+        if self.state == self.stored {
+            return Ok(true);
+        }
+        let (state, stored, mut is_stored) = (&self.state, &self.stored, false);
+        AgentState::update(&self.working_copy.paths.state, |record| {
+            is_stored = self.lock.is_some() || is_same_for_updates(record, stored);
+            if is_stored {
+                record.adopt_update(state, stored);
+            }
+        })?;
+        self.stored = self.state.clone();
+        Ok(is_stored)
+    }
+
+    /// Ends the run after an action has returned an error.
+    fn fail(
+        &mut self,
+        run: &mut AgentRun,
+        (action, before, previous): (AgentAction, AgentMemory, ReleaseId),
+        error: Error,
+    ) -> Result<RunEnd, Error> {
+        // The next command recovers as it does after a crash.
+        if self.working_copy.paths.is_updating() {
+            return Err(error);
+        }
+        let current = checked_out(self.working_copy)?;
+        self.current = current;
+        if matches!(error, Error::Older { .. }) && !self.events.has_acted {
+            return Err(error);
+        }
+        if error.is_server_specific() {
+            // Another server may succeed, so the node is not blocked.
+            self.state.memory = before;
+            record_failure(&mut self.state, Some(&error));
+            return self.store().and(Err(error));
+        }
+        if !matches!(action, AgentAction::Reload { .. }) {
+            let files = CheckedOutFiles(self.working_copy, current);
+            run.finish((&mut self.state.memory, &before), &files, action, ActionResult::Blocked);
+        }
+        // Files with conflict markers are checked and loaded once they are resolved.
+        self.state.memory.reload_pending |= current != previous && self.update.reloads();
+        self.abandon(run, error)
+    }
+
+    fn abandon(&mut self, run: &AgentRun, error: Error) -> Result<RunEnd, Error> {
+        run.abandon(&mut self.state.memory, &CheckedOutFiles(self.working_copy, self.current));
+        record_failure(&mut self.state, Some(&error));
+        if let Err(error) = self.store() {
+            tracing::debug!("{error}");
+        }
+        self.record_restart(true);
+        Err(error)
+    }
+
+    fn note_health(&mut self, failed: Option<ReleaseId>, before: NodeHealth) {
+        let Some(failure) = self.events.health_failure.clone() else { return };
+        match failed {
+            Some(release) => {
+                self.note_failure(release, &reject(*failure));
+                self.events.health_failure = None;
+            }
+            None if before == NodeHealth::Healthy => {
+                self.update.context.emit(AgentEvent::Unhealthy(&failure));
+            }
+            None => {}
+        }
+    }
+
+    /// Keeps the cause of a failure for the reports and for later pulls.
+    fn note_failure(&mut self, release: ReleaseId, cause: &TreeRejection) {
+        // The run ends with the last failure, which must not hide the one that led to it.
+        if let Some(earlier) = self.events.failed.filter(|earlier| *earlier != release) {
+            self.update.context.emit(AgentEvent::FailedEarlier(&self.rejection(earlier, false)));
+        }
+        let failure = UpdateRejection::new(cause, self.incoming(release)).failure;
+        self.events.failed = Some(release);
+        self.events.cause = Some(cause.clone());
+        let cause = TreeRejection { failure: Some(Box::new(failure.truncated())), ..cause.clone() };
+        self.state.causes.retain(|(failed, _)| *failed != release);
+        self.state.causes.push((release, cause));
+        record_failure(&mut self.state, None);
+    }
+
+    /// Reports a failure before the revert, because it stops the rollout. Does not wait long for a server, and not at
+    /// all in a run without one.
+    fn report_failure(&mut self) {
+        if self.state.has_rollouts
+            && self.remote.is_some()
+            && let Err(error) =
+                self.store().and_then(|_| report_status(self.update.context, self.working_copy))
+        {
+            tracing::debug!("cannot report the failure: {error}");
+        }
+    }
+
+    /// The revisions that `release` adds to what the node runs without it.
+    fn incoming(&self, release: ReleaseId) -> Vec<IncomingRevisions> {
+        let assignment = &self.response.assignment;
+        let others =
+            [Some(self.current), Some(assignment.stable.id()), self.state.memory.last_stable];
+        let before = others.into_iter().flatten().find(|other| *other != release);
+        IncomingRevisions::between(
+            self.working_copy,
+            (before.unwrap_or(release), release),
+            assignment.kind,
+        )
+    }
+
+    fn conclude(&mut self, outcome: AgentOutcome) -> Result<RunEnd, Error> {
+        let (context, files) =
+            (self.update.context, CheckedOutFiles(self.working_copy, self.current));
+        let memory = &self.state.memory;
+        let is_watched = |release| memory.is_watched(&self.response.assignment, &files, release);
+        // After a revert, the mail server may need some time to recover.
+        let may_recover = self.events.failed.is_some() && memory.health == NodeHealth::Unhealthy;
+        self.update.is_watched.set(may_recover || memory.installed.is_some_and(is_watched));
+        let mut result = self.result_of(outcome);
+        self.report_outcome(outcome);
+        if self.is_hook_due() {
+            self.store()?;
+            let hook = self.commands.hook.as_deref();
+            match hook
+                .map_or(Ok(()), |line| reload::run_hook(context, line, &self.state.hook_paths))
+            {
+                Ok(()) => self.state.hook_paths.clear(),
+                Err(error) if self.events.failed.is_none() => result = Err(error),
+                Err(error) => context.emit(AgentEvent::HookFailed(&error)),
+            }
+            self.events.has_acted = true;
+        }
+        record_failure(&mut self.state, result.as_ref().err());
+        match self.store() {
+            Ok(true) => {}
+            Ok(false) => return Ok(RunEnd::Overtaken),
+            Err(error) if self.events.has_acted && self.commands.mail_server.is_some() => {
+                result = result.and(Err(error))
+            }
+            Err(error) if self.response.assignment.kind == AssignmentKind::Wave => {
+                context.emit(AgentEvent::HealthNotReported(&error))
+            }
+            Err(error) => tracing::debug!("{error}"),
+        }
+        if let Err(error @ Error::Rejected { is_repeat: false, .. }) = &result {
+            context.emit(AgentEvent::Rejected(error));
+        }
+        if let Some(loaded) = self.state.memory.installed
+            && self.is_node
+            && !self.state.memory.reload_pending
+            && let Some(counters) = MailCounters::of(context)
+        {
+            let stable = self.state.has_rollouts.then(|| self.response.assignment.stable.id());
+            counters.follow_release(loaded, stable);
+        }
+        self.record_restart(true);
+        self.prune_secrets();
+        for checkout in self.working_copy.checkouts.iter().filter(|_| self.events.has_acted) {
+            if let Err(error) = combine_small_packs(&checkout.repository) {
+                tracing::debug!("cannot combine the packs of {}: {error}", checkout.subcluster);
+            }
+        }
+        Ok(RunEnd::Finished(match result {
+            Err(Error::Refused { .. }) if self.events.is_postponed => UpdateResult::Postponed,
+            Err(error) => return Err(error),
+            Ok(()) if self.events.has_acted => UpdateResult::Updated,
+            Ok(()) => UpdateResult::UpToDate,
+        }))
+    }
+
+    /// The most important error of the run.
+    fn result_of(&mut self, outcome: AgentOutcome) -> Result<(), Error> {
+        let failures = &self.state.memory.failures;
+        let failed = self
+            .events
+            .failed
+            .filter(|release| failures.iter().any(|failed| failed.release == *release));
+        let (obstacle, reload_failure) =
+            (self.events.obstacle.take(), self.events.reload_failure.take());
+        if let Some(release) = failed {
+            let context = self.update.context;
+            reload_failure.inspect(|failure| context.emit(AgentEvent::RevertReloadFailed(failure)));
+            obstacle.inspect(|error| context.emit(AgentEvent::Failed(error)));
+            return Err(self.rejection(release, false));
+        }
+        match (outcome, obstacle, reload_failure) {
+            (_, Some(error), _) => Err(error),
+            (AgentOutcome::Deferred(release), ..) => {
+                Err(Error::Deferred(IncomingRevisions::describe(&self.incoming(release))))
+            }
+            (_, _, Some(failure)) => Err(ReloadError::Reload(failure).into()),
+            (AgentOutcome::Failed(release), ..) => Err(self.rejection(release, true)),
+            _ => self.events.take_secret_failure(self.current).map_or(Ok(()), Err),
+        }
+    }
+
+    fn rejection(&self, release: ReleaseId, is_repeat: bool) -> Error {
+        let unknown = reject(NodeFailure::default());
+        let cause = self.events.cause.as_ref().filter(|_| !is_repeat).or(self.state.cause(release));
+        let mut rejection = UpdateRejection::new(cause.unwrap_or(&unknown), self.incoming(release));
+        rejection.is_reverted = self.current != release;
+        Error::Rejected { rejection: Box::new(rejection), is_repeat }
+    }
+
+    fn report_outcome(&mut self, outcome: AgentOutcome) {
+        let context = self.update.context;
+        // An automatic update stays silent, because the timer would print this every minute.
+        if matches!(outcome, AgentOutcome::Current | AgentOutcome::Ahead | AgentOutcome::Editing)
+            && !self.update.mode.is_automatic
+            && !self.events.has_reported_revisions
+        {
+            self.report_revisions();
+        }
+        if outcome == AgentOutcome::Editing {
+            let subcluster = &self.working_copy.checkouts[0].subcluster;
+            context.emit(AgentEvent::EditingStoppedChange { subcluster });
+        }
+        if self.commands.mail_server.is_some() {
+            self.state.warned_of_no_reload = false;
+        } else if self.update.reloads()
+            && self.state.memory.reload_pending
+            && !std::mem::replace(&mut self.state.warned_of_no_reload, true)
+        {
+            reload::warn_of_missing_command(context);
+        }
+    }
+
+    fn report_revisions(&mut self) {
+        self.events.has_reported_revisions = self.events.failed.is_none();
+        if self.events.has_reported_revisions {
+            let heads = self.response.heads_at(self.working_copy, self.current);
+            self.update.context.emit(AgentEvent::AtRevisions(&heads));
+        }
+    }
+
+    /// The hook follows the reload, and must not see files that were only fetched for editing.
+    fn is_hook_due(&self) -> bool {
+        let memory = &self.state.memory;
+        !self.state.hook_paths.is_empty()
+            && (!memory.reload_pending || self.commands.mail_server.is_none())
+            && (memory.installed == Some(self.current)
+                || !self.state.has_rollouts
+                    && !memory.has_unproven_files
+                    && self.working_copy.ensure_no_conflicts().is_ok())
+    }
+
+    /// Records whether the last change of the files needs a restart. Delayed, so that it does not delay the reload.
+    fn record_restart(&mut self, warns: bool) {
+        if let Some(change) = self.events.change.take() {
+            restart::record(self.update.context, self.working_copy, &change, warns);
+        }
+    }
+}
+
+/// The error for a revision or an assignment that is older than the node's.
+fn older_error(remote: Option<&Remote>, subcluster: &str) -> Error {
+    remote.map_or_else(needs_server, |remote| Error::Older {
+        server: remote.address().clone(),
+        subcluster: subcluster.to_owned(),
+    })
+}
+
+fn needs_server() -> Error {
+    Error::refused("cannot revert without a server\nnote: the next pull tries again", [])
+}
+
+fn is_same_for_updates(one: &AgentState, other: &AgentState) -> bool {
+    one.memory == other.memory && one.hook_paths == other.hook_paths
+}

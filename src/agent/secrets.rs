@@ -1,0 +1,160 @@
+//! Fetches the plaintexts of secrets over the node's key. Only the node's own working copy gets any.
+//!
+//! If a server is unreachable, the update fails like any other request and is retried. If the node is denied a secret,
+//! the update is blocked, like one that conflicts with local edits. That stops a rollout in which the node counts.
+
+use ecconfigd_api::ErrorCode;
+use ecconfigd_base::message::{Message, quote};
+use ecconfigd_base::print::printable_truncated_list;
+use ecconfigd_base::secret_path;
+use ecconfigd_client as client;
+use ecconfigd_client::{Credentials, Remote};
+use ecconfigd_worktree::{Checkout, SecretCache, UncachedSecret, WorkingCopy, WorkingCopyLock};
+use git2::Oid;
+
+use super::report::is_node_working_copy;
+use crate::node::identity::NodeIdentity;
+use crate::{Context, Error};
+
+/// Maximum number of secrets that an error lists.
+const MAX_LISTED: usize = 3;
+
+/// The secrets of one commit that are not cached.
+pub struct NeededSecrets<'a> {
+    checkout: &'a Checkout,
+    commit: Oid,
+    secrets: Vec<UncachedSecret>,
+}
+
+/// The secrets that the node has to fetch before it can check out these commits, one per checkout.
+///
+/// # Errors
+/// If the working copy cannot be read.
+pub fn needed_for<'a>(
+    context: Context<'_>,
+    working_copy: &'a WorkingCopy,
+    commits: &[Oid],
+) -> Result<Vec<NeededSecrets<'a>>, Error> {
+    let mut needed = Vec::new();
+    if is_node_working_copy(context, working_copy)? {
+        for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
+            let secrets = working_copy.secrets().uncached(checkout, commit)?;
+            needed.extend((!secrets.is_empty()).then_some(NeededSecrets {
+                checkout,
+                commit,
+                secrets,
+            }));
+        }
+    }
+    Ok(needed)
+}
+
+/// Like [`needed_for`], for the checked-out commits.
+///
+/// # Errors
+/// If the working copy cannot be read.
+pub fn needed_now<'a>(
+    context: Context<'_>,
+    working_copy: &'a WorkingCopy,
+) -> Result<Vec<NeededSecrets<'a>>, Error> {
+    let heads: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
+    let mut needed = needed_for(context, working_copy, &heads)?;
+    // After a commit that the server has rebased, the head is a placeholder that no server knows.
+    for NeededSecrets { checkout, commit, secrets } in &mut needed {
+        let files = checkout.files(checkout.upstream())?;
+        let is_upstream = |secret: &UncachedSecret| {
+            files.get(&secret_path::encrypted(&secret.path)).is_some_and(|it| it.id == secret.blob)
+        };
+        if secrets.iter().all(is_upstream) {
+            *commit = checkout.upstream().unwrap_or(*commit);
+        }
+    }
+    Ok(needed)
+}
+
+/// Caches the plaintexts. They come from the server of `remote`, whoever is logged in there.
+///
+/// # Errors
+/// [`Error::Refused`] if the node is denied a secret, or an error for which another server may succeed.
+pub fn fetch(
+    context: Context<'_>,
+    remote: &mut Remote,
+    (_lock, working_copy): (&WorkingCopyLock, &WorkingCopy),
+    needed: &[NeededSecrets<'_>],
+) -> Result<(), Error> {
+    let cache = SecretCache::of(&working_copy.paths);
+    for needed in needed {
+        let subcluster = &needed.checkout.subcluster;
+        let denial = match fetch_with_key(context, remote, &cache, needed) {
+            Ok(Some(true)) => continue,
+            Ok(Some(false)) => None,
+            Ok(None) => Some(needed.denial(None)),
+            Err(Error::Remote(error)) if is_denial(&error) => Some(needed.denial(Some(&error))),
+            Err(error) => return Err(error),
+        };
+        if let Some(denial) = denial
+            && has_key(remote, subcluster)?
+        {
+            return Err(denial);
+        }
+        needed.secrets.iter().try_for_each(|it| cache.mark_ordinary(subcluster, it.blob))?;
+    }
+    Ok(())
+}
+
+/// Returns whether the files are secrets, or `None` if the node has no key.
+fn fetch_with_key(
+    context: Context<'_>,
+    remote: &Remote,
+    cache: &SecretCache,
+    NeededSecrets { checkout, commit, secrets }: &NeededSecrets<'_>,
+) -> Result<Option<bool>, Error> {
+    let Some(identity) = NodeIdentity::load(context.layout)? else { return Ok(None) };
+    let credentials = Credentials::for_node(&identity.name);
+    let mut remote =
+        Remote::connect(std::slice::from_ref(remote.address()), context.host.tls(&credentials)?)?;
+    remote.log_in(&credentials);
+    let paths: Vec<String> =
+        secrets.iter().map(|secret| String::from_utf8_lossy(&secret.path).into()).collect();
+    let store = |number: usize, plaintext: Vec<u8>| {
+        cache.insert(secrets[number].blob, &plaintext).map_err(Error::from)
+    };
+    remote.fetch_secrets(&checkout.subcluster, (*commit).into(), &paths, store).map(Some)
+}
+
+fn is_denial(error: &client::Error) -> bool {
+    use client::Error::{Authentication, Rejected, UnknownNode};
+    matches!(error, Authentication(_) | UnknownNode(_) | Rejected(_))
+        || error.code() == ErrorCode::InvalidSecret
+}
+
+/// Without a key, a subcluster's `*.age` files are ordinary files. Any account may look this up.
+fn has_key(remote: &mut Remote, subcluster: &str) -> Result<bool, Error> {
+    match remote.secret_keys(subcluster) {
+        Ok(keys) => Ok(!keys.is_empty()),
+        Err(error) if is_denial(&error) => Ok(true),
+        Err(error) => Err(error.into()),
+    }
+}
+
+impl NeededSecrets<'_> {
+    /// `cause` is the server's response, or `None` if the node has no key.
+    fn denial(&self, cause: Option<&client::Error>) -> Error {
+        const REGISTER: &str = "to give this node a key, run `eccfg register` as an administrator";
+        let paths = self.secrets.iter().map(|secret| self.checkout.tree_path(&secret.path));
+        let paths = printable_truncated_list(&Vec::from_iter(paths), MAX_LISTED);
+        let noun = if self.secrets.len() == 1 { "secret" } else { "secrets" };
+        // The first line and the details reach `eccfg nodes`, but the hints do not.
+        let (reason, hint) = match cause {
+            None => ("this node has no key (see `eccfg register`)".to_owned(), REGISTER),
+            Some(error @ (client::Error::Authentication(_) | client::Error::UnknownNode(_))) => {
+                (format!("{} (see `eccfg register`)", Message::new(error).one_line()), REGISTER)
+            }
+            Some(error) => (
+                Message::new(error).one_line(),
+                "to replace a secret that cannot be decrypted, run `eccfg secret add --from SOURCE PATH`",
+            ),
+        };
+        Error::refused(format!("cannot get the {noun} {paths}{}", quote(&reason)), [hint])
+    }
+}

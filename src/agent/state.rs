@@ -1,0 +1,268 @@
+//! The node's persistent state: `.eccfg/conf/state.json`.
+//!
+//! The file is replaced atomically and durably, so a crash leaves either the old or the new record. Commands that do
+//! not lock the working copy also write to it, so each change locks the directory and rereads the record first.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use ecconfigd_api::{NodeFailure, ProbeRules, ReleaseId};
+use ecconfigd_base::files;
+use ecconfigd_fleet::agent::AgentMemory;
+use ecconfigd_fleet::traffic::TrafficDemand;
+use ecconfigd_git::protocol::Id;
+use ecconfigd_worktree::{TreeRejection, WorkingCopy, WorkingCopyPaths};
+use git2::Oid;
+use serde::{Deserialize, Serialize};
+
+use super::probe::ProbeGuard;
+use crate::Error;
+use crate::mail_server::restart::PendingRestart;
+
+const FILE: &str = "state.json";
+/// The format of this file, and of everything else that eccfg stores for a node's working copy.
+const FORMAT: u32 = 3;
+
+/// The state of a node. Each commit list has one entry per checkout and applies only while those commits are current.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AgentState {
+    format: u32,
+    /// What the decisions of the next update start from.
+    pub memory: AgentMemory,
+    /// Why the releases in [`AgentMemory::failures`] failed.
+    pub causes: Vec<(ReleaseId, TreeRejection)>,
+    /// A release that was committed on this node and fails its check. Without rollouts, no update checks such files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rejected_commit: Option<(ReleaseId, TreeRejection)>,
+    /// The release that the node last reverted because its rollout had stopped.
+    pub reverted: Option<ReleaseId>,
+    /// Whether the last assignment came from a rollout or a hold.
+    pub has_rollouts: bool,
+    /// What the last assignment requested about the mail traffic.
+    #[serde(skip_serializing_if = "TrafficDemand::is_empty")]
+    pub(crate) traffic: TrafficDemand,
+    /// Whether the warning about a missing reload command has been printed.
+    pub(crate) warned_of_no_reload: bool,
+    /// The changed paths that `ECCFG_HOOK` has yet to process.
+    pub(crate) hook_paths: Vec<String>,
+    /// The error of the last update, on one line, unless it is one of `causes`.
+    pub(crate) failure: Option<String>,
+    /// The details of `failure`, if a command failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) failure_details: Option<Box<NodeFailure>>,
+    pub(crate) restart: Option<PendingRestart>,
+    /// The `probe` stanza of the last assignment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) probe_rules: Option<ProbeRules>,
+    /// Present while the installed release is unproven, if its trial had a probe.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) probe_guard: Option<Box<ProbeGuard>>,
+    /// The subcluster, node name and hash of the last patch of local changes that was uploaded.
+    pub(crate) saved_edits: Option<String>,
+    /// The commits that the running configuration was compared with, and the first options that differed.
+    pub(crate) running_differences: Option<(Vec<Id>, String)>,
+    /// The commits and the Unix time of the last scan that found no local changes.
+    pub clean_scan: Option<(Vec<Id>, i64)>,
+}
+
+/// The checked-out commits, in the form stored in the record.
+pub fn checked_out_commits(working_copy: &WorkingCopy) -> Result<Vec<Id>, Error> {
+    Ok(working_copy.heads()?.into_iter().flatten().map(Id::from).collect())
+}
+
+pub fn ids(commits: &[Oid]) -> Vec<Id> {
+    commits.iter().copied().map(Id::from).collect()
+}
+
+impl AgentState {
+    /// Reads the record in the state directory of a working copy.
+    ///
+    /// If it is damaged or unreadable, the files have to be checked and the mail server has to reload. A rejected
+    /// revision is then tested again.
+    pub fn load(directory: &Path) -> Self {
+        Self::read(directory).unwrap_or_else(|_| Self::after_damage())
+    }
+
+    /// The format of the record, if it is intact and this version cannot read it.
+    pub fn other_format(directory: &Path) -> Option<u32> {
+        #[derive(Deserialize)]
+        struct Header {
+            format: u32,
+        }
+        let text = fs::read(directory.join(FILE)).ok()?;
+        let header: Header = serde_json::from_slice(&text).ok()?;
+        (header.format != FORMAT).then_some(header.format)
+    }
+
+    /// Fails if the node has to be set up again, because its state is in another format.
+    ///
+    /// # Errors
+    /// [`Error::Refused`].
+    pub fn ensure_known_format(paths: &WorkingCopyPaths) -> Result<(), Error> {
+        let Some(format) = Self::other_format(&paths.state) else { return Ok(()) };
+        let age = if format < FORMAT { "an older" } else { "a newer" };
+        let tree = paths.tree.display();
+        let option = if paths.is_explicit { format!(" --wc {tree}") } else { String::new() };
+        Err(Error::refused(
+            format!(
+                "the state of {tree} is in {age} format, which this version cannot read\n\
+                 note: nothing was changed"
+            ),
+            [&format!("to set it up again and keep local edits, run `eccfg bootstrap{option}`")],
+        ))
+    }
+
+    /// Replaces the record without reading it.
+    ///
+    /// # Errors
+    /// [`Error::File`] if it cannot be written.
+    pub fn store(&self, directory: &Path) -> Result<(), Error> {
+        let _lock = lock(directory).map_err(Error::file(directory))?;
+        self.write(directory)
+    }
+
+    /// The record of a new working copy.
+    pub fn with(memory: AgentMemory) -> Self {
+        Self { memory, ..Self::new() }
+    }
+
+    /// Takes over the result of an update that began with `before`, and keeps what other commands have stored since.
+    pub(crate) fn adopt_update(&mut self, after: &Self, before: &Self) {
+        let has_moved_scan =
+            after.clean_scan != before.clean_scan && self.clean_scan == before.clean_scan;
+        *self = Self {
+            rejected_commit: self.rejected_commit.take(),
+            restart: self.restart.take(),
+            saved_edits: self.saved_edits.take(),
+            running_differences: self.running_differences.take(),
+            clean_scan: if has_moved_scan {
+                after.clean_scan.clone()
+            } else {
+                self.clean_scan.take()
+            },
+            ..after.clone()
+        };
+    }
+
+    /// Why a release failed on this node.
+    pub(crate) fn cause(&self, release: ReleaseId) -> Option<&TreeRejection> {
+        self.causes.iter().find(|(failed, _)| *failed == release).map(|(_, cause)| cause)
+    }
+
+    /// Why the checked-out release fails the check, if it was committed on this node and has not passed since.
+    pub(crate) fn rejection_of_commit(&self, current: ReleaseId) -> Option<&TreeRejection> {
+        let (release, cause) = self.rejected_commit.as_ref()?;
+        (*release == current && self.memory.installed != Some(current)).then_some(cause)
+    }
+
+    /// Updates the record durably, skipping the write if nothing changed. `change` must not access the record's file.
+    ///
+    /// # Errors
+    /// [`Error::File`] if it cannot be written. The change is then lost.
+    pub fn update(directory: &Path, change: impl FnOnce(&mut Self)) -> Result<(), Error> {
+        let _lock = lock(directory).map_err(Error::file(directory))?;
+        let read = Self::read(directory);
+        let mut record = read.as_ref().map_or_else(|_| Self::after_damage(), Self::clone);
+        if let Err(error) = read {
+            record.write(directory)?;
+            let file = directory.join(FILE);
+            tracing::warn!("reset the damaged state file {} ({error})", file.display());
+        }
+        let before = record.clone();
+        change(&mut record);
+        if record == before { Ok(()) } else { record.write(directory) }
+    }
+
+    /// Like [`Self::update`], but only logs a failure.
+    pub fn update_if_possible(directory: &Path, change: impl FnOnce(&mut Self)) {
+        if let Err(error) = Self::update(directory, change) {
+            tracing::debug!("{error}");
+        }
+    }
+
+    fn new() -> Self {
+        Self { format: FORMAT, ..Self::default() }
+    }
+
+    fn after_damage() -> Self {
+        let memory = AgentMemory { reload_pending: true, ..AgentMemory::default() };
+        Self { memory, has_rollouts: true, ..Self::new() }
+    }
+
+    fn read(directory: &Path) -> io::Result<Self> {
+        let text = match fs::read(directory.join(FILE)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Self::new()),
+            text => text?,
+        };
+        let record: Self = serde_json::from_slice(&text)?;
+        match record.format {
+            FORMAT => Ok(record),
+            other => Err(io::Error::other(format!("unknown format {other}"))),
+        }
+    }
+
+    fn write(&self, directory: &Path) -> Result<(), Error> {
+        let file = directory.join(FILE);
+        let text = serde_json::to_string_pretty(self).map_err(io::Error::from);
+        text.and_then(|text| files::replace(&file, &(text + "\n"), 0o644, None))
+            .map_err(Error::file(&file))
+    }
+}
+
+fn lock(directory: &Path) -> io::Result<File> {
+    let opened = File::open(directory)?;
+    opened.lock()?;
+    Ok(opened)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+
+    use super::*;
+
+    const GOLDEN: &str = include_str!("state.golden.json");
+
+    #[test]
+    fn format_matches_the_golden_file() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(FILE), GOLDEN).unwrap();
+        AgentState::read(dir.path()).unwrap().write(dir.path()).unwrap();
+        assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), GOLDEN);
+    }
+
+    #[test]
+    fn damaged_record_confirms_nothing_and_schedules_a_reload() {
+        let dir = tempfile::tempdir().unwrap();
+        for text in ["", "{}", "\0\0", &GOLDEN[..GOLDEN.len() / 2]] {
+            fs::write(dir.path().join(FILE), text).unwrap();
+            assert_eq!(AgentState::other_format(dir.path()), None, "{text}");
+            let record = AgentState::load(dir.path());
+            assert!(record.memory.reload_pending && record.memory.installed.is_none(), "{text}");
+            AgentState::update(dir.path(), |_| {}).unwrap();
+            assert_eq!(AgentState::read(dir.path()).unwrap(), record);
+        }
+    }
+
+    #[test]
+    fn half_written_temporary_file_is_ignored_and_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(FILE), GOLDEN).unwrap();
+        fs::write(dir.path().join("state.json.new"), "{\"for").unwrap();
+        AgentState::update(dir.path(), |record| record.failure = None).unwrap();
+        let expected = AgentState { failure: None, ..serde_json::from_str(GOLDEN).unwrap() };
+        assert_eq!(AgentState::load(dir.path()), expected);
+        assert_eq!(fs::read_dir(&dir).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn concurrent_changes_are_all_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        let add =
+            || AgentState::update(dir.path(), |record| record.hook_paths.push("a".into())).unwrap();
+        thread::scope(|scope| (0..4).for_each(|_| _ = scope.spawn(|| (0..10).for_each(|_| add()))));
+        assert_eq!(AgentState::load(dir.path()).hook_paths.len(), 40);
+    }
+}

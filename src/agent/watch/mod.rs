@@ -1,0 +1,340 @@
+//! `eccfg watch`: updates the working copy as soon as the server has a new revision.
+//!
+//! It long-polls the server, so it is idle while nothing changes. Each update is the same as `eccfg pull --auto`.
+//! [`jitter`] spreads the requests of many nodes over time.
+
+mod jitter;
+mod periodic;
+
+use std::convert::Infallible;
+use std::fs::File;
+use std::process::exit;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use ecconfigd_client as client;
+use ecconfigd_client::{HeadsResponse, Remote, SubclusterHead};
+use ecconfigd_fleet::probe::ROUND_INTERVAL;
+use ecconfigd_worktree as worktree;
+use ecconfigd_worktree::{MergeStrategy, WorkingCopy};
+use parking_lot::{RwLock, RwLockReadGuard};
+use tokio::signal::unix::{SignalKind, signal};
+
+use self::jitter::{RetryDelays, at_least_half, up_to};
+use super::drift::expire_scan;
+use super::heads::poll_heads;
+use super::probe::{monitor, status};
+use super::pull::pull;
+use super::report::announce_watch;
+use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
+use crate::mail_server::traffic;
+use crate::mail_server::traffic::MailCounters;
+use crate::{AgentEvent, AgentHost, Context, Error, Login, lock};
+
+/// The duration of a long poll, slightly below the server's limit.
+const MAX_WAIT: Duration = Duration::from_secs(290);
+/// Servers take whole seconds, and 0 is not a long poll.
+const MIN_WAIT: Duration = Duration::from_secs(1);
+/// The long-poll timeout while the node runs an unproven release. The health check runs after each poll.
+const WATCHED_WAIT: Duration = Duration::from_secs(20);
+/// The delay before retrying a postponed or failed update.
+const UPDATE_RETRY: Duration = Duration::from_secs(60);
+/// The delay while the node waits for its mail server to start, or for a repair of its `environment` file.
+const QUICK_RETRY: Duration = Duration::from_secs(5);
+/// How many updates use the same open repositories. They keep deleted packs open, and their caches grow.
+const UPDATES_PER_OPENING: u32 = 16;
+/// The polling interval for a server that does not support long polls.
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
+/// When a server stops, its nodes spread their reconnects randomly over this period.
+const RECONNECT_SPREAD: Duration = Duration::from_secs(5);
+/// How often to test whether the probe results in the node's report are out of date.
+const PROBE_STATUS_INTERVAL: Duration = Duration::from_secs(2);
+
+const MODE: UpdateMode = UpdateMode {
+    is_automatic: true,
+    skips_if_locked: false,
+    strategy: MergeStrategy::Abort,
+    allows_older: false,
+    retries_rejected: false,
+    skips_waves: false,
+};
+
+/// Creates the host for one of the threads of [`watch`].
+pub type NewHost<'a> = &'a dyn Fn() -> Result<Box<dyn AgentHost + Send>, Error>;
+
+/// Keeps the node up to date until `shutdown` ends the process.
+///
+/// # Errors
+/// The first error that a retry cannot fix.
+pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) -> Result<(), Error> {
+    let mut watch =
+        Watch { context, shutdown, current_error: None, update_error: None, announcement: None };
+    start_probe(context, new_host, watch.shutdown.clone())?;
+    periodic::spawn(context, new_host, "traffic", traffic::sample)?;
+    let mut retry_delays = RetryDelays::default();
+    loop {
+        let error = match watch.follow_server(&mut retry_delays) {
+            Err(Error::Older { .. }) => watch.pull(),
+            Err(error) => Err(error),
+            Ok(never) => match never {},
+        };
+        match error {
+            Ok(()) => {}
+            Err(error) if is_transient(&error) => watch.report_error_once(&error),
+            // The service manager restarts eccfg as root, which may fix the cause.
+            Err(error) => return Err(error),
+        }
+        thread::sleep(retry_delays.next());
+    }
+}
+
+/// Starts the SMTP probe's tasks. They are separate, so that a slow check that is only reported never delays a revert.
+fn start_probe(
+    context: Context<'_>,
+    new_host: NewHost<'_>,
+    shutdown: Shutdown,
+) -> Result<(), Error> {
+    periodic::spawn(context, new_host, "probe", move |context| {
+        let start = Instant::now();
+        if let Some(alarm) = monitor::check(context) {
+            let _postponed = shutdown.postpone();
+            if let Err(error) = alarm.revert(context) {
+                context.emit(AgentEvent::Failed(&error));
+            }
+        }
+        ROUND_INTERVAL.saturating_sub(start.elapsed())
+    })?;
+    periodic::spawn(context, new_host, "probe-status", |context| {
+        if status::refresh(context) { PROBE_STATUS_INTERVAL } else { UPDATE_RETRY }
+    })
+}
+
+/// Whether a retry may succeed without intervention.
+fn is_transient(error: &Error) -> bool {
+    use client::Error::{Authentication, Local, UnknownNode};
+    !matches!(
+        error,
+        Error::File { .. }
+            | Error::Host(_)
+            | Error::Worktree(worktree::Error::File { .. } | worktree::Error::Git(_))
+            | Error::Remote(Authentication(_) | Local(_) | UnknownNode(_))
+    )
+}
+
+struct Watch<'a> {
+    context: Context<'a>,
+    shutdown: Shutdown,
+    /// The last error reported. Cleared when the server responds again.
+    current_error: Option<String>,
+    /// The error of the last update, if that is retried quickly.
+    update_error: Option<String>,
+    /// See [`announce_watch`].
+    announcement: Option<File>,
+}
+
+/// The server's last response.
+#[derive(Default)]
+struct ServerState {
+    heads: Vec<SubclusterHead>,
+    etag: Option<String>,
+    /// The time until the next update, if that is due before the long poll ends.
+    update_after: Option<Duration>,
+    /// When the next update is due, while polls end earlier to report the traffic.
+    update_due: Option<Instant>,
+    /// The working copy as the last update left it, and the number of updates since it was opened.
+    opened: Option<(WorkingCopy, u32)>,
+}
+
+impl Watch<'_> {
+    /// Connects to the first server that can serve this node, and polls it until that fails.
+    fn follow_server(&mut self, retry_delays: &mut RetryDelays) -> Result<Infallible, Error> {
+        lock::recover_update(self.context)?;
+        let host = self.context.host;
+        let servers = host.servers(&host.open_working_copy()?)?;
+        let mut state = ServerState::default();
+        let mut delay = Duration::ZERO;
+        let mut remote = host.with_failover(&servers, Login::Service, &mut |remote| {
+            state = ServerState::default();
+            delay = self.poll_and_update(remote, &mut state)?;
+            Ok(())
+        })?;
+        loop {
+            retry_delays.reset();
+            thread::sleep(delay);
+            delay = self.poll_and_update(&mut remote, &mut state)?;
+        }
+    }
+
+    /// Polls once and updates the working copy. Returns the delay before the next poll.
+    fn poll_and_update(
+        &mut self,
+        remote: &mut Remote,
+        state: &mut ServerState,
+    ) -> Result<Duration, Error> {
+        let start = Instant::now();
+        let update_due = (state.update_due.take())
+            .unwrap_or_else(|| start + at_least_half(state.update_after.unwrap_or(MAX_WAIT)));
+        let until_update = update_due.saturating_duration_since(start).max(MIN_WAIT);
+        // Reports share the long poll's connection, so that they arrive in order.
+        let until_report = MailCounters::of(self.context).and_then(|it| it.report_interval());
+        let wait = until_report.map_or(until_update, |interval| interval.min(until_update));
+        let (mut working_copy, updates) = match state.opened.take() {
+            Some((working_copy, updates)) if working_copy.is_current() => (working_copy, updates),
+            _ => (working_copy_to_update(self.context)?, 0),
+        };
+        self.announcement = self.announcement.take().or_else(|| announce_watch(self.context));
+        let response = poll_heads(
+            self.context,
+            remote,
+            &working_copy,
+            state.etag.as_deref(),
+            wait,
+            MODE.skips_waves,
+        )?;
+        self.context.reread_environment();
+        self.report_recovery(remote);
+        // A new member list ends the long poll, too.
+        let has_new_members = self.context.host.learn_members(remote);
+        let is_early = start.elapsed() < wait / 2 && !has_new_members;
+        let is_idle = matches!(response, HeadsResponse::Unchanged { .. });
+        let delay = match response {
+            HeadsResponse::Unchanged { is_closing: true } => {
+                return Ok(up_to(RECONNECT_SPREAD));
+            }
+            HeadsResponse::Heads { heads, etag } if etag.is_none() || etag != state.etag => {
+                (state.heads, state.etag) = (heads, etag);
+                // Without an ETag there can be no long poll.
+                match state.etag {
+                    None => at_least_half(POLL_INTERVAL),
+                    Some(_) => Duration::ZERO,
+                }
+            }
+            _ if is_early => at_least_half(POLL_INTERVAL),
+            HeadsResponse::Unchanged { .. } if wait < until_update => {
+                (state.update_due, state.opened) =
+                    (Some(update_due), Some((working_copy, updates)));
+                return Ok(Duration::ZERO);
+            }
+            _ => Duration::ZERO,
+        };
+        // Scan while idle. The scan would otherwise fall due during the next long poll, and compete with an update.
+        if start.elapsed() >= MAX_WAIT / 2 && is_idle {
+            expire_scan(&working_copy);
+        }
+        state.update_after = self.update(remote, &mut working_copy, &state.heads)?;
+        // After an error or a postponed update, cluster.boot may name another subcluster.
+        let is_reusable = state.update_after.is_none() && updates < UPDATES_PER_OPENING;
+        state.opened = is_reusable.then_some((working_copy, updates + 1));
+        Ok(delay)
+    }
+
+    /// Called when a server has an older revision or assignment than this node. The node downgrades if a majority
+    /// confirms it.
+    fn pull(&self) -> Result<(), Error> {
+        let _postponed = self.shutdown.postpone();
+        pull(self.context, MODE)
+    }
+
+    /// Updates the working copy. Returns the time until the next update, if that is due even without a new assignment.
+    fn update(
+        &mut self,
+        remote: &mut Remote,
+        working_copy: &mut WorkingCopy,
+        heads: &[SubclusterHead],
+    ) -> Result<Option<Duration>, Error> {
+        let _postponed = self.shutdown.postpone();
+        let Some(update) = Update::prepare(self.context, MODE)? else {
+            return Ok(Some(UPDATE_RETRY));
+        };
+        lock::refresh(self.context, working_copy)?;
+        update.follow_cluster_boot(working_copy)?;
+        // If the subcluster has changed during the poll, the response is for the previous one.
+        let is_usable = heads.iter().any(|head| head.name == working_copy.checkouts[0].subcluster);
+        let heads = is_usable.then(|| heads.to_vec());
+        let result = update.run(remote, working_copy, heads, OlderRevision::Rejected);
+        let context = self.context;
+        let previous_error = self.update_error.take();
+        let next_check = update.is_watched.get().then_some(WATCHED_WAIT);
+        match result {
+            Ok(UpdateResult::Postponed) => Ok(next_check.or(Some(UPDATE_RETRY))),
+            Ok(_) => Ok(next_check),
+            Err(error @ (Error::Deferred(_) | Error::InvalidEnvironment { .. })) => {
+                self.update_error = Some(error.with_hints());
+                if previous_error != self.update_error {
+                    context.emit(AgentEvent::Failed(&error));
+                }
+                Ok(Some(QUICK_RETRY))
+            }
+            // The user has to act, or the mail server has to recover. Either can happen at any time.
+            Err(error @ (Error::Refused { .. } | Error::Worktree(_) | Error::Reload(_)))
+                if is_transient(&error) =>
+            {
+                context.emit(AgentEvent::Failed(&error));
+                Ok(next_check.or(Some(UPDATE_RETRY)))
+            }
+            // There is nothing to retry until a newer revision arrives.
+            Err(error @ Error::Rejected { is_repeat, .. }) => {
+                if !is_repeat {
+                    context.emit(AgentEvent::Failed(&error));
+                }
+                Ok(next_check)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Reports an error unless it is the same as the previous one.
+    fn report_error_once(&mut self, error: &Error) {
+        let text = error.with_hints();
+        if self.current_error.as_ref() != Some(&text) {
+            self.context.emit(AgentEvent::Failed(error));
+            self.current_error = Some(text);
+        }
+    }
+
+    fn report_recovery(&mut self, remote: &Remote) {
+        if self.current_error.take().is_some() {
+            self.context.emit(AgentEvent::Reconnected(remote.address()));
+        }
+    }
+}
+
+/// Waits for SIGTERM or SIGINT on a separate thread, and then exits with status 0.
+#[derive(Clone)]
+pub struct Shutdown(Arc<RwLock<()>>);
+
+impl Shutdown {
+    /// Installs the signal handlers.
+    ///
+    /// # Errors
+    /// If that fails, or the thread cannot be started.
+    pub fn listen() -> Result<Self, Error> {
+        let failed = |error| Error::refused(format!("cannot install signal handlers: {error}"), []);
+        let busy = Arc::new(RwLock::new(()));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
+        let runtime = runtime.map_err(failed)?;
+        let entered = runtime.enter();
+        let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
+        let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
+        drop(entered);
+        let watched = busy.clone();
+        let exit_on_signal = move || {
+            runtime.block_on(async {
+                tokio::select! {
+                    _ = terminate.recv() => {}
+                    _ = interrupt.recv() => {}
+                }
+            });
+            let _idle = watched.write();
+            exit(0);
+        };
+        thread::Builder::new().name("signals".into()).spawn(exit_on_signal).map_err(failed)?;
+        Ok(Self(busy))
+    }
+
+    /// Keeps the process alive until the guard is dropped.
+    fn postpone(&self) -> RwLockReadGuard<'_, ()> {
+        self.0.read()
+    }
+}
