@@ -43,7 +43,7 @@ pub(super) fn take_over(
     if let Err(failure) = switch_over(plan, prepared) {
         let rollback =
             TakeoverRecord::read(layout).map_err(Failure::from).and_then(|record| match record {
-                Some(record) => undo::undo(layout, record, &undo::UndoOptions::default()),
+                Some(record) => undo::undo(layout, record, &undo::LaterCommits::default()),
                 None => switch(layout, "start-original"),
             });
         return Err(match rollback {

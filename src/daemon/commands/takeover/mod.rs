@@ -35,7 +35,7 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
         Some(record) if options.undo => {
             let export = options.export.as_deref();
             let options =
-                undo::UndoOptions { export, secrets: options.secrets, force: options.force };
+                undo::LaterCommits { export, secrets: options.secrets, force: options.force };
             undo::undo(&layout, record, &options).map(|()| json::changed(true))
         }
         Some(record) if !record.is_complete || package_switch::is_waiting(&layout) => {

@@ -18,7 +18,7 @@ use crate::daemon::start::lock;
 
 /// What to do about the commits since the takeover. By default, they prevent the undo.
 #[derive(Default)]
-pub(super) struct UndoOptions<'a> {
+pub(super) struct LaterCommits<'a> {
     /// The archive to export them to.
     pub(super) export: Option<&'a Path>,
     pub(super) secrets: Option<SecretsAction>,
@@ -29,7 +29,7 @@ pub(super) struct UndoOptions<'a> {
 pub(super) fn undo(
     layout: &Layout,
     record: TakeoverRecord,
-    options: &UndoOptions<'_>,
+    options: &LaterCommits<'_>,
 ) -> Result<(), Failure> {
     let export = options.export;
     let create =
