@@ -80,7 +80,9 @@ mod tests {
             "release": { "own": half(14), "global": half(3) }, "started": 10, "ended": 20, "outcome": "complete",
             "gates": { "wave": 1, "verdict": verdict, "is_enforced": is_enforced, "results": [result] },
         });
-        serde_json::from_value(json!({ "history": [record] })).unwrap()
+        let mut state = json!(RolloutState::default());
+        state["history"] = json!([record]);
+        serde_json::from_value(state).unwrap()
     }
 
     #[test]

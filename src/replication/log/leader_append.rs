@@ -110,6 +110,7 @@ fn write_all(
 mod tests {
     use std::time::Duration;
 
+    use serde_json::{Value, json};
     use tokio::time::timeout;
 
     use super::*;
@@ -120,7 +121,12 @@ mod tests {
     }
 
     fn entries(indexes: std::ops::Range<u64>) -> Vec<EncodedEntry> {
-        indexes.map(|index| (index, index.to_string().into_bytes())).collect()
+        indexes.map(|index| (index, json!({ "index": index }).to_string().into_bytes())).collect()
+    }
+
+    fn stored_indexes(database: &Database) -> Vec<u64> {
+        let entries = database.entries::<Value>(..).unwrap();
+        entries.iter().map(|entry| entry["index"].as_u64().unwrap()).collect()
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -139,7 +145,7 @@ mod tests {
         drop(slow);
         leader_append.written(7).await;
         leader_append.wait_all().await;
-        assert_eq!(database.entries::<u64>(..).unwrap(), [5, 6, 7]);
+        assert_eq!(stored_indexes(&database), [5, 6, 7]);
     }
 
     #[tokio::test]
@@ -171,7 +177,7 @@ mod tests {
         drop(slow);
         more.await.unwrap();
         leader_append.wait_all().await;
-        assert_eq!(database.entries::<u64>(..).unwrap(), (0..=limit).collect::<Vec<_>>());
+        assert_eq!(stored_indexes(&database), (0..=limit).collect::<Vec<_>>());
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -107,7 +107,9 @@ async fn second_of_two_concurrent_rollout_updates_is_rejected() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
     let update = |attempt| {
-        let state = serde_json::json!({ "serial": 1, "attempt": attempt });
+        let mut state = serde_json::json!(ecconfigd_fleet::rollout::RolloutState::default());
+        state["serial"] = 1.into();
+        state["attempt"] = serde_json::json!(attempt);
         ecconfigd_state::Operation::SetRollout(serde_json::from_value(state).unwrap())
     };
     let log = [ecconfigd_state::Operation::Create(none.clone()), update(1), update(2), update(1)];
