@@ -134,7 +134,7 @@ there=$(sed -e 's#/zsh/vendor-completions/#/zsh/site-functions/#' \
     -e 's#lintian/overrides/ecconfigd#../lib/systemd/system-preset/50-ecconfigd.preset#' \
     -e 's#share/\.\./##' -e '\#/usr/share/ecconfigd/etc/#d' <<<"$documented" | sort -k 3)
 check_equal "$there" "$(listing_of_rpm)" "the .rpm has every file at its documented path"
-check_equal 5 "$(query_rpm --scripts | grep -c ' scriptlet (using /bin/sh):$')" "the .rpm has its scripts"
+check_equal 4 "$(query_rpm --scripts | grep -c ' scriptlet (using /bin/sh):$')" "the .rpm has its scripts"
 check_equal "CompressedFileNames FileDigests PayloadFilesHavePrefix" \
     "$(query_rpm --requires | sed -n 's/^rpmlib(\(.*\)).*/\1/p' | sort | xargs)" \
     "the .rpm needs only features that rpm 4.11 has"
