@@ -28,7 +28,7 @@ fn access_control_list() -> Vec<u8> {
 
 #[test]
 fn attributes_are_preserved_and_inherited() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     let (directory, file) = (machine.conf.join("default"), "default/common.conf");
     let changed = machine.conf.join(file);

@@ -46,7 +46,7 @@ fn revisions(server: &Server) -> [usize; 2] {
 
 #[test]
 fn neither_half_is_committed_if_one_is_rejected_or_stale() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let node = Node::of(&server);
     let mut remote = node.connect(&server);
     for (half, name) in BOTH.into_iter().enumerate() {
@@ -67,7 +67,7 @@ fn neither_half_is_committed_if_one_is_rejected_or_stale() {
 
 #[test]
 fn halves_are_validated_against_each_other() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     server
         .git()
         .clone_of("global")

@@ -138,7 +138,7 @@ fn file_pages(path: &str) -> Vec<String> {
 
 #[test]
 fn marker_in_a_secret_is_found_nowhere_on_the_server() {
-    let server = Server::with(Options { level: Some(7), checks: true, ..Options::default() });
+    let server = Server::with(Options { level: Some(7), ..Options::default() });
     let [mail, webhook] = subscribe(&server);
     let (desk, node) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     let add = |content: String| {
@@ -195,7 +195,7 @@ fn marker_in_a_secret_is_found_nowhere_on_the_server() {
 
 #[test]
 fn clear_text_keys_and_passwords_are_reported_and_masked() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let [mail, webhook] = subscribe(&server);
     let key = format!("-----BEGIN PRIVATE KEY-----\n{MARKER}\n-----END PRIVATE KEY-----\n");
     let options = format!("# {CONTROL}\nsmpp_smsc_password = \"{MARKER}\"\n");

@@ -114,7 +114,7 @@ impl Machine {
     #[track_caller]
     pub fn ok(&self, line: &str) -> String {
         let output = self.run(line);
-        let is_clean = output.status.success() && warnings(&output).is_empty();
+        let is_clean = output.status.success() && has_only_unread_files(&warnings(&output));
         assert!(is_clean, "{line}: {}", text(&output));
         String::from_utf8(output.stdout).unwrap()
     }
@@ -323,6 +323,19 @@ fn warnings(output: &Output) -> String {
     };
     let after = rest.split_inclusive('\n').skip_while(|line| line.starts_with("  "));
     [before].into_iter().chain(after).collect()
+}
+
+/// Whether nothing is reported but files that no node reads, which is what most tests commit.
+fn has_only_unread_files(warnings: &str) -> bool {
+    let is_summary = |text: &str| {
+        let words: Vec<&str> = text.split_whitespace().collect();
+        matches!(words[..], [] | [_, "note" | "notes", "in", _, "file" | "files"])
+    };
+    let is_note = |text: &str| {
+        ["note[unread-file]", "note[foreign-file]"].iter().any(|code| text.starts_with(code))
+            && text.lines().skip(1).all(|line| !line.starts_with(char::is_alphabetic))
+    };
+    warnings.split("\n\n").all(|paragraph| is_note(paragraph) || is_summary(paragraph))
 }
 
 fn settings(terminal: &str) -> String {

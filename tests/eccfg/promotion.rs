@@ -151,7 +151,7 @@ fn conflicting_secret_can_be_taken_by_hand() {
 #[test]
 #[ignore = "long: run by .ci/extended"]
 fn promotion_is_previewed_validated_and_approved_like_any_commit() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let (staging, live) = site(&server);
     let main = "default/ecelerity.conf";
     staging.commit_file(main, format!("{}\nMax_Retries = 30\n", staging.read(main)));

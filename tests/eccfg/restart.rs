@@ -16,7 +16,7 @@ static MAIL_SERVERS: Mutex<()> = Mutex::new(());
 
 /// A node mta1, and a clone to push from.
 fn site() -> (Server, Clone, Machine) {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
     let clone = server.git().clone_of("default");
@@ -51,7 +51,7 @@ fn state(machine: &Machine) -> String {
 #[test]
 fn node_restarts_in_its_wave_and_again_when_it_leaves_the_release() {
     let _alone = MAIL_SERVERS.lock();
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::new(&server);
     machine.bootstrap("--node-name mta1");
     let (file, log) = (machine.conf.join(ROOT), machine.root.join("started"));

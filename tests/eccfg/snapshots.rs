@@ -58,7 +58,7 @@ impl<'a> Transcript<'a> {
 
 #[test]
 fn setup_changes_and_history() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
     let mut transcript = Transcript::of(&machine);
@@ -115,7 +115,7 @@ fn pull_conflicts_and_failures() {
 
 #[test]
 fn effective_values() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = crate::commands::eval::node_with_files_of_the_guide(&server);
     machine.write(
         "mta1/node.conf",

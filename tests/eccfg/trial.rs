@@ -14,7 +14,7 @@ fn interrupted_live_check_is_reverted_without_a_server() {
     let edit = "cd \"$ECCFG_TREE\"; cp mine new; echo late >>new; mv new mine; kill -9 $PPID;";
     // A modified file is swapped by itself, and a new one with the whole tree.
     for path in ["default/common.conf", "default/new.conf"] {
-        let mut server = Server::start();
+        let mut server = Server::start_without_validation();
         let machine = Machine::of(&server);
         let before = machine.has(path).then(|| machine.read(path));
         machine.write("mine", "mine\n");

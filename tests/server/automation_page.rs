@@ -21,7 +21,7 @@ const HISTORY: [&str; 7] = [
 
 #[test]
 fn the_guide_to_automation_works_as_printed() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     for name in ["staging", "production"] {
         assert_eq!(server.curl(&format!("/subclusters/{name}")).method("PUT").status, 201);
     }

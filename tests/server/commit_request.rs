@@ -60,7 +60,7 @@ fn race((server, subcluster): Target<'_>, request: &Value) -> Value {
 
 #[test]
 fn changes_are_applied_in_order_and_exactly_once() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let target = (&server, "west");
     assert_eq!(server.curl("/subclusters/west/empty").method("PUT").status, 201);
     let binary = with(write("bin/tool", "AP8K\nAA==\n"), "encoding", "base64");
@@ -120,7 +120,7 @@ fn changes_are_applied_in_order_and_exactly_once() {
 
 #[test]
 fn request_follows_the_rules_of_a_push_and_a_dry_run_predicts_them() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let target = (&server, "default");
     let dry = |request: &Value| with(request.clone(), "dry_run", true);
     let refs = || server.bare("default", &["for-each-ref"]);

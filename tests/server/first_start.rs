@@ -168,7 +168,7 @@ fn second_server_reports_the_lock_holder_and_changes_nothing() {
 fn next_start_completes_a_killed_first_start() {
     for _ in 0..rounds(4, 10) {
         let prepare: Option<fn(&Path)> = Some(start_and_kill);
-        let server = Server::with(Options { prepare, checks: true, ..Options::real_accounts() });
+        let server = Server::with(Options { prepare, ..Options::real_accounts() });
         assert_is_complete(&server);
     }
 }
@@ -191,11 +191,7 @@ fn start_removes_partial_files_of_a_killed_start() {
         }
     }
     let prepare: Option<fn(&Path)> = Some(leave_partial_files);
-    assert_is_complete(&Server::with(Options {
-        prepare,
-        checks: true,
-        ..Options::real_accounts()
-    }));
+    assert_is_complete(&Server::with(Options { prepare, ..Options::real_accounts() }));
 }
 
 #[test]
@@ -267,7 +263,7 @@ fn everything_outside_the_root_may_be_read_only() {
     }
     let Some(mut wrapper) = private_mounts() else { return };
     wrapper.extend(after_script(READ_ONLY).wrapper);
-    let server = Server::with(Options { wrapper, checks: true, ..Options::real_accounts() });
+    let server = Server::with(Options { wrapper, ..Options::real_accounts() });
     server.git().clone_of("default").push_file("default/large", vec![b'x'; 2 << 20]);
     assert_is_complete(&server);
 }
@@ -277,7 +273,6 @@ fn after_script(script: &str) -> Options {
     let script = format!("{script} && exec \"$@\"");
     Options {
         wrapper: ["sh", "-c", &script, "sh"].map(String::from).to_vec(),
-        checks: true,
         ..Options::real_accounts()
     }
 }
@@ -367,7 +362,7 @@ impl Drop for Start {
 }
 
 fn first_start() -> Server {
-    Server::with(Options { checks: true, ..Options::real_accounts() })
+    Server::start_with_real_accounts()
 }
 
 /// Twice, starts a server and kills it at a random moment.

@@ -30,7 +30,7 @@ fn require_approval(server: &Server) {
 
 #[test]
 fn empty_subcluster_accepts_a_history() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     drop(empty_west(&server));
     assert_eq!(server.curl("/subclusters/west/empty").method("PUT").status, 409);
     assert_eq!(server.curl("/subclusters/west").method("DELETE").status, 200);
@@ -129,7 +129,7 @@ fn key_of(server: &Server) -> String {
 #[ignore = "long: run by .ci/extended"]
 fn ci_script_handles_errors_concurrent_commits_and_approvals() {
     const FILE: &str = "default/ecelerity.conf";
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let clone = &empty_west(&server);
     let (read, write) = (&token(&server, "reader"), &token(&server, "administrator"));
     let job = Job { server: &server, clone, key: key_of(&server) };

@@ -81,7 +81,8 @@ fn level_7_adds_debug_output_but_none_from_libraries() {
 
 #[test]
 fn commit_is_logged_with_account_client_subcluster_and_paths() {
-    let server = Server::with(Options { level: Some(5), ..Options::default() });
+    let server =
+        Server::with(Options { level: Some(5), without_validation: true, ..Options::default() });
     let clone = server.git().clone_of("default");
     clone.write("default/new file.conf", "new\n");
     clone.write("default/ecelerity.conf", "changed\n");
@@ -215,7 +216,7 @@ fn fatal_error_is_logged_at_every_level() {
 fn log_of_full_run(level: u8) -> String {
     let prepare: Option<fn(&Path)> = Some(install_expiring_certificate);
     let mut server = Server::with(Options { level: Some(level), prepare, ..Options::default() });
-    server.git().clone_of("default").push_file("default/a.conf", "# a\n");
+    server.git().clone_of("default").push_file("default/a.txt", "a\n");
     assert_eq!(server.curl_anonymous("/config/").args(user("admin:wrong")).send().status, 401);
     assert_eq!(server.curl("/config/global/boot/msgc_server.conf").send().status, 200);
     fs::create_dir(server.state("repo/broken")).unwrap();

@@ -15,7 +15,7 @@ fn purge(server: &Server) -> String {
 }
 
 fn used_server() -> Server {
-    let mut server = Server::start_with_checks();
+    let mut server = Server::start();
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
     succeeds(server.ecconfigd(&["passwd", "--create", "--force", "editor"], "secret\n"));

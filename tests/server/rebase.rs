@@ -67,7 +67,7 @@ fn rebases_only_on_request_and_without_overlapping_files() {
 
 #[test]
 fn rebased_commit_is_validated_again() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     server
         .git()
         .clone_of("global")

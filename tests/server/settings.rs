@@ -25,6 +25,7 @@ fn rejected(clone: &Clone, path: &str, content: &str) -> String {
 fn push_cannot_invalidate_the_settings() {
     let server = Server::start();
     let global = server.git().clone_of("global");
+    global.push_file(FILE, "# Valid\n");
     let file = global.path.join(FILE);
     let reject = |expected: &str, replace: &dyn Fn()| {
         fs::remove_file(&file).unwrap();
@@ -48,7 +49,7 @@ fn push_cannot_invalidate_the_settings() {
     let copy = json!({ "to": "global", "history": false });
     let reply = server.curl("/subclusters/west/copy").json("POST", copy);
     assert!(reply.text().contains("alow"), "{reply:?}");
-    assert_eq!(server.revision("global"), 1);
+    assert_eq!(server.revision("global"), 2);
 }
 
 #[test]
@@ -120,7 +121,7 @@ fn invalid_version_cannot_be_extended_restored_or_given_a_new_fallback() {
 
 #[test]
 fn without_a_valid_version_only_a_repair_is_accepted() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     global.write(FILE, format!("rollout {{ freeze = yes }}\n{TYPO}"));
     server.commit_unchecked("global", &global);
@@ -139,6 +140,7 @@ fn without_a_valid_version_only_a_repair_is_accepted() {
 fn removing_the_file_is_reported() {
     let server = Server::start();
     let global = server.git().clone_of("global");
+    global.push_file(FILE, "# Valid\n");
     succeeds(global.git(&["mv", FILE, "ecconfigd.conf.old"]));
     global.commit("Rename");
     let (pushed, warning) =

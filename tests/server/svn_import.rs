@@ -172,8 +172,7 @@ fn migrated_site_gets_no_sample_files_in_global() {
         import.arg("--root").arg(root).args(["import-svn", "-", "west"]);
         succeeds(run_with_input(&mut import, SvnDump::new(&["boot"]).text));
     };
-    let server =
-        Server::with(Options { prepare: Some(prepare), checks: true, ..Options::default() });
+    let server = Server::with(Options { prepare: Some(prepare), ..Options::default() });
     assert_eq!(server.bare("global", &["ls-tree", "boot"]), "");
     succeeds(SvnDump::new(&["boot"]).add("boot/a.conf", "", &[]).import(&server, &["global"]));
 }

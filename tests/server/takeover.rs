@@ -34,8 +34,7 @@ fn takeover_preserves_passwords_and_svn_access_permissions() {
             succeeds(takeover(root, &[])).contains("Kept the key and created a new certificate")
         );
     };
-    let mut server =
-        Server::with(Options { prepare: Some(prepare), checks: true, ..Options::default() });
+    let mut server = Server::with(Options { prepare: Some(prepare), ..Options::default() });
     let push = |user: &str, subcluster: &str, path: &str| {
         let git = crate::fixture::Git::new(
             format!("https://{user}:secret@{}/config", server.address),

@@ -162,7 +162,7 @@ fn token_from_the_command_line_adds_a_node_but_cannot_take_one_from_another_subc
 
 #[test]
 fn diagnostics_for_global_quote_only_the_subclusters_that_the_token_may_read() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     server.git().clone_of("global").push_file("shared.conf", "# For all\n");
     let main = "include \"shared.conf\" # Confidential\n";
     server.git().clone_of("default").push_file("default/ecelerity.conf", main);

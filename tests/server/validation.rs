@@ -37,7 +37,7 @@ fn rejected((is_accepted, stderr): (bool, String)) -> String {
 
 #[test]
 fn missing_brace_is_rejected_with_file_line_and_caret() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let clone = server.git().clone_of("default");
     let stderr = rejected(push(&clone, "default/listener.conf", UNCLOSED, &[]));
     for line in [
@@ -60,7 +60,7 @@ fn missing_brace_is_rejected_with_file_line_and_caret() {
 
 #[test]
 fn client_without_side_band_gets_a_one_line_reason() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let clone = server.git().clone_of("default");
     let old = clone.rev("HEAD");
     clone.write("default/listener.conf", UNCLOSED);
@@ -82,7 +82,7 @@ fn client_without_side_band_gets_a_one_line_reason() {
 
 #[test]
 fn warnings_are_reported_and_accepted() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let clone = server.git().clone_of("default");
     let stderr = accepted(push(&clone, "default/notes.conf", "Max_Retrys = 5\n", &[]));
     assert!(stderr.contains("remote: warning["), "{stderr}");
@@ -94,7 +94,7 @@ fn warnings_are_reported_and_accepted() {
 
 #[test]
 fn existing_errors_do_not_block_other_changes() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let clone = server.git().clone_of("default");
     let path = "default/listener.conf";
     accepted(push(&clone, path, UNCLOSED, &["-o", "force-invalid=the site begins"]));
@@ -109,7 +109,7 @@ fn existing_errors_do_not_block_other_changes() {
 
 #[test]
 fn previously_live_files_can_be_restored() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let clone = server.git().clone_of("default");
     let path = "default/listener.conf";
     accepted(push(&clone, path, UNCLOSED, &["-o", "force-invalid=first"]));
@@ -122,7 +122,7 @@ fn previously_live_files_can_be_restored() {
 
 #[test]
 fn force_invalid_requires_and_records_a_reason() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let clone = server.git().clone_of("default");
     let path = "default/listener.conf";
     for (option, expected) in [
@@ -163,7 +163,7 @@ fn force_invalid_requires_and_records_a_reason() {
 
 #[test]
 fn change_is_validated_with_the_previous_settings() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     let stderr = rejected(push(&global, "ecconfigd.conf", "validation { error = off }\n", &[]));
     for line in ["global/ecconfigd.conf:1:14", "did you mean errors?"] {
@@ -185,7 +185,7 @@ fn change_is_validated_with_the_previous_settings() {
 
 #[test]
 fn too_many_files_switch_off_neither_refused_risks_nor_the_validation_of_global() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     accepted(push(&global, "ecconfigd.conf", "validation { refuse_risks = ( all ) }\n", &[]));
     // Each round doubles the number of files.
@@ -210,7 +210,7 @@ fn too_many_files_switch_off_neither_refused_risks_nor_the_validation_of_global(
 
 #[test]
 fn removing_an_included_file_warns() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     accepted(push(&global, "shared.conf", "# For all\n", &[]));
     // This replaces the initial main file with its listeners and its logger.
@@ -238,7 +238,7 @@ fn removing_an_included_file_warns() {
 
 #[test]
 fn edits_are_validated_as_the_subclusters_read_them() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     let listener = |option| format!("ESMTP_Listener {{ Listen \":26\" {{ {option} }} }}\n");
     accepted(push(&global, "inbound", &listener(""), &[]));
@@ -259,7 +259,7 @@ fn edits_are_validated_as_the_subclusters_read_them() {
 
 #[test]
 fn manually_committed_invalid_settings_have_no_effect() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     let broken = "validation { errors = off warnings = of }\n";
     global.push_file("ecconfigd.conf", "validation { }\n");
@@ -273,7 +273,7 @@ fn manually_committed_invalid_settings_have_no_effect() {
 
 #[test]
 fn copy_is_rejected_over_a_subcluster_and_only_logged_with_history() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
     assert!(!server.log().contains("has validation problems"), "the templates are valid");
     let clone = server.git().clone_of("default");
@@ -292,7 +292,7 @@ fn copy_is_rejected_over_a_subcluster_and_only_logged_with_history() {
 
 #[test]
 fn errors_in_a_manual_ref_update_are_logged() {
-    let mut server = Server::start_with_checks();
+    let mut server = Server::start();
     let clone = server.git().clone_of("default");
     clone.write("default/listener.conf", UNCLOSED);
     clone.commit("A listener");
@@ -308,7 +308,7 @@ fn errors_in_a_manual_ref_update_are_logged() {
 
 #[test]
 fn check_command_validates_an_entire_subcluster() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let check = |name: &str| server.ecconfigd(&["check", name], "");
     assert!(succeeds(check("default")).contains("No problems found"));
     assert!(succeeds(check("global")).contains("No problems found"));
@@ -323,7 +323,7 @@ fn check_command_validates_an_entire_subcluster() {
 
 #[test]
 fn restart_note_covers_included_files() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let clone = server.git().clone_of("default");
     let root = fs::read_to_string(clone.path.join("default/ecelerity.conf")).unwrap();
     clone.write("default/ecelerity.conf", format!("{root}\ninclude \"spool.conf\"\n"));
@@ -339,7 +339,7 @@ fn restart_note_covers_included_files() {
 #[test]
 fn git_shows_each_kind_of_error_with_a_caret() {
     let page = include_str!("../../docs/diagnostics.md");
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let clone = server.git().clone_of("default");
     let mut shown = 0;
     for section in page.split("\n### ").skip(1) {

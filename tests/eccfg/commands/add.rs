@@ -5,7 +5,7 @@ use crate::machine::Machine;
 
 #[test]
 fn added_file_is_committed_without_a_prompt() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("n1/a.conf", "a\n");
     machine.write("b.conf", "b\n");

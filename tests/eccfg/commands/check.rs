@@ -11,7 +11,7 @@ const UNCLOSED: &str =
 
 #[test]
 fn check_reports_a_missing_brace() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::of(&server);
     assert_eq!(
         machine.ok("check"),
@@ -34,7 +34,7 @@ fn check_reports_a_missing_brace() {
 
 #[test]
 fn unchanged_files_are_checked_if_named() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::of(&server);
     assert_eq!(machine.ok("check default/common.conf"), "No problems found in 1 file.\n");
     assert!(machine.ok("check --all").starts_with("No problems found in "));
@@ -50,7 +50,7 @@ fn unchanged_files_are_checked_if_named() {
 
 #[test]
 fn check_works_in_a_git_clone() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::new(&server);
     let clone = server.git().clone_of("default");
     clone.write("default/listeners.conf", UNCLOSED);
@@ -82,7 +82,7 @@ fn check_works_in_a_git_clone() {
 
 #[test]
 fn file_outside_the_working_copy_is_checked_in_isolation() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::new(&server);
     let file = machine.root.with_file_name("new.conf");
     fs::write(&file, UNCLOSED).unwrap();

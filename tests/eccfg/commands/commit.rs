@@ -28,7 +28,7 @@ fn clean_working_copy_has_nothing_to_commit() {
 
 #[test]
 fn commit_lists_the_changed_files() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
     machine.write("default/new.conf", "new\n");
@@ -83,7 +83,7 @@ fn commit_that_starts_a_freeze_is_not_reported_as_frozen() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("global/ecconfigd.conf", "rollout { freeze = yes }\n");
-    let printed = succeeds(machine.run("commit -m Freeze"));
+    let printed = succeeds(machine.run("commit --add-all -m Freeze"));
     assert!(printed.contains("on their next pull (see `eccfg nodes`).\n"), "{printed}");
 }
 
@@ -99,7 +99,7 @@ fn commit_does_not_mention_a_mail_server_that_the_node_lacks() {
 
 #[test]
 fn quiet_commit_prints_nothing() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
     assert_eq!(machine.ok("commit --quiet -m Why"), "");
@@ -108,7 +108,7 @@ fn quiet_commit_prints_nothing() {
 
 #[test]
 fn empty_message_aborts_the_commit() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
     for line in ["commit -m ''", "commit -m ' '"] {
@@ -134,7 +134,7 @@ fn message_defaults_to_the_file_names_without_a_terminal() {
 
 #[test]
 fn untracked_and_missing_files_abort_the_commit_without_a_terminal() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/new.conf", "new\n");
     machine.remove("default/common.conf");
@@ -157,7 +157,7 @@ fn untracked_and_missing_files_abort_the_commit_without_a_terminal() {
 
 #[test]
 fn only_named_files_are_committed() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
     machine.write("default/common.conf", "changed\n");
@@ -214,7 +214,7 @@ fn editor_backups_are_committed_only_if_named() {
 
 #[test]
 fn changes_are_listed_before_the_message_prompt() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
     machine.write("default/new.conf", "new\n");
@@ -229,7 +229,7 @@ fn changes_are_listed_before_the_message_prompt() {
 
 #[test]
 fn message_can_be_written_in_an_editor() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let mut machine = Machine::of(&server);
     let editor = machine.root.join("editor");
     machine.editor = Some(editor.clone());
@@ -273,7 +273,7 @@ fn commit_prompts_for_each_file_and_once_per_new_directory() {
 
 #[test]
 fn subcluster_and_global_get_separate_revisions() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
     machine.write("global/all.conf", "all\n");
@@ -321,7 +321,7 @@ fn concurrent_changes_to_other_files_do_not_block_a_commit() {
 
 #[test]
 fn concurrent_changes_to_the_same_files_abort_the_commit() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.write("default/common.conf", "one\n");
     one.write("default/ecelerity.conf", "one\n");
@@ -342,7 +342,7 @@ fn concurrent_changes_to_the_same_files_abort_the_commit() {
 
 #[test]
 fn identical_concurrent_change_is_not_a_conflict() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("default/common.conf", "same\n");
     two.write("default/common.conf", "same\n");
@@ -462,7 +462,7 @@ fn ignored_files_are_not_listed_or_committed() {
 
 #[test]
 fn service_account_and_wrong_password_cannot_commit() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/ecelerity.conf", "changed\n");
     let password = server.password("ecuser");
@@ -475,7 +475,7 @@ fn service_account_and_wrong_password_cannot_commit() {
 
 #[test]
 fn changes_staged_with_git_are_committed() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/new.conf", "new\n");
     machine.write("default/common.conf", "changed\n");

@@ -5,7 +5,7 @@ use crate::machine::Machine;
 
 #[test]
 fn deletion_is_committed_without_a_prompt() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     assert_eq!(machine.ok("delete default/common.conf"), "D    default/common.conf\n");
     assert!(!machine.has("default/common.conf"));

@@ -145,7 +145,7 @@ fn read_only_commands_write_no_objects() {
 
 #[test]
 fn effective_diff_shows_values_instead_of_lines() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.commit_file("default/ecelerity.conf", "Max_Retries = 4\nMessage_Expiration = 600\n");
     machine.write("default/ecelerity.conf", "include \"moved.conf\"\nMessage_Expiration = 600\n");

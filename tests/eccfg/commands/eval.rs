@@ -27,7 +27,7 @@ pub fn node_with_files_of_the_guide(server: &Server) -> Machine {
 
 #[test]
 fn commands_of_the_guide_print_what_it_shows() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = node_with_files_of_the_guide(&server);
     let _other = Machine::named(&server, "mta2");
     let mut printed = String::new();
@@ -55,7 +55,7 @@ fn commands_of_the_guide_print_what_it_shows() {
 
 #[test]
 fn reported_search_path_is_used_by_other_nodes_and_by_the_server() {
-    let mut server = Server::start();
+    let mut server = Server::start_without_validation();
     let (desk, edge) = (node_with_files_of_the_guide(&server), Machine::named(&server, "edge1"));
     desk.commit_file("peer/edge.conf", "Message_Expiration = 7\n");
     let conf = "/opt/msys/ecelerity/etc/conf";
@@ -99,7 +99,7 @@ fn reported_search_path_is_used_by_other_nodes_and_by_the_server() {
 
 #[test]
 fn eval_works_in_a_git_clone() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = node_with_files_of_the_guide(&server);
     let clone = server.git().clone_of("default");
     let eval = |arguments: &[&str]| {

@@ -180,8 +180,9 @@ fn commit_encoding_header_is_honored() {
 fn control_characters_in_messages_are_replaced() {
     let server = Server::start();
     let machine = Machine::of(&server);
-    machine.write("default/common.conf", "1\n");
-    let output = machine.eccfg(&["commit", "-m", "red \x1b[31m\r alert"]).output().unwrap();
+    machine.write("notes.txt", "1\n");
+    let output =
+        machine.eccfg(&["commit", "--add-all", "-m", "red \x1b[31m\r alert"]).output().unwrap();
     assert!(output.status.success());
     assert!(!machine.ok("log").contains(['\x1b', '\r']));
 }

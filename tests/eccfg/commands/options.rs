@@ -8,7 +8,7 @@ use crate::machine::Machine;
 
 #[test]
 fn options_can_be_abbreviated_and_have_one_hyphen() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     for (number, line) in [
         "commit -m why",
@@ -70,7 +70,7 @@ fn help_groups_the_commands_and_lists_common_options_last() {
 
 #[test]
 fn svn_commands_work_as_silent_aliases() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "changed\n");
     for (alias, expected) in [

@@ -9,7 +9,7 @@ use crate::machine::{ECCFG, Machine};
 
 #[test]
 fn password_is_prompted_for_once_and_not_echoed() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let mut machine = Machine::of(&server).without_key();
     let password = std::mem::take(&mut machine.password);
     machine.write("default/common.conf", "changed\n");

@@ -25,7 +25,7 @@ fn up_to_date_pull_prints_ok_and_touches_nothing() {
 
 #[test]
 fn lists_changed_files_and_reloads_once() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.write("default/ecelerity.conf", "changed\n");
     one.write("default/new.conf", "new\n");
@@ -350,7 +350,7 @@ fn invalid_cluster_boot_is_reported_with_its_line_number() {
 
 #[test]
 fn modes_and_untracked_files_are_preserved() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.chmod("default/common.conf", 0o600);
     machine.chmod("default/ecelerity.conf", 0o640);
@@ -549,7 +549,7 @@ fn manual_keeps_the_local_side_of_binary_files_and_symlinks_and_marks_them() {
 
 #[test]
 fn node_switches_to_the_subcluster_in_cluster_boot() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "mine\n");
     machine.write("own.conf", "own\n");
@@ -581,7 +581,7 @@ fn node_switches_to_the_subcluster_in_cluster_boot() {
 
 #[test]
 fn switching_subclusters_preserves_local_changes() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.ok("subcluster create west");
     server.git().clone_of("west").push_file("default/common.conf", "west\n");

@@ -104,7 +104,7 @@ fn pushed_by_query_accepts_only_commit_ids() {
 
 #[test]
 fn log_shows_the_reason_for_force_invalid() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.write("default/listener.conf", "Listener {\n");
     clone.commit("A listener");

@@ -5,7 +5,7 @@ use crate::machine::Machine;
 
 #[test]
 fn only_changes_in_the_directory_are_shown_and_committed() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "changed\n");
     machine.write("default/deep/new.conf", "new\n");

@@ -132,7 +132,7 @@ fn new_subcluster_can_be_bootstrapped() {
 
 #[test]
 fn conflict_blocks_pulls_and_commits() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
     machine.ok("subcluster conflict default");

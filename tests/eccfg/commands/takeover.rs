@@ -11,7 +11,7 @@ const HISTORY: &str = "cd boot/default; mkdir empty; ln -s a.conf link
 /// A server, and a node that was checked out with this Subversion client.
 fn site(client: &str) -> (Server, Svn, Machine) {
     let (server, svn, global) =
-        (Server::start_with_checks(), Svn::new("west", HISTORY), Svn::new("global", ""));
+        (Server::start(), Svn::new("west", HISTORY), Svn::new("global", ""));
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=west\nrepo=local\n");
     svn.run(&format!("{client} checkout $URL/boot {:?}", machine.conf));

@@ -10,7 +10,7 @@ const URL: &str = "https://manager:2027/config/west/boot";
 
 /// A server that has imported `west` and an empty `global`, and a machine without a working copy.
 fn site(west: SvnDump) -> (Server, Machine) {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     succeeds(west.import(&server, &["west"]));
     succeeds(SvnDump::new(&["boot"]).import(&server, &["global"]));
     let machine = Machine::new(&server);
@@ -191,7 +191,7 @@ fn modified_files_match_svn_status() {
 
 #[test]
 fn node_without_global_is_warned_about_incoming_files() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     succeeds(SvnDump::new(&["boot"]).import(&server, &["west"]));
     let machine = Machine::new(&server);
     write_entries(&machine, "", "", &[]);

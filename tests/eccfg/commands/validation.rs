@@ -12,7 +12,7 @@ fn count(shown: &str, code: &str) -> usize {
 
 #[test]
 fn invalid_configuration_is_not_committed() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/listeners.conf", UNCLOSED);
     let shown = machine.fails(10, "commit --add-all -m Listen");
@@ -29,7 +29,7 @@ fn invalid_configuration_is_not_committed() {
 
 #[test]
 fn only_committed_files_are_validated() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/listeners.conf", UNCLOSED);
     machine.write("default/more.conf", "Relay_Hosts = ( \"10.0.0.0/8\" )\n");
@@ -40,7 +40,7 @@ fn only_committed_files_are_validated() {
 
 #[test]
 fn warning_is_shown_once_and_does_not_block_the_commit() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", b"# Gr\xfc\xdfe\nRelay_Hosts = ( \"10.0.0.0/8\" )\n");
     let shown = machine.warns("commit -m Greet");
@@ -52,7 +52,7 @@ fn warning_is_shown_once_and_does_not_block_the_commit() {
 
 #[test]
 fn force_invalid_commits_and_does_not_block_later_commits() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", UNCLOSED);
     machine.fails(2, "commit -m Listen --force-invalid ' '");
@@ -70,7 +70,7 @@ fn force_invalid_commits_and_does_not_block_later_commits() {
 
 #[test]
 fn rollback_to_an_invalid_revision_is_allowed() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", UNCLOSED);
     machine.warns("commit -m Listen --force-invalid 'urgent'");
@@ -83,7 +83,7 @@ fn rollback_to_an_invalid_revision_is_allowed() {
 
 #[test]
 fn validation_can_be_disabled_in_the_settings() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", UNCLOSED);
     machine.fails(10, "check");
@@ -95,7 +95,7 @@ fn validation_can_be_disabled_in_the_settings() {
 
 #[test]
 fn commit_notes_changes_that_need_a_restart() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let machine = Machine::of(&server);
     let changed = machine.read("default/ecelerity.conf").replace("/var/spool/ecelerity", "/spool");
     machine.write("default/ecelerity.conf", changed);
@@ -106,7 +106,7 @@ fn commit_notes_changes_that_need_a_restart() {
 
 #[test]
 fn include_that_only_another_node_has_is_reported_for_a_registered_node() {
-    let server = Server::start_with_checks();
+    let server = Server::start();
     let settings = "validation { warnings = refuse }\n";
     server.git().clone_of("global").push_file("ecconfigd.conf", settings);
     let lacking = Machine::named(&server, "mta1");

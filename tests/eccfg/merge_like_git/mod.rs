@@ -27,7 +27,7 @@ const SMALL: f64 = 0.3;
 #[test]
 fn pull_matches_a_git_merge() {
     let mut random = Random::from(SEED);
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let reference = Reference::new(&server);
     let mut comparison =
         Comparison { machine: Machine::of(&server), reference, counts: Counts::default() };
