@@ -18,7 +18,7 @@ PARTS = {
     "entry encoding": "serde|base64",
     "redb": "redb",
     "write-ahead log": "^wal;|log::wal",
-    "apply": "state_machine::|repository::changes",
+    "apply": "state_machine::|repository::updates",
     "network": "tcp_|sock_",
     "TLS": "rustls|aws_lc",
     "context switches": "futex|epoll|eventfd",
