@@ -7,7 +7,7 @@ use crate::node::{Node, quiet, tip};
 
 #[test]
 fn commit_becomes_the_next_revision() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let node = Node::of(&server);
     let mut remote = node.connect(&server);
     let old = tip(&server, "boot");

@@ -72,7 +72,7 @@ fn working_copy_still_works_after_being_moved() {
     assert_eq!(machine.git(".", &["status", "--porcelain"]), "?? new.conf\n");
     machine.ok("commit --add-all -m Moved");
     machine.assert_clean();
-    server.git().clone_of("default").push_file("default/common.conf", "changed\n");
+    server.git().clone_of("default").push_file("default/common.conf", "# changed\n");
     machine.ok("pull");
     machine.assert_clean();
 }

@@ -491,7 +491,7 @@ fn changes_staged_with_git_are_committed() {
 
 #[test]
 fn commit_made_with_git_remains_a_local_change() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     two.write("default/common.conf", "changed\n");
     two.git(".", &["commit", "--quiet", "--all", "-m", "Manual commit"]);
@@ -509,7 +509,7 @@ fn commit_made_with_git_remains_a_local_change() {
 
 #[test]
 fn conflict_in_global_also_aborts_the_subcluster_commit() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("global/all.conf", "one\n");
     two.write("default/common.conf", "two\n");

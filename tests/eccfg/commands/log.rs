@@ -5,7 +5,7 @@ use crate::machine::{ECCFG, Machine};
 
 #[test]
 fn log_shows_author_date_paths_and_message() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
     machine.write("default/new.conf", "2\n");

@@ -15,7 +15,10 @@ fn directories_are_listed_at_any_revision() {
     assert_eq!(machine.ok("ls -R n1"), "deep/a.conf\n");
     assert_eq!(machine.ok("ls n1/deep/a.conf"), "n1/deep/a.conf\n");
     assert_eq!(machine.ok("ls -r 1"), "default/\n");
-    assert_eq!(machine.ok("ls -r 2 global"), "all.conf\necconfigd.conf\nmsgc_server.conf\n");
+    assert_eq!(
+        machine.ok("ls -r 2 global"),
+        "all.conf\necconfigd.conf.example\nmsgc_server.conf\n"
+    );
     assert!(machine.ok("ls default").contains("common.conf\n"));
     assert!(machine.fails(1, "ls -r 1 n1").contains("n1 not found in revision 1"));
 }

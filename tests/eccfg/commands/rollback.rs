@@ -7,7 +7,7 @@ const QUESTION: &str = "Undo these changes? (y/n) ";
 
 #[test]
 fn rollback_commits_the_earlier_files_and_pulls_them() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
     machine.write("default/new.conf", "2\n");
@@ -36,7 +36,7 @@ fn rollback_commits_the_earlier_files_and_pulls_them() {
 
 #[test]
 fn rollback_shows_its_plan_and_needs_confirmation() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
     machine.write("default/new.conf", "2\n");
@@ -166,7 +166,7 @@ fn revert_revision_fails_if_later_revisions_conflict() {
 
 #[test]
 fn manual_revert_revision_leaves_conflict_markers() {
-    let server = Server::start();
+    let server = Server::start_without_validation();
     let machine = Machine::of(&server);
     machine.commit_file("a.conf", "1\n");
     machine.commit_file("gone.conf", "back again\n");
