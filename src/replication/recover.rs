@@ -73,7 +73,7 @@ pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
             let state = Arc::new(StateStore::open(database.clone(), 0, Vec::new())?);
             let is_complete = database.get::<Option<LogId>>(LOST)?.flatten().is_none();
             let not_applied = apply_remaining(layout, database, state.clone())?;
-            let is_missing = |name: &&String| !layout.repositories().join(name).exists();
+            let is_missing = |name: &&String| !layout.repositories().join(name).is_dir();
             missing.extend(state.current().subcluster_names().filter(is_missing).cloned());
             restore_accounts_file(layout, &state.current()).map_err(io::Error::other)?;
             // A log that has applied nothing, as after an earlier `recover`, has not loaded the keys from the file yet.

@@ -52,8 +52,8 @@ fn member_of_the_old_cluster_can_join_the_survivor() {
     assert_eq!(machines.read(1, "default/boot/some.conf"), "standalone\n");
 }
 
-/// A lost cluster whose survivor has entries in its log that it could not apply: one for `global`, then some for
-/// `default`, the last one with a pack in the inbox. Returns the survivor's number.
+/// A lost cluster whose survivor has entries in its log that it could not apply: one for `global`, two for
+/// `default`, of which the first has a pack in the inbox, and another for `global`. Returns the survivor's number.
 fn lose_cluster_with_unapplied_entries(machines: &mut Machines) -> usize {
     let survivor = machines.follower();
     let state = machines.all[survivor].root().join("var/ecconfigd");
@@ -61,11 +61,12 @@ fn lose_cluster_with_unapplied_entries(machines: &mut Machines) -> usize {
     fs::write(&lock, "").unwrap();
     let leader = machines.leader();
     succeeds(machines.push(leader, "global", "notes.txt", "first\n"));
-    succeeds(machines.push(leader, "default", "notes.txt", "acknowledged\n"));
     let large: String = (0..8000_u64)
         .map(|number| format!("{:x}\n", number.wrapping_mul(0x9e37_79b9_7f4a_7c15)))
         .collect();
     succeeds(machines.push(leader, "default", "large.txt", &large));
+    succeeds(machines.push(leader, "default", "notes.txt", "acknowledged\n"));
+    succeeds(machines.push(leader, "global", "last.txt", "last\n"));
     eventually("the survivor has the pack", || inbox_file(&state, "pack").is_some());
     // The survivor has the entries once it reports the same log index as the others.
     eventually("the survivor has the log", || {
@@ -131,9 +132,11 @@ fn recovery_without_one_repository_names_it_and_keeps_the_others() {
     let survivor = lose_cluster_with_unapplied_entries(&mut machines);
     let state = machines.all[survivor].root().join("var/ecconfigd");
     fs::remove_dir_all(state.join("repo/default")).unwrap();
+    fs::remove_dir_all(state.join("repo/.inbox")).unwrap();
     let output = machines.ecconfigd(survivor, &["recover", "--force-new-cluster"]);
     assert!(text(&output).contains("subcluster default is lost"), "{}", text(&output));
     succeeds(output);
     machines.start(survivor);
     assert_eq!(machines.read(survivor, "global/boot/notes.txt"), "first\n");
+    assert_eq!(machines.read(survivor, "global/boot/last.txt"), "last\n");
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ecconfigd_repository::repair;
-use ecconfigd_state::SubclusterChange;
+use ecconfigd_repository::{Error, repair};
+use ecconfigd_state::{Operation, SubclusterChange};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -50,6 +50,13 @@ impl StateMachine {
             let pack = change.pack()?;
             let updates = &change.transaction()?.updates;
             if this.inbox.find(pack).is_some() {
+                return None;
+            }
+            // Recovery skips the changes to a missing repository, so their packs must not hold up later entries.
+            let is_move = matches!(change.change, Operation::Move(_));
+            let is_missing =
+                matches!(this.store.get(&change.subcluster), Err(Error::NoSubcluster(_)));
+            if this.is_recovering && is_move && is_missing {
                 return None;
             }
             match repair::has_objects_for(&this.store, &change.subcluster, updates) {
