@@ -1,8 +1,9 @@
-//! The local requests that wait for the outcome of a change. They are resolved as soon as local readers see the
-//! change, which is before it reaches the repository on disk.
+//! The local requests that wait for the outcome of a change. The state machine resolves them directly, because a
+//! success need not wait for the leader's response, and that response lacks the cause of a local failure.
 
 use std::collections::HashMap;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -45,12 +46,29 @@ impl PendingProposals {
 }
 
 impl PendingProposal {
-    /// Never returns unless the request is resolved.
-    pub(super) async fn outcome(&mut self) -> Result<CommandResult, Error> {
-        match (&mut self.outcome).await {
-            Ok(outcome) => outcome,
-            Err(_) => std::future::pending().await,
+    /// Waits for the result of the change. `committed` submits its entry and yields the log's response.
+    ///
+    /// # Errors
+    /// The reason why this server abandoned the change, or the error of `committed`.
+    pub(super) async fn outcome(
+        mut self,
+        committed: impl Future<Output = Result<CommandResult, Error>>,
+    ) -> Result<CommandResult, Error> {
+        let mut committed = pin!(committed);
+        let outcome = tokio::select! {
+            biased;
+            Ok(outcome) = &mut self.outcome => outcome,
+            result = &mut committed => {
+                let result = result?;
+                // The state machine runs on another thread, so both may have arrived since the first branch was polled.
+                return self.outcome.try_recv().unwrap_or(Ok(result));
+            }
+        };
+        if outcome.is_err() {
+            // The log responds after a checkpoint. Until then, a restart would replay the abandoned change.
+            committed.await?;
         }
+        outcome
     }
 }
 
@@ -62,16 +80,41 @@ impl Drop for PendingProposal {
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_repository::Error::DiskFull;
+
     use super::*;
 
     #[tokio::test]
     async fn request_receives_only_its_own_outcome() {
         let all = Arc::new(PendingProposals::default());
-        let (mut one, other) = (all.register().unwrap(), all.register().unwrap());
+        let one = all.register().unwrap();
+        let other = all.register().unwrap();
         all.resolve(0, Ok(CommandResult::Failed));
         all.resolve(one.ticket, Ok(CommandResult::Failed));
-        assert_eq!(one.outcome().await.unwrap(), CommandResult::Failed);
+        assert_eq!(one.outcome(std::future::pending()).await.unwrap(), CommandResult::Failed);
         assert!(all.0.lock().contains_key(&other.ticket));
+    }
+
+    #[tokio::test]
+    async fn cause_of_a_failure_is_kept_if_it_arrives_with_the_response() {
+        let all = Arc::new(PendingProposals::default());
+        let pending = all.register().unwrap();
+        let ticket = pending.ticket;
+        let committed = async {
+            all.resolve(ticket, Err(DiskFull.into()));
+            Ok(CommandResult::Failed)
+        };
+        let outcome = pending.outcome(committed).await;
+        assert!(matches!(outcome, Err(Error::Repository(DiskFull))), "{outcome:?}");
+    }
+
+    #[tokio::test]
+    async fn failure_that_the_log_has_not_recorded_is_an_unknown_outcome() {
+        let all = Arc::new(PendingProposals::default());
+        let pending = all.register().unwrap();
+        all.resolve(pending.ticket, Err(DiskFull.into()));
+        let outcome = pending.outcome(async { Err(Error::OutcomeUnknown(String::new())) }).await;
+        assert!(matches!(outcome, Err(Error::OutcomeUnknown(_))), "{outcome:?}");
     }
 
     #[test]

@@ -130,13 +130,10 @@ pub(crate) async fn submit(local: &Member, command: Command) -> Result<(), Error
 
 /// Returns as soon as readers on this member see the change.
 async fn submit_and_wait(local: &Member, proposal: Proposal) -> Result<Vec<Applied>, Error> {
-    let mut pending = local.machine.pending.register()?;
-    let committed = commit(local, Proposal { ticket: pending.ticket, ..proposal });
-    tokio::select! {
-        biased;
-        result = pending.outcome() => result?.into_result(),
-        committed = committed => committed?.0.into_result(),
-    }
+    let pending = local.machine.pending.register()?;
+    let proposal = Proposal { ticket: pending.ticket, ..proposal };
+    let committed = async { commit(local, proposal).await.map(|(result, _index)| result) };
+    pending.outcome(committed).await?.into_result()
 }
 
 /// Sends an entry to the leader. Returns its result and index once it is committed and applied on this member.
