@@ -78,7 +78,6 @@ pub enum NodeKeyChange {
         /// The key ID.
         key: String,
         /// The node, the registering account and the time.
-        #[serde(rename = "of")]
         registration: NodeKey,
         /// The ID of the key being replaced, or [`ANY_KEY`]. That key may be registered under another node name.
         #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -12,7 +12,6 @@ const MAX_NOTIFICATIONS: usize = 2_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outbox {
     /// The last observed value for each key. A new leader resumes from these.
-    #[serde(rename = "noticed")]
     pub(crate) observed: StateTable<String>,
     /// The notifications, in order of creation.
     pub(crate) notifications: StateTable<Notification>,
@@ -28,7 +27,6 @@ pub struct Notification {
     /// The error of the last attempt, if it failed.
     pub failure: Option<String>,
     /// Whether the notification was delivered or abandoned.
-    #[serde(rename = "is_over")]
     pub is_finished: bool,
 }
 
@@ -55,7 +53,6 @@ pub enum OutboxChange {
         /// See [`Notification::failure`].
         failure: Option<String>,
         /// See [`Notification::is_finished`].
-        #[serde(rename = "is_over")]
         is_finished: bool,
     },
 }

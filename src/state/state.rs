@@ -91,7 +91,7 @@ impl State {
             ("join_tokens", &mut self.node_keys.tokens),
             (Self::API_TOKENS, &mut self.api_tokens.0),
             (Self::SECRET_KEYS, &mut self.secret_keys.0),
-            ("noticed", &mut self.outbox.observed),
+            ("observed", &mut self.outbox.observed),
             ("notifications", &mut self.outbox.notifications),
             ("traffic", &mut self.traffic.0),
             ("origin", &mut self.origin),

@@ -79,7 +79,7 @@ pub(crate) enum HostCommand {
         #[arg(long, alias = "clustername", value_name = "NAME")]
         subcluster: Option<String>,
         /// How long the token is valid, such as 30m, 1h or 2d (at most 30d).
-        #[arg(long = "ttl", alias = "for", value_name = "TIME", default_value = "1h", value_parser = parse_time)]
+        #[arg(long = "ttl", value_name = "TIME", default_value = "1h", value_parser = parse_time)]
         valid_for: u64,
     },
     /// Show the audit log.

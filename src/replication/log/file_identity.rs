@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct FileIdentity {
     inode: u64,
     /// `None` if the file system does not record it.
-    #[serde(rename = "made")]
     created: Option<SystemTime>,
 }
 

@@ -24,7 +24,6 @@ pub(super) struct Record {
     /// The sequence number of the write, which the database also stores.
     pub(super) number: u64,
     /// The identity of the WAL file that the record was written to.
-    #[serde(rename = "place")]
     pub(super) file: FileIdentity,
     /// The last entry ever written to this log.
     pub(super) last: Option<LogId>,
@@ -33,10 +32,8 @@ pub(super) struct Record {
     /// The index and length of each appended entry. Their content follows the header.
     entries: Vec<(u64, usize)>,
     /// The key and length of each metadata value written. The values follow the entries.
-    #[serde(rename = "facts")]
     metadata: Vec<(String, usize)>,
     /// The key and length of each metadata value that defines this member.
-    #[serde(rename = "standing")]
     member_metadata: Vec<(String, usize)>,
     /// The table, key and length of every other row written; a deletion has no length.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

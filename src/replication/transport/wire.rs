@@ -96,7 +96,6 @@ pub struct SnapshotRequest {
 #[derive(Serialize, Deserialize)]
 pub enum Proposed {
     /// The entry at this index was committed and applied.
-    #[serde(rename = "Decided")]
     Committed { outcome: CommandResult, index: u64 },
     /// The member is not the leader. Contains the leader's ID, if known.
     NotLeader(Option<u64>),

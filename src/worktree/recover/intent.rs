@@ -86,10 +86,8 @@ struct IntentRecord {
     /// The new tree's files during live validation.
     trial: Option<Vec<ScanRecord>>,
     /// Whether the old tree or file is being restored.
-    #[serde(rename = "is_return")]
     is_restore: bool,
     /// The inode of the file outside the tree, for live validation of a single file.
-    #[serde(rename = "waiting")]
     spare_inode: Option<u64>,
 }
 
