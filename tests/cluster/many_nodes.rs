@@ -61,5 +61,6 @@ fn report(node: usize, member: usize, commit: &str) -> Value {
         "seen": seen,
         "since": seen,
         "from": format!("192.0.2.{}", node % 250),
+        "has_key": false,
     })
 }
