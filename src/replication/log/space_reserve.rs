@@ -1,8 +1,8 @@
 //! Disk space reserved for the log. openraft cannot continue after a failed write, so every accepted change must fit.
 //! Changes are rejected while the reserve is missing, and a write that hits a full disk releases it.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -37,10 +37,9 @@ impl SpaceReserve {
         if self.is_filled.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let filled = File::create(&self.path)
-            .and_then(|mut file| io::copy(&mut io::repeat(0).take(SIZE), &mut file));
+        let filled = fs::write(&self.path, vec![0; SIZE as usize]);
         self.is_filled.store(filled.is_ok(), Ordering::Relaxed);
-        filled.map(drop)
+        filled
     }
 
     /// Whether the disk has free space beyond the reserve, which the repositories need.
