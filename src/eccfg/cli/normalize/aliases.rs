@@ -98,3 +98,14 @@ pub fn lookup(word: &str, command: &Command) -> Option<AliasTarget> {
     let hints = HINTS.iter().find(|(words, _)| is_first && words.contains(&word));
     hints.map(|(_, hints)| AliasTarget::Hints(hints))
 }
+
+/// The first word of everything that [`lookup`] may return for this word, with or without a `--` after it.
+pub fn possible_commands(word: &str) -> impl Iterator<Item = &str> {
+    ALIASES
+        .iter()
+        .filter(move |(aliases, _)| {
+            aliases.iter().any(|alias| alias.trim_end_matches(" --") == word)
+        })
+        .flat_map(|(_, targets)| *targets)
+        .filter_map(|target| target.split(' ').next())
+}

@@ -4,6 +4,7 @@
 mod aliases;
 mod long_options;
 
+use std::collections::HashSet;
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
@@ -32,8 +33,7 @@ const CHECKOUT_OF_NODE: &str = "checkout does not set up a node\n\
 /// # Errors
 /// [`Error::Usage`] with a hint for a Subversion or git command that has no direct equivalent.
 pub fn normalize(arguments: Vec<OsString>) -> Result<Vec<OsString>, Error> {
-    let mut eccfg = CommandLine::command();
-    eccfg.build();
+    let eccfg = build_named_commands(&arguments);
     let has_separator = arguments.iter().any(|argument| argument == "--");
     let next = NextArgument::Any;
     let mut reader =
@@ -49,6 +49,31 @@ pub fn normalize(arguments: Vec<OsString>) -> Result<Vec<OsString>, Error> {
         ));
     }
     Ok(reader.normalized)
+}
+
+/// Builds eccfg's definition with only the commands that an argument names, directly or by an alias. Building copies
+/// the global options into every command, and for all commands that is most of eccfg's startup time.
+fn build_named_commands(arguments: &[OsString]) -> Command {
+    let mut all = CommandLine::command();
+    // clap derives this command from all the others.
+    if arguments.iter().any(|argument| argument == "help") {
+        all.build();
+        return all;
+    }
+    let names: HashSet<&str> = arguments
+        .iter()
+        .filter_map(|argument| argument.to_str())
+        .flat_map(|word| aliases::possible_commands(word).chain([word]))
+        .filter_map(|name| all.find_subcommand(name))
+        .map(Command::get_name)
+        .collect();
+    let named = all.get_subcommands().filter(|command| names.contains(command.get_name()));
+    let mut eccfg = Command::new("eccfg")
+        .version(env!("CARGO_PKG_VERSION"))
+        .args(all.get_arguments())
+        .subcommands(named);
+    eccfg.build();
+    eccfg
 }
 
 /// How the next argument must be interpreted.

@@ -72,6 +72,7 @@ fn svn_and_git_commands_are_replaced_or_explained() {
         ("update", "pull"),
         ("-u ci ci -m ci", "-u ci commit -m ci"),
         ("help ann", "help blame"),
+        ("help version", "help version"),
         ("subcluster list", "subcluster clusters"),
         ("nodes rm mta2", "nodes remove mta2"),
         ("checkout -- a.conf", "restore -- a.conf"),
