@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use crate::fixture::{Options, Server, eventually, fails, succeeds, text};
+use crate::fixture::{Options, Server, eventually, fails, scratch_dir, succeeds, text};
 use crate::machines::Machines;
 
 /// An eccfg installation under a root directory, which may be shared with a member.
@@ -74,7 +74,7 @@ fn key(machines: &Machines, number: usize) -> String {
 #[test]
 fn members_and_nodes_fail_over_without_manual_configuration() {
     let mut machines = Machines::standalone(3);
-    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let dirs = [(); 3].map(|()| scratch_dir());
     // These two nodes predate the cluster, and are never reconfigured afterward.
     let member = Node::bootstrap(&machines, machines.all[0].root(), "m0");
     let watcher = Node::bootstrap(&machines, dirs[0].path(), "watcher");
@@ -110,7 +110,7 @@ fn members_and_nodes_fail_over_without_manual_configuration() {
 #[test]
 fn removed_member_is_neither_trusted_nor_contacted() {
     let mut machines = Machines::cluster(3);
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let node = Node::bootstrap_in_cluster(&machines, dir.path());
     let (removed, address) = (key(&machines, 0), machines.all[0].running().address);
     (1..3).for_each(|number| machines.catch_up(number));
@@ -132,7 +132,7 @@ fn removed_member_is_neither_trusted_nor_contacted() {
 #[test]
 fn eccfg_trust_revokes_the_key_that_it_replaces() {
     let mut machines = Machines::cluster(2);
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let node = Node::bootstrap_in_cluster(&machines, dir.path());
     let address = machines.all[0].running().address.to_string();
     machines.kill(1);
@@ -151,7 +151,7 @@ fn eccfg_trust_revokes_the_key_that_it_replaces() {
 #[ignore = "long: run by .ci/extended"]
 fn login_works_on_the_other_members() {
     let mut machines = Machines::cluster(3);
-    let (home, first) = (tempfile::tempdir().unwrap(), machines.all[0].running());
+    let (home, first) = (scratch_dir(), machines.all[0].running());
     let fingerprint = ecconfigd_tls::fingerprint(first.certificate().parent().unwrap()).unwrap();
     let eccfg = |line: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_eccfg"));

@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use ecconfigd_tls as tls;
 use tempfile::TempDir;
 
-use crate::fixture::{eventually, setting, succeeds};
+use crate::fixture::{eventually, scratch_dir, setting, succeeds};
 use crate::machines::Machines;
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
@@ -25,7 +25,7 @@ struct Node {
 
 impl Node {
     fn new(machines: &Machines, number: usize) -> Self {
-        let (dir, name) = (tempfile::tempdir().unwrap(), format!("mta{number}"));
+        let (dir, name) = (scratch_dir(), format!("mta{number}"));
         let node = Self { dir, name, watch: None };
         let address =
             |member: usize| machines.all[member].server.as_ref().unwrap().address.to_string();

@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::fixture::{eventually, succeeds};
+use crate::fixture::{eventually, scratch_dir, succeeds};
 use crate::machines::Machines;
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
@@ -35,7 +35,7 @@ impl Node {
 #[test]
 fn key_registration_and_revocation_take_effect_on_all_members() {
     let mut machines = Machines::cluster(3);
-    let node = Node(tempfile::tempdir().unwrap());
+    let node = Node(scratch_dir());
     let server = machines.all[0].running();
     let apache = server.certificate().parent().unwrap().to_owned();
     let fingerprint = ecconfigd_tls::fingerprint(&apache).unwrap().to_string();

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::fixture::{eventually, fails, succeeds, text};
+use crate::fixture::{eventually, fails, scratch_dir, succeeds, text};
 use crate::machines::Machines;
 use crate::member_client::MemberClient;
 
@@ -183,7 +183,7 @@ fn rejoining_with_a_new_key_revokes_the_old_key() {
     let mut machines = Machines::cluster(3);
     machines.stop(2);
     let certificates = root(&machines, 2).join("var/ecconfigd/apache");
-    let stolen = tempfile::tempdir().unwrap();
+    let stolen = scratch_dir();
     let stolen_certificates = stolen.path().join("var/ecconfigd/apache");
     std::fs::create_dir_all(&stolen_certificates).unwrap();
     for file in ["server.key", "server.crt"] {

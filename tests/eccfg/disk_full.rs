@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::fixture::{Server, private_mounts, text};
+use crate::fixture::{Server, private_mounts, scratch_dir, text};
 
 #[test]
 fn full_disk_is_reported_and_leaves_nothing_behind() {
@@ -12,7 +12,7 @@ fn full_disk_is_reported_and_leaves_nothing_behind() {
     let mut noise = vec![0; 4 << 20];
     getrandom::fill(&mut noise).unwrap();
     server.git().clone_of("default").push_file("default/big", noise);
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let script = "mount -t tmpfs -o size=2m small \"$1\" || exit 99; root=$1; shift
         \"$@\"; code=$?; find \"$root\" -name 'incoming-*' -o -name '*.pack' >&2; exit $code";
     let fingerprint = ecconfigd_tls::fingerprint(&server.state("apache")).unwrap().to_string();

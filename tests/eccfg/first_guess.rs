@@ -1,7 +1,7 @@
 //! Everyday tasks, typed the way a Subversion or git user would first guess. Each guess must either work or name the
 //! right command.
 
-use crate::fixture::{Server, text};
+use crate::fixture::{Server, scratch_dir, text};
 use crate::machine::Machine;
 
 /// A machine with three revisions after the first, each changing a different line in `a.conf`.
@@ -210,7 +210,7 @@ fn deleted_file_is_found_relative_to_the_current_directory() {
 #[test]
 fn same_name_outside_the_working_copy_is_ambiguous() {
     let site = Site::new();
-    let elsewhere = tempfile::tempdir().unwrap();
+    let elsewhere = scratch_dir();
     std::fs::write(elsewhere.path().join("a.conf"), "").unwrap();
     site.one.write("a.conf", "changed\n");
     for line in [["revert", "a.conf"], ["delete", "a.conf"]] {

@@ -10,7 +10,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use crate::fixture::{Git, Server, TIMEOUT, eventually, on_terminal, succeeds, text};
+use crate::fixture::{Git, Server, TIMEOUT, eventually, on_terminal, scratch_dir, succeeds, text};
 
 pub const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 
@@ -34,7 +34,7 @@ impl Machine {
     /// A machine without a working copy.
     #[track_caller]
     pub fn new(server: &Server) -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = scratch_dir();
         let root = dir.path().join("root");
         let conf = root.join("opt/msys/ecelerity/etc/conf");
         let apache = server.certificate().parent().unwrap().to_owned();

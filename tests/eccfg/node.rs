@@ -12,7 +12,7 @@ use ecconfigd_tls::Fingerprint;
 use git2::{Oid, Repository, Signature};
 use tempfile::TempDir;
 
-use crate::fixture::{Server, succeeds};
+use crate::fixture::{Server, scratch_dir, succeeds};
 
 pub struct Node {
     pub repository: Repository,
@@ -23,7 +23,7 @@ pub struct Node {
 impl Node {
     /// A node that trusts no server.
     pub fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = scratch_dir();
         let repository = Repository::init_bare(dir.path().join("git")).unwrap();
         Self { repository, trust: TrustStore::empty(), _dir: dir }
     }

@@ -12,13 +12,13 @@ use headers::authorization::Credentials;
 use tempfile::TempDir;
 
 use crate::fake_server::{FakeServer, json};
-use crate::fixture::{fails, respond_to_prompts, succeeds};
+use crate::fixture::{fails, respond_to_prompts, scratch_dir, succeeds};
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 
 /// An installation that trusts and uses this server.
 pub fn installation(fake: &FakeServer) -> TempDir {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
     let mut trust = TrustStore::empty();
@@ -157,7 +157,7 @@ fn invalid_usernames_and_password_files_are_reported() {
 
 #[test]
 fn stored_service_password_is_private() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
     let error = load_service_credentials(&layout).unwrap_err().with_hints();
@@ -174,7 +174,7 @@ fn stored_service_password_is_private() {
 
 #[test]
 fn symlinked_service_password_is_not_followed() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.eccfg()).unwrap();
     symlink("/etc/passwd", layout.eccfg().join("password")).unwrap();

@@ -3,7 +3,7 @@
 use ecconfigd_base::time::{format_utc, unix_now};
 use serde_json::{Value, json};
 
-use crate::fixture::{Server, checked_json, eventually, fails, succeeds};
+use crate::fixture::{Server, checked_json, eventually, fails, scratch_dir, succeeds};
 use crate::machine::Machine;
 
 const SECOND: &str = "-u second -p secret";
@@ -171,7 +171,7 @@ fn pending_change_neither_vanishes_nor_returns_silently() {
 #[test]
 #[ignore = "long: run by .ci/extended"]
 fn signed_change_waits_for_its_time_and_needs_its_approvals_by_then() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = scratch_dir();
     let (key, public) = crate::signatures::key(directory.path(), "key", "ed25519");
     let (server, node) = site(&format!(
         "approval {{ paths = ( \"relay/*\" ) }}\nsignatures = required\n\

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use ecconfigd_base::time::{format_utc, unix_now};
 
-use crate::fixture::{Server, fails, succeeds};
+use crate::fixture::{Server, fails, scratch_dir, succeeds};
 use crate::machine::Machine;
 
 /// Generates a key, and returns its path and its public key line.
@@ -32,7 +32,7 @@ fn server_with_signers(keys: &[(String, String)]) -> Server {
 
 #[test]
 fn server_and_git_both_verify_eccfg_signatures() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = scratch_dir();
     let keys = ["ed25519", "ecdsa", "rsa"].map(|kind| key(directory.path(), kind, kind));
     let server = server_with_signers(&keys);
     let node = Machine::of(&server);
@@ -66,7 +66,7 @@ fn server_and_git_both_verify_eccfg_signatures() {
 
 #[test]
 fn every_pushed_commit_needs_a_valid_signature() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = scratch_dir();
     let keys = [key(directory.path(), "key", "ed25519")];
     let server = server_with_signers(&keys);
     let git =
@@ -104,7 +104,7 @@ fn every_pushed_commit_needs_a_valid_signature() {
 
 #[test]
 fn copy_of_a_signed_draft_under_another_id_is_not_deployed() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = scratch_dir();
     let keys = [key(directory.path(), "key", "ed25519")];
     let server = server_with_signers(&keys);
     let git =

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 
-use crate::fixture::{Clone, Server, private_mounts, scaled, shortened, text};
+use crate::fixture::{Clone, Server, private_mounts, scaled, scratch_dir, shortened, text};
 use crate::machine::{ECCFG, Machine};
 
 /// Configures a check that rejects files containing `broken`, plus further settings.
@@ -65,7 +65,7 @@ fn manual_pull_logs_a_rejection_to_the_journal() {
     let (_server, clone, machine) = site();
     check_with(&machine, "", "");
     clone.push_file("x.conf", "broken\n");
-    let directory = tempfile::tempdir().unwrap();
+    let directory = scratch_dir();
     let journal = UnixDatagram::bind(directory.path().join("socket")).unwrap();
     let script = "mount -t tmpfs none /run && mkdir -p /run/systemd/journal || exit 99
         mount --bind \"$1\" /run/systemd/journal && exec \"$2\" --root \"$3\" pull -u admin";

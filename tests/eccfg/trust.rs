@@ -17,7 +17,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
 use crate::fake_server::{FakeServer, json};
-use crate::fixture::{Server, eventually, succeeds};
+use crate::fixture::{Server, eventually, scratch_dir, succeeds};
 use crate::machine::Machine;
 use crate::node::{Node, address};
 
@@ -170,7 +170,7 @@ fn pinned_key_ignores_names_and_dates() {
 #[test]
 fn several_pinned_keys_are_saved_and_loaded() {
     let (one, two, untrusted) = (Server::start(), Server::start(), Server::start());
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
     assert!(TrustStore::load(&layout).unwrap().is_empty());
@@ -221,7 +221,7 @@ fn new_key_replaces_the_old_one_for_the_same_address() {
 
 #[test]
 fn invalid_trust_file_is_reported_with_the_line_number() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.eccfg()).unwrap();
     fs::write(layout.eccfg().join("trust"), "# mine\nsha256//AAAA mgr:2027\n").unwrap();
@@ -234,7 +234,7 @@ fn invalid_trust_file_is_reported_with_the_line_number() {
 fn ca_accepts_only_valid_certificates_that_it_signed() {
     let authority = Authority::new();
     let good = authority.serving("127.0.0.1", -1, 1);
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
     let file = dir.path().join("ours.pem");
@@ -270,7 +270,7 @@ fn pins_and_cas_replace_each_other() {
     let authority = Authority::new();
     let (ca_signed, pinned) =
         (authority.serving("127.0.0.1", -1, 1), FakeServer::responding_with(json("[]")));
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
     let file = dir.path().join("ours.pem");

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::fixture::Server;
+use crate::fixture::{Server, scratch_dir};
 use crate::readme::{Terminal, type_page};
 
 const PAGE: &str = include_str!("../../docs/automation.md");
@@ -25,7 +25,7 @@ fn the_guide_to_automation_works_as_printed() {
     for name in ["staging", "production"] {
         assert_eq!(server.curl(&format!("/subclusters/{name}")).method("PUT").status, 201);
     }
-    let home = tempfile::tempdir().unwrap();
+    let home = scratch_dir();
     fs::copy(server.certificate(), home.path().join("server.crt")).unwrap();
     let mut terminal = Terminal::open(home.path());
     let programs = Path::new(env!("CARGO_BIN_EXE_eccfg")).parent().unwrap().display();

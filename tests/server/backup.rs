@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::fixture::{
     BINARY, Options, Random, Server, ecconfigd, fails, on_terminal, rounds, run_with_input,
-    succeeds, text,
+    scratch_dir, succeeds, text,
 };
 
 const EX_USAGE: i32 = 64;
@@ -36,7 +36,7 @@ fn verify(what: &Path) -> Output {
 
 /// Restores into an empty root.
 fn restore(file: &Path, extra_args: &[&str]) -> (TempDir, Output) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let words = [&["restore", file.to_str().unwrap()], extra_args].concat();
     let output = run_at(dir.path(), &words);
     (dir, output)
@@ -195,7 +195,7 @@ fn backup_is_a_tar_archive_readable_only_by_its_owner() {
     let server = Server::start();
     let file = backup(&server, "backup.tar");
     assert_eq!(mode(&file), 0o600);
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     succeeds(Command::new("tar").arg("-C").arg(dir.path()).arg("-xf").arg(&file).output().unwrap());
     fsck(&dir.path().join("ecconfigd/repo/default"));
     let accounts = fs::read(dir.path().join("ecconfigd/accounts")).unwrap();
@@ -218,7 +218,7 @@ fn backup_verify_and_restore_work_through_pipes() {
     let output = run_at(&server.root, &["backup", "-"]);
     succeeds(Command::new("true").output().unwrap());
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let with_input = |words: &[&str]| {
         let mut command = Command::new(crate::fixture::BINARY);
         run_with_input(command.arg("--root").arg(dir.path()).args(words), &output.stdout)
@@ -270,7 +270,7 @@ fn corrupt_backup_is_detected_and_not_restored() {
 fn malicious_archive_cannot_write_outside_the_state_directory() {
     let server = Server::start();
     let file = backup(&server, "backup.tar");
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let outside = dir.path().join("outside");
     fs::write(&outside, "unchanged").unwrap();
     let entries: [(&str, tar::EntryType, &str); 8] = [
@@ -389,7 +389,7 @@ fn backup_fails_without_valid_accounts() {
 fn restore_does_not_replace_a_symbolic_link() {
     let server = Server::start();
     let file = backup(&server, "backup");
-    let (root, empty) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (root, empty) = (scratch_dir(), scratch_dir());
     let state = root.path().join("var/ecconfigd");
     fs::create_dir_all(&state).unwrap();
     std::os::unix::fs::symlink(empty.path(), state.join("repo")).unwrap();
@@ -457,7 +457,7 @@ fn files_restored_by_root_belong_to_the_directory_owner() {
     const OWNER: u32 = 54_321;
     let server = Server::start();
     let file = backup(&server, "backup.tar");
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).unwrap();
     let state = dir.path().join("var/ecconfigd");
     fs::create_dir_all(&state).unwrap();

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::fixture::{BINARY, succeeds};
+use crate::fixture::{BINARY, scratch_dir, succeeds};
 
 const PAGE: &str = include_str!("../../docs/backup.md");
 
@@ -30,7 +30,7 @@ fn documented_backup_commands_work() {
     let blocks = PAGE.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap());
     let blocks: Vec<&str> = blocks.collect();
     assert!(blocks.len() >= 4, "too few command blocks on the page");
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let root = dir.path().join("root");
     let home = dir.path().to_str().unwrap();
     let state = root.join("var/ecconfigd");

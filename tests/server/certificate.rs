@@ -18,7 +18,7 @@ use rcgen::{
 
 use crate::fixture::{
     Curl, Git, Options, Raw, Server, all_gits, ecconfigd, eventually, fails, private_mounts,
-    succeeds,
+    scratch_dir, succeeds,
 };
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -245,7 +245,7 @@ fn expiring_operator_certificate_is_reported_but_not_replaced() {
 
 #[test]
 fn operator_certificate_without_its_key_is_not_overwritten() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     write_operator_pair(dir.path(), &PKCS_ECDSA_P384_SHA384, 90 * DAY);
     let prefix = dir.path().join("var/ecconfigd/apache");
     let certificate = fs::read(prefix.join("server.crt")).unwrap();

@@ -12,7 +12,8 @@ use nix::sys::statvfs::statvfs;
 
 use crate::fixture::post::{lines, post, request_type};
 use crate::fixture::{
-    Options, Server, assert_no_server_path, ecconfigd, eventually, fails, succeeds, text,
+    Options, Server, assert_no_server_path, ecconfigd, eventually, fails, scratch_dir, succeeds,
+    text,
 };
 
 const KB: u64 = 1 << 10;
@@ -241,7 +242,7 @@ fn failed_backup_preserves_the_previous_one_and_a_full_disk_can_be_backed_up() {
                 "{left}: {stderr}"
             );
             assert!(stderr.contains("backup.tar: ") && !stderr.contains(".new-"), "{stderr}");
-            let elsewhere = tempfile::tempdir().unwrap();
+            let elsewhere = scratch_dir();
             let saved = elsewhere.path().join("backup.tar");
             succeeds(backup(&saved));
             succeeds(server.ecconfigd(&["verify", path(&saved)], ""));
@@ -258,7 +259,7 @@ fn restore_to_a_full_disk_leaves_no_partial_state() {
     const EX_CANTCREAT: i32 = 73;
     with_small_disk(|mut server| {
         let commit = server.git().clone_of("default").push_file("noise", noise(400_000));
-        let elsewhere = tempfile::tempdir().unwrap();
+        let elsewhere = scratch_dir();
         let file = elsewhere.path().join("backup.tar");
         succeeds(server.ecconfigd(&["backup", path(&file)], ""));
         server.stop();

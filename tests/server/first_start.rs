@@ -15,7 +15,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::fixture::{
-    BINARY, Options, Random, Server, ecconfigd, eventually, fails, private_mounts, rounds, succeeds,
+    BINARY, Options, Random, Server, ecconfigd, eventually, fails, private_mounts, rounds,
+    scratch_dir, succeeds,
 };
 
 const STATE: [&str; 9] = [
@@ -145,7 +146,7 @@ fn deleted_initial_passwords_file_is_not_recreated() {
 #[test]
 fn only_one_of_two_concurrent_starts_succeeds() {
     for _ in 0..5 {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = scratch_dir();
         race(dir.path());
         race(dir.path());
         let accounts = fs::read_to_string(dir.path().join("var/ecconfigd/accounts")).unwrap();
@@ -196,7 +197,7 @@ fn start_removes_partial_files_of_a_killed_start() {
 
 #[test]
 fn systemd_credentials_are_used_and_not_saved() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     fs::write(dir.path().join("admin-password"), "from systemd\n").unwrap();
     let server = Server::with(credentials(dir.path()));
     let text = fs::read_to_string(server.state("initial-passwords")).unwrap();
@@ -213,7 +214,7 @@ fn systemd_credentials_are_used_and_not_saved() {
 
 #[test]
 fn systemd_credentials_do_not_replace_existing_passwords() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     fs::write(dir.path().join("admin-password"), "from systemd").unwrap();
     let mut server = first_start();
     assert!(server.stop().success());
@@ -223,7 +224,7 @@ fn systemd_credentials_do_not_replace_existing_passwords() {
 
 #[test]
 fn invalid_credential_is_reported_with_its_path() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let credential = dir.path().join("admin-password");
     for content in [b"".to_vec(), b"two\nlines".to_vec(), vec![0xff; 8], vec![b'x'; 5000]] {
         fs::write(&credential, &content).unwrap();
@@ -242,7 +243,7 @@ fn invalid_credential_is_reported_with_its_path() {
 
 #[test]
 fn server_leaves_no_files_in_home_tmpdir_or_working_directory() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let path = dir.path().display();
     let server =
         Server::with(after_script(&format!("cd {path}; export HOME={path} TMPDIR={path}")));
@@ -427,7 +428,7 @@ fn changed(
 
 #[test]
 fn gitconfig_in_home_is_ignored() {
-    let home = tempfile::tempdir().unwrap();
+    let home = scratch_dir();
     fs::write(home.path().join(".gitconfig"), "not a valid configuration").unwrap();
     let environment = vec![("HOME".into(), home.path().to_str().unwrap().into())];
     let server = Server::with(Options { environment, ..Options::real_accounts() });

@@ -12,7 +12,9 @@ use ecconfigd_base::skip::skip_test;
 use nix::sys::stat::Mode;
 use nix::unistd::{geteuid, mkfifo};
 
-use crate::fixture::{BINARY, Options, Raw, Server, TIMEOUT, authorization, private_mounts, text};
+use crate::fixture::{
+    BINARY, Options, Raw, Server, TIMEOUT, authorization, private_mounts, scratch_dir, text,
+};
 
 const EX_OSERR: i32 = 71;
 const EX_TEMPFAIL: i32 = 75;
@@ -29,7 +31,7 @@ fn nothing_is_created_below_a_mount_point_that_is_not_mounted_yet() {
         return skip_test("this host has no /etc/fstab");
     }
     let Some(unshare) = private_mounts() else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let (root, fstab) = (dir.path().join("root"), dir.path().join("fstab"));
     let (state, etc) = (root.join("var/ecconfigd"), root.join("opt/msys/ecelerity/etc"));
     [&state, &etc].iter().for_each(|dir| fs::create_dir_all(dir).unwrap());
@@ -80,7 +82,7 @@ fn server_exits_and_creates_no_new_data_when_its_directory_is_replaced() {
 
 #[test]
 fn stalled_log_does_not_block_requests_and_drops_are_reported() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let fifo = dir.path().join("fifo");
     mkfifo(&fifo, Mode::S_IRWXU).unwrap();
     // Opened for writing too, so that this does not wait for the server.
@@ -111,7 +113,7 @@ fn stalled_log_does_not_block_requests_and_drops_are_reported() {
 fn thread_limit_causes_an_error_instead_of_a_panic() {
     // The limit does not apply to root, and counts all processes of a user.
     const UNUSED_USER: &str = "64871";
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o777)).unwrap();
     let limits = if geteuid().is_root() { 1..=10 } else { 1..=1 };
     for limit in limits {

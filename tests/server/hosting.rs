@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 
 use serde_json::json;
 
-use crate::fixture::{Clone, Server, fails, succeeds, text};
+use crate::fixture::{Clone, Server, fails, scratch_dir, succeeds, text};
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
 
@@ -180,7 +180,7 @@ fn ci_script_handles_errors_concurrent_commits_and_approvals() {
 fn mirror_follows_the_server_but_never_loses_revisions() {
     let server = Server::start();
     drop(empty_west(&server));
-    let (dir, git) = (tempfile::tempdir().unwrap(), server.git());
+    let (dir, git) = (scratch_dir(), server.git());
     let in_mirror =
         |arguments: &[&str]| succeeds(git.run_in(&dir.path().join("default.git"), arguments));
     let mirror = |repositories: &Path| {

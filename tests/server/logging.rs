@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use nix::sys::signal::Signal;
 
 use crate::fixture::{
-    BINARY, Options, Server, ecconfigd, fails, on_terminal, run_with_input, succeeds,
+    BINARY, Options, Server, ecconfigd, fails, on_terminal, run_with_input, scratch_dir, succeeds,
 };
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -175,7 +175,7 @@ fn clients_cannot_inject_lines_or_escape_sequences() {
 
 #[test]
 fn color_is_used_only_on_terminals() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let file = dir.path().join("file");
     fs::write(&file, "").unwrap();
     let script = format!("{BINARY} --root {}", file.join("root").display());
@@ -187,7 +187,7 @@ fn color_is_used_only_on_terminals() {
 
 #[test]
 fn fatal_error_is_reported_once() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     fs::write(dir.path().join("file"), "").unwrap();
     let root = dir.path().join("file/root");
     let output = ecconfigd().arg("--root").arg(root).output().unwrap();
@@ -196,7 +196,7 @@ fn fatal_error_is_reported_once() {
 
 #[test]
 fn fatal_error_is_logged_at_every_level() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     fs::write(dir.path().join("file"), "").unwrap();
     let root = dir.path().join("file/root");
     for level in "01234567".chars() {

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use nix::sys::signal::Signal;
 
-use crate::fixture::{Options, Server, ecconfigd, fails, succeeds};
+use crate::fixture::{Options, Server, ecconfigd, fails, scratch_dir, succeeds};
 
 #[test]
 fn ping_succeeds_for_a_healthy_server() {
@@ -52,7 +52,7 @@ fn hung_server_is_reported_with_a_hint() {
 
 #[test]
 fn ping_explains_how_to_start_a_server_that_never_ran() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let output = ecconfigd().args(["ping", "--root"]).arg(dir.path()).output().unwrap();
     assert_eq!(output.status.code(), Some(69));
     let printed = fails(output);

@@ -11,7 +11,7 @@ use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
 use crate::fixture::{
-    Clone, Options, Random, Server, eventually, run_with_input, scaled_gits, succeeds,
+    Clone, Options, Random, Server, eventually, run_with_input, scaled_gits, scratch_dir, succeeds,
 };
 
 const DIR: &str = "repo/default/ecconfigd-cache";
@@ -290,7 +290,7 @@ fn waiting_for_a_shared_pack_does_not_block_other_clients() {
     let server = server.start_again(Options::default());
 
     let git = server.git();
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let clone = |branch: &str, name: String| {
         let (url, path) = (git.url("default"), dir.path().join(name));
         let path = path.to_str().unwrap();

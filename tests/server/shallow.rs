@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Output;
 
-use crate::fixture::{Clone, Git, Server, fails, run_with_input, succeeds};
+use crate::fixture::{Clone, Git, Server, fails, run_with_input, scratch_dir, succeeds};
 
 /// Number of commits on the first branch of the history in these tests.
 const COMMITS: u64 = 8;
@@ -224,7 +224,7 @@ fn since(day: u64) -> String {
 }
 
 fn try_clone(git: &Git, option: &str) -> Output {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     git.run_in(dir.path(), &["clone", "--quiet", option, &git.url("default"), "clone"])
 }
 
@@ -236,7 +236,7 @@ fn clone_with_a_filter_is_a_full_clone_with_a_warning() {
     let old = clone.rev("HEAD:default/some.conf");
     clone.push_file("default/some.conf", "# new\n");
     for git in server.gits(&["0", "2"]) {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = scratch_dir();
         let path = dir.path().to_str().unwrap();
         let output = git.run(&["clone", "--filter=blob:none", &git.url("default"), path]);
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::fixture::{Server, ecconfigd, run_with_input, succeeds};
+use crate::fixture::{Server, ecconfigd, run_with_input, scratch_dir, succeeds};
 
 const PASSWORD: &str = "four unrelated words here\n";
 
@@ -67,7 +67,7 @@ fn create_ssl_cert_help() {
 
 #[test]
 fn usage_errors() {
-    let root = tempfile::tempdir().unwrap();
+    let root = scratch_dir();
     let lines = [
         "start",
         "--log-level 8",
@@ -82,7 +82,7 @@ fn usage_errors() {
 
 #[test]
 fn account_errors() {
-    let root = tempfile::tempdir().unwrap();
+    let root = scratch_dir();
     let root = root.path();
     let mut text = errors(root, &["passwd admin"], "");
     fs::create_dir_all(root.join("var/ecconfigd")).unwrap();
@@ -102,7 +102,7 @@ fn account_errors() {
 
 #[test]
 fn backup_and_migration_errors() {
-    let root = tempfile::tempdir().unwrap();
+    let root = scratch_dir();
     fs::write(root.path().join("notes.txt"), "not an archive\n".repeat(100)).unwrap();
     let lines = [
         "backup /dev/null",
@@ -119,7 +119,7 @@ fn backup_and_migration_errors() {
 
 #[test]
 fn server_errors() {
-    let empty = tempfile::tempdir().unwrap();
+    let empty = scratch_dir();
     let mut server = Server::start();
     let address = server.address.to_string();
     let (listen, ping) = (format!("--listen {address}"), format!("ping --listen {address}"));

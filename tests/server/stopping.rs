@@ -14,7 +14,7 @@ use nix::sys::signal::Signal;
 
 use crate::fixture::{
     ANONYMOUS_DRAIN_TIMEOUT, Curl, Http2Response, Options, Raw, Server, TIMEOUT, authorization,
-    eventually, frame, succeeds,
+    eventually, frame, scratch_dir, succeeds,
 };
 
 /// Larger than the kernel's socket buffers.
@@ -79,7 +79,7 @@ fn clone_in_progress_completes() {
     let mut server = Server::start();
     let commit = server.git().clone_of("default").push_file("large", random(LARGE));
     for (_, version) in HTTP {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = scratch_dir();
         let path = dir.path().join("clone");
         let (git, password) = (server.git(), server.password("admin"));
         let output = stop_during(&mut server, Side::Server, |gate| {

@@ -8,14 +8,14 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::fixture::{Options, Server, ecconfigd, eventually};
+use crate::fixture::{Options, Server, ecconfigd, eventually, scratch_dir};
 
 /// The watchdog timeout. The server resets the watchdog twice per period.
 const WATCHDOG: Duration = Duration::from_millis(400);
 
 #[test]
 fn first_notification_is_ready_and_the_port_is_open() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let (socket, root) = (dir.path().join("notify"), dir.path().join("root"));
     let notify = UnixDatagram::bind(&socket).unwrap();
     let mut command = ecconfigd();
@@ -37,7 +37,7 @@ fn first_notification_is_ready_and_the_port_is_open() {
 
 #[test]
 fn failed_start_never_reports_ready() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let socket = dir.path().join("notify");
     let notify = UnixDatagram::bind(&socket).unwrap();
     let other = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Output;
 
-use crate::fixture::{Options, Server, Svn, ecconfigd, fails, succeeds};
+use crate::fixture::{Options, Server, Svn, ecconfigd, fails, scratch_dir, succeeds};
 
 const SITE: &str = r#"mkdir -p opt/msys/ecelerity/etc var/ecconfigd/{repo,apache}
     echo 'AuthLDAPURL ldap://example.com' >opt/msys/ecelerity/etc/ecconfigd.conf
@@ -70,7 +70,7 @@ fn takeover_preserves_passwords_and_svn_access_permissions() {
 #[test]
 #[ignore = "needs Subversion"]
 fn plan_failure_and_undo_leave_the_original_unchanged() {
-    let root = tempfile::tempdir().unwrap();
+    let root = scratch_dir();
     let (svn, root) = (old_site(root.path()), root.path());
     let sums = || {
         svn.run_in(
@@ -110,7 +110,7 @@ fn plan_failure_and_undo_leave_the_original_unchanged() {
 #[test]
 #[ignore = "needs Subversion"]
 fn takeover_grants_no_access_that_apache_denied_and_requires_configured_files() {
-    let root = tempfile::tempdir().unwrap();
+    let root = scratch_dir();
     let (svn, root) = (old_site(root.path()), root.path());
     svn.run_in(root, "echo 'AuthName old' >opt/msys/ecelerity/etc/ecconfigd.conf; cd var/ecconfigd/repo; svnadmin create empty
         sed -i s/lists:old/lists:other/ svn-auth.htdigest; printf '[/boot]\n~@undefined = rw\n' >>svn-access");
@@ -124,7 +124,7 @@ fn takeover_grants_no_access_that_apache_denied_and_requires_configured_files() 
 #[test]
 #[ignore = "needs Subversion"]
 fn undo_requires_the_old_repositories_but_with_force_not_the_new_ones() {
-    let root = tempfile::tempdir().unwrap();
+    let root = scratch_dir();
     let (svn, root) = (old_site(root.path()), root.path());
     succeeds(takeover(root, &[]));
     svn.run_in(root, "mv var/ecconfigd/repo.original .");
@@ -138,7 +138,7 @@ fn undo_requires_the_old_repositories_but_with_force_not_the_new_ones() {
 #[test]
 #[ignore = "needs Subversion"]
 fn subcluster_created_during_a_takeover_is_not_lost() {
-    let root = tempfile::tempdir().unwrap();
+    let root = scratch_dir();
     let (svn, root) = (old_site(root.path()), root.path());
     // The authors file is read after the plan has been computed.
     let printed = svn.run_in(
@@ -153,7 +153,7 @@ fn subcluster_created_during_a_takeover_is_not_lost() {
 #[test]
 #[ignore = "needs Subversion"]
 fn repositories_of_another_layout_are_skipped_or_imported_from_their_live_directory() {
-    let root = tempfile::tempdir().unwrap();
+    let root = scratch_dir();
     let (svn, root) = (old_site(root.path()), root.path());
     svn.run_in(root, r"cd var/ecconfigd/repo; printf '[global:/lists]\nlists = rw\n' >>svn-access
         for name in global scripts; do svnadmin create $name; svnmucc -m Add put <(echo) file://$PWD/$name/a.conf; done");
@@ -183,7 +183,7 @@ fn repositories_of_another_layout_are_skipped_or_imported_from_their_live_direct
 #[test]
 #[ignore = "needs Subversion"]
 fn plan_reports_everything_that_would_stop_the_takeover() {
-    let root = tempfile::tempdir().unwrap();
+    let root = scratch_dir();
     let (svn, root) = (old_site(root.path()), root.path());
     svn.run_in(root, "echo 'EXTRA_ARGS=--log-level=loud' >opt/msys/ecelerity/etc/environment
         echo nonsense >authors; ln -s unmounted var/ecconfigd-takeover; cd var/ecconfigd; mkdir repo.original apache.original

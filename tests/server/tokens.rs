@@ -5,7 +5,7 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::fixture::{Curl, Server, eventually, fails, succeeds, text};
+use crate::fixture::{Curl, Server, eventually, fails, scratch_dir, succeeds, text};
 
 fn create(server: &Server, request: Value) -> String {
     server.curl("/tokens").json("POST", request).json()["token"].as_str().unwrap().to_owned()
@@ -113,7 +113,7 @@ fn token_follows_the_role_of_its_account_and_ends_with_its_password() {
 fn token_from_the_command_line_adds_a_node_but_cannot_take_one_from_another_subcluster() {
     let server = Server::start();
     server.curl("/subclusters/west").method("PUT").json();
-    let roots = [(); 4].map(|()| tempfile::tempdir().unwrap());
+    let roots = [(); 4].map(|()| scratch_dir());
     let fingerprint = ecconfigd_tls::fingerprint(&server.state("apache")).unwrap().to_string();
     let (address, password) = (server.address.to_string(), server.password("admin"));
     let eccfg = |root: usize, variables: &[(&str, &str)], line: &str| -> Output {

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use crate::fixture::{BINARY, Server, succeeds};
+use crate::fixture::{BINARY, Server, scratch_dir, succeeds};
 use crate::machine::{ECCFG, Machine};
 
 #[test]
@@ -233,7 +233,7 @@ fn server_remains_standalone_if_the_account_may_not_admit_it() {
 fn local_bootstrap_activates_the_server_and_needs_no_fingerprint() {
     // As with systemd's socket activation, the first connection starts the server.
     let socket = TcpListener::bind("127.0.0.1:0").unwrap();
-    let dir = tempfile::tempdir().unwrap();
+    let dir = scratch_dir();
     let root = dir.path().join("root");
     fs::write(dir.path().join("admin-password"), "chosen before").unwrap();
     let address = format!("localhost:{}", socket.local_addr().unwrap().port());

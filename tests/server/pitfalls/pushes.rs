@@ -7,7 +7,9 @@ use std::thread;
 
 use crate::fixture::pack::Pack;
 use crate::fixture::post::{lines, post, push_body, request_type};
-use crate::fixture::{Clone, Raw, Reply, Server, authorization, eventually, fails, succeeds};
+use crate::fixture::{
+    Clone, Raw, Reply, Server, authorization, eventually, fails, scratch_dir, succeeds,
+};
 
 #[test]
 fn pitfall_4_push_with_protocol_version_2_falls_back_to_version_0() {
@@ -74,7 +76,7 @@ fn pitfall_6_thin_packs_are_accepted() {
     clone.write("default/long.conf", noise + "one more line\n");
     let new = clone.commit("Add a line");
     let pack = pack_of(&clone, &new, &old, &["--thin"]);
-    let empty = tempfile::tempdir().unwrap();
+    let empty = scratch_dir();
     succeeds(clone.git.run_in(empty.path(), &["init", "--quiet", "--bare"]));
     let mut command = clone.git.command(empty.path());
     let stderr = fails(feed(command.args(["index-pack", "--stdin"]), &pack));
