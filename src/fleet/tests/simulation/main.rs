@@ -104,7 +104,7 @@ fn explain(seed: u64) -> String {
 }
 
 /// Runs the scenarios, lists the seeds that fail, and explains the first.
-fn explore(seeds: Range<u64>, threads: usize) -> Coverage {
+fn explore(seeds: Range<u64>) -> Coverage {
     /// The run ends after this many failures.
     const MAX_FAILURES: usize = 20;
     let (next, failed) = (AtomicU64::new(seeds.start), Mutex::new(Vec::new()));
@@ -124,6 +124,7 @@ fn explore(seeds: Range<u64>, threads: usize) -> Coverage {
             all = sum(all.into_iter().chain(oracle.coverage)).into_iter().collect();
         }
     };
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let coverage = std::thread::scope(|scope| {
         let workers: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
         sum(workers.into_iter().flat_map(|worker| worker.join().unwrap()))
@@ -140,8 +141,8 @@ fn sum(counts: impl Iterator<Item = (&'static str, u64)>) -> Coverage {
     coverage
 }
 
-fn explore_and_check_coverage(first: u64, count: u64, threads: usize) {
-    let coverage = explore(first..first + count, threads);
+fn explore_and_check_coverage(first: u64, count: u64) {
+    let coverage = explore(first..first + count);
     println!("{count} scenarios from seed {first}: {coverage:#?}");
     for situation in SITUATIONS {
         assert!(
@@ -158,15 +159,15 @@ fn number_from(variable: &str) -> Option<u64> {
 #[test]
 fn rules_hold_with_fixed_seeds() {
     match number_from("ECCONFIGD_SIMULATION_SEED") {
-        Some(seed) => _ = explore(seed..seed + 1, 1),
-        None => explore_and_check_coverage(0, 1000, 1),
+        Some(seed) => _ = explore(seed..seed + 1),
+        None => explore_and_check_coverage(0, 1000),
     }
 }
 
 /// After a restore, an unhealthy node has no release to revert to and installs the candidate without a health check.
 #[test]
 fn node_that_was_unhealthy_before_a_retreat_does_not_fail_its_wave() {
-    explore(1_075_071..1_075_072, 1);
+    explore(1_075_071..1_075_072);
 }
 
 #[test]
@@ -174,10 +175,5 @@ fn node_that_was_unhealthy_before_a_retreat_does_not_fail_its_wave() {
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
     let count = count.unwrap_or(if cfg!(debug_assertions) { 600 } else { 100_000 });
-    let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    explore_and_check_coverage(
-        number_from("ECCONFIGD_TEST_SEED").unwrap_or(0) << 20,
-        count,
-        threads,
-    );
+    explore_and_check_coverage(number_from("ECCONFIGD_TEST_SEED").unwrap_or(0) << 20, count);
 }
