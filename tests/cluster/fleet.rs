@@ -121,12 +121,7 @@ impl Drop for Node {
 #[test]
 fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
     let mut machines = Machines::cluster(3);
-    succeeds(machines.push(
-        0,
-        "global",
-        "ecconfigd.conf",
-        "validation { errors = off warnings = off }\nnodes { confirm = 2 }\n",
-    ));
+    succeeds(machines.push(0, "global", "ecconfigd.conf", "nodes { confirm = 2 }\n"));
     let push = |machines: &Machines, member: usize, content: &str| {
         succeeds(machines.push(member, "default", "a.conf", content));
     };

@@ -29,9 +29,7 @@ impl Site {
     /// The mail server has this many seconds to become healthy.
     fn new(seconds: u8) -> Self {
         let server = Server::start();
-        let settings = format!(
-            "validation {{ errors = off warnings = off }}\nnodes {{ confirm = {seconds} }}\n"
-        );
+        let settings = format!("nodes {{ confirm = {seconds} }}\n");
         server.git().clone_of("global").push_file("ecconfigd.conf", settings);
         let clone = server.git().clone_of("default");
         clone.push_file("default/a.conf", "first\n");

@@ -37,7 +37,7 @@ impl Site {
     fn new() -> Self {
         let server = Server::start();
         let [default, global] = ["default", "global"].map(|name| server.git().clone_of(name));
-        let settings = "validation { errors = off warnings = off }\nnodes { confirm = 1 }\n";
+        let settings = "nodes { confirm = 1 }\n";
         global.push_file("ecconfigd.conf", settings);
         default.push_file("a.conf", "# good\n");
         let node = Machine::named(&server, "mta1");

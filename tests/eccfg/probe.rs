@@ -24,7 +24,6 @@ impl Site {
         let server = Server::start();
         let clone = server.git().clone_of("default");
         clone.push_file("a.conf", "250 550");
-        let settings = format!("validation {{ errors = off warnings = off }}\n{settings}");
         server.git().clone_of("global").push_file("ecconfigd.conf", settings);
         let node = Machine::named(&server, "mta1");
         let (listener, loaded) = (TcpListener::bind("127.0.0.1:0").unwrap(), node.etc("loaded"));

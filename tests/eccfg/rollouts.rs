@@ -23,7 +23,7 @@ impl Site {
     fn with_settings(rollout: &str) -> Self {
         let server = Server::start();
         let settings = format!(
-            "validation {{ errors = off warnings = off }}\nnodes {{ confirm = 1 }}\n\
+            "nodes {{ confirm = 1 }}\n\
              group \"canary\" {{ nodes = ( \"mta1\" ) }}\n\
              {rollout}\n"
         );
