@@ -79,6 +79,9 @@ check_code 7 "a node opens no port, even after a reboot" at mta1 responds
 check_output 'Committed revision 5' "the old password commits the next revision" new_commit manager third
 check_within 30 "the nodes receive that revision" has mta1 third
 check_code 64 "an undo that would lose a revision is rejected" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
+check "a server starts on a node" at mta1 in_host systemctl start ecconfigd
+check_within 20 "that server responds" at mta1 responds
+at mta1 in_host install -o ecuser -m 600 /dev/null /var/ecconfigd/logins
 section "Undo the migration"
 check_same "$WORK/programs" "the original's programs are restored" programs
 check_output 'revision 5' "the original has the new revision" at mta1 old_svn update "$conf"
@@ -99,6 +102,8 @@ check_output 'has moved' "the old server rejects commits" at mta2 old_svn mkdir 
 
 section "Switch over"
 check_within 30 "after the second takeover nodes follow again" has mta1 fourth
+check "a server starts on that node again" at mta1 in_host systemctl start ecconfigd
+at mta1 in_host systemctl stop ecconfigd.socket ecconfigd
 section "Finish the migration"
 check_code 64 "a finished takeover cannot be undone" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
 check "the package can be upgraded" at manager dpkg_install "$(package_of_version 99.0)"
