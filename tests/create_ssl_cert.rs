@@ -4,13 +4,15 @@ use std::collections::HashSet;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpListener;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
+use ecconfigd_base::skip::skip_test;
 use ecconfigd_tls::{Pair, ServerTls};
 use nix::unistd::{User, geteuid};
 use rustls::ServerConnection;
@@ -18,6 +20,7 @@ use tempfile::TempDir;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_create_ssl_cert");
 const HOST: &str = "mgr.example.com";
+const UNUSED_USER: u32 = 64872;
 
 /// A PREFIX that is deleted after the test.
 struct Prefix(TempDir);
@@ -78,6 +81,17 @@ fn run(prefix: &Path, user: &str, options: &[&str]) -> Output {
         .args(options)
         .output()
         .unwrap()
+}
+
+/// Like [`run`], but root runs the program as [`UNUSED_USER`].
+fn run_unprivileged(prefix: &Path, user: &str) -> Output {
+    // Run it through a descriptor, because that user may not have access to the build directory.
+    let mut command = Command::new("/proc/self/fd/0");
+    command.stdin(fs::File::open(BINARY).unwrap());
+    if geteuid().is_root() {
+        command.uid(UNUSED_USER).gid(UNUSED_USER);
+    }
+    command.args(["ecconfigd", HOST]).arg(prefix).arg(user).output().unwrap()
 }
 
 fn mode(path: &Path) -> u32 {
@@ -262,31 +276,34 @@ fn only_root_can_create_files_for_another_user() {
     fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let prefix = parent.path().join("apache");
     let account = User::from_name("nobody").unwrap().unwrap();
-    let output = run(&prefix, &account.name, &[]);
-    if geteuid().is_root() {
-        succeeded(&output);
-        for name in ["", "server.key", "server.crt"] {
-            let metadata = fs::metadata(prefix.join(name)).unwrap();
-            let owner = (metadata.uid(), metadata.gid());
-            assert_eq!(owner, (account.uid.as_raw(), account.gid.as_raw()), "{name}");
-        }
-    } else {
-        failed(&output, 77);
-        assert!(!prefix.exists());
+    failed(&run_unprivileged(&prefix, &account.name), 77);
+    assert!(!prefix.exists());
+
+    if !geteuid().is_root() {
+        return skip_test("the second half needs root");
+    }
+    succeeded(&run(&prefix, &account.name, &[]));
+    for name in ["", "server.key", "server.crt"] {
+        let metadata = fs::metadata(prefix.join(name)).unwrap();
+        let owner = (metadata.uid(), metadata.gid());
+        assert_eq!(owner, (account.uid.as_raw(), account.gid.as_raw()), "{name}");
     }
 }
 
 #[test]
 fn missing_user_is_an_error_only_for_root() {
     let prefix = Prefix::new();
-    let output = run(prefix.path(), "no-such-account", &[]);
     if geteuid().is_root() {
+        let output = run(prefix.path(), "no-such-account", &[]);
         assert!(failed(&output, 67).contains("no-such-account"));
         assert!(!prefix.key().exists());
+        chown(prefix.path(), Some(UNUSED_USER), Some(UNUSED_USER)).unwrap();
     } else {
-        assert!(succeeded(&output).contains("no-such-account"));
-        prefix.pair();
+        skip_test("the first half needs root");
     }
+    let output = run_unprivileged(prefix.path(), "no-such-account");
+    assert!(succeeded(&output).contains("no-such-account"));
+    prefix.pair();
 }
 
 #[test]

@@ -115,7 +115,12 @@ fn thread_limit_causes_an_error_instead_of_a_panic() {
     const UNUSED_USER: &str = "64871";
     let dir = scratch_dir();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o777)).unwrap();
-    let limits = if geteuid().is_root() { 1..=10 } else { 1..=1 };
+    let limits = if geteuid().is_root() {
+        1..=10
+    } else {
+        skip_test("higher limits need root, to become a user without other processes");
+        1..=1
+    };
     for limit in limits {
         let mut command = Command::new("timeout");
         command.arg("60");

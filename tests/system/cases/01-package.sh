@@ -170,8 +170,4 @@ conffiles() {
 check_equal $'/etc/cron.d/msys-ecelerity\n/etc/init.d/ecconfigd' "$(conffiles)" \
     "the files in /etc are conffiles"
 
-if command -v lintian >/dev/null; then
-    check "lintian finds no errors" lintian --allow-root --fail-on error "$(package)"
-else
-    echo "       skipped: lintian is not installed"
-fi
+check "lintian finds no errors" lintian --allow-root --fail-on error "$(package)"

@@ -4,15 +4,13 @@ install_dependencies() {
     local missing=() need
     for need in systemd-nspawn:systemd-container debootstrap:debootstrap shellcheck:shellcheck \
         dash:dash ip:iproute2 curl:curl git:git python3:python3 openssl:openssl rpm:rpm \
-        readelf:binutils setpriv:util-linux flock:util-linux svnadmin:subversion; do
+        readelf:binutils setpriv:util-linux flock:util-linux svnadmin:subversion lintian:lintian; do
         command -v "${need%:*}" >/dev/null || missing+=("${need#*:}")
     done
     if ((${#missing[@]})); then
         apt-get update -qq
         install_quietly "${missing[@]}"
     fi
-    # Some Debian derivatives do not have lintian, and its check is optional.
-    command -v lintian >/dev/null || install_quietly lintian || true
 }
 
 install_quietly() { # PACKAGE…
