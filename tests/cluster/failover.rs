@@ -148,7 +148,6 @@ fn eccfg_trust_revokes_the_key_that_it_replaces() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
 fn login_works_on_the_other_members() {
     let mut machines = Machines::cluster(3);
     let (home, first) = (scratch_dir(), machines.all[0].running());

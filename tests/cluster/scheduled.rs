@@ -11,7 +11,6 @@ use crate::machines::Machines;
 const CHANGES: i64 = 4;
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
 fn each_change_is_deployed_once_although_the_leader_is_killed() {
     let mut machines = Machines::cluster(3);
     let (leader, follower) = (machines.leader(), machines.follower());

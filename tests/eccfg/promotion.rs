@@ -133,7 +133,6 @@ fn secrets_are_encrypted_for_the_target_by_those_who_may_show_them() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
 fn conflicting_secret_can_be_taken_by_hand() {
     let server = Server::start();
     let (staging, live) = site(&server);
@@ -149,7 +148,6 @@ fn conflicting_secret_can_be_taken_by_hand() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
 fn promotion_is_previewed_validated_and_approved_like_any_commit() {
     let server = Server::start();
     let (staging, live) = site(&server);

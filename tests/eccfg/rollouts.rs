@@ -277,7 +277,7 @@ fn change_waits_for_the_maintenance_window() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
+#[ignore = "slow: run by .ci/run"]
 fn leader_starts_the_rollout_when_the_window_opens() {
     let opens = (unix_now() + 80) / 60 * 60;
     let site = Site::with_settings(&window_at(opens, "Asia/Kolkata"));

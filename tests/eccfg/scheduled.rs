@@ -169,7 +169,6 @@ fn pending_change_neither_vanishes_nor_returns_silently() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
 fn signed_change_waits_for_its_time_and_needs_its_approvals_by_then() {
     let directory = scratch_dir();
     let (key, public) = crate::signatures::key(directory.path(), "key", "ed25519");

@@ -101,7 +101,6 @@ fn edits_in_the_outgoing_directory_are_carried_over() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
 fn pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
     let (_server, clone, machine) = site("default");
     for (verdict, code) in [("unchecked", 0), ("broken", 9)] {

@@ -31,7 +31,6 @@ fn interrupted_live_check_is_reverted_without_a_server() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
 fn pull_killed_at_any_step_of_a_live_check_stays_consistent() {
     kill_at_each_step(&["global/c.conf", "default/a.conf", "default/b.conf"]);
 }

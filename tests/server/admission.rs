@@ -121,7 +121,7 @@ fn guess(account: &str, number: u32) -> String {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
+#[ignore = "slow: run by .ci/run"]
 fn unauthenticated_heads_use_little_memory() {
     let server = Server::with(Options { level: Some(4), ..Options::real_accounts() });
     let value = "x".repeat(1900);

@@ -23,7 +23,7 @@ fn large_file_is_pushed_and_cloned_with_bounded_memory() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
+#[ignore = "slow: run by .ci/run"]
 fn many_small_files_are_pushed_and_cloned_with_bounded_memory() {
     let server = Server::start();
     let clone = server.git().clone_of("default");

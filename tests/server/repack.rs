@@ -60,7 +60,6 @@ fn repack_reduces_packs_and_keeps_every_object() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
 fn repack_runs_alongside_readers_writers_and_git_repack() {
     let server = Server::start();
     let clone = server.git().clone_of("default");

@@ -29,7 +29,7 @@ fn pitfall_9_building_packs_does_not_block_other_requests() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
+#[ignore = "slow: run by .ci/run"]
 fn pitfall_10_full_queue_returns_503_with_retry_after() {
     let server = Server::start();
     let head = push_large_history(&server);
@@ -89,7 +89,7 @@ fn pitfall_10_item_counts_in_a_fetch_are_limited() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/extended"]
+#[ignore = "slow: run by .ci/run"]
 fn pitfall_10_item_counts_in_a_push_are_limited() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
