@@ -274,6 +274,10 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
         let Some(track) = &mut state.track else { continue };
         let is_affected = |rollout: &mut Rollout| other == name || is_shared && rollout.is_shared;
         let Some(rollout) = track.rollout.take_if(is_affected) else { continue };
+        // A wave that has started in this step never reaches a node.
+        draft.events.retain(|(subcluster, event)| {
+            subcluster != other || !matches!(event, RolloutEvent::Wave { .. })
+        });
         let reason = match other == name {
             true => {
                 track.paused_by = None;

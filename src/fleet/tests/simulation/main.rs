@@ -171,6 +171,13 @@ fn node_that_was_unhealthy_before_a_retreat_does_not_fail_its_wave() {
 }
 
 #[test]
+fn stop_of_global_ends_a_rollout_that_starts_in_the_same_step() {
+    for seed in [357_991_417_125_760, 357_991_417_128_348, 357_991_417_155_808] {
+        explore(seed..seed + 1);
+    }
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");

@@ -336,10 +336,19 @@ impl Oracle {
         self.ledger.subclusters[origin].paused = None;
         for index in SUBCLUSTERS {
             let Some(watch) = &self.ledger.subclusters[index].rollout else { continue };
+            let watched = (watch.candidate, watch.started / SECOND);
+            // A commit in this step replaces the watched rollout before the stop reaches it.
+            let successor = (history.newest(&step.view.heads, index).id(), self.now / SECOND);
             let has_stopped = step.view.state(index).history().iter().any(|record| {
+                let rollout = (record.release.id(), record.started);
                 matches!(record.outcome, RolloutOutcome::Stopped | RolloutOutcome::Aborted)
-                    && (record.release.id(), record.started)
-                        == (watch.candidate, watch.started / SECOND)
+                    && (rollout == watched || !step.pushes.is_empty() && rollout == successor)
+                    && record.ended == self.now / SECOND
+            });
+            // An undo during a freeze has no successor. `check_candidate` rejects one that has the stopped change.
+            let is_superseded = step.view.state(index).history().iter().any(|record| {
+                record.outcome == RolloutOutcome::Superseded
+                    && (record.release.id(), record.started) == watched
                     && record.ended == self.now / SECOND
             });
             let has_same_global = watch.candidate.global == release.global;
@@ -352,7 +361,7 @@ impl Oracle {
             if has_stopped {
                 self.ledger.subclusters[index].rollout = None;
             }
-            self.require(Rule::WholeChanges, has_stopped || !must_stop, || {
+            self.require(Rule::WholeChanges, has_stopped || is_superseded || !must_stop, || {
                 format!("{} continues with a stopped revision of global", REPOSITORIES[index])
             });
         }
