@@ -429,7 +429,7 @@ impl AgentRun {
             return (fallback().unwrap_or(current), AgentOutcome::Deferred(wanted));
         }
         // A trial starts from a usable release, so that its baseline means something and its failure has a way back.
-        if self.is_unproven(wanted) && wanted != current && !self.is_usable(memory, current) {
+        if self.is_unproven(wanted) && !self.is_usable(memory, current) {
             return (fallback().unwrap_or(wanted), AgentOutcome::Current);
         }
         (wanted, AgentOutcome::Current)

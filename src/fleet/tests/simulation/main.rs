@@ -177,6 +177,12 @@ fn stop_of_global_ends_a_rollout_that_starts_in_the_same_step() {
     }
 }
 
+/// The node commits on top of a stopped release before it hears of the stop, and then runs `eccfg pull --now`.
+#[test]
+fn node_that_pulls_its_own_commit_early_leaves_the_stopped_release() {
+    explore(357_991_417_139_817..357_991_417_139_818);
+}
+
 #[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
