@@ -55,7 +55,11 @@ impl GateWatch {
     ) -> Option<&WaveVerdict> {
         let gates = rollout.plan.gates.as_ref().filter(|_| !rollout.is_finished())?;
         let position = Some((rollout.waves.len(), discriminant(&rollout.stage)));
-        let is_due = self.position != position || now.after(self.analyzed) >= ANALYSIS_INTERVAL;
+        // The nodes that a verdict is about may have been removed or held since.
+        let is_wave_empty = wave_members(rollout, nodes).next().is_none();
+        let is_due = self.position != position
+            || is_wave_empty
+            || now.after(self.analyzed) >= ANALYSIS_INTERVAL;
         if is_due && !self.verdict(rollout).is_some_and(has_failed) {
             let verdict = analyze(gates, rollout, nodes, now);
             *self = Self { analyzed: now, position, verdict };

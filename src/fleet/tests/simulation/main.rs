@@ -184,6 +184,11 @@ fn node_that_pulls_its_own_commit_early_leaves_the_stopped_release() {
 }
 
 #[test]
+fn gates_do_not_wait_for_the_traffic_of_a_removed_node() {
+    explore(357_991_417_164_644..357_991_417_164_645);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
