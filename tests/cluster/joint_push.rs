@@ -22,6 +22,15 @@ fn half(clone: &Clone, content: &str) -> Vec<u8> {
     push_body(old, new, "refs/heads/boot", &bundle[pack..])
 }
 
+/// Commits `a.txt` to clones of `default` and `global`, and pushes both in one request.
+pub fn push_both(machines: &Machines, member: usize, clones: &[Clone; 2], contents: [&str; 2]) {
+    let [own, global] = [0, 1].map(|index| half(&clones[index], contents[index]));
+    let body = [encode_joint_head(own.len() as u64), own, global].concat();
+    let curl = machines.curl(member, "/config/default/git-receive-pack");
+    let report = post(curl, JOINT_PUSH_TYPE, body).text();
+    assert_eq!(report.matches("ok refs/heads/boot").count(), 2, "{report}");
+}
+
 #[test]
 fn every_member_serves_both_halves_or_neither() {
     let mut machines = Machines::cluster(3);
@@ -29,13 +38,7 @@ fn every_member_serves_both_halves_or_neither() {
     let other = 3 - leader - follower;
     machines.catch_up(follower);
     let clones = BOTH.map(|name| machines.git(follower).clone_of(name));
-    let push = |contents: [&str; 2]| {
-        let [own, global] = [0, 1].map(|index| half(&clones[index], contents[index]));
-        let body = [encode_joint_head(own.len() as u64), own, global].concat();
-        let curl = machines.curl(follower, "/config/default/git-receive-pack");
-        let report = post(curl, JOINT_PUSH_TYPE, body).text();
-        assert_eq!(report.matches("ok refs/heads/boot").count(), 2, "{report}");
-    };
+    let push = |contents: [&str; 2]| push_both(&machines, follower, &clones, contents);
     // Too large for a log entry.
     let large = |first: u64| -> String {
         let numbers = (first..first + 5000).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15));

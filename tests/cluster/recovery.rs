@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::fixture::{eventually, fails, succeeds, text};
+use crate::joint_push::push_both;
 use crate::machines::{Machines, column};
 
 #[test]
@@ -66,6 +67,8 @@ fn lose_cluster_with_unapplied_entries(machines: &mut Machines) -> usize {
         .collect();
     succeeds(machines.push(leader, "default", "large.txt", &large));
     succeeds(machines.push(leader, "default", "notes.txt", "acknowledged\n"));
+    let clones = ["default", "global"].map(|name| machines.git(leader).clone_of(name));
+    push_both(machines, leader, &clones, ["own\n", "shared\n"]);
     succeeds(machines.push(leader, "global", "last.txt", "last\n"));
     eventually("the survivor has the pack", || inbox_file(&state, "pack").is_some());
     // The survivor has the entries once it reports the same log index as the others.

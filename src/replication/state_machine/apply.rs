@@ -80,9 +80,11 @@ impl StateMachine {
         }
         let result = match abandoned {
             None => CommandResult::Applied(applied),
-            Some(result) if applied.is_empty() => return result,
+            Some(result) if applied.is_empty() => result,
             Some(_) => CommandResult::Failed,
         };
+        // The entry may have been acknowledged, so later ones build on it even if a lost repository never gets it. A
+        // joint commit would otherwise be stale, and with it every later commit to the intact repository.
         *state = next;
         result
     }
