@@ -63,6 +63,11 @@ pub fn name_obstacle(name: &[u8], path: &[u8]) -> Option<&'static str> {
     if matches!(text, "" | "." | "..") || is_reserved(text) {
         return Some("has an empty or reserved name");
     }
+    // With a few files beside it, git takes the directory for a repository (`is_git_directory` in setup.c), and runs
+    // the commands in its `config`.
+    if text == "HEAD" {
+        return Some("has a name that git reserves for repositories");
+    }
     if text.eq_ignore_ascii_case(".gitmodules") {
         return Some("defines submodules, which are not supported");
     }
@@ -97,11 +102,11 @@ mod tests {
     fn every_name_in_a_path_is_validated() {
         let invalid =
             ["", "/etc/x", "../x", "a/../../x", "a//b", "a/", "./a", "a/.git/config", "a\nb/c"];
-        let state = [".eccfg/global/lock", "a/.ECCFG/x", "a/.eccfg. "];
+        let state = [".eccfg/global/lock", "a/.ECCFG/x", "a/.eccfg. ", "default/HEAD"];
         for path in invalid.into_iter().chain(state) {
             assert!(checkout_obstacle("west", path.as_bytes(), None).is_some(), "{path:?}");
         }
-        for path in ["..a", "a/.gitignore", ".eccfg.conf", "eccfg/é b"] {
+        for path in ["..a", "a/.gitignore", ".eccfg.conf", "eccfg/é b", "head/HEADERS"] {
             assert_eq!(checkout_obstacle("west", path.as_bytes(), None), None, "{path:?}");
         }
     }
