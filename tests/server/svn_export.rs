@@ -95,6 +95,9 @@ fn export_with_secrets_is_refused_unless_they_are_decrypted_or_omitted() {
         assert!(!omitted.contains(absent), "{absent}: {omitted}");
     }
 
+    let changed = fails(export(&["--secrets", "decrypt"]));
+    let (_, record) = changed.trim_end().split_once("run `rm ").unwrap();
+    std::fs::remove_file(record.trim_end_matches('`')).unwrap();
     let decrypted = succeeds(export(&["--secrets", "decrypt"]));
     assert!(decrypted.contains("version two"), "{decrypted}");
     assert!(!decrypted.contains("Node-path: boot/default/a.key.age"), "{decrypted}");

@@ -36,7 +36,7 @@ pub(super) fn run(
     }
     let export = prepare(layout, name.as_str(), after, secrets)?;
     if let Some(action) = secrets {
-        ensure_same_action(layout, name, &export, action)?;
+        ensure_same_action(layout, name, action)?;
     }
     report_secrets(layout, name.as_str(), &export, secrets);
     let mut output = BufWriter::new(stdout());
@@ -44,12 +44,11 @@ pub(super) fn run(
     Ok(output.flush().map_err(import::Error::Io)?)
 }
 
-/// Records the action for the secrets of a subcluster, and rejects another one while Subversion has the result. A dump
-/// contains only changes, so it would then silently lack a file, or leave a plaintext behind.
+/// Records the action for the secrets of a subcluster, and rejects any other. A dump contains only changes, so it would
+/// silently lack a file, or leave a plaintext behind. Only the administrator knows which dumps Subversion has loaded.
 fn ensure_same_action(
     layout: &Layout,
     name: &SubclusterName,
-    export: &SvnExport,
     action: SecretsAction,
 ) -> Result<(), Failure> {
     let path = layout.repositories().join(name.as_str()).join(ACTION_FILE);
@@ -62,12 +61,14 @@ fn ensure_same_action(
         .map_err(|error| Failure::system(format!("cannot read {}: {error}", path.display())))?;
     match recorded {
         Some(earlier) if earlier == word => Ok(()),
-        Some(earlier) if export.continues_secrets() => Err(Failure::usage(format!(
+        Some(earlier) => Err(Failure::usage(format!(
             "cannot export subcluster {name} with `--secrets {word}`\n  \
-             the revisions that Subversion has were exported with `--secrets {earlier}`\n\
-             hint: to continue, add `--secrets {earlier}` instead"
+             earlier revisions were exported with `--secrets {earlier}`\n\
+             hint: to continue, add `--secrets {earlier}` instead\n\
+             hint: if Subversion has loaded none of those dumps, run `rm {}`",
+            path.display()
         ))),
-        _ => files::replace_private(&path, word)
+        None => files::replace_private(&path, word)
             .map_err(|error| Failure::cannot_write(&path, &error)),
     }
 }

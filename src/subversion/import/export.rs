@@ -32,8 +32,6 @@ pub struct SvnExport {
     after: u64,
     /// The secrets that the exported revisions have and that the dump lacks.
     omitted: BTreeSet<String>,
-    /// Whether revision `after` has secrets.
-    continues_secrets: bool,
 }
 
 struct ExportedRevision {
@@ -74,12 +72,10 @@ impl SvnExport {
         let mut filter = SecretFilter::new(&repository, secrets);
         let mut revisions: Vec<ExportedRevision> = Vec::new();
         let mut omitted = BTreeSet::new();
-        let mut continues_secrets = false;
         for (number, commit) in (first + 1..).zip(commits) {
             let previous = revisions.last().map(|previous| previous.tree).or(imported_tree);
             let tree = tree_of(commit)?;
             let filtered = filter.apply(tree, previous)?;
-            continues_secrets |= number == after && filtered.tree != tree;
             revisions.push(ExportedRevision { number, commit, tree: filtered.tree });
             let is_relevant = match secrets {
                 // How to remove a secret from Subversion depends on how it got there.
@@ -95,15 +91,7 @@ impl SvnExport {
         match secrets {
             SecretHandling::Refuse if !omitted.is_empty() => Err(Error::HasSecrets(omitted)),
             SecretHandling::Decrypt(_) if !omitted.is_empty() => Err(Error::Undecryptable(omitted)),
-            _ => Ok(Self {
-                repository,
-                tag,
-                imported_tree,
-                revisions,
-                after,
-                omitted,
-                continues_secrets,
-            }),
+            _ => Ok(Self { repository, tag, imported_tree, revisions, after, omitted }),
         }
     }
 
@@ -115,12 +103,6 @@ impl SvnExport {
     /// The paths of the secrets that [`SecretHandling::Omit`] leaves out.
     pub fn omitted_secrets(&self) -> &BTreeSet<String> {
         &self.omitted
-    }
-
-    /// Whether an earlier export has decrypted or omitted secrets that this one builds on. The dump is then correct
-    /// only with the same [`SecretHandling`].
-    pub fn continues_secrets(&self) -> bool {
-        self.continues_secrets
     }
 
     /// Writes the dump.
