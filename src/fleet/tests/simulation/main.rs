@@ -172,7 +172,8 @@ fn node_that_was_unhealthy_before_a_retreat_does_not_fail_its_wave() {
 
 #[test]
 fn stop_of_global_ends_a_rollout_that_starts_in_the_same_step() {
-    for seed in [357_991_417_125_760, 357_991_417_128_348, 357_991_417_155_808] {
+    for seed in [357_991_417_125_760, 357_991_417_128_348, 357_991_417_155_808, 356_768_342_421_520]
+    {
         explore(seed..seed + 1);
     }
 }
@@ -186,6 +187,11 @@ fn node_that_pulls_its_own_commit_early_leaves_the_stopped_release() {
 #[test]
 fn gates_do_not_wait_for_the_traffic_of_a_removed_node() {
     explore(357_991_417_164_644..357_991_417_164_645);
+}
+
+#[test]
+fn node_whose_only_report_is_cut_off_is_unknown_to_a_new_leader() {
+    explore(356_768_342_416_848..356_768_342_416_849);
 }
 
 #[test]

@@ -101,10 +101,13 @@ impl World {
                     self.servers.sites[site].cut_off.as_ref().map_or(0, |(_, until)| *until);
                 self.servers.sites[site].cut_off = Some((view, until.max(before)));
                 self.schedule(until, WorldEvent::Reconnect(site));
-                for Host { node, .. } in
-                    self.hosts.iter().flatten().filter(|host| host.node.spec.site == site)
-                {
-                    self.oracle.on_trouble(node.index, until);
+                for Host { node, .. } in self.hosts.iter().flatten() {
+                    // A node that has just moved away is still known only there.
+                    let is_known_at =
+                        |site: usize| self.servers.sites[site].reports.contains_key(&node.index);
+                    if node.spec.site == site || is_known_at(site) && !is_known_at(node.spec.site) {
+                        self.oracle.on_trouble(node.index, until);
+                    }
                 }
             }
             Step::FailWrites(seconds) => self.writes_fail_until = self.fault_end(seconds),

@@ -337,12 +337,12 @@ impl Oracle {
         for index in SUBCLUSTERS {
             let Some(watch) = &self.ledger.subclusters[index].rollout else { continue };
             let watched = (watch.candidate, watch.started / SECOND);
-            // A commit in this step replaces the watched rollout before the stop reaches it.
+            // A commit or an opening window may replace the watched rollout in this step, before the stop reaches it.
             let successor = (history.newest(&step.view.heads, index).id(), self.now / SECOND);
             let has_stopped = step.view.state(index).history().iter().any(|record| {
                 let rollout = (record.release.id(), record.started);
                 matches!(record.outcome, RolloutOutcome::Stopped | RolloutOutcome::Aborted)
-                    && (rollout == watched || !step.pushes.is_empty() && rollout == successor)
+                    && (rollout == watched || rollout == successor)
                     && record.ended == self.now / SECOND
             });
             // An undo during a freeze has no successor. `check_candidate` rejects one that has the stopped change.
