@@ -69,6 +69,10 @@ impl NodeFiles for Files {
                 || release.global.revision > other.global.revision
         })
     }
+
+    fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
+        release == other
+    }
 }
 
 impl Node {

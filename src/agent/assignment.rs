@@ -3,7 +3,9 @@
 use ecconfigd_api::{Assignment, AssignmentKind, Release, ReleaseId};
 use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_fleet::agent::{AgentMemory, NodeFiles};
-use ecconfigd_worktree::{WorkingCopy, revisions};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_settings::SETTINGS_NAME;
+use ecconfigd_worktree::{Checkout, WorkingCopy, revisions};
 use git2::Oid;
 
 use super::heads::head_release;
@@ -122,4 +124,22 @@ impl NodeFiles for CheckedOutFiles<'_> {
                     && repository.graph_descendant_of(commit.into(), other.into()).unwrap_or(false)
             })
     }
+
+    fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
+        let pairs = [(release.own, other.own), (release.global, other.global)];
+        self.0.checkouts.iter().zip(pairs).all(|(checkout, (commit, other))| {
+            differs_only_in_settings(checkout, commit.into(), other.into()).unwrap_or(false)
+        })
+    }
+}
+
+fn differs_only_in_settings(checkout: &Checkout, old: Oid, new: Oid) -> Result<bool, git2::Error> {
+    let repository = &checkout.repository;
+    let old = repository.find_commit(old)?.tree()?;
+    let new = repository.find_commit(new)?.tree()?;
+    let diff = repository.diff_tree_to_tree(Some(&old), Some(&new), None)?;
+    Ok(diff.deltas().all(|delta| {
+        checkout.subcluster == GLOBAL
+            && delta.new_file().path_bytes() == Some(SETTINGS_NAME.as_bytes())
+    }))
 }

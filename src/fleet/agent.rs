@@ -75,6 +75,10 @@ pub trait NodeFiles {
     /// Whether `release` has a commit that is a proper descendant of the corresponding commit of `other`. False for
     /// commits that the node does not have.
     fn is_newer(&self, release: ReleaseId, other: ReleaseId) -> bool;
+
+    /// Whether two releases have the same files, apart from the settings in `global`. False for commits that the node
+    /// does not have.
+    fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool;
 }
 
 /// How an update was requested.
@@ -490,8 +494,13 @@ impl AgentRun {
         let is_torn = || files.is_newer(self.assignment.release.id(), files.current());
         match outcome {
             AgentOutcome::Current => self.assignment.kind != AssignmentKind::Newest,
-            // The node is only counted if it is ahead by a change to the settings, which only the servers can tell.
-            AgentOutcome::Ahead => is_in_wave && self.assignment.newest.is_none() && !is_torn(),
+            // A node that is ahead only by a change to the settings counts. Any other change waits for its own rollout.
+            AgentOutcome::Ahead => {
+                is_in_wave
+                    && self.assignment.newest.is_none()
+                    && !is_torn()
+                    && files.has_same_files(files.current(), self.assignment.release.id())
+            }
             _ => false,
         }
     }

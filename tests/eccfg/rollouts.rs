@@ -420,3 +420,21 @@ fn an_error_in_the_settings_does_not_end_a_freeze() {
     site.pull_all();
     assert_eq!(site.files(), ["first"; 3]);
 }
+
+#[test]
+fn canary_that_commits_the_settings_still_passes_its_wave() {
+    let site = Site::new("bake = 1");
+    site.clone.push_file("a.conf", "second\n");
+    eventually("the canary has the release", || {
+        site.pull(0);
+        site.files()[0] == "second"
+    });
+    let canary = &site.nodes[0];
+    let settings = canary.read("global/ecconfigd.conf");
+    canary.write("global/ecconfigd.conf", format!("{settings}# reviewed\n"));
+    succeeds(canary.run("commit -m Review"));
+    eventually("all nodes have the release", || {
+        site.pull_all();
+        site.files() == ["second"; 3]
+    });
+}

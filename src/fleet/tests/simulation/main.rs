@@ -194,6 +194,12 @@ fn node_whose_only_report_is_cut_off_is_unknown_to_a_new_leader() {
     explore(356_768_342_416_848..356_768_342_416_849);
 }
 
+/// During a freeze, the canary commits the subcluster's half of a joint change again.
+#[test]
+fn node_does_not_load_its_own_commit_in_the_wave_of_another_release() {
+    explore(356_768_342_405_207..356_768_342_405_208);
+}
+
 #[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {

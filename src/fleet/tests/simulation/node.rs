@@ -83,6 +83,10 @@ impl NodeFiles for Files<'_> {
     fn is_newer(&self, release: ReleaseId, other: ReleaseId) -> bool {
         self.1.is_newer(release, other)
     }
+
+    fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
+        self.1.files(release) == self.1.files(other)
+    }
 }
 
 impl Node {
