@@ -201,6 +201,16 @@ fn node_does_not_load_its_own_commit_in_the_wave_of_another_release() {
 }
 
 #[test]
+fn half_that_is_committed_again_is_a_change_of_its_own() {
+    explore(288_663_933_050_320..288_663_933_050_321);
+}
+
+#[test]
+fn report_after_the_bake_time_counts_although_the_node_is_then_cut_off() {
+    explore(288_663_933_091_235..288_663_933_091_236);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");

@@ -482,6 +482,9 @@ impl Oracle {
     /// Whether a release has the change that a commit made to one repository, and predates it in the other.
     fn is_torn(&self, history: &CommitGraph, node: &Node, release: ReleaseId) -> bool {
         let parts = [(node.spec.subcluster, release.own), (GLOBAL, release.global)];
+        let assigned = self.nodes[node.index].assigned.as_ref();
+        let follows_newest =
+            assigned.is_some_and(|(assignment, _)| assignment.kind == AssignmentKind::Newest);
         self.joint.iter().filter(|(subcluster, _)| *subcluster == node.spec.subcluster).any(
             |(_, push)| {
                 let has_commit =
@@ -493,7 +496,13 @@ impl Oracle {
                             .any(|(old, _)| history.tree(old) & change != 0)
                     };
                     let change = history.tree(push.after[part]) & !history.tree(push.before[part]);
-                    history.tree(commit) & change != 0 && !is_old(change)
+                    // Without rollouts a node may run its own commit, even one that repeats a half that was undone.
+                    let is_repeated = follows_newest
+                        && history.log(commit).any(|(later, _)| {
+                            history.tree(later) & change == 0
+                                && history.contains(later, push.after[part])
+                        });
+                    history.tree(commit) & change != 0 && !is_old(change) && !is_repeated
                 });
                 has_change[0] && !has_commit[1] || has_change[1] && !has_commit[0]
             },

@@ -252,7 +252,11 @@ impl Oracle {
         let Some(watch) = &self.ledger.subclusters[index].rollout else { return };
         let files = history.files(watch.candidate);
         let confirmed_at = |node: usize| {
-            self.nodes[node].confirmed.filter(|(loaded, _)| *loaded == files).map(|(_, time)| time)
+            let record = &self.nodes[node];
+            // A node that is cut off may have reverted since the report that the leader has.
+            let reported = record.known.and_then(|truth| truth.confirmed);
+            let mut confirmations = record.confirmed.into_iter().chain(reported);
+            confirmations.find(|(loaded, _)| *loaded == files).map(|(_, time)| time)
         };
         // A node that times out may load the candidate after the bake time has started.
         let last_load = watch
