@@ -78,6 +78,12 @@ fn eccfg_and_git_report_the_same_untracked_files() {
 fn pattern(random: &mut Random) -> String {
     let pieces = 1 + number(random, 4);
     let text: String = (0..pieces).map(|_| one_of(random, &PIECES)).collect();
+    // git 2.47 strips a literal prefix before it matches, and so takes the `**` of `a**/b` for a leading one. By
+    // gitignore(5), and for eccfg, those are ordinary asterisks.
+    let (prefix, rest) = text.split_at(text.find(['*', '?', '[', '\\']).unwrap_or(0));
+    if rest.starts_with("**") && !prefix.is_empty() && !prefix.ends_with('/') {
+        return pattern(random);
+    }
     let exception = if number(random, 3) == 0 { "!" } else { "" };
     exception.to_owned() + &text
 }
