@@ -135,8 +135,8 @@ fn secret_is_not_added_twice_after_its_first_key_is_destroyed() {
 #[test]
 #[ignore = "needs Subversion"]
 fn old_nodes_keep_a_file_that_has_become_a_secret() {
-    let server = server_with_secrets();
     for (action, expected) in [("decrypt", "version two\nother key\n"), ("omit", "version one\n")] {
+        let server = server_with_secrets();
         let svn = Svn::new("default", "true");
         let keys = svn.run(&format!(
             "rm -r $REPO; svnadmin create $REPO
