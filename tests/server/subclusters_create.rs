@@ -126,7 +126,7 @@ fn creation_is_logged_with_account_and_client() {
     let server = Server::with(Options { level: Some(5), ..Options::default() });
     create(&server, "west");
     let log = server.log();
-    let line = log.lines().find(|line| line.contains("created")).unwrap();
+    let line = log.lines().find(|line| line.contains("created subcluster")).unwrap();
     for part in [
         "admin created subcluster west from the templates (client 127.0.0.1)",
         "account=\"admin\"",
