@@ -214,6 +214,6 @@ fn report_after_the_bake_time_counts_although_the_node_is_then_cut_off() {
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
-    let count = count.unwrap_or(if cfg!(debug_assertions) { 600 } else { 100_000 });
+    let count = count.unwrap_or(if cfg!(debug_assertions) { 2000 } else { 100_000 });
     explore_and_check_coverage(number_from("ECCONFIGD_TEST_SEED").unwrap_or(0) << 20, count);
 }
