@@ -21,7 +21,9 @@ declare -A groups=() commands=()
 trap 'kill -TERM -- "${groups[@]/#/-}" 2>/dev/null; exit 130' INT TERM HUP
 
 # Programs that CI installs for itself.
-tools=${XDG_CACHE_HOME:-$HOME/.cache}/ecconfigd-ci
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/ecconfigd-ci
+# Nothing else may be in this directory, or micromamba refuses to create it.
+tools=$cache/tools
 export PATH=$PATH:$tools/bin:/usr/sbin:/sbin
 
 is_selected() { # NAME
