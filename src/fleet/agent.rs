@@ -12,8 +12,8 @@ use ecconfigd_api::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Maximum number of failed releases that a node remembers.
-const MAX_FAILURES: usize = 8;
+/// Maximum number of failed releases that a node remembers. Every commit on top of a bad change adds one.
+const MAX_FAILURES: usize = 100;
 /// [`FailedRelease::attempt`] of a stable release. `eccfg rollout retry` is about a candidate, and does not retry it.
 const EVERY_ATTEMPT: u32 = u32::MAX;
 

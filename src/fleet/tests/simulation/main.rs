@@ -211,6 +211,11 @@ fn report_after_the_bake_time_counts_although_the_node_is_then_cut_off() {
 }
 
 #[test]
+fn node_remembers_a_failure_after_many_later_ones() {
+    explore(43_219_377_203_896..43_219_377_203_897);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
