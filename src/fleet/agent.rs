@@ -399,7 +399,7 @@ impl AgentRun {
         }
     }
 
-    /// Whether the change to `target` takes the mail server away from files that it must not keep running.
+    /// Whether the change to `target` leaves files to which a failed trial must not return.
     fn is_retreat(
         &self,
         memory: &AgentMemory,
@@ -407,11 +407,13 @@ impl AgentRun {
         target: ReleaseId,
         outcome: AgentOutcome,
     ) -> bool {
+        // A trial of the installed release could rule out the node's only fallback.
+        let returns_to_installed = memory.installed == Some(target);
         let leaves_unchecked =
             memory.reload_pending && memory.installed != Some(current) && target != current;
         let ends_trial = self.must_reload(memory)
             && matches!(outcome, AgentOutcome::Failed(_) | AgentOutcome::Deferred(_));
-        !self.is_usable(memory, current) || leaves_unchecked || ends_trial
+        !self.is_usable(memory, current) || returns_to_installed || leaves_unchecked || ends_trial
     }
 
     /// The release that should be checked out next, and the outcome if it already is.

@@ -215,6 +215,12 @@ fn node_remembers_a_failure_after_many_later_ones() {
     explore(43_219_377_203_896..43_219_377_203_897);
 }
 
+/// The files are from `eccfg pull --now`, and the node is returning to the release that its mail server runs.
+#[test]
+fn crash_does_not_load_stopped_files() {
+    explore(43_219_377_228_055..43_219_377_228_056);
+}
+
 #[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
