@@ -355,8 +355,17 @@ impl AgentRun {
         }
 
         let (target, outcome) = self.target(memory, files);
-        let must_adopt =
-            !is_installed && is_usable && (must_reload || self.must_load(files, outcome));
+        // Without a fallback the checked-out files stay, but they may be a stopped release.
+        let lacks_fallback = match outcome {
+            AgentOutcome::Failed(wanted) | AgentOutcome::Deferred(wanted) => {
+                self.fallback(memory, current, wanted).is_none()
+            }
+            _ => false,
+        };
+        let must_adopt = !is_installed
+            && is_usable
+            && !lacks_fallback
+            && (must_reload || self.must_load(files, outcome));
         let is_changing = (target != current || must_adopt) && self.blocked != Some(target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
         if is_changing && self.is_retreat(memory, current, target, outcome) {
@@ -659,5 +668,78 @@ impl AgentMemory {
         };
         self.past_failures.extend(self.failures.extract_if(.., is_resolved));
         self.past_failures.drain(..self.past_failures.len().saturating_sub(MAX_FAILURES));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ecconfigd_api::{NumberedCommit, Release};
+    use ecconfigd_git::protocol::Id;
+
+    use super::*;
+
+    /// A working copy with a linear history.
+    struct CheckedOut(ReleaseId);
+
+    impl NodeFiles for CheckedOut {
+        fn current(&self) -> ReleaseId {
+            self.0
+        }
+
+        fn is_newer(&self, release: ReleaseId, other: ReleaseId) -> bool {
+            release.own > other.own
+        }
+
+        fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
+            release == other
+        }
+    }
+
+    fn release(revision: u8) -> Release {
+        let commit = Id::from_bytes([revision; 20]);
+        let numbered = NumberedCommit { commit, revision: revision.into() };
+        Release { own: numbered, global: numbered }
+    }
+
+    #[test]
+    fn node_without_a_fallback_does_not_load_stopped_files() {
+        let stable = release(1);
+        let files = CheckedOut(release(2).id());
+        let assignment = Assignment {
+            epoch: 0,
+            generation: 1,
+            release: stable,
+            kind: AssignmentKind::Released,
+            stable,
+            reverted_at: 0,
+            attempt: 0,
+            traffic_interval: None,
+            newest: None,
+            settings: None,
+        };
+        let mut memory = AgentMemory {
+            installed: Some(stable.id()),
+            last_stable: Some(stable.id()),
+            has_unproven_files: true,
+            reload_pending: true,
+            ..AgentMemory::default()
+        };
+        let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
+        let mut run =
+            AgentRun::start(&mut memory, &files, ("default", assignment), request).unwrap();
+
+        // A local edit is valid only with the stopped files.
+        let revert =
+            AgentAction::Install { release: stable.id(), is_trial: false, may_restart: false };
+        for (action, result) in
+            [(revert, ActionResult::Rejected), (AgentAction::CheckHealth, ActionResult::Succeeded)]
+        {
+            let before = memory.clone();
+            assert_eq!(run.next(&mut memory, &files), action);
+            run.finish((&mut memory, &before), &files, action, result);
+        }
+
+        let failed = AgentOutcome::Failed(stable.id());
+        assert_eq!(run.next(&mut memory, &files), AgentAction::Done(failed));
     }
 }
