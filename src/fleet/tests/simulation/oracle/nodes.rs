@@ -62,6 +62,8 @@ pub(super) struct NodeFacts {
     newest_seen: Option<(ReleaseId, u64)>,
     /// The releases that the node was assigned, committed or fetched, and the index of the last view that allowed it.
     granted: Vec<(ReleaseId, u64)>,
+    /// The releases that were checked out after a commit on the node.
+    committed: Vec<ReleaseId>,
     /// Whether the mail server has read its files by itself since the last reload.
     has_booted: bool,
     /// The changes that the agent has restarted the mail server with.
@@ -97,6 +99,7 @@ impl NodeFacts {
             assigned: None,
             newest_seen: None,
             granted: Vec::new(),
+            committed: Vec::new(),
             has_booted: false,
             restarted_with: 0,
             tried: None,
@@ -184,6 +187,7 @@ impl Oracle {
         self.count("commits on nodes");
         self.excuse(node.index);
         self.nodes[node.index].grant(node.current, view.index);
+        self.nodes[node.index].committed.push(node.current);
     }
 
     /// The agent has accepted an assignment.
@@ -485,6 +489,7 @@ impl Oracle {
         let assigned = self.nodes[node.index].assigned.as_ref();
         let follows_newest =
             assigned.is_some_and(|(assignment, _)| assignment.kind == AssignmentKind::Newest);
+        let is_own_commit = self.nodes[node.index].committed.contains(&release);
         self.joint.iter().filter(|(subcluster, _)| *subcluster == node.spec.subcluster).any(
             |(_, push)| {
                 let has_commit =
@@ -498,6 +503,7 @@ impl Oracle {
                     let change = history.tree(push.after[part]) & !history.tree(push.before[part]);
                     // Without rollouts a node may run its own commit, even one that repeats a half that was undone.
                     let is_repeated = follows_newest
+                        && is_own_commit
                         && history.log(commit).any(|(later, _)| {
                             history.tree(later) & change == 0
                                 && history.contains(later, push.after[part])

@@ -345,12 +345,16 @@ impl Oracle {
                     && (rollout == watched || rollout == successor)
                     && record.ended == self.now / SECOND
             });
-            // An undo during a freeze has no successor. `check_candidate` rejects one that has the stopped change.
-            let is_superseded = step.view.state(index).history().iter().any(|record| {
-                record.outcome == RolloutOutcome::Superseded
-                    && (record.release.id(), record.started) == watched
-                    && record.ended == self.now / SECOND
-            });
+            // An undo during a freeze replaces the watched rollout without starting another.
+            let rollout = step.view.state(index).verdicts();
+            let continues =
+                rollout.is_some_and(|(candidate, _)| candidate.id().global == release.global);
+            let is_superseded = !continues
+                && step.view.state(index).history().iter().any(|record| {
+                    record.outcome == RolloutOutcome::Superseded
+                        && (record.release.id(), record.started) == watched
+                        && record.ended == self.now / SECOND
+                });
             let has_same_global = watch.candidate.global == release.global;
             let must_stop = is_shared
                 && has_same_global

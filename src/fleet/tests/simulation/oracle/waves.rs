@@ -254,7 +254,10 @@ impl Oracle {
         let confirmed_at = |node: usize| {
             let record = &self.nodes[node];
             // A node that is cut off may have reverted since the report that the leader has.
-            let reported = record.known.and_then(|truth| truth.confirmed);
+            let reported = record
+                .known
+                .filter(|truth| !truth.is_unhealthy && truth.failure.is_none())
+                .and_then(|truth| truth.confirmed);
             let mut confirmations = record.confirmed.into_iter().chain(reported);
             confirmations.find(|(loaded, _)| *loaded == files).map(|(_, time)| time)
         };
