@@ -37,15 +37,17 @@ const fn bad(effect: Damage) -> Experiment {
 }
 
 /// Each scenario, its number of rollouts, and the percentage that may be stopped. The widest ranges only show a limit.
+///
+/// The closer a rate lies to its bound, the more rollouts its row needs, so that it does not fail by chance.
 const ROWS: [(&str, Experiment, u64, RangeInclusive<f64>); 15] = [
-    ("good", GOOD, 1000, 0.0..=1.0),
+    ("good", GOOD, 4000, 0.0..=1.9),
     ("good, bursts every 10 minutes", Experiment { burst_gap: 600.0, ..GOOD }, 250, 0.0..=100.0),
-    ("good, total outage", Experiment { outage: Some(1.0), ..GOOD }, 250, 0.0..=1.0),
+    ("good, total outage", Experiment { outage: Some(1.0), ..GOOD }, 1000, 0.0..=2.8),
     (
         "good, outage, exposure differs 4-fold",
         Experiment { outage: Some(4.0), ..GOOD },
-        250,
-        0.0..=1.0,
+        1000,
+        0.0..=2.8,
     ),
     (
         "good, outage, exposure differs 20-fold",
@@ -53,20 +55,20 @@ const ROWS: [(&str, Experiment, u64, RangeInclusive<f64>); 15] = [
         250,
         0.0..=100.0,
     ),
-    ("deferrals rise from 2 % to 20 %", DEFERS, 1000, 95.0..=100.0),
+    ("deferrals rise from 2 % to 20 %", DEFERS, 1000, 93.0..=100.0),
     ("the same, 20 s after the reload", Experiment { onset: 20.0, ..DEFERS }, 250, 0.0..=100.0),
     ("deferrals rise from 2 % to 10 %", bad(Damage::Defers(0.08 / 0.98)), 250, 0.0..=100.0),
-    ("half of the mail is rejected", bad(Damage::Rejects(0.5)), 250, 90.0..=100.0),
-    ("a fifth of the mail bounces", bad(Damage::Bounces(0.2)), 250, 90.0..=100.0),
-    ("nothing is received", bad(Damage::StopsReceiving), 250, 90.0..=100.0),
-    ("nothing is delivered", bad(Damage::StopsDelivering), 250, 90.0..=100.0),
+    ("half of the mail is rejected", bad(Damage::Rejects(0.5)), 250, 85.0..=100.0),
+    ("a fifth of the mail bounces", bad(Damage::Bounces(0.2)), 250, 85.0..=100.0),
+    ("nothing is received", bad(Damage::StopsReceiving), 250, 85.0..=100.0),
+    ("nothing is delivered", bad(Damage::StopsDelivering), 250, 85.0..=100.0),
     ("small trial: good", TRIAL, 1000, 0.0..=0.0),
-    ("small trial: good, total outage", Experiment { outage: Some(1.0), ..TRIAL }, 1000, 0.0..=1.0),
+    ("small trial: good, total outage", Experiment { outage: Some(1.0), ..TRIAL }, 1000, 0.0..=1.9),
     (
         "small trial: a quarter is deferred",
         Experiment { effect: Damage::Defers(0.25), ..TRIAL },
         1000,
-        99.0..=100.0,
+        98.1..=100.0,
     ),
 ];
 
@@ -97,6 +99,19 @@ fn number_from(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|value| value.parse().expect(variable))
 }
 
+fn run_on_all_cores(scenario: &Experiment, first_seed: u64, count: u64) -> Vec<SimulatedRollout> {
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        let mut workers = Vec::new();
+        for thread in 0..threads {
+            let seeds = (first_seed..first_seed + count).skip(thread).step_by(threads);
+            let rollouts = seeds.map(|seed| rollout::run(scenario, seed));
+            workers.push(scope.spawn(|| rollouts.collect::<Vec<_>>()));
+        }
+        workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
+    })
+}
+
 #[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended canary`"]
 fn error_rates() {
@@ -109,10 +124,9 @@ fn error_rates() {
     );
     println!("|---|---|---|---|---|---|");
     let mut misses = Vec::new();
-    for (name, scenario, count, allowed) in ROWS {
-        let count = count.min(limit);
-        let outcomes: Vec<_> =
-            (0..count).map(|run| rollout::run(&scenario, (seed << 20) + run)).collect();
+    for (name, scenario, full_count, allowed) in ROWS {
+        let count = full_count.min(limit);
+        let outcomes = run_on_all_cores(&scenario, seed << 20, count);
         let percent = |test: fn(&&SimulatedRollout) -> bool| {
             100.0 * outcomes.iter().filter(test).count() as f64 / count as f64
         };
@@ -127,12 +141,9 @@ fn error_rates() {
             times.get(times.len() / 2).map_or("-".to_owned(), |time| format!("{time:.0} s"));
         println!("| {name} | {count} | {stopped:.1} % | {early:.1} % | {median} | {held:.1} % |");
 
-        // The true rates lie close to the targets, so only a miss by three standard errors shows a regression.
-        let error = |percent: f64| 3.0 * (percent * (100.0 - percent) / count as f64).sqrt();
-        let (low, high) = allowed.into_inner();
-        if count >= 100 && !(low - error(low)..=high + error(high)).contains(&stopped) {
+        if count == full_count && !allowed.contains(&stopped) {
             misses.push(name);
         }
     }
-    assert!(misses.is_empty(), "these rows miss their targets: {misses:?}");
+    assert!(misses.is_empty(), "these rows exceed their bounds: {misses:?}");
 }
