@@ -37,6 +37,8 @@ pub struct AgentMemory {
     /// Whether the checked-out files are left over from a rollout, and were neither stable nor installed. They may be
     /// a stopped release that was fetched for editing.
     pub has_unproven_files: bool,
+    /// Whether a stopped release has been checked out for editing since the last installation.
+    pub has_stopped_files: bool,
     /// Whether the mail server may be running other files than the checked-out ones, and has to reload.
     pub reload_pending: bool,
     /// The result of the last health check.
@@ -272,7 +274,10 @@ impl AgentRun {
             }
             // A crash after the swap must not leave the mail server on the previous files.
             AgentAction::Install { .. } => memory.reload_pending |= self.request.has_mail_server,
-            AgentAction::CheckOut(_) => memory.has_unproven_files = true,
+            AgentAction::CheckOut(_) => {
+                memory.has_unproven_files = true;
+                memory.has_stopped_files = true;
+            }
             AgentAction::Done(outcome) => self.conclude(memory, current, outcome),
             _ => {}
         }
@@ -299,6 +304,7 @@ impl AgentRun {
             }
             AgentAction::CheckOut(release) => {
                 (self.is_editing, self.blocked) = (succeeded, (!succeeded).then_some(release));
+                memory.has_stopped_files = succeeded || before.has_stopped_files;
                 return;
             }
             AgentAction::Done(_) => return,
@@ -311,6 +317,7 @@ impl AgentRun {
                 // A retreat starts without a health check, so the result may be from an earlier run.
                 memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
                 (memory.installed, memory.withdrawn) = (Some(release), None);
+                memory.has_stopped_files = false;
                 // `needs_reload` compares with the previous files, which the mail server may never have loaded.
                 let is_behind = self.request.has_mail_server && before.installed != Some(previous);
                 memory.reload_pending =
@@ -355,16 +362,16 @@ impl AgentRun {
         }
 
         let (target, outcome) = self.target(memory, files);
-        // Without a fallback the checked-out files stay, but they may be a stopped release.
-        let lacks_fallback = match outcome {
+        // Without a fallback the checked-out files stay, even if they are a stopped release.
+        let keeps_stopped_files = match outcome {
             AgentOutcome::Failed(wanted) | AgentOutcome::Deferred(wanted) => {
-                self.fallback(memory, current, wanted).is_none()
+                memory.has_stopped_files && self.fallback(memory, current, wanted).is_none()
             }
             _ => false,
         };
         let must_adopt = !is_installed
             && is_usable
-            && !lacks_fallback
+            && !keeps_stopped_files
             && (must_reload || self.must_load(files, outcome));
         let is_changing = (target != current || must_adopt) && self.blocked != Some(target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
@@ -673,10 +680,13 @@ impl AgentMemory {
 
 #[cfg(test)]
 mod tests {
-    use ecconfigd_api::{NumberedCommit, Release};
+    use ecconfigd_api::{NewestRelease, NumberedCommit, Release};
     use ecconfigd_git::protocol::Id;
 
     use super::*;
+
+    const HEALTHY: (AgentAction, ActionResult) =
+        (AgentAction::CheckHealth, ActionResult::Succeeded);
 
     /// A working copy with a linear history.
     struct CheckedOut(ReleaseId);
@@ -701,11 +711,8 @@ mod tests {
         Release { own: numbered, global: numbered }
     }
 
-    #[test]
-    fn node_without_a_fallback_does_not_load_stopped_files() {
-        let stable = release(1);
-        let files = CheckedOut(release(2).id());
-        let assignment = Assignment {
+    fn assignment_of(stable: Release) -> Assignment {
+        Assignment {
             epoch: 0,
             generation: 1,
             release: stable,
@@ -716,30 +723,56 @@ mod tests {
             traffic_interval: None,
             newest: None,
             settings: None,
-        };
-        let mut memory = AgentMemory {
-            installed: Some(stable.id()),
-            last_stable: Some(stable.id()),
-            has_unproven_files: true,
-            reload_pending: true,
-            ..AgentMemory::default()
-        };
-        let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
-        let mut run =
-            AgentRun::start(&mut memory, &files, ("default", assignment), request).unwrap();
+        }
+    }
 
-        // A local edit is valid only with the stopped files.
+    /// Starts an update, expects these actions and gives them these results. Returns the action that follows.
+    #[track_caller]
+    fn update(
+        memory: &mut AgentMemory,
+        current: Release,
+        assignment: Assignment,
+        steps: &[(AgentAction, ActionResult)],
+    ) -> AgentAction {
+        let files = CheckedOut(current.id());
+        let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
+        let mut run = AgentRun::start(memory, &files, ("default", assignment), request).unwrap();
+        for (action, result) in steps {
+            let before = memory.clone();
+            assert_eq!(run.next(memory, &files), *action);
+            run.finish((memory, &before), &files, *action, *result);
+        }
+        run.next(memory, &files)
+    }
+
+    #[test]
+    fn node_without_a_fallback_does_not_load_stopped_files() {
+        let stable = release(1);
+        let stopped = release(2);
+        let mut memory = AgentMemory::bootstrapped(stable.id(), None);
+        memory.installed = Some(stable.id());
+        let newest = Some(NewestRelease { release: stopped, is_stopped: true });
+        let pull_now = Assignment { newest, ..assignment_of(stable) };
+        let action = update(&mut memory, stable, pull_now, &[HEALTHY]);
+        assert_eq!(action, AgentAction::CheckOut(stopped.id()));
+
+        // A repaired secret needs a reload, and a local edit is valid only with the stopped files.
+        memory.reload_pending = true;
         let revert =
             AgentAction::Install { release: stable.id(), is_trial: false, may_restart: false };
-        for (action, result) in
-            [(revert, ActionResult::Rejected), (AgentAction::CheckHealth, ActionResult::Succeeded)]
-        {
-            let before = memory.clone();
-            assert_eq!(run.next(&mut memory, &files), action);
-            run.finish((&mut memory, &before), &files, action, result);
-        }
+        let steps = [(revert, ActionResult::Rejected), HEALTHY];
+        let action = update(&mut memory, stopped, assignment_of(stable), &steps);
+        assert_eq!(action, AgentAction::Done(AgentOutcome::Failed(stable.id())));
+    }
 
-        let failed = AgentOutcome::Failed(stable.id());
-        assert_eq!(run.next(&mut memory, &files), AgentAction::Done(failed));
+    #[test]
+    fn node_without_a_fallback_loads_its_previous_files_after_a_failed_trial() {
+        let stable = release(2);
+        let mut memory = AgentMemory { has_unproven_files: true, ..AgentMemory::default() };
+        let trial =
+            AgentAction::Install { release: stable.id(), is_trial: true, may_restart: false };
+        let steps = [HEALTHY, (trial, ActionResult::Failed)];
+        let action = update(&mut memory, release(1), assignment_of(stable), &steps);
+        assert_eq!(action, AgentAction::Adopt { is_trial: false, may_restart: false });
     }
 }
