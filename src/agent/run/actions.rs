@@ -133,6 +133,8 @@ impl<'a> Execution<'a> {
         if !self.prepare(release)? {
             return Ok(ActionResult::Blocked);
         }
+        // After a crash, the next run must know that these files are not to be loaded.
+        self.store()?;
         match self.swap(release, Validators::default())? {
             UpdateOutcome::Updated(updated) => {
                 self.note_files(release, &updated)?;
