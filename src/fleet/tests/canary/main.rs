@@ -7,6 +7,7 @@
 //! ```
 //!
 //! `ECCONFIGD_TEST_SEED` selects other rollouts, and `ECCONFIGD_SIMULATION_SCENARIOS` limits their number in each row.
+//! A row that is cut short is not checked.
 
 #![expect(clippy::disallowed_methods, reason = "the seed comes from the environment")]
 
@@ -141,7 +142,9 @@ fn error_rates() {
             times.get(times.len() / 2).map_or("-".to_owned(), |time| format!("{time:.0} s"));
         println!("| {name} | {count} | {stopped:.1} % | {early:.1} % | {median} | {held:.1} % |");
 
-        if count == full_count && !allowed.contains(&stopped) {
+        if count < full_count {
+            eprintln!("not checked: {name} needs {full_count} rollouts");
+        } else if !allowed.contains(&stopped) {
             misses.push(name);
         }
     }
