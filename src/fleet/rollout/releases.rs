@@ -408,7 +408,7 @@ pub(super) fn awaited_subclusters<'a>(
         return Vec::new();
     };
     let (mut running, mut skipped, mut is_tested) = (Vec::new(), Vec::new(), false);
-    for (name, track) in tracks {
+    for (name, track) in tracks.clone() {
         match shared(track).filter(|rollout| rollout.candidate.global.content == newest.content) {
             Some(rollout) if track.paused_by.is_none() => match &rollout.stage {
                 Stage::Passed => is_tested |= rollout.census.count > 0,
@@ -419,10 +419,21 @@ pub(super) fn awaited_subclusters<'a>(
             },
             _ if track.global.head.content == newest.content => {}
             _ if Plan::new(settings, name, true, &track.requested).waves.is_empty() => {}
-            _ => skipped.push(name.clone()),
+            _ => skipped.push((name, track)),
         }
     }
-    if running.is_empty() && !is_tested { skipped } else { running }
+    if !running.is_empty() || is_tested || skipped.is_empty() {
+        return running;
+    }
+    let mut awaited = skipped;
+    awaited.retain(|(_, track)| track.has_waiting_release() || track.paused_by.is_some());
+    if awaited.is_empty() {
+        // No subcluster will test a revision that has been undone, so those that have it must replace their candidate.
+        awaited.extend(tracks.filter(|(_, track)| {
+            shared(track).is_some_and(|rollout| rollout.candidate.global.content == newest.content)
+        }));
+    }
+    awaited.into_iter().map(|(name, _)| name.clone()).collect()
 }
 
 /// Lets shared rollouts complete once no subcluster is awaited.

@@ -155,7 +155,8 @@ pub(super) fn status_of(
                 let (reason, subclusters) =
                     (WaitReason::Subclusters, awaited_subclusters(states, settings));
                 // A subcluster waits for itself if it has to test a newer `global` revision than its candidate's.
-                (status.state, status.waiting) = match subclusters == [name] {
+                let is_awaited = subclusters.iter().any(|awaited| awaited == name);
+                (status.state, status.waiting) = match is_awaited {
                     true if awaits_window => (status.state, wait(WaitReason::Window)),
                     true => (RolloutPhase::Frozen, wait(WaitReason::Freeze)),
                     false => (

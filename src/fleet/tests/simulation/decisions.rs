@@ -259,3 +259,17 @@ fn stopped_release_that_was_fetched_for_editing_is_no_fallback_once_rollouts_are
     fleet.commit(EAST, 0, Impact::FailsAtOnce, Pace::Planned).wait(LATER);
     fleet.expect(EAST, RolloutPhase::None, &[(1, 2), (1, 1)]);
 }
+
+/// `east` and `west` are testing the newest files of `global`. The freeze keeps `lab` on a candidate that was undone.
+#[test]
+fn freeze_is_shown_where_it_holds_back_a_release() {
+    let mut fleet = Fleet::new();
+    fleet.change(GLOBAL, 0).then(Step::Freeze(EAST, true)).then(Step::Freeze(WEST, true));
+    fleet.change(GLOBAL, 1).then(Step::Freeze(GLOBAL, true));
+    fleet.then(Step::Commit(CommitSpec::new(GLOBAL, Edit::Undo(1)))).wait(LATER);
+    fleet.expect(EAST, Running, &[(1, 2); 2]);
+    assert_eq!(fleet.0.phase(LAB), Frozen);
+
+    fleet.then(Step::Freeze(GLOBAL, false)).wait(LATER);
+    assert_eq!([EAST, WEST, LAB].map(|subcluster| fleet.0.phase(subcluster)), [Complete; 3]);
+}
