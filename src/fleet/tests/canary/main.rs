@@ -3,7 +3,7 @@
 //! This prints the table of `docs/canary-analysis.md`:
 //!
 //! ```text
-//! cargo test --release -p ecconfigd-fleet --test canary -- --ignored --nocapture
+//! ECCONFIGD_TEST_SEED=937751620 cargo test --release -p ecconfigd-fleet --test canary -- --ignored --nocapture
 //! ```
 //!
 //! `ECCONFIGD_TEST_SEED` selects other rollouts, and `ECCONFIGD_SIMULATION_SCENARIOS` limits their number in each row.
