@@ -83,8 +83,7 @@ fn state(c: &mut Criterion) {
         let [mut now, mut next] =
             create_repository(&repositories.join("default"), 0).expect("create the repository");
         let file = accounts::AccountsFile::of(&layout);
-        let written = file.lock().and_then(|file| file.write(&accounts(count)));
-        written.expect("write the accounts");
+        file.write(&accounts(count)).expect("write the accounts");
         let log = start(&layout, &runtime);
         group.bench_function(BenchmarkId::new("commit", count), |b| {
             b.iter(|| {

@@ -1,67 +1,99 @@
 //! What root on a server and administrators elsewhere can do to an account.
 
-use super::changes::AccountChange;
-use super::file::StoredAccount;
-use super::{Error, Role, password};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Error, Role, StoredAccount, check_name, password};
 
 /// A requested change to one account, whatever its current value is.
-pub struct AccountEdit(pub(super) EditKind);
-
-pub(super) enum EditKind {
-    Password { hash: String, role: Option<Role> },
-    Role(Role),
+pub enum AccountEdit {
+    /// Creates the account, which must not exist.
+    Create(StoredAccount),
+    /// Replaces the password of an existing account.
+    SetPassword {
+        /// From [`hash_password`](crate::hash_password).
+        hash: String,
+        /// `None` keeps the role.
+        role: Option<Role>,
+    },
+    /// Changes the role, and keeps the password.
+    SetRole(Role),
+    /// Deletes the account.
     Delete,
 }
 
+/// A change that applies only while the account has its old value. It displays as in the audit log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccountChange {
+    /// The account name.
+    pub name: String,
+    /// The previous value, or `None` if the change creates the account.
+    pub from: Option<StoredAccount>,
+    /// The new value, or `None` if the change deletes the account.
+    pub account: Option<StoredAccount>,
+}
+
 impl AccountEdit {
-    /// Creates the account or replaces its password, and sets its role if one is given. Hashing the password takes tens
-    /// of milliseconds.
+    /// The change to the account with this name, whose current value is `from`.
     ///
     /// # Errors
-    /// If the password is invalid. Its strength is not checked.
-    pub fn password(password: &str, role: Option<Role>) -> Result<Self, Error> {
-        Ok(Self(EditKind::Password { hash: password::hash(password)?, role }))
-    }
-
-    /// Changes the account's role, and keeps its password.
-    pub fn role(role: Role) -> Self {
-        Self(EditKind::Role(role))
-    }
-
-    /// Deletes the account.
-    pub fn delete() -> Self {
-        Self(EditKind::Delete)
-    }
-
-    /// The account after the edit.
-    pub(super) fn applied_to(
-        &self,
-        name: &str,
-        before: Option<&StoredAccount>,
-    ) -> Result<Option<StoredAccount>, Error> {
-        Ok(match (&self.0, before) {
-            (EditKind::Password { hash, role }, _) => {
-                let role = role.or(before.map(|it| it.role));
-                let role = role.unwrap_or_else(|| Role::default_for(name));
-                Some(StoredAccount { role, hash: hash.clone() })
-            }
+    /// If the name is invalid, or the account exists or does not, contrary to the edit.
+    pub fn plan(self, name: &str, from: Option<&StoredAccount>) -> Result<AccountChange, Error> {
+        check_name(name)?;
+        let account = match (self, from) {
+            (Self::Create(account), None) => Some(account),
+            (Self::Create(_), Some(_)) => return Err(Error::Exists(name.to_owned())),
             (_, None) => return Err(Error::NoAccount(name.to_owned())),
-            (EditKind::Role(role), Some(before)) => {
-                // Approvals are bound to the hash, and must not count again after a later promotion.
-                let hash = match before.role == Role::Administrator && *role != before.role {
-                    true => password::restamp(&before.hash)?,
-                    false => before.hash.clone(),
-                };
-                Some(StoredAccount { role: *role, hash })
+            (Self::SetPassword { hash, role }, Some(from)) => {
+                Some(StoredAccount { role: role.unwrap_or(from.role), hash })
             }
-            (EditKind::Delete, Some(_)) => None,
-        })
+            // Approvals are bound to the hash, and must not count again after a later promotion.
+            (Self::SetRole(role), Some(from))
+                if from.role == Role::Administrator && role != from.role =>
+            {
+                Some(StoredAccount { role, hash: password::restamp(&from.hash)? })
+            }
+            (Self::SetRole(role), Some(from)) => {
+                Some(StoredAccount { role, hash: from.hash.clone() })
+            }
+            (Self::Delete, Some(_)) => None,
+        };
+        Ok(AccountChange { name: name.to_owned(), from: from.cloned(), account })
+    }
+}
+
+impl fmt::Display for AccountChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = &self.name;
+        let Some(StoredAccount { role, .. }) = &self.account else {
+            return write!(f, "deleted account {name}");
+        };
+        match &self.from {
+            None => write!(f, "created account {name} with the role {role}"),
+            Some(from) if !self.sets_password() => {
+                write!(f, "changed the role of {name} to {role} (was {})", from.role)
+            }
+            Some(from) if from.role == *role => write!(f, "set the password of account {name}"),
+            Some(_) => write!(f, "set the password of account {name} and its role to {role}"),
+        }
     }
 }
 
 impl AccountChange {
+    /// Whether the change has no effect.
+    pub fn is_empty(&self) -> bool {
+        self.from == self.account
+    }
+
+    /// Whether the account is created or gets a new password.
+    pub fn sets_password(&self) -> bool {
+        let old_salt = self.from.as_ref().map(|from| password::salt_of(&from.hash));
+        self.account.as_ref().is_some_and(|new| Some(password::salt_of(&new.hash)) != old_salt)
+    }
+
     /// Whether the change removes or demotes an administrator.
-    pub fn removes_administrator(&self) -> bool {
+    fn removes_administrator(&self) -> bool {
         is_administrator(self.from.as_ref()) && !is_administrator(self.account.as_ref())
     }
 
@@ -77,4 +109,25 @@ impl AccountChange {
 
 fn is_administrator(account: Option<&StoredAccount>) -> bool {
     account.is_some_and(|account| account.role == Role::Administrator)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn demotion_keeps_the_password_but_replaces_its_hash() {
+        let from =
+            StoredAccount { role: Role::Administrator, hash: password::hash("one").unwrap() };
+        let change = AccountEdit::SetRole(Role::Reader).plan("editor", Some(&from)).unwrap();
+        assert_eq!(change.to_string(), "changed the role of editor to reader (was administrator)");
+        let hash = change.account.unwrap().hash;
+        assert!(password::matches("one", &hash) && hash != from.hash);
+    }
+
+    #[test]
+    fn new_password_does_not_revive_a_deleted_account() {
+        let edit = AccountEdit::SetPassword { hash: "hash".into(), role: None };
+        assert!(matches!(edit.plan("editor", None), Err(Error::NoAccount(_))));
+    }
 }

@@ -9,20 +9,12 @@ pub enum Error {
     /// The file cannot be read or written.
     #[error("cannot {action} {}: {source}", path.display())]
     File {
-        /// "read", "write" or "lock".
+        /// "read" or "write".
         action: &'static str,
         /// The affected file.
         path: PathBuf,
         /// The cause.
         source: io::Error,
-    },
-    /// A cluster member's accounts file is missing or empty.
-    #[error("{} is missing or empty\n\
-         note: nothing was changed\n\
-         hint: to restore it from the cluster, run `systemctl start ecconfigd`, then try again", path.display())]
-    Missing {
-        /// The accounts file.
-        path: PathBuf,
     },
     /// A line is not `NAME:ROLE:HASH`.
     #[error("{} line {line}: expected NAME:ROLE:HASH\n\
@@ -38,7 +30,7 @@ pub enum Error {
         "invalid account name \"{0}\"\nhint: use 1 to 64 letters, digits or the characters . _ @ -"
     )]
     BadName(String),
-    /// The file has no account with this name.
+    /// No account has this name.
     #[error("account \"{0}\" does not exist\nhint: to list the accounts, run `ecconfigd users`")]
     NoAccount(String),
     /// The change would leave the server without an administrator.
@@ -48,25 +40,11 @@ pub enum Error {
          hint: to add another administrator first, run `ecconfigd users add --role administrator NAME`"
     )]
     LastAdministrator(String),
-    /// The account no longer has the value that a change was based on.
-    #[error("account \"{0}\" was changed concurrently\nnote: nothing was changed; try again")]
-    Stale(String),
-    /// The account is also in the original's password file, which this server never writes.
-    #[error("account \"{name}\" is also listed in {}\n\
-         note: nothing was changed, because its old password would become valid again\n\
-         hint: remove its line from that file first", path.display())]
-    InHtDigest {
-        /// The account name.
-        name: String,
-        /// The original's password file.
-        path: PathBuf,
-    },
-    /// On a cluster member, the account exists only in the original's password file.
+    /// The name of a new account is in use.
     #[error(
-        "account \"{0}\" exists only in svn-auth.htdigest\n\
-         hint: log in with it once, or run `ecconfigd passwd {0}`, and then try again"
+        "account \"{0}\" already exists\nhint: to change its password, run `ecconfigd passwd {0}`"
     )]
-    OnlyInHtDigest(String),
+    Exists(String),
     /// The password is empty, too long, or contains control characters.
     #[error("the password must be 1 to {max} bytes long and contain no control characters", max = super::MAX_PASSWORD)]
     BadPassword,

@@ -1,25 +1,14 @@
 //! The original server's password file, in the format of Apache's htdigest(1): `user:realm:MD5(user:realm:password)`.
-//! This server only reads it.
+//! It is imported once, and never written.
 
-use std::collections::BTreeSet;
+use std::fs;
 use std::path::Path;
-use std::{fs, io};
 
 use data_encoding::HEXLOWER;
+use ecconfigd_base::files::if_present;
 use md5::{Digest, Md5};
-use subtle::ConstantTimeEq;
 
-use super::{Error, REALM, Role, StoredAccount, password};
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct HtDigest(pub(super) String);
-
-impl HtDigest {
-    /// Whether this is the digest of the user's password.
-    pub(super) fn matches(&self, user: &str, password: &str) -> bool {
-        digest(&format!("{user}:{REALM}"), password).as_bytes().ct_eq(self.0.as_bytes()).into()
-    }
-}
+use super::{Error, REALM, Role, StoredAccount, StoredAccounts, check_name, password};
 
 /// Computes the hex-encoded MD5 digest of a password. `owner` is `USER:REALM`.
 pub(super) fn digest(owner: &str, password: &str) -> String {
@@ -27,29 +16,24 @@ pub(super) fn digest(owner: &str, password: &str) -> String {
     HEXLOWER.encode(&digest)
 }
 
-/// The user names in the original's password file. An unreadable file counts as empty.
-pub fn htdigest_names(path: &Path) -> BTreeSet<String> {
-    read(path).unwrap_or_default().into_iter().map(|(name, _)| name).collect()
-}
-
-/// Reads the users in [`REALM`]. The file need not exist.
+/// Adds the users of [`REALM`] that `accounts` lacks, with their default roles. The file need not exist.
 ///
 /// # Errors
-/// [`Error::File`] if it cannot be read.
-pub(super) fn read(path: &Path) -> Result<Vec<(String, HtDigest)>, Error> {
-    match fs::read(path) {
-        Ok(content) => Ok(parse(&String::from_utf8_lossy(&content))),
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(source) => Err(Error::File { action: "read", path: path.to_owned(), source }),
+/// If it cannot be read.
+pub fn import_htdigest(path: &Path, accounts: &mut StoredAccounts) -> Result<(), Error> {
+    let content = if_present(fs::read(path));
+    let content =
+        content.map_err(|source| Error::File { action: "read", path: path.to_owned(), source })?;
+    for line in htdigest_lines(&String::from_utf8_lossy(&content.unwrap_or_default())) {
+        if line.realm == REALM
+            && check_name(&line.user).is_ok()
+            && !accounts.contains_key(&line.user)
+        {
+            let account = line.account(Role::default_for(&line.user))?;
+            accounts.insert(line.user, account);
+        }
     }
-}
-
-/// The users of [`REALM`]. Skips malformed lines and other realms.
-fn parse(text: &str) -> Vec<(String, HtDigest)> {
-    htdigest_lines(text)
-        .filter(|line| line.realm == REALM)
-        .map(|line| (line.user, line.digest))
-        .collect()
+    Ok(())
 }
 
 /// An entry of an htdigest file.
@@ -59,7 +43,7 @@ pub struct HtDigestLine {
     pub user: String,
     /// The realm that the digest includes.
     pub realm: String,
-    digest: HtDigest,
+    digest: String,
 }
 
 impl HtDigestLine {
@@ -68,7 +52,7 @@ impl HtDigestLine {
     /// # Errors
     /// [`Error::Hash`] if random numbers are unavailable.
     pub fn account(&self, role: Role) -> Result<StoredAccount, Error> {
-        let hash = password::hash_digest(&format!("{}:{}", self.user, self.realm), &self.digest.0)?;
+        let hash = password::hash_digest(&format!("{}:{}", self.user, self.realm), &self.digest)?;
         Ok(StoredAccount { role, hash })
     }
 }
@@ -79,7 +63,7 @@ pub fn htdigest_lines(text: &str) -> impl Iterator<Item = HtDigestLine> {
         let (user, rest) = line.trim().split_once(':')?;
         let (realm, digest) = rest.split_once(':')?;
         let is_digest = digest.len() == 32 && digest.bytes().all(|b| b.is_ascii_hexdigit());
-        let digest = HtDigest(digest.to_ascii_lowercase());
+        let digest = digest.to_ascii_lowercase();
         is_digest.then(|| HtDigestLine { user: user.to_owned(), realm: realm.to_owned(), digest })
     })
 }
@@ -102,22 +86,14 @@ mod tests {
     const LINE: &str = "admin:ecconfigd repo:c4277675a62acd6808e8b2f45a96b763";
 
     #[test]
-    fn parses_only_users_of_our_realm() {
+    fn imports_only_users_of_our_realm() {
         let text = format!("{LINE}\nother:another realm:{}\nnonsense\n", "0".repeat(32));
-        let users = parse(&text);
-        assert_eq!(users.len(), 1);
-        assert_eq!(users[0].0, "admin");
-        assert!(users[0].1.matches("admin", "secret"));
-    }
-
-    #[test]
-    fn digest_matches_only_its_user_and_password() {
-        let users = parse(&format!(
-            "eve:{REALM}:{}",
-            digest(&format!("eve:{REALM}"), "secret").to_uppercase()
-        ));
-        assert!(users[0].1.matches("eve", "secret"));
-        assert!(!users[0].1.matches("eve", "Secret"));
-        assert!(!users[0].1.matches("adam", "secret"));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, text.replace("c4277675a", "C4277675A")).unwrap();
+        let mut accounts = StoredAccounts::new();
+        import_htdigest(file.path(), &mut accounts).unwrap();
+        assert_eq!(accounts.len(), 1);
+        assert!(password::matches("secret", &accounts["admin"].hash));
+        assert!(!password::matches("Secret", &accounts["admin"].hash));
     }
 }

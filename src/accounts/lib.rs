@@ -1,35 +1,35 @@
 //! Account names, roles and password hashes.
 //!
-//! Accounts are stored in a file ([`AccountsFile`]) that commands such as `ecconfigd passwd` and the server change
-//! under a lock. A running server holds a snapshot ([`Accounts`]), which it replaces when the file changes. In a
-//! cluster, the file is a copy of the accounts in the replicated log, and a change made on one member waits in a
-//! second file ([`AccountChange`]) until it is committed.
+//! Accounts live in the replicated state, and an [`AccountChange`] is a command in its log. The [`AccountsFile`] is a
+//! copy that seeds a new log.
 //!
-//! Invariant: the file holds passwords only as hashes, and changes only under its lock.
+//! Invariant: passwords are stored only as hashes.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-mod changes;
+mod account;
 mod edit;
 mod error;
 mod file;
 mod htdigest;
-mod in_memory;
 mod last_logins;
 mod original;
 mod password;
+mod password_cache;
 mod role;
 mod svn_access;
 
-pub use changes::AccountChange;
-pub use edit::AccountEdit;
+pub use account::{Account, StoredAccount, StoredAccounts, check_name};
+pub use edit::{AccountChange, AccountEdit};
 pub use error::Error;
-pub use file::{AccountsFile, LockedAccounts, StoredAccount, StoredAccounts, check_name};
-pub use htdigest::{HtDigestLine, htdigest_lines, htdigest_names};
-pub use in_memory::{Account, Accounts, ClusterAccounts, CurrentAccounts};
+pub use file::AccountsFile;
+pub use htdigest::{HtDigestLine, htdigest_lines, import_htdigest};
 pub use last_logins::{LastLogin, LastLogins, read as read_last_logins};
 pub use original::differences;
-pub use password::{check_password, check_strength, generate, read_new_password, salt_of};
+pub use password::{
+    check_password, check_strength, generate, hash as hash_password, read_new_password, salt_of,
+};
+pub use password_cache::PasswordCache;
 pub use role::Role;
 pub use svn_access::{SvnAccess, SvnRight};
 

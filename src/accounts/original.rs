@@ -1,20 +1,18 @@
 //! Settings in the original's account files that this server does not honor. An administrator who is migrating should
 //! learn about them from the log instead of from a failed login.
 
-use std::collections::BTreeMap;
 use std::fs;
 
 use ecconfigd_base::layout::Layout;
 
-use super::{Accounts, REALM, Role, SvnAccess, htdigest};
+use super::{REALM, Role, StoredAccounts, SvnAccess, htdigest};
 
 /// A warning for each account that has less access here than those files grant.
-pub fn differences(layout: &Layout, accounts: &Accounts) -> Vec<String> {
-    let known: BTreeMap<&str, Role> = accounts.list().map(|(name, role, _)| (name, role)).collect();
+pub fn differences(layout: &Layout, accounts: &StoredAccounts) -> Vec<String> {
     let path = layout.htdigest();
     let text = fs::read(&path).unwrap_or_default();
     let others = htdigest::other_realms(&String::from_utf8_lossy(&text));
-    let locked_out = others.into_iter().filter(|(name, _)| !known.contains_key(name.as_str()));
+    let locked_out = others.into_iter().filter(|(name, _)| !accounts.contains_key(name.as_str()));
     let locked_out = locked_out.map(|(name, realm)| {
         format!(
             "account {name} cannot log in: its entry in {} is for realm \"{realm}\" instead of \"{REALM}\"; \
@@ -25,8 +23,9 @@ pub fn differences(layout: &Layout, accounts: &Accounts) -> Vec<String> {
     let path = layout.svn_access();
     let text = fs::read(&path).unwrap_or_default();
     let access = SvnAccess::parse(&String::from_utf8_lossy(&text), &[]);
-    let demoted =
-        known.keys().filter(|name| known[*name] == Role::Reader && access.can_write(name));
+    let demoted = accounts
+        .keys()
+        .filter(|name| accounts[*name].role == Role::Reader && access.can_write(name));
     let demoted = demoted.map(|name| {
         format!(
             "account {name} is read-only, although {} grants it write access, because this server ignores \

@@ -29,7 +29,7 @@ pub fn generate() -> Result<String, Error> {
 ///
 /// # Errors
 /// [`Error::BadPassword`] and [`Error::Hash`].
-pub(super) fn hash(password: &str) -> Result<String, Error> {
+pub fn hash(password: &str) -> Result<String, Error> {
     check_password(password)?;
     let hash = Argon2::default().hash_password(password.as_bytes());
     hash.map(|hash| hash.to_string()).map_err(|e| Error::Hash(e.to_string()))

@@ -50,7 +50,7 @@ impl Layout {
         self.state().join("apache")
     }
 
-    /// The accounts with their hashed passwords: `/var/ecconfigd/accounts`.
+    /// A copy of the accounts, which seeds a new log: `/var/ecconfigd/accounts`.
     pub fn accounts(&self) -> PathBuf {
         self.state().join("accounts")
     }

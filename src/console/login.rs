@@ -60,11 +60,11 @@ impl Visitor {
         };
         let session =
             state.session(&cookie, is_use && !headers.contains_key(REFRESH), Instant::now());
-        let accounts = app.accounts.load();
-        let known = session.and_then(|it| {
-            accounts.with_stamp(&it.account).filter(|(_, stamp)| *stamp == it.stamp)
-        });
-        let caller = login::admit(app, known.ok_or(Error::Unauthorized)?.0, client)?;
+        let session = session.ok_or(Error::Unauthorized)?;
+        let stored =
+            app.accounts.get(&session.account).filter(|stored| stored.hash == session.stamp);
+        let account = stored.ok_or(Error::Unauthorized)?.authenticated(&session.account);
+        let caller = login::admit(app, account, client)?;
         Ok(Self { caller, token: state.tag("form", &cookie), cookie: Some(cookie) })
     }
 
@@ -131,16 +131,9 @@ async fn begin_session(
     client: IpAddr,
     form: &Parameters,
 ) -> Result<String, Error> {
-    let (name, password) = (form.get("account").to_owned(), form.get("password").to_owned());
-    login::log_in(app, (&name, &password), client, || 0).await?;
-    let worker = app.clone();
-    let stamp = move || {
-        // The accounts may just have changed, for example if this login migrated an htdigest password.
-        let accounts = worker.accounts.fresh();
-        accounts.recall(&name, &password).or_else(|| Some(accounts.verify(&name, &password)?.0))?;
-        Some(accounts.with_stamp(&name)?.1.to_owned())
-    };
-    let stamp = app.pools.hashes.run(client, stamp).await?.ok_or(Error::Unauthorized)?;
+    let offered = (form.get("account"), form.get("password"));
+    let caller = login::log_in(app, offered, client, || 0).await?;
+    let stamp = app.accounts.unchanged(&caller.account)?.hash;
     Ok(state.begin(form.get("account"), &stamp, Instant::now()))
 }
 

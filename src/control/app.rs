@@ -161,24 +161,24 @@ impl ClusterFacts for App {
     }
 
     fn has_administrator(&self, account: &str) -> bool {
-        let found = self.accounts.fresh().with_stamp(account).map(|(account, _)| account.role);
-        found == Some(accounts::Role::Administrator)
+        self.accounts
+            .get(account)
+            .is_some_and(|stored| stored.role == accounts::Role::Administrator)
     }
 }
 
 impl App {
-    /// Loads the accounts and the saved node reports. Blocks.
+    /// Loads the settings and the saved node reports. Blocks.
     ///
     /// # Errors
-    /// If the accounts cannot be read.
+    /// If random numbers are unavailable.
     pub fn new(
         layout: &Layout,
         store: Arc<ConfigStore>,
-        log: Log,
+        log: Arc<Log>,
         tls: Arc<ServerTls>,
         drain: Drain,
     ) -> Result<Self, accounts::Error> {
-        let log = Arc::new(log);
         let settings =
             active_settings(&store).unwrap_or_else(|_| Arc::new(ActiveSettings::unreadable()));
         Ok(Self {
@@ -187,7 +187,7 @@ impl App {
             spool_dir: layout.spool(),
             pools: Pools::default(),
             quotas: Quotas::default(),
-            accounts: AccountStore::open(layout, log.clone())?,
+            accounts: AccountStore::new(log.clone())?,
             logins: Logins::load(layout),
             nodes: NodeReports::load(layout.nodes(), log.clone()),
             member_list: MemberListWatch::new(log.clone()),

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use ecconfigd_accounts::{Accounts, Role};
+use ecconfigd_accounts::Role;
 use ecconfigd_api::{
     ApprovalRequest, LapsedApproval, PatchWarning, PreviewedSubcluster, ProposalStatus,
     ScheduleStatus,
@@ -21,7 +21,7 @@ use ecconfigd_policy::approval::{self, ChangeProposal};
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, Reviewed};
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, RefUpdate};
-use ecconfigd_state::{Operation, RefTransaction};
+use ecconfigd_state::{Operation, RefTransaction, State};
 use parking_lot::Mutex;
 
 use crate::error::Error;
@@ -71,12 +71,13 @@ impl RecentReviews {
 /// # Errors
 /// If the subcluster does not exist, or a repository or the settings cannot be read.
 pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
-    let (accounts, mut all) = (app.accounts.fresh(), Vec::new());
+    let state = app.log.state();
+    let mut all = Vec::new();
     for proposal in app.store.get(subcluster)?.snapshot().proposals().take(MAX_LISTED) {
         match OpenProposal::find(&app.store, subcluster, &proposal.name) {
             // It was approved or rejected a moment ago.
             Err(repository::Error::NotFound(_)) => {}
-            found => all.push(status_of(app, &accounts, &found?.review()?)?),
+            found => all.push(status_of(app, &state, &found?.review()?)?),
         }
     }
     all.retain(|status| status.required > 0);
@@ -89,7 +90,7 @@ pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
 /// If the proposal does not exist, or a repository or the settings cannot be read.
 pub fn status(app: &App, (subcluster, name): (&str, &str)) -> Result<ProposalStatus, Error> {
     let review = OpenProposal::find(&app.store, subcluster, name)?.review()?;
-    status_of(app, &app.accounts.fresh(), &review)
+    status_of(app, &app.log.state(), &review)
 }
 
 /// A proposal with its patch and its effective changes. `is_masked` hides passwords and private keys in the patch.
@@ -164,8 +165,7 @@ fn status_with_patch(
     review: &Review,
     is_masked: bool,
 ) -> Result<ProposalStatus, Error> {
-    let (status, mut patch) =
-        (status_of(app, &app.accounts.fresh(), review)?, review.patch(is_masked)?);
+    let (status, mut patch) = (status_of(app, &app.log.state(), review)?, review.patch(is_masked)?);
     // The approval covers the time, so the reviewer has to see it with the patch.
     if let Some(ScheduleStatus { at, options, cancelled: None }) = &status.schedule {
         let options: String = options.iter().map(|option| format!(", {option}")).collect();
@@ -244,7 +244,8 @@ fn try_approve(
     options: &PushOptions,
 ) -> Result<Option<AcceptedApproval>, Error> {
     let Administrator { app, caller } = administrator;
-    let (account, accounts) = (&caller.account.name, app.accounts.fresh());
+    let account = &caller.account.name;
+    let state = app.log.state();
     let digest = request.digest.clone().map(PatchDigest::received);
     let digest = digest.or_else(|| app.reviews.digest(account, &review, request.commit));
     let is_scheduled = review.scheduled.is_some();
@@ -260,11 +261,11 @@ fn try_approve(
     if let Some(problem) = review.problem.take() {
         return Err(repository::Error::BadRef(problem).into());
     }
-    let credential = credential_of(&accounts, account).ok_or(Error::Unauthorized)?;
+    let credential = credential_of(&state, account).ok_or(Error::Unauthorized)?;
     let record = ApprovalRecord::new(account, &credential, &review.facts.digest);
     let is_new = !review.facts.approvals.contains(&record);
     review.facts.approvals.push(record.clone());
-    let mut status = status_of(app, &accounts, &review)?;
+    let mut status = status_of(app, &state, &review)?;
     let own = &review.halves[0];
     let (notice, mut moves) = (RolloutNotice::new(app, own.name()), Vec::new());
     let is_final = !is_scheduled && status.approved_by.len() >= status.required;
@@ -376,15 +377,15 @@ fn audit(
 }
 
 /// What an account's approvals are bound to, if it is an administrator.
-fn credential_of(accounts: &Accounts, name: &str) -> Option<String> {
-    let (account, stamp) = accounts.with_stamp(name)?;
-    (account.role == Role::Administrator).then(|| stamp.to_owned())
+fn credential_of(state: &State, name: &str) -> Option<String> {
+    let account = state.accounts.get(name)?;
+    (account.role == Role::Administrator).then(|| account.hash.clone())
 }
 
 /// The status of a proposal, without its patch. Blocks.
 pub(crate) fn status_of(
     app: &App,
-    accounts: &Accounts,
+    state: &State,
     review: &Review,
 ) -> Result<ProposalStatus, Error> {
     let (active, facts) = (active_settings(&app.store)?, &review.facts);
@@ -398,7 +399,7 @@ pub(crate) fn status_of(
         }
     });
     let is_cancelled = review.scheduled.as_ref().is_some_and(|entry| entry.cancelled.is_some());
-    let tally = facts.tally(|name| credential_of(accounts, name));
+    let tally = facts.tally(|name| credential_of(state, name));
     let lapsed = tally.lapsed.into_iter();
     let lapsed =
         lapsed.map(|(account, reason)| LapsedApproval { account, reason: reason.to_string() });

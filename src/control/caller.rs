@@ -1,6 +1,7 @@
 //! The authenticated sender of a request.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ecconfigd_accounts::{Account, Role};
 use ecconfigd_base::audit::AuditRecord;
@@ -13,6 +14,7 @@ use ecconfigd_settings::ActiveSettings;
 
 use crate::app::App;
 use crate::error::Error;
+use crate::login;
 use crate::login::token::AuthenticatedToken;
 use crate::node_identity::AuthenticatedNode;
 
@@ -59,13 +61,19 @@ impl Caller {
         self.token.as_ref().is_none_or(|token| token.limits().sees(subcluster))
     }
 
-    /// Checks that the caller's node key or API token, if it has one, is still valid.
+    /// Checks that the caller's credential is still valid and grants the same role, as far as this member knows.
     ///
     /// # Errors
     /// The error that a new request would get.
     pub fn check_revocation(&self, app: &App) -> Result<(), Error> {
-        self.node.iter().try_for_each(|node| node.check(app))?;
-        self.token.iter().try_for_each(|token| token.check(app))
+        match (&self.node, &self.token) {
+            (Some(node), _) => node.check(app),
+            (_, Some(token)) => token.check(app),
+            _ => {
+                app.accounts.unchanged(&self.account)?;
+                login::check_shared_password(app, &self.account)
+            }
+        }
     }
 
     /// Authorizes an action. This waits only if the `writers` rules decide, because the copy of the settings in memory
@@ -79,12 +87,16 @@ impl Caller {
         if !(self.is_administrator() && action.depends_on_rules()) {
             return app.authorize(self.actor(), action);
         }
+        Ok(access::authorize(self.actor(), action, &*self.settings(app).await?)?)
+    }
+
+    /// The settings in the newest revision of `global`.
+    pub(crate) async fn settings(&self, app: &App) -> Result<Arc<ActiveSettings>, Error> {
         let store = app.store.clone();
         // Boxed to keep the future of every request small.
         let active =
             Box::pin(app.pools.reads.run_for(self, move || active_settings(&store))).await?;
-        let active = active.unwrap_or_else(|_| ActiveSettings::unreadable().into());
-        Ok(access::authorize(self.actor(), action, &active)?)
+        Ok(active.unwrap_or_else(|_| ActiveSettings::unreadable().into()))
     }
 
     /// Whether the caller is an administrator whom neither a `writers` rule nor the limits of a token restrict. `false`

@@ -37,7 +37,7 @@ impl AuthenticatedNode {
         let known = known(app, key)?;
         let (subcluster, name) = (known.own_subcluster().to_owned(), known.node);
         // Account names cannot contain spaces, so this is never mistaken for an account in the log or the history.
-        let account = Account { name: format!("node {name}"), role: Role::Service };
+        let account = Account { name: format!("node {name}"), role: Role::Service, generation: 0 };
         let node = Some(Self { name, subcluster, key: key.clone() });
         Ok(Caller { account, client, node, token: None })
     }
@@ -138,7 +138,7 @@ pub fn commit_identity(app: &App, caller: &Caller, node: &str) -> Result<Caller,
         }
         None => Ok(caller.clone()),
         Some(own) if own.name.eq_ignore_ascii_case(node) => {
-            let account = Account { name: SERVICE.to_owned(), role: Role::Service };
+            let account = Account { name: SERVICE.to_owned(), role: Role::Service, generation: 0 };
             Ok(Caller { account, client: caller.client, node: None, token: None })
         }
         Some(AuthenticatedNode { name, .. }) => {

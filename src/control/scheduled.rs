@@ -51,7 +51,7 @@ const SERVER: &str = "ecconfigd";
 /// # Errors
 /// If the subcluster does not exist, or a repository or the settings cannot be read.
 pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
-    let (snapshot, accounts) = (app.store.get(subcluster)?.snapshot(), app.accounts.fresh());
+    let snapshot = app.store.get(subcluster)?.snapshot();
     let is_listed =
         |entry: &ScheduleEntry| snapshot.joint_with(&entry.name).is_none_or(|it| it == GLOBAL);
     let mut entries: Vec<_> = snapshot.schedules().filter(is_listed).collect();
@@ -67,7 +67,7 @@ pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
                 all.push(with_author_problem(
                     app,
                     &review,
-                    approval::status_of(app, &accounts, &review)?,
+                    approval::status_of(app, &app.log.state(), &review)?,
                 ));
             }
         }
@@ -192,19 +192,22 @@ fn credential_of(app: &App, caller: &Caller) -> Option<ScheduleCredential> {
     if let Some(token) = &caller.token {
         return Some(ScheduleCredential::Token(token.id().to_owned()));
     }
-    let (accounts, name) = (app.accounts.fresh(), &caller.account.name);
-    Some(ScheduleCredential::password(name, accounts.with_stamp(name)?.1))
+    let stored = app.accounts.unchanged(&caller.account).ok()?;
+    Some(ScheduleCredential::password(&caller.account.name, &stored.hash))
 }
 
 /// The author of a change with the rights that it has now, unless its credential is no longer valid.
 fn author_of(app: &App, review: &Review, schedule: &Schedule) -> Option<Caller> {
     let [name] = &review.facts.proposed_by[..] else { return None };
-    let (accounts, client) = (app.accounts.fresh(), Ipv4Addr::LOCALHOST.into());
+    let client = Ipv4Addr::LOCALHOST.into();
     let caller = match &schedule.credential {
         ScheduleCredential::Token(id) => token::caller_of(app, id, client).ok()?,
-        ScheduleCredential::Password(_) => {
-            Caller { account: accounts.with_stamp(name)?.0, client, node: None, token: None }
-        }
+        ScheduleCredential::Password(_) => Caller {
+            account: app.accounts.get(name)?.authenticated(name),
+            client,
+            node: None,
+            token: None,
+        },
     };
     let is_same =
         caller.account.name == *name && credential_of(app, &caller)? == schedule.credential;
@@ -290,7 +293,7 @@ fn process(app: &Arc<App>, subcluster: &str, name: &str) -> Result<(), Error> {
         found => found?.review()?,
     };
     let Some(ScheduleEntry { schedule, .. }) = &review.scheduled else { return Ok(()) };
-    let status = approval::status_of(app, &app.accounts.fresh(), &review)?;
+    let status = approval::status_of(app, &app.log.state(), &review)?;
     let active = active_settings(&app.store)?;
     let author = author_of(app, &review, schedule).filter(|author| {
         let pushes = review.halves.iter().map(|half| Action::Push(half.name()));

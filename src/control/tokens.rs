@@ -32,9 +32,9 @@ pub async fn create(
     caller: &Caller,
     TokenRequest { name, role, mut subclusters, expires_in }: TokenRequest,
 ) -> Result<CreatedToken, Error> {
-    // Read before anything waits, so that a password that is reset meanwhile ends the new token too.
-    let salt = password_salt(app, caller).await?;
     caller.authorize(app, Action::ChangeOwnTokens).await?;
+    let hash = app.accounts.unchanged(&caller.account)?.hash;
+    let salt = salt_of(&hash).ok_or(Error::Unauthorized)?.to_owned();
     check_name(&name)?;
     let parse = |text: String| text.escape_debug().to_string().parse::<Role>();
     let role = role.map_or(Ok(caller.role()), parse).map_err(Error::BadRequest)?;
@@ -85,19 +85,6 @@ pub async fn create(
     ApiTokenLog::of(&app.log).change(change).await?;
     app.log.audit(record);
     Ok(CreatedToken { token: secret, status })
-}
-
-async fn password_salt(app: &Arc<App>, caller: &Caller) -> Result<String, Error> {
-    let salt = |accounts: Arc<ecconfigd_accounts::Accounts>| {
-        Some(salt_of(accounts.with_stamp(&caller.account.name)?.1)?.to_owned())
-    };
-    if let Some(salt) = salt(app.accounts.load()) {
-        return Ok(salt);
-    }
-    // This login may just have migrated the account from the original's password file.
-    let worker = app.clone();
-    let fresh = app.pools.reads.run_for(caller, move || worker.accounts.fresh()).await?;
-    salt(fresh).ok_or(Error::Unauthorized)
 }
 
 fn check_name(name: &str) -> Result<(), Error> {

@@ -13,6 +13,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_base::state_format::StateFormatError;
 use ecconfigd_replication as replication;
+use ecconfigd_state::Rejection;
 use ecconfigd_subversion::{import, takeover};
 use ecconfigd_tls as tls;
 
@@ -196,6 +197,11 @@ impl Failure {
     pub(super) fn code(&self) -> u8 {
         self.code
     }
+
+    /// Whether the cause may pass by itself.
+    pub(super) fn is_temporary(&self) -> bool {
+        self.code == EX_TEMPFAIL
+    }
 }
 
 /// A hint line to append to the error, or an empty string if there is no clear remedy.
@@ -221,23 +227,32 @@ impl From<StateFormatError> for Failure {
 impl From<accounts::Error> for Failure {
     fn from(error: accounts::Error) -> Self {
         use accounts::Error::{
-            BadLine, BadName, BadPassword, File, Hash, InHtDigest, LastAdministrator, Missing,
-            NoAccount, OnlyInHtDigest, WeakPassword,
+            BadLine, BadName, BadPassword, Exists, File, Hash, LastAdministrator, NoAccount,
+            WeakPassword,
         };
         match &error {
             BadName(_) | BadPassword => Self::usage(error),
             WeakPassword(_) => {
                 Self::usage(format!("{error}\nhint: to use it anyway, add `--force`"))
             }
-            NoAccount(_) | LastAdministrator(_) | InHtDigest { .. } | OnlyInHtDigest(_) => {
-                Self::usage(error)
-            }
-            BadLine { .. } | Missing { .. } => Self::config(error),
+            NoAccount(_) | LastAdministrator(_) | Exists(_) => Self::usage(error),
+            BadLine { .. } => Self::config(error),
             File { action: "read", source, .. } => {
                 Self::config(format!("{error}{}", advice(source)))
             }
             File { source, .. } => Self::cannot_create(format!("{error}{}", advice(source))),
-            Hash(_) | accounts::Error::Stale(_) => Self::system(error),
+            Hash(_) => Self::system(error),
+        }
+    }
+}
+
+impl From<replication::HostError> for Failure {
+    fn from(error: replication::HostError) -> Self {
+        match error {
+            replication::HostError::Rejected(Rejection::LastAdministrator(name)) => {
+                accounts::Error::LastAdministrator(name).into()
+            }
+            other => Self::unavailable(other),
         }
     }
 }

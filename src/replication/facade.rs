@@ -6,18 +6,16 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ecconfigd_accounts::ClusterAccounts;
 use ecconfigd_api::Impairment;
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_base::supervisor;
-use ecconfigd_changes::ImportedHistory;
 use ecconfigd_repository::{Applied, Quarantine, repair};
 use ecconfigd_state::{Command, NodeKeyChange, OutboxChange, State, SubclusterChange};
 use ecconfigd_tls::KeyId;
 use parking_lot::Mutex;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{Notify, broadcast, watch};
+use tokio::sync::{broadcast, watch};
 use tokio::time::timeout;
 
 use super::member::Member;
@@ -45,8 +43,6 @@ pub struct Log {
     started: Instant,
     /// Held while a standalone server becomes a cluster.
     converting: Mutex<()>,
-    /// Notified once the conversion is complete.
-    converted: Notify,
 }
 
 struct SharedState(Arc<AppliedState>);
@@ -80,24 +76,15 @@ impl Log {
         if member.is_standalone() {
             runtime.block_on(standalone::start(&member))?;
             runtime.block_on(secret_keys::adopt_restored(&member));
-            runtime.spawn(supervisor::finite_task(
-                "account copy",
-                standalone::copy_accounts_loop(member.clone()),
-            ));
         } else {
             runtime.block_on(member.repairer.repair_before_serving());
             member.spawn_loops();
         }
         // A new log has already read the copy, so it is safe to overwrite.
+        runtime.spawn(supervisor::task("account copy", accounts::copy_loop(member.clone())));
         runtime.spawn(supervisor::task("node key copy", node_keys::copy_loop(member.clone())));
         runtime.spawn(supervisor::task("secret keys", secret_keys::sync_loop(member.clone())));
-        Ok(Self {
-            config,
-            member,
-            started: Instant::now(),
-            converting: Mutex::default(),
-            converted: Notify::new(),
-        })
+        Ok(Self { config, member, started: Instant::now(), converting: Mutex::default() })
     }
 
     /// This member, unless the server is standalone.
@@ -155,14 +142,6 @@ impl Log {
         submit::propose(&self.member, changes)
     }
 
-    /// Imports a history from Subversion atomically. Blocks.
-    ///
-    /// # Errors
-    /// The reason for the rejection, or [`Error::OutcomeUnknown`].
-    pub fn import(&self, history: ImportedHistory) -> Result<(), Error> {
-        submit::import(&self.member, history)
-    }
-
     /// Changes the node keys on all members. Blocks.
     ///
     /// # Errors
@@ -202,10 +181,8 @@ impl Log {
         {
             let _guard = self.converting.lock();
             if self.member.is_standalone() {
-                self.config.store_htdigest_names(&self.member.machine.state)?;
                 self.config.runtime.block_on(bootstrap::convert_to_cluster(&self.member))?;
                 self.member.spawn_loops();
-                self.converted.notify_waiters();
             }
         }
         let admitted = admit::add(&self.member, name.to_ascii_lowercase(), key.to_string());
@@ -237,26 +214,9 @@ impl Log {
         self.member.is_leader()
     }
 
-    /// The cluster's accounts with the pending local changes applied; `None` while this server is standalone or has
-    /// not received the cluster's state. Blocks.
-    pub fn accounts(&self) -> Option<ClusterAccounts> {
-        accounts::cluster_accounts(&*self.cluster()?)
-    }
-
-    /// Waits until this server is in a cluster, then returns a receiver that is notified when its accounts change.
-    pub async fn watch_accounts(&self) -> watch::Receiver<()> {
-        loop {
-            let converted = self.converted.notified();
-            if let Some(cluster) = self.cluster() {
-                return cluster.machine.state.watch_accounts();
-            }
-            converted.await;
-        }
-    }
-
-    /// Reports that the local accounts file may have changed.
-    pub fn accounts_changed(&self) {
-        self.member.accounts_changed.send_replace(());
+    /// Rewrites the accounts file in the background, if it no longer matches the state.
+    pub fn check_accounts_file(&self) {
+        self.member.accounts_copy.touched.notify_one();
     }
 
     /// Returns a receiver for the names of nodes that were removed through another member.

@@ -5,10 +5,11 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, V
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::host::HostRequest;
 use super::raft::{MemberInfo, Types};
 use super::transport::wire::{
-    ANNOUNCE, APPEND, FORWARD, LOG_POSITION, LogPosition, MissingObjects, OBJECTS, PROPOSE,
-    Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SnapshotRequest, TRY_ADDRESS, VOTE,
+    ANNOUNCE, APPEND, FORWARD, HOST, LOG_POSITION, LogPosition, MissingObjects, OBJECTS, PROPOSE,
+    Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SnapshotRequest, VOTE,
 };
 
 /// Parses a message between members: the request path on the first line, then the JSON of a request or response.
@@ -34,7 +35,7 @@ pub fn member_message(data: &[u8]) {
         LOG_POSITION => read::<LogPosition>(json),
         STATUS => read::<SelfReportedStatus>(json),
         READ => read::<ReadIndex>(json),
-        TRY_ADDRESS => read::<(String, String)>(json),
+        HOST => read::<HostRequest>(json),
         ANNOUNCE => {
             read::<u64>(json);
             read::<Vec<MemberInfo>>(json);

@@ -13,7 +13,7 @@
 //! | `state_machine` | performs the effects of commands in the repositories; checkpoints and snapshots |
 //! | `sync` | files outside the log: accounts, audit notes, node keys, keys for secrets, and manually changed repositories |
 //! | `membership`, `leadership` | members, their addresses and rights, elections and leadership transfer |
-//! | `transport`, `control` | requests from members and from local subcommands: HTTP/2 over mutual TLS |
+//! | `transport`, `host` | requests from members and from local subcommands: HTTP/2 over mutual TLS |
 //! | `repair`, `stale_log`, `recover` | damaged repositories, outdated logs, and permanent loss of quorum |
 //! | `status`, `impairment`, `node_reports` | member health, and the exchange of node reports |
 //!
@@ -31,10 +31,10 @@
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-mod control;
 mod facade;
 #[doc(hidden)]
 pub mod fuzzing;
+mod host;
 mod impairment;
 mod leadership;
 mod log;
@@ -57,22 +57,22 @@ mod sync;
 mod tests;
 mod transport;
 
-pub use control::{
-    admit_member, change_node_key, fetch_admitted, fetch_audit, fetch_members, fetch_tokens,
-    import, remove_member, try_address,
-};
 pub use ecconfigd_state::{
     ANY_KEY, MAX_PUSHERS, NodeKey, NodeKeyChange, NodeKeys, Notification, Observation, Outbox,
     OutboxChange, PUSHER_BYTES, token_id,
 };
 pub use facade::Log;
+pub use host::{HostClient, HostError};
 pub use leadership::channel::{LeaderCallError, LeaderChannel, LeaderHandler, LeaderTerm};
 pub use membership::{ClusterMembers, Introduction};
 pub use newer_log::{NewerLog, check_log_is_readable};
 pub use node_reports::{NodeReportResponses, NodeReportSource};
 pub use proposal::error::Error;
 pub use recover::{RecoveryError, recover};
-pub use start::{LogConfig, known_members, move_repositories_aside, restore_membership};
+pub use start::{
+    LogConfig, is_clustered, is_new_installation, known_members, move_repositories_aside,
+    restore_membership,
+};
 pub use status::LogStatus;
 pub use sync::api_tokens::ApiTokenLog;
 pub use sync::key_file::{check_key_file, stored_secret_keys};

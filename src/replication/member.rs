@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use ecconfigd_base::layout::Layout;
 use ecconfigd_base::supervisor;
 use tokio::runtime::Handle;
-use tokio::sync::{broadcast, watch};
+use tokio::sync::broadcast;
 
 use super::impairment::SelfObservation;
 use super::leadership::Leadership;
@@ -26,7 +26,7 @@ use super::transport::{NetworkFactory, READ, ReadIndex};
 use crate::membership::{announce, reconcile};
 use crate::proposal::submit::{call_leader, wait_applied_to};
 use crate::stale_log;
-use crate::sync::accounts;
+use crate::sync::accounts::AccountsCopy;
 use crate::sync::key_file::KeyFile;
 
 /// Timeout for a read index request to the leader.
@@ -48,16 +48,14 @@ pub(super) struct Member {
     pub(super) stale_log: StaleLog,
     pub(super) observation: SelfObservation,
     pub(super) shutdown: ShutdownDeadline,
-    /// Signals that the local accounts file may have changed. It must reach every receiver: on a cluster's first
-    /// server, the standalone loop is still waiting too.
-    pub(super) accounts_changed: watch::Sender<()>,
+    pub(super) accounts_copy: AccountsCopy,
+    pub(super) layout: Layout,
     /// Broadcasts the names of removed nodes.
     pub(super) removed_nodes: broadcast::Sender<String>,
     /// Provides the local node reports to other members, once this server is serving.
     pub(super) node_reports: Arc<OnceLock<NodeReportSource>>,
     /// Handles requests to the leader, once this server is serving.
     pub(super) leader_handler: OnceLock<LeaderHandler>,
-    pub(super) node_keys_file: PathBuf,
     /// The private keys for secrets.
     pub(super) key_file: KeyFile,
     /// See [`StateMachine::last_interrupted_joint_commit`].
@@ -102,17 +100,17 @@ impl Member {
             leadership,
             raft,
             runtime: log_config.runtime.clone(),
+            accounts_copy: AccountsCopy::new(&log_config.layout, &machine.state),
             repairer: Repairer::new(machine.clone()),
             machine,
             membership,
             stale_log,
             observation: SelfObservation::default(),
             shutdown: ShutdownDeadline::new(),
-            accounts_changed: watch::Sender::default(),
+            layout: log_config.layout.clone(),
             removed_nodes: broadcast::Sender::new(64),
             node_reports: Arc::default(),
             leader_handler: OnceLock::new(),
-            node_keys_file: log_config.layout.node_keys(),
             key_file,
             interrupted_joint_commit: parts.interrupted_joint_commit,
         })
@@ -139,7 +137,6 @@ impl Member {
         ));
         self.runtime
             .spawn(supervisor::task("removal check", announce::detect_removal_loop(self.clone())));
-        self.runtime.spawn(supervisor::task("account sync", accounts::sync_loop(self.clone())));
         self.runtime.spawn(supervisor::finite_task(
             "membership changes",
             self.membership.access.clone().notify_loop(),

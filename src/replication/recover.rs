@@ -19,7 +19,6 @@ use tokio::runtime;
 use super::log::{Database, LOST, LogStore, wal};
 use super::raft::{LogId, Types};
 use super::state_machine::{AppliedState, ApplyObstacle, StateMachine, StateStore};
-use super::sync::accounts::with_local_changes;
 use super::sync::node_keys;
 use super::transport::Peers;
 
@@ -75,9 +74,10 @@ pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
             let not_applied = apply_remaining(layout, database, state.clone())?;
             let is_missing = |name: &&String| !layout.repositories().join(name).is_dir();
             missing.extend(state.current().subcluster_names().filter(is_missing).cloned());
-            restore_accounts_file(layout, &state.current()).map_err(io::Error::other)?;
             // A log that has applied nothing, as after an earlier `recover`, has not loaded the keys from the file yet.
             if state.current().applied.is_some() {
+                let accounts = state.current().accounts.clone().into();
+                accounts::AccountsFile::of(layout).write(&accounts).map_err(io::Error::other)?;
                 let copy = node_keys::CredentialsCopy::of(&state.current());
                 node_keys::write_copy(&layout.node_keys(), &copy)?;
             }
@@ -222,17 +222,6 @@ fn machine(
     let store = ConfigStore::open_for_member(layout.repositories()).map_err(io::Error::other)?;
     let log = LogStore::new(0, database, Arc::new(Inbox::open(store.dir())?))?;
     let peers = Arc::new(Peers::new(tls, key, layout.spool(), Arc::default()));
-    let machine = StateMachine::new(layout, &log, Arc::new(store), state, peers);
+    let machine = StateMachine::new(&log, Arc::new(store), state, peers);
     Ok(StateMachine { is_recovering: true, ..machine })
-}
-
-/// Rewrites the accounts file, which is only a copy of the cluster's accounts and may be damaged.
-fn restore_accounts_file(layout: &Layout, state: &AppliedState) -> Result<(), accounts::Error> {
-    let file = accounts::AccountsFile::of(layout);
-    let locked = file.lock()?;
-    let pending = file.pending_changes()?;
-    if !state.accounts.is_empty() {
-        locked.write(&with_local_changes(state, &pending))?;
-    }
-    locked.remove_changes(&pending)
 }

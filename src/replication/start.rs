@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
 use std::{fs, io};
 
-use ecconfigd_accounts as accounts;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_changes::ConfigStore;
@@ -87,21 +86,20 @@ impl LogConfig {
         if !stale_log.is_suspect() {
             remove_orphaned_packs(&inbox, &database)?;
         }
-        if is_clustered {
-            self.store_htdigest_names(&state)?;
-        }
         let peers = Arc::new(Peers::new(
             self.tls.clone(),
             key.clone(),
             self.layout.spool(),
             self.port.clone(),
         ));
-        let access = Arc::new(KeyRights::new(key.clone(), state.clone()));
+        let presented = self.tls.clone();
+        let access =
+            Arc::new(KeyRights::new(Box::new(move || presented.key().ok()), state.clone()));
         let tls = self.tls.for_members(access.clone()).map_err(io::Error::other)?;
         let introductions = [self.layout.introduction(), self.layout.cluster_members()];
         let membership = LocalMembership::new(access, tls.into(), introductions, is_clustered);
         let log = LogStore::new(identity.id, database, inbox)?;
-        let machine = StateMachine::new(&self.layout, &log, self.store.clone(), state, peers);
+        let machine = StateMachine::new(&log, self.store.clone(), state, peers);
         let parts = MemberParts {
             id: identity.id,
             name: identity.name,
@@ -113,11 +111,6 @@ impl LogConfig {
             stale_log,
         };
         self.runtime.block_on(Member::start(parts, self)).map(Arc::new)
-    }
-
-    /// Records the names in the original ecconfigd's password file when this server starts sharing its accounts.
-    pub(super) fn store_htdigest_names(&self, state: &StateStore) -> io::Result<()> {
-        state.store_htdigest_names(accounts::htdigest_names(&self.layout.htdigest()))
     }
 
     /// Opens the log. If it is damaged and other members exist, creates a new log for them to fill.
@@ -236,4 +229,16 @@ pub fn restore_membership(layout: &Layout) -> io::Result<bool> {
     fs::create_dir_all(layout.cluster())?;
     files::replace_private(&introduction, &members)?;
     Ok(true)
+}
+
+/// Whether the server is a cluster member, or has been admitted to a cluster.
+pub fn is_clustered(layout: &Layout) -> bool {
+    layout.introduction().exists() || layout.cluster_members().exists()
+}
+
+/// Whether the server has no replicated state yet, so that its first start takes the accounts from their file.
+pub fn is_new_installation(layout: &Layout) -> bool {
+    let log = layout.cluster_log();
+    let has_log = log.exists() || wal::paths(&log).iter().any(|path| path.exists());
+    !has_log && !is_clustered(layout)
 }

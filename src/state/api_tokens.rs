@@ -20,7 +20,7 @@ pub struct ApiToken {
     /// The account that the token acts for.
     pub account: String,
     /// The salt of the account's password. The token is valid only while that password is, so it is not inherited by a
-    /// new account with the same name, even if the accounts file was changed while the server was stopped.
+    /// new account with the same name.
     pub salt: String,
     /// Unique among the account's valid tokens.
     pub name: String,

@@ -62,6 +62,9 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
             if state.accounts.get(name) != from.as_ref() {
                 return Err(Rejection::StaleAccount(name.clone()));
             }
+            if change.removes_last_administrator(state.accounts.iter()) {
+                return Err(Rejection::LastAdministrator(name.clone()));
+            }
             state.api_tokens.account_changed(change);
             match account {
                 Some(account) => state.accounts.insert(name.clone(), account.clone()),

@@ -120,8 +120,11 @@ pub enum Rejection {
     #[error("the rollout state of subcluster {0} was changed concurrently")]
     StaleRollouts(String),
     /// The account does not have the expected old value.
-    #[error("account \"{0}\" was changed concurrently")]
+    #[error("account \"{0}\" was changed concurrently\nnote: nothing was changed; try again")]
     StaleAccount(String),
+    /// The change would leave the cluster without an administrator.
+    #[error("account \"{0}\" is the only administrator")]
+    LastAdministrator(String),
     /// The current key is not the expected one, or a key that a commit needs has been destroyed.
     #[error(
         "the secret keys of subcluster {0} were changed concurrently\n\

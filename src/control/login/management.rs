@@ -3,16 +3,11 @@
 use std::io;
 use std::sync::Arc;
 
-use ecconfigd_accounts::{
-    self as accounts, AccountChange, AccountEdit, Accounts, Role, StoredAccounts,
-};
+use ecconfigd_accounts::{self as accounts, AccountChange, AccountEdit, Role, StoredAccount};
 use ecconfigd_api::{AccountStatus, AccountUpdate, ErrorCode, Problem};
-use ecconfigd_changes::active_settings;
 use ecconfigd_policy::AccountTransition;
 use ecconfigd_policy::access::Action;
-use ecconfigd_replication as replication;
 use ecconfigd_repository as repository;
-use ecconfigd_settings::ActiveSettings;
 use ecconfigd_state::{Command, Rejection};
 
 use crate::{App, Caller, Error};
@@ -36,16 +31,16 @@ pub enum AccountOperation {
 
 /// The accounts, sorted by name, with their last logins to this server. The caller needs [`Action::ReadAccounts`].
 pub fn list(app: &App) -> Vec<AccountStatus> {
-    let status = |(name, role, _): (&str, Role, bool)| {
+    let status = |(name, account): (&String, &StoredAccount)| {
         let login = app.logins.last.of(name);
         AccountStatus {
             name: name.to_owned(),
-            role: role.to_string(),
+            role: account.role.to_string(),
             last_login: login.map(|login| login.when),
             last_login_from: login.map(|login| login.from.to_canonical()),
         }
     };
-    app.accounts.load().list().map(status).collect()
+    app.log.state().accounts.iter().map(status).collect()
 }
 
 /// Authorizes, commits and audits an operation. It is in effect on this server when this returns.
@@ -61,114 +56,80 @@ pub async fn execute(
 ) -> Result<AccountUpdate, Error> {
     caller.authorize(app, Action::ManageAccounts).await?;
     accounts::check_name(&name).map_err(public)?;
-    let authenticated = app.accounts.load();
-    let (operation, edit, name) = app
-        .pools
-        .hashes
-        .run(caller.client, move || edit_for(&name, &operation).map(|edit| (operation, edit, name)))
-        .await?
-        .map_err(public)?;
+    let edit = prepare(app, caller, name.clone(), operation).await?;
     // A member that lags behind may have missed a new approval rule, or the caller's own demotion.
     app.log.catch_up().await?;
-    let (worker, owner) = (app.clone(), caller.clone());
-    let commit = move || commit(&worker, (&owner, &authenticated), &name, &operation, &edit);
-    app.pools.pushes.run_for(caller, commit).await?
-}
-
-/// Checks and hashes a new password. Blocks.
-fn edit_for(name: &str, operation: &AccountOperation) -> Result<AccountEdit, accounts::Error> {
-    let (password, role) = match operation {
-        AccountOperation::Create { role, password } => (password, Some(*role)),
-        AccountOperation::SetPassword(password) => (password, None),
-        AccountOperation::SetRole(role) => return Ok(AccountEdit::role(*role)),
-        AccountOperation::Remove => return Ok(AccountEdit::delete()),
-    };
-    accounts::check_password(password)?;
-    accounts::check_strength(name, password)?;
-    AccountEdit::password(password, role)
-}
-
-/// `authenticated` are the accounts when the request arrived. Blocks.
-fn commit(
-    app: &App,
-    (caller, authenticated): (&Caller, &Accounts),
-    name: &str,
-    operation: &AccountOperation,
-    edit: &AccountEdit,
-) -> Result<AccountUpdate, Error> {
-    let (store, current) = (&app.accounts, app.accounts.fresh());
-    let [before, now] = [authenticated, &*current].map(|it| it.with_stamp(&caller.account.name));
-    // The stamp is empty until the first login has replaced a digest from the original.
-    let is_unchanged = before.zip(now).is_some_and(|((_, before), (account, now))| {
-        account == caller.account && (before == now || before.is_empty())
-    });
-    if !is_unchanged {
-        return Err(Error::Unauthorized);
-    }
-    let is_member = app.log.is_member();
-    let stored: StoredAccounts = match is_member {
-        true => app.log.state().accounts.clone().into(),
-        false => store.file.read().map_err(public)?,
-    };
-    let in_htdigest = current.list().find(|(other, _, is_md5)| *is_md5 && *other == name);
-    let from = stored.get(name).map(|it| it.role).or(in_htdigest.map(|(_, role, _)| role));
-    let (to, sets_password, record) = match (operation, from) {
-        (AccountOperation::Create { role, .. }, None) => {
-            (Some(*role), true, format!("created account {name} with the role {role}"))
-        }
-        (AccountOperation::Create { .. }, Some(_)) => {
-            let text = format!(
-                "account \"{name}\" already exists\n\
-                 hint: to change its password, run `eccfg account password {name}`"
-            );
-            return Err(Problem::new(ErrorCode::AlreadyExists, text).into());
-        }
-        (_, None) => return Err(public(accounts::Error::NoAccount(name.to_owned()))),
-        (AccountOperation::SetRole(role), Some(was)) => {
-            (Some(*role), false, format!("changed the role of {name} to {role} (was {was})"))
-        }
-        (AccountOperation::SetPassword(_), Some(_)) => {
-            (from, true, format!("set the password of account {name}"))
-        }
-        (AccountOperation::Remove, Some(_)) => (None, false, format!("deleted account {name}")),
-    };
-    let active =
-        active_settings(&app.store).unwrap_or_else(|_| ActiveSettings::unreadable().into());
-    AccountTransition { name, from, to, sets_password }.authorize(caller.actor(), &active)?;
-    let changed = sets_password || from != to;
+    caller.check_revocation(app)?;
+    let change = edit.plan(&name, app.accounts.get(&name).as_ref()).map_err(public)?;
+    let from = change.from.as_ref().map(|account| account.role);
+    let to = change.account.as_ref().map(|account| account.role);
+    let transition =
+        AccountTransition { name: &name, from, to, sets_password: change.sets_password() };
+    transition.authorize(caller.actor(), &*caller.settings(app).await?)?;
+    let changed = !change.is_empty();
     if changed {
-        // The change applies only to the value that was authorized.
-        let change = store.file.plan(name, edit, &stored, &store.htdigest).map_err(public)?;
-        match is_member {
-            true => commit_to_log(app, caller, change, &record)?,
-            false => store.file.commit(&change).map_err(public)?,
-        }
-        app.log.audit(caller.audit_record(record));
-        store.fresh();
+        commit(app, caller, change).await?;
     }
-    let [role, previous_role] = [to, from].map(|role| role.map(|role| role.to_string()));
-    Ok(AccountUpdate { name: name.to_owned(), role, previous_role, changed })
+    Ok(AccountUpdate {
+        name,
+        role: to.map(|role| role.to_string()),
+        previous_role: from.map(|role| role.to_string()),
+        changed,
+    })
 }
 
-/// Blocks.
-fn commit_to_log(
+/// Changes the password that the caller has logged in with.
+///
+/// # Errors
+/// If the new password is invalid or weak, the account has changed since the login, or there is no quorum.
+pub async fn change_own_password(
+    app: &Arc<App>,
+    caller: &Caller,
+    password: String,
+) -> Result<(), Error> {
+    let name = &caller.account.name;
+    let edit = prepare(app, caller, name.clone(), AccountOperation::SetPassword(password)).await?;
+    let stored = app.accounts.unchanged(&caller.account)?;
+    commit(app, caller, edit.plan(name, Some(&stored)).map_err(public)?).await
+}
+
+/// Checks and hashes the operation's password, if it has one.
+async fn prepare(
     app: &App,
     caller: &Caller,
-    change: AccountChange,
-    record: &str,
-) -> Result<(), Error> {
-    match app.log.submit_blocking(Command::ChangeAccount(change.clone())) {
-        Err(replication::Error::RejectedCommand(Rejection::StaleAccount(name))) => {
-            Err(public(match change.removes_last_administrator(app.log.state().accounts.iter()) {
-                true => accounts::Error::LastAdministrator(name),
-                false => accounts::Error::Stale(name),
-            }))
+    name: String,
+    operation: AccountOperation,
+) -> Result<AccountEdit, Error> {
+    let hash = async move |password: String| {
+        let work = move || {
+            accounts::check_password(&password)?;
+            accounts::check_strength(&name, &password)?;
+            accounts::hash_password(&password)
+        };
+        app.pools.hashes.run(caller.client, work).await?.map_err(public)
+    };
+    Ok(match operation {
+        AccountOperation::Create { role, password } => {
+            AccountEdit::Create(StoredAccount { role, hash: hash(password).await? })
         }
-        Err(error @ replication::Error::OutcomeUnknown(_)) => {
-            app.log.audit(caller.audit_record(format!("may have {record} (no quorum)")));
-            Err(error.into())
+        AccountOperation::SetPassword(password) => {
+            AccountEdit::SetPassword { hash: hash(password).await?, role: None }
         }
-        result => Ok(result?),
+        AccountOperation::SetRole(role) => AccountEdit::SetRole(role),
+        AccountOperation::Remove => AccountEdit::Delete,
+    })
+}
+
+async fn commit(app: &Arc<App>, caller: &Caller, change: AccountChange) -> Result<(), Error> {
+    let record = caller.audit_record(change.to_string());
+    let log = app.log.clone();
+    let submit =
+        move || log.submit_blocking(Command::ChangeAccount(change)).map(|()| log.audit(record));
+    match app.pools.pushes.run_for(caller, submit).await?.map_err(Error::from) {
+        Err(Error::RejectedCommand(Rejection::LastAdministrator(name))) => {
+            Err(public(accounts::Error::LastAdministrator(name)))
+        }
+        result => result,
     }
 }
 
@@ -179,9 +140,13 @@ fn public(error: accounts::Error) -> Error {
         BadName(_) | BadPassword | WeakPassword(_) => {
             (ErrorCode::InvalidRequest, error.to_string())
         }
-        InHtDigest { .. } | OnlyInHtDigest(_) | Stale(_) => {
-            (ErrorCode::Rejected, error.to_string())
-        }
+        Exists(name) => (
+            ErrorCode::AlreadyExists,
+            format!(
+                "account \"{name}\" already exists\n\
+                 hint: to change its password, run `eccfg account password {name}`"
+            ),
+        ),
         NoAccount(name) => (
             ErrorCode::NotFound,
             format!(
@@ -195,7 +160,7 @@ fn public(error: accounts::Error) -> Error {
                  hint: to add another one first, run `eccfg account add --role administrator NAME`"
             ),
         ),
-        File { .. } | Missing { .. } | BadLine { .. } | Hash(_) => {
+        File { .. } | BadLine { .. } | Hash(_) => {
             return repository::Error::Io(io::Error::other(error)).into();
         }
     };

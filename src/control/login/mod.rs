@@ -8,12 +8,11 @@ pub mod token;
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use ecconfigd_accounts::{
-    self as accounts, Account, Accounts, AccountsFile, CurrentAccounts, LastLogins, MAX_PASSWORD,
-    Role, SERVICE,
+    self as accounts, Account, LastLogins, MAX_PASSWORD, PasswordCache, Role, SERVICE,
+    StoredAccount,
 };
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::layout::Layout;
@@ -34,60 +33,48 @@ pub(crate) use self::throttle::REJECTED_BYTES;
 /// Maximum number of failed logins kept. They stay out of the replicated audit trail, which anyone could then flood.
 const MAX_FAILURES: usize = 100;
 
-/// Combines the replicated accounts with the accounts in this host's files.
+/// Authenticates accounts against this member's copy of the replicated state.
 pub struct AccountStore {
-    current: CurrentAccounts,
-    file: AccountsFile,
-    htdigest: PathBuf,
+    passwords: PasswordCache,
     log: Arc<Log>,
 }
 
 impl AccountStore {
-    pub(crate) fn open(layout: &Layout, log: Arc<Log>) -> Result<Self, accounts::Error> {
-        let (file, htdigest) = (AccountsFile::of(layout), layout.htdigest());
-        let current = CurrentAccounts::new(Accounts::load(&file, &htdigest, log.accounts())?);
-        Ok(Self { current, file, htdigest, log })
+    pub(crate) fn new(log: Arc<Log>) -> Result<Self, accounts::Error> {
+        Ok(Self { passwords: PasswordCache::new()?, log })
     }
 
-    /// The most recently loaded accounts. Never blocks.
-    pub fn load(&self) -> Arc<Accounts> {
-        self.current.load()
+    /// The account with this name, as it is now.
+    pub fn get(&self, name: &str) -> Option<StoredAccount> {
+        self.log.state().accounts.get(name).cloned()
     }
 
-    /// Reloads the accounts. Blocks.
+    /// The stored form of an authenticated account.
     ///
     /// # Errors
-    /// If the accounts cannot be read, in which case the previous ones stay in use.
-    pub fn reload(&self) -> Result<(), accounts::Error> {
-        self.current.reload(|previous| {
-            let replicated = self.log.accounts();
-            let accounts = Accounts::load(&self.file, &self.htdigest, replicated)?;
-            for name in accounts.ignored_htdigest_changes(previous) {
-                tracing::warn!(
-                    account = name,
-                    "ignoring the new password of account {name} in {}, because the account was migrated at \
-                     its first login; run `ecconfigd passwd {name}`",
-                    self.htdigest.display(),
-                );
-            }
-            Ok(accounts)
-        })
+    /// [`Error::Unauthorized`] if its password or role has changed since the authentication.
+    pub fn unchanged(&self, account: &Account) -> Result<StoredAccount, Error> {
+        let stored = self.get(&account.name);
+        stored.filter(|stored| stored.generation() == account.generation).ok_or(Error::Unauthorized)
     }
 
-    /// The accounts as they are on disk right now. File changes are otherwise detected with a delay, and a new password
-    /// should work immediately. Blocks.
-    pub fn fresh(&self) -> Arc<Accounts> {
-        if !self.is_current(&self.load())
-            && let Err(error) = self.reload()
-        {
-            tracing::error!("cannot reload the accounts, keeping the previous ones: {error}");
-        }
-        self.current.load()
+    /// The account, if this password has already been verified.
+    fn recall(&self, name: &str, password: &str) -> Option<Account> {
+        let state = self.log.state();
+        let stored = state.accounts.get(name);
+        let is_known = self.passwords.contains(name, password, stored);
+        Some(stored.filter(|_| is_known)?.authenticated(name))
     }
 
-    /// Whether the accounts on disk are still these. Blocks.
-    fn is_current(&self, accounts: &Accounts) -> bool {
-        accounts.are_current(&self.file, &self.htdigest, self.log.accounts().as_ref())
+    /// The account, if the password is correct. Blocks.
+    fn verify(&self, name: &str, password: &str) -> Option<Account> {
+        let stored = self.get(name);
+        let is_correct = self.passwords.verify(name, password, stored.as_ref());
+        Some(stored.filter(|_| is_correct)?.authenticated(name))
+    }
+
+    fn tag(&self, name: &str, password: &str) -> [u8; 32] {
+        self.passwords.tag(name, password, self.log.state().accounts.get(name))
     }
 }
 
@@ -109,8 +96,7 @@ impl Logins {
 
     /// Saves the last login times. Blocks.
     pub fn save(&self, accounts: &AccountStore) {
-        let accounts = accounts.load();
-        self.last.save(|name| accounts.contains(name));
+        self.last.save(|name| accounts.get(name).is_some());
     }
 
     /// Records a failed login. An unknown name is omitted, because it may be a password typed into the wrong field.
@@ -151,10 +137,10 @@ pub async fn log_in(
         return Err(PolicyRejection::PasswordRequired { action: "use the console" }.into());
     }
     if name.len() > MAX_NAME || password.len() > MAX_PASSWORD {
-        let tag = app.accounts.load().tag(name, password);
+        let tag = app.accounts.tag(name, password);
         return Err(password::reject_login(app, "?", client, tag).into());
     }
-    let cached = app.accounts.load().recall(name, password);
+    let cached = app.accounts.recall(name, password);
     if let Some(account) = cached
         && app.logins.throttle.is_exempt(client, &account.name)
     {
@@ -177,10 +163,16 @@ pub fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Erro
 }
 
 fn caller_of(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
+    check_shared_password(app, &account)?;
+    Ok(Caller { account, client, node: None, token: None })
+}
+
+/// Fails for the account that nodes share, if the settings require node keys.
+pub(crate) fn check_shared_password(app: &App, account: &Account) -> Result<(), Error> {
     if account.name == SERVICE && account.role == Role::Service {
         roles::check_shared_password(&app.settings())?;
     }
-    Ok(Caller { account, client, node: None, token: None })
+    Ok(())
 }
 
 /// Checks a password, subject to throttling.
@@ -189,15 +181,9 @@ async fn check(
     (name, password): (&str, &str),
     client: IpAddr,
 ) -> Result<Account, Error> {
-    let accounts = app.accounts.load();
-    let tag = accounts.tag(name, password);
+    let tag = app.accounts.tag(name, password);
     if app.logins.throttle.was_rejected(client, &tag) {
-        // The password may have been set a moment ago, and changed files are detected with a delay.
-        let worker = app.clone();
-        let is_current = tokio::task::spawn_blocking(move || worker.accounts.is_current(&accounts));
-        if is_current.await.unwrap_or(true) {
-            return Err(Error::Unauthorized);
-        }
+        return Err(Error::Unauthorized);
     }
     let (pending, attempt) = app.logins.attempts.join(client, tag)?;
     if let Some(attempt) = attempt {
@@ -213,53 +199,4 @@ async fn check(
         tokio::spawn(check.in_current_span());
     }
     pending.result().await
-}
-
-/// Checks that a password is still valid and still grants the role that the request started with.
-///
-/// # Errors
-/// Same as [`log_in`].
-pub async fn confirm(
-    app: &Arc<App>,
-    (name, password): (&str, &str),
-    caller: &Caller,
-) -> Result<(), Error> {
-    let cached = app.accounts.load().recall(name, password);
-    let account = match cached {
-        Some(account) => account,
-        None => Box::pin(check(app, (name, password), caller.client)).await?,
-    };
-    match account.role == caller.role() {
-        true => admit(app, account, caller.client).map(drop),
-        false => Err(Error::Unauthorized),
-    }
-}
-
-/// Changes the caller's password if it is still `old`. The new password is in effect when this returns.
-///
-/// # Errors
-/// [`Error::BadRequest`] if the new password is invalid or weak, and [`Error::Unauthorized`] if `old` is out of date.
-pub async fn change_password(
-    app: &Arc<App>,
-    caller: &Caller,
-    old: String,
-    password: String,
-) -> Result<(), Error> {
-    let (worker, name) = (app.clone(), caller.account.name.clone());
-    let changed = app.pools.hashes.run(caller.client, move || {
-        accounts::check_password(&password)?;
-        accounts::check_strength(&name, &password)?;
-        worker.accounts.file.replace_password(&name, &old, &password)?;
-        worker.accounts.fresh();
-        Ok(())
-    });
-    changed.await?.map_err(|error| match error {
-        accounts::Error::NoAccount(_) => Error::Unauthorized,
-        accounts::Error::BadPassword | accounts::Error::WeakPassword(_) => {
-            Error::BadRequest(error.to_string())
-        }
-        error => ecconfigd_repository::Error::Io(std::io::Error::other(error)).into(),
-    })?;
-    app.log.audit(caller.audit_record("changed their own password".into()));
-    Ok(())
 }

@@ -30,7 +30,7 @@ impl OfferedCredentials {
         let Self { name, client, .. } = self;
         let mut permit = app.logins.throttle.acquire(*client).await?;
         // The password may have been verified while this request waited for the lock.
-        let cached = app.accounts.load().recall(name, &self.password);
+        let cached = app.accounts.recall(name, &self.password);
         match app.logins.throttle.decide(*client, name, cached.is_some()) {
             Decision::Check => {}
             Decision::Reject => return Err(LoginError::TooMany),
@@ -53,16 +53,9 @@ impl OfferedCredentials {
     async fn verify(&self, app: &Arc<App>) -> Result<Account, LoginError> {
         let (name, password, worker) = (self.name.clone(), self.password.clone(), app.clone());
         let verified = app.pools.hashes.run(self.client, move || {
-            let accounts = worker.accounts.fresh();
             // The password may have been verified while this check waited for a worker.
-            if let Some(account) = accounts.recall(&name, &password) {
-                return Some(account);
-            }
-            let (account, is_md5) = accounts.verify(&name, &password)?;
-            if is_md5 {
-                rehash(&worker, &account, &password);
-            }
-            Some(account)
+            let cached = worker.accounts.recall(&name, &password);
+            cached.or_else(|| worker.accounts.verify(&name, &password))
         });
         match verified.await {
             Ok(Some(account)) => Ok(account),
@@ -73,28 +66,13 @@ impl OfferedCredentials {
     }
 }
 
-/// Migrates a password from the original's MD5 digest file to our accounts file.
-fn rehash(app: &App, account: &Account, password: &str) {
-    let name = &account.name;
-    match app.accounts.file.add(name, account.role, password) {
-        Ok(()) => tracing::info!(
-            account = name,
-            "migrated the password of account {name} to argon2id; its line in svn-auth.htdigest is now ignored",
-        ),
-        Err(error) => tracing::warn!(
-            account = name,
-            "cannot migrate the password of account {name} from its MD5 digest in svn-auth.htdigest: {error}",
-        ),
-    }
-}
-
 pub(crate) fn reject_login(app: &App, name: &str, client: IpAddr, tag: [u8; 32]) -> LoginError {
     METRICS.auth_failures.inc();
     let failures = app.logins.throttle.failed(client, tag);
     // A token may have been sent in place of the name.
     let account = ecconfigd_momentum::masking::mask(name).escape_default().to_string();
     log_failure(&account, client, failures);
-    app.logins.record_failure(name, app.accounts.load().contains(name), client);
+    app.logins.record_failure(name, app.accounts.get(name).is_some(), client);
     LoginError::WrongPassword
 }
 

@@ -77,10 +77,10 @@ pub(crate) fn id_of(hash: &str) -> &str {
 
 /// The token with this ID and the current role of its account, if the token is valid.
 pub(crate) fn valid(app: &App, id: &str) -> Option<(ApiToken, Role)> {
-    let (state, accounts) = (app.log.state(), app.accounts.load());
+    let state = app.log.state();
     let token = state.api_tokens.get(id)?;
-    let (account, hash) = accounts.with_stamp(&token.account)?;
-    token.is_valid(hash, unix_now()).then(|| (token.clone(), account.role))
+    let account = state.accounts.get(&token.account)?;
+    token.is_valid(&account.hash, unix_now()).then(|| (token.clone(), account.role))
 }
 
 /// The caller that the token with this ID stands for now. This does not count as a use.
@@ -89,7 +89,11 @@ pub(crate) fn valid(app: &App, id: &str) -> Option<(ApiToken, Role)> {
 /// [`Error::InvalidToken`] if it is no longer valid.
 pub fn caller_of(app: &App, id: &str, client: IpAddr) -> Result<Caller, Error> {
     let (token, of_account) = valid(app, id).ok_or(Error::InvalidToken)?;
-    let account = ecconfigd_accounts::Account { name: token.account.clone(), role: of_account };
+    let account = ecconfigd_accounts::Account {
+        name: token.account.clone(),
+        role: of_account,
+        generation: 0,
+    };
     let mut caller = super::caller_of(app, account, client)?;
     caller.account.role = limits_of(&token).effective_role(of_account);
     caller.token = Some(AuthenticatedToken { stored: token.into(), of_account });
@@ -146,8 +150,6 @@ async fn delay(app: Arc<App>, client: IpAddr) -> Result<(), Error> {
         }
     }
     let _ = timeout(CATCH_UP_TIMEOUT, app.log.catch_up()).await;
-    let worker = app.clone();
-    app.pools.hashes.run(client, move || drop(worker.accounts.fresh())).await?;
     drop(permit);
     Ok(())
 }

@@ -5,16 +5,13 @@ use std::fmt::Display;
 use ecconfigd_base::audit::AuditNotes;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::{json, print, time};
-use ecconfigd_replication as replication;
 
-use super::{local_server, members};
+use super::local_server;
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 
 pub(crate) fn audit(args: &Args, count: usize) -> Result<(), Failure> {
-    let address = local_server::address(args);
-    let response = replication::fetch_audit(&args.layout(), address);
-    let records = response.map_err(|error| members::unreachable_server(address, &error))?;
+    let records = local_server::client(args).audit()?;
     let first = records.len().saturating_sub(count);
     if json::is_requested() {
         json::print(&&records[first..]);

@@ -4,10 +4,10 @@ use ecconfigd_api::{CreatedJoinToken, JoinTokenRequest, MAX_JOIN_TOKEN_DAYS};
 use ecconfigd_base::time::{format_utc, parse_lifetime};
 use ecconfigd_base::{audit as records, json, print};
 use ecconfigd_control::join_token;
-use ecconfigd_replication::{self as replication, NodeKeyChange, NodeKeys};
+use ecconfigd_state::Command;
 use ecconfigd_tls as tls;
 
-use super::{audit, local_server, members};
+use super::{audit, local_server};
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 
@@ -22,11 +22,12 @@ pub(crate) fn token(
     valid_for: u64,
 ) -> Result<(), Failure> {
     join_token::node_name(name).map_err(Failure::usage)?;
-    let (keys, subclusters) = fetch(args)?;
+    let state = local_server::client(args).state()?;
+    let keys = state.node_keys.clone();
     let (node, subcluster) = (name.to_owned(), subcluster.map(str::to_owned));
     let request = JoinTokenRequest { node, subcluster, expires_in: Some(valid_for) };
     let subcluster = join_token::subcluster_of(&keys, &request);
-    if !subclusters.iter().any(|other| other == subcluster) {
+    if !state.has_subcluster(subcluster) {
         return Err(Failure::usage(format!(
             "subcluster {subcluster:?} does not exist\n\
              hint: to choose another one, add `--subcluster NAME`\n\
@@ -38,7 +39,7 @@ pub(crate) fn token(
     let by = records::operator_name().to_owned();
     let (created, change) =
         join_token::prepare(&keys, &request, by, None).map_err(Failure::system)?;
-    submit(args, change)?;
+    local_server::client(args).submit(Command::ChangeNodeKeys(change))?;
     let what = format!("created a token for node {name} in subcluster {subcluster}");
     audit::note(&args.layout(), what);
     let CreatedJoinToken { token, status } = &created;
@@ -61,7 +62,7 @@ pub(crate) fn token(
 /// # Errors
 /// If the server is unreachable or has no quorum.
 pub(crate) fn list(args: &Args) -> Result<(), Failure> {
-    let (keys, _) = fetch(args)?;
+    let keys = local_server::client(args).state()?.node_keys;
     let tokens = join_token::unused(&keys);
     if json::is_requested() {
         json::print(&tokens);
@@ -92,28 +93,13 @@ pub(crate) fn list(args: &Args) -> Result<(), Failure> {
 /// If the node has no unused token, which may mean that someone has used it, or the server is unreachable.
 pub(crate) fn revoke(args: &Args, name: &str) -> Result<(), Failure> {
     join_token::node_name(name).map_err(Failure::usage)?;
-    let (keys, _) = fetch(args)?;
+    let keys = local_server::client(args).state()?.node_keys;
     let change =
         join_token::revocation(&keys, name, "ecconfigd token list").map_err(Failure::usage)?;
-    submit(args, change)?;
+    local_server::client(args).submit(Command::ChangeNodeKeys(change))?;
     audit::note(&args.layout(), format!("revoked the tokens for node {name}"));
     print::line(format_args!("Revoked the unused tokens for node {name}."));
     Ok(())
-}
-
-/// The current keys and tokens, and the names of the subclusters.
-fn fetch(args: &Args) -> Result<(NodeKeys, Vec<String>), Failure> {
-    let address = local_server::address(args);
-    replication::fetch_tokens(&args.layout(), address)
-        .map_err(|error| members::unreachable_server(address, &error))?
-        .map_err(Failure::unavailable)
-}
-
-fn submit(args: &Args, change: NodeKeyChange) -> Result<(), Failure> {
-    let address = local_server::address(args);
-    replication::change_node_key(&args.layout(), address, change)
-        .map_err(|error| members::unreachable_server(address, &error))?
-        .map_err(Failure::unavailable)
 }
 
 /// Parses a lifetime such as `30m`, `1h` or `2d` into seconds.

@@ -3,19 +3,18 @@
 use std::fs;
 use std::path::Path;
 
-use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::json;
 use ecconfigd_base::{files, print};
 use ecconfigd_changes::ImportedHistory;
-use ecconfigd_replication as replication;
 use ecconfigd_subversion::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
 use ecconfigd_subversion::takeover::is_original_in_place;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
+use super::local_server::LocalLog;
 use super::{audit, local_server};
 use crate::daemon::args::{Args, ConversionOptions, ImportOptions};
 use crate::daemon::failure::Failure;
-use crate::daemon::start::{OpenedState, system_limits, user};
+use crate::daemon::start::{first_start, system_limits, user};
 
 /// Imports a Subversion history, through the server if it is running.
 ///
@@ -45,7 +44,7 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
         .then(|| files::act_as_owner_of(&layout.state()))
         .transpose()
         .map_err(Failure::system)?;
-    let target = if options.dry_run { None } else { Some(ImportTarget::open(args)?) };
+    let target = if options.dry_run { None } else { Some(open_log(args)?) };
     let parent = if options.dry_run { std::env::temp_dir() } else { layout.spool() };
     let temporary =
         tempfile::tempdir_in(&parent).map_err(|error| Failure::cannot_write(&parent, &error))?;
@@ -63,7 +62,11 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
     };
     let conversion = convert(source, &settings, "--live-dir DIR")?;
     if let Some((target, history)) = target.as_ref().zip(history_of(name, &conversion)) {
-        target.import(args, history)?;
+        target.client.import(history).map_err(|reason| {
+            Failure::unavailable(format!(
+                "the import failed: {reason}\nhint: it is safe to run the same command again"
+            ))
+        })?;
         audit::note(
             &layout,
             format!("imported {name} from Subversion, up to revision {}", conversion.newest),
@@ -75,49 +78,9 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
     Ok(())
 }
 
-/// The process that owns the log, and therefore applies the import.
-enum ImportTarget {
-    Server,
-    ThisProcess(Box<OpenedState>),
-}
-
-impl ImportTarget {
-    fn open(args: &Args) -> Result<Self, Failure> {
-        if local_server::is_running_or_activated(args) {
-            return Ok(Self::Server);
-        }
-        if AccountsFile::of(&args.layout()).belongs_to_member() {
-            return Err(Failure::unavailable(
-                "a cluster member must be running to import\nhint: to start it, run `systemctl start ecconfigd`",
-            ));
-        }
-        Ok(Self::ThisProcess(OpenedState::open(args)?.into()))
-    }
-
-    fn import(&self, args: &Args, history: ImportedHistory) -> Result<(), Failure> {
-        let imported = match self {
-            Self::Server => {
-                replication::import(&args.layout(), local_server::address(args), &history)
-                    .unwrap_or_else(|error| Err(error.to_string()))
-            }
-            Self::ThisProcess(state) => {
-                state.log.import(history).map_err(|error| error.to_string())
-            }
-        };
-        imported.map_err(|reason| {
-            Failure::unavailable(format!(
-                "the import failed: {reason}\nhint: it is safe to run the same command again"
-            ))
-        })
-    }
-}
-
-impl Drop for ImportTarget {
-    fn drop(&mut self) {
-        if let Self::ThisProcess(state) = self {
-            state.runtime.block_on(state.log.stop());
-        }
-    }
+fn open_log(args: &Args) -> Result<LocalLog, Failure> {
+    first_start::create_state(&args.layout())?;
+    LocalLog::open(args, local_server::lock_if_stopped(args)?)
 }
 
 /// Reads the authors file, if one was given.

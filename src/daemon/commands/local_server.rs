@@ -2,11 +2,76 @@
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
-use std::time::Duration;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use ecconfigd_replication::{HostClient, is_clustered};
 
 use crate::daemon::args::{Args, PORT};
-use crate::daemon::start::lock;
+use crate::daemon::failure::Failure;
+use crate::daemon::start::lock::ServerLock;
+use crate::daemon::start::{OpenedState, lock};
 use crate::daemon::systemd::socket_unit;
+
+/// How long a server may take to start, or another command to release the lock.
+const START_TIME: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// This host's log, in the running server or opened by this process.
+pub(crate) struct LocalLog {
+    pub(crate) client: HostClient,
+    opened: Option<OpenedState>,
+}
+
+impl LocalLog {
+    /// `lock` is the result of [`lock_if_stopped`].
+    ///
+    /// # Errors
+    /// If the server is a stopped cluster member, or its files are unusable.
+    pub(crate) fn open(args: &Args, lock: Option<ServerLock>) -> Result<Self, Failure> {
+        let Some(lock) = lock else { return Ok(Self { client: client(args), opened: None }) };
+        if is_clustered(&args.layout()) {
+            return Err(Failure::unavailable(
+                "this cluster member is not running\n\
+                 note: nothing was changed\n\
+                 hint: run `systemctl start ecconfigd`, or repeat the command on another member",
+            ));
+        }
+        let opened = OpenedState::with_lock(args, lock)?;
+        Ok(Self { client: HostClient::InProcess(opened.log.clone()), opened: Some(opened) })
+    }
+}
+
+impl Drop for LocalLog {
+    fn drop(&mut self) {
+        if let Some(opened) = &self.opened {
+            opened.runtime.block_on(opened.log.stop());
+        }
+    }
+}
+
+/// Acquires the server's lock, or returns `None` if the server is running. Waits for a server that is starting, and for
+/// other commands.
+///
+/// # Errors
+/// If the lock file cannot be written, or stays locked by a process that does not serve.
+pub(crate) fn lock_if_stopped(args: &Args) -> Result<Option<ServerLock>, Failure> {
+    let started = Instant::now();
+    while !is_running_or_activated(args) {
+        match lock::acquire(&args.layout()) {
+            Err(failure) if failure.is_temporary() && started.elapsed() < START_TIME => {
+                sleep(POLL_INTERVAL)
+            }
+            acquired => return acquired.map(Some),
+        }
+    }
+    Ok(None)
+}
+
+/// The client for the running server.
+pub(crate) fn client(args: &Args) -> HostClient {
+    HostClient::Server { layout: args.layout(), address: address(args) }
+}
 
 /// The address at which this host reaches the server.
 pub(crate) fn address(args: &Args) -> SocketAddr {
@@ -34,8 +99,7 @@ fn listening_address(args: &Args) -> SocketAddr {
 }
 
 /// Whether the server is running, after triggering socket activation if possible.
-pub(crate) fn is_running_or_activated(args: &Args) -> bool {
-    const START_TIME: Duration = Duration::from_secs(60);
+fn is_running_or_activated(args: &Args) -> bool {
     let is_running = || lock::server_address(&args.layout()).is_some();
     if !is_running() && args.root.is_none() {
         // The server closes this non-TLS connection once it is up. If nothing is listening, the connect call fails.

@@ -1,7 +1,5 @@
 //! `ecconfigd members` and `ecconfigd recover`.
 
-use std::io;
-use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use ecconfigd_api::{Impairment, MemberList, MemberStatus};
@@ -13,7 +11,7 @@ use ecconfigd_replication::{self as replication, RecoveryError};
 use ecconfigd_tls::KeyId;
 
 use super::audit;
-use super::local_server::address;
+use super::local_server::client;
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 use crate::daemon::start::{lock, system_limits};
@@ -31,9 +29,7 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
         }
         return Ok(ExitCode::SUCCESS);
     }
-    let address = address(args);
-    let unreachable_server = |error| unreachable_server(address, &error);
-    let members = replication::fetch_members(&layout, address).map_err(unreachable_server)?;
+    let members = client(args).members()?;
     let own = members.iter().filter_map(MemberStatus::impairment);
     let is_removed =
         |reason: &Impairment| matches!(reason, Impairment::Removed | Impairment::UnknownKey);
@@ -43,7 +39,7 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
         print::line("For the current member list, run `ecconfigd members` on another server.");
         return Ok(ExitCode::FAILURE);
     }
-    let admitted = replication::fetch_admitted(&layout, address).map_err(unreachable_server)?;
+    let admitted = client(args).admitted()?;
     let all_healthy = members.iter().all(|member| member.problem().is_none());
     match format {
         OutputFormat::Json => json::print(&MemberList { members, admitted }),
@@ -66,18 +62,14 @@ pub(crate) fn admit(args: &Args, name: &str, key: &str) -> Result<(), Failure> {
     let key: KeyId = key.parse().map_err(|()| {
         Failure::usage("invalid key: expected sha256// followed by 32 bytes in base64")
     })?;
-    let address = address(args);
-    let response = replication::admit_member(&args.layout(), address, name, key);
-    response.map_err(|error| unreachable_server(address, &error))?.map_err(Failure::unavailable)?;
+    client(args).admit(name, key)?;
     audit::note(&args.layout(), format!("admitted server {name} to the cluster with key {key}"));
     print::line(format_args!("Admitted {name}. To finish, run `eccfg join HOST` on it."));
     Ok(())
 }
 
 pub(crate) fn remove(args: &Args, name: &str) -> Result<(), Failure> {
-    let address = address(args);
-    let response = replication::remove_member(&args.layout(), address, name);
-    response.map_err(|error| unreachable_server(address, &error))?.map_err(Failure::unavailable)?;
+    client(args).remove(name)?;
     audit::note(&args.layout(), format!("removed member {name}"));
     print::line(format_args!("Removed {name} from the cluster and revoked its key."));
     print::line("If global/msgc_server.conf still lists it, remove it there too.");
@@ -89,12 +81,8 @@ pub(crate) fn remove(args: &Args, name: &str) -> Result<(), Failure> {
 /// # Errors
 /// If the server is unreachable, or a member does not respond at its address.
 pub(crate) fn add_addresses(args: &Args, members: &[(String, String)]) -> Result<(), Failure> {
-    let server = address(args);
     for (name, address) in members {
-        let response = replication::try_address(&args.layout(), server, name, address);
-        response
-            .map_err(|error| unreachable_server(server, &error))?
-            .map_err(Failure::unavailable)?;
+        client(args).try_address(name, address)?;
         let layout = args.layout();
         audit::note(&layout, format!("added the temporary address {address} for member {name}"));
         print::line(format_args!("Reached {name} at {address}."));
@@ -103,13 +91,6 @@ pub(crate) fn add_addresses(args: &Args, members: &[(String, String)]) -> Result
         "Once the cluster has a leader, commit the new addresses in global/msgc_server.conf.",
     );
     Ok(())
-}
-
-pub(crate) fn unreachable_server(address: SocketAddr, error: &io::Error) -> Failure {
-    Failure::unavailable(format!(
-        "cannot reach ecconfigd at {address}: {error}\n\
-         hint: to check whether it is running, run `systemctl status ecconfigd`"
-    ))
 }
 
 /// Turns this member into a standalone server.

@@ -45,15 +45,15 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
         state_format::check(layout)?;
     }
     let result = match command {
-        HostCommand::Passwd(options) => users::passwd(layout, options),
+        HostCommand::Passwd(options) => users::passwd(args, options),
         HostCommand::Users { command: Some(UsersCommand::Add { account, if_missing }), .. } => {
-            users::add(layout, account, *if_missing)
+            users::add(args, account, *if_missing)
         }
         HostCommand::Users { command: Some(UsersCommand::SetRole { name, role }), .. } => {
-            users::set_role(layout, name, *role)
+            users::set_role(args, name, *role)
         }
         HostCommand::Users { command: Some(UsersCommand::Delete { name }), .. } => {
-            users::delete(layout, name)
+            users::delete(args, name)
         }
         HostCommand::Users { .. } => users::users(layout),
         HostCommand::Members { command: Some(MembersCommand::Admit { name, key }), .. } => {

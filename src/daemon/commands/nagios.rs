@@ -5,10 +5,8 @@ use std::time::Instant;
 
 use ecconfigd_api::MemberRole;
 use ecconfigd_base::{message::Message, print};
-use ecconfigd_replication::{self as replication};
 
 use super::local_server;
-use super::members::unreachable_server;
 use super::ping::readiness;
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
@@ -50,9 +48,7 @@ pub(crate) fn ping(args: &Args) -> Checked {
 
 /// A warning if any member is unhealthy, and critical if there is no healthy leader.
 pub(crate) fn members(args: &Args) -> Checked {
-    let address = local_server::address(args);
-    let members = replication::fetch_members(&args.layout(), address)
-        .map_err(|error| unreachable_server(address, &error))?;
+    let members = local_server::client(args).members()?;
     let problems = members
         .iter()
         .filter_map(|member| Some(format!("; {} {}", member.name, member.problem()?)));

@@ -7,6 +7,7 @@ use std::path::Path;
 use ecconfigd_base::{json, print};
 use ecconfigd_client::{self as client, ConnectionError, HEALTH_TIMEOUT, Health, TrustError};
 use ecconfigd_momentum::Address;
+use ecconfigd_replication::HostError;
 use ecconfigd_tls::{self as tls, Fingerprint};
 use nix::errno::Errno;
 
@@ -99,7 +100,7 @@ fn unreachable_server(address: SocketAddr, error: client::Error) -> Failure {
         },
         other => io::Error::other(other),
     };
-    super::members::unreachable_server(address, &cause)
+    HostError::Unreachable { address: address.to_string(), cause: cause.to_string() }.into()
 }
 
 fn unresponsive_server(address: SocketAddr) -> Failure {

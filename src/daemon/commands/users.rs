@@ -4,19 +4,81 @@ use std::fs;
 use std::io::{ErrorKind, IsTerminal, stderr, stdin};
 use std::path::Path;
 
-use ecconfigd_accounts::{self as accounts, Accounts, AccountsFile, Role};
+use ecconfigd_accounts::{
+    self as accounts, AccountChange, AccountEdit, AccountsFile, Role, StoredAccount, StoredAccounts,
+};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_base::{json, print};
+use ecconfigd_replication::is_new_installation;
+use ecconfigd_state::Command;
 
 use super::audit;
-use crate::daemon::args::{AccountOptions, PasswdOptions};
+use super::local_server::{self, LocalLog};
+use crate::daemon::args::{AccountOptions, Args, PasswdOptions};
 use crate::daemon::failure::Failure;
+use crate::daemon::start::initial_accounts::supplied_accounts;
+use crate::daemon::start::lock::ServerLock;
 use crate::daemon::start::system_limits;
 
-/// Lists the accounts with their roles, last logins on this server, and password storage.
+/// Where a command reads and changes the accounts.
+enum AccountHome {
+    Log(Box<LocalLog>),
+    /// The file from which the first start creates the log.
+    File {
+        layout: Layout,
+        _lock: ServerLock,
+    },
+}
+
+impl AccountHome {
+    fn open(args: &Args) -> Result<Self, Failure> {
+        system_limits::set_umask();
+        let layout = args.layout();
+        check_state(&layout.state())?;
+        Ok(match local_server::lock_if_stopped(args)? {
+            Some(lock) if is_new_installation(&layout) => Self::File { layout, _lock: lock },
+            lock => Self::Log(LocalLog::open(args, lock)?.into()),
+        })
+    }
+
+    fn read(&self) -> Result<StoredAccounts, Failure> {
+        match self {
+            Self::Log(log) => Ok(log.client.state()?.accounts.into()),
+            Self::File { layout, .. } => supplied_accounts(layout),
+        }
+    }
+}
+
+/// Edits an account. The returned change is committed.
+fn commit(args: &Args, name: &str, edit: AccountEdit) -> Result<AccountChange, Failure> {
+    let home = AccountHome::open(args)?;
+    let mut accounts = home.read()?;
+    let change = edit.plan(name, accounts.get(name))?;
+    if change.is_empty() {
+        return Ok(change);
+    }
+    match &home {
+        AccountHome::Log(log) => log.client.submit(Command::ChangeAccount(change.clone()))?,
+        AccountHome::File { layout, .. } => {
+            if change.removes_last_administrator(&accounts) {
+                return Err(accounts::Error::LastAdministrator(change.name).into());
+            }
+            match &change.account {
+                Some(account) => accounts.insert(name.to_owned(), account.clone()),
+                None => accounts.remove(name),
+            };
+            AccountsFile::of(layout).write(&accounts)?;
+        }
+    }
+    audit::note(&args.layout(), &change);
+    Ok(change)
+}
+
+/// Lists the accounts with their roles and last logins on this server. This reads the copy in the accounts file, so
+/// that it needs neither a running server nor a quorum.
 pub(crate) fn users(layout: &Layout) -> Result<(), Failure> {
-    let accounts = Accounts::load(&AccountsFile::of(layout), &layout.htdigest(), None)?;
+    let accounts = supplied_accounts(layout)?;
     let logins = accounts::read_last_logins(&layout.logins()).unwrap_or_else(|error| {
         let path = layout.logins();
         print::warning(format_args!(
@@ -26,81 +88,65 @@ pub(crate) fn users(layout: &Layout) -> Result<(), Failure> {
         Default::default()
     });
     if json::is_requested() {
-        let entries = accounts.list().map(|(name, role, is_md5)| {
+        let entries = accounts.iter().map(|(name, StoredAccount { role, .. })| {
             let (time, from) = logins.get(name).map(|it| (it.when, it.from.to_canonical())).unzip();
             serde_json::json!({
                 "name": name, "role": role.to_string(), "last_login": time, "last_login_from": from,
-                "password_storage": if is_md5 { "htdigest" } else { "argon2id" },
             })
         });
         json::print(&entries.collect::<Vec<_>>());
         return Ok(());
     }
-    let mut rows = vec![["NAME", "ROLE", "LAST LOGIN (UTC)", "FROM", "PASSWORD"].map(String::from)];
-    for (name, role, is_md5) in accounts.list() {
+    let mut rows = vec![["NAME", "ROLE", "LAST LOGIN (UTC)", "FROM"].map(String::from)];
+    for (name, StoredAccount { role, .. }) in &accounts {
         let login = logins.get(name);
         rows.push([
             name.to_owned(),
             role.to_string(),
             login.map_or("never".into(), |login| format_utc("%F %R", login.when.cast_signed())),
             login.map_or("-".into(), |login| login.from.to_canonical().to_string()),
-            if is_md5 { "htdigest" } else { "argon2id" }.to_owned(),
         ]);
     }
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or_default();
-    let [name_width, role_width, time_width, from_width] = [0, 1, 2, 3].map(width);
-    for [name, role, time, from, storage] in &rows {
+    let [name_width, role_width, time_width] = [0, 1, 2].map(width);
+    for [name, role, time, from] in &rows {
         print::line(format_args!(
-            "{name:name_width$}  {role:role_width$}  {time:time_width$}  {from:from_width$}  {storage}"
+            "{name:name_width$}  {role:role_width$}  {time:time_width$}  {from}"
         ));
-    }
-    if accounts.list().any(|(.., is_md5)| is_md5) {
-        print::line(
-            "\nPasswords from svn-auth.htdigest are converted to argon2id at the next login.",
-        );
     }
     Ok(())
 }
 
-pub(crate) fn delete(layout: &Layout, name: &str) -> Result<(), Failure> {
-    system_limits::set_umask();
-    AccountsFile::of(layout).delete(name, &layout.htdigest())?;
-    audit::note(layout, format!("deleted account {name}"));
+pub(crate) fn delete(args: &Args, name: &str) -> Result<(), Failure> {
+    commit(args, name, AccountEdit::Delete)?;
     print::line(format_args!("Deleted account {name}."));
     Ok(())
 }
 
 /// Sets an account's password. Creates the account only with `--create` or after confirmation.
-pub(crate) fn passwd(layout: &Layout, options: &PasswdOptions) -> Result<(), Failure> {
+pub(crate) fn passwd(args: &Args, options: &PasswdOptions) -> Result<(), Failure> {
     let PasswdOptions { create, account } = options;
     let name = &account.name;
-    let accounts = load_for(layout, name)?;
-    let is_new = !accounts.contains(name);
-    // If no accounts exist, skip the typo check: the accounts file is either new or lost, and a lost file is reported
-    // later.
-    if is_new && accounts.list().next().is_some() && !create && !confirm_creation(name)? {
+    let accounts = load_for(args, name)?;
+    let is_new = !accounts.contains_key(name);
+    // A new installation has no account whose name could have been mistyped.
+    if is_new && !accounts.is_empty() && !create && !confirm_creation(name)? {
         return Err(Failure::usage(format!(
             "{}\nhint: to create it, run `ecconfigd users add {name}`",
             accounts::Error::NoAccount(name.clone())
         )));
     }
-    set_password(layout, account, is_new)
+    set_password(args, account, is_new)
 }
 
-pub(crate) fn add(
-    layout: &Layout,
-    account: &AccountOptions,
-    if_missing: bool,
-) -> Result<(), Failure> {
+pub(crate) fn add(args: &Args, account: &AccountOptions, if_missing: bool) -> Result<(), Failure> {
     let name = &account.name;
-    let accounts = load_for(layout, name)?;
-    let Some((_, role, _)) = accounts.list().find(|(other, ..)| other == name) else {
-        return set_password(layout, account, true);
+    let accounts = load_for(args, name)?;
+    let Some(&StoredAccount { role, .. }) = accounts.get(name) else {
+        return set_password(args, account, true);
     };
     if !if_missing {
-        return Err(Failure::usage(format!(
-            "account \"{name}\" already exists\nhint: to change its password, run `ecconfigd passwd {name}`"
-        )));
+        return Err(accounts::Error::Exists(name.clone()).into());
     }
     if let Some(wanted) = account.role.filter(|wanted| *wanted != role) {
         return Err(Failure::usage(format!(
@@ -112,28 +158,25 @@ pub(crate) fn add(
     Ok(())
 }
 
-pub(crate) fn set_role(layout: &Layout, name: &str, role: Role) -> Result<(), Failure> {
-    system_limits::set_umask();
-    check_state(&layout.state())?;
-    let previous = AccountsFile::of(layout).set_role(name, role, &layout.htdigest())?;
+pub(crate) fn set_role(args: &Args, name: &str, role: Role) -> Result<(), Failure> {
+    let change = commit(args, name, AccountEdit::SetRole(role))?;
+    let previous = change.from.map_or(role, |account| account.role);
     if previous == role {
         print::line(format_args!("Account {name} already has the role {role}."));
     } else {
-        audit::note(layout, format!("changed the role of {name} to {role} (was {previous})"));
         print::line(format_args!("Changed the role of {name} from {previous} to {role}."));
     }
     Ok(())
 }
 
-/// Validates the name of the account to be changed, and loads all accounts.
-fn load_for(layout: &Layout, name: &str) -> Result<Accounts, Failure> {
-    system_limits::set_umask();
-    check_state(&layout.state())?;
+/// Validates the name of the account to be changed, and loads all accounts. The lock is released again, because the
+/// server must be able to start while a password is typed.
+fn load_for(args: &Args, name: &str) -> Result<StoredAccounts, Failure> {
     accounts::check_name(name)?;
-    Ok(Accounts::load(&AccountsFile::of(layout), &layout.htdigest(), None)?)
+    AccountHome::open(args)?.read()
 }
 
-fn set_password(layout: &Layout, account: &AccountOptions, is_new: bool) -> Result<(), Failure> {
+fn set_password(args: &Args, account: &AccountOptions, is_new: bool) -> Result<(), Failure> {
     let AccountOptions { role: requested_role, force, name } = account;
     let unreadable = |e| Failure::system(format!("cannot read the password: {e}"));
     let password = accounts::read_new_password(name).map_err(unreadable)?;
@@ -143,9 +186,10 @@ fn set_password(layout: &Layout, account: &AccountOptions, is_new: bool) -> Resu
     if !force {
         accounts::check_strength(name, &password)?;
     }
-    let role = AccountsFile::of(layout).set_password(name, *requested_role, &password)?;
+    let hash = accounts::hash_password(&password)?;
     if is_new {
-        audit::note(layout, format!("created account {name} with the role {role}"));
+        let role = requested_role.unwrap_or_else(|| Role::default_for(name));
+        commit(args, name, AccountEdit::Create(StoredAccount { role, hash }))?;
         print::line(format_args!("Created account {name} with the role {role}."));
         if requested_role.is_none() && role == Role::Reader {
             print::line(format_args!(
@@ -153,9 +197,9 @@ fn set_password(layout: &Layout, account: &AccountOptions, is_new: bool) -> Resu
             ));
         }
     } else {
+        commit(args, name, AccountEdit::SetPassword { hash, role: *requested_role })?;
         let role =
             requested_role.map(|role| format!(" and its role to {role}")).unwrap_or_default();
-        audit::note(layout, format!("set the password of account {name}{role}"));
         print::line(format_args!("Set the password of account {name}{role}."));
     }
     Ok(())

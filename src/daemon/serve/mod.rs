@@ -80,8 +80,7 @@ fn start_and_run(
     lock.record_addresses(&addresses).map_err(|e| Failure::cannot_write(&lock_file, &e))?;
     port.store(addresses.first().map_or(0, SocketAddr::port), Ordering::Relaxed);
     let reload = Arc::new(Reload { app: app.clone(), certificate });
-    let reloading = reload.clone();
-    reload::watch_accounts(&layout, move || reloading.accounts());
+    reload::watch_accounts(&layout, app.log.clone());
     store.start_maintenance(layout.spool()).map_err(Failure::cannot_spawn_thread)?;
     runtime.spawn(supervisor::finite_task("failure count", failures.reset_when_stable()));
     let status = Arc::new(Status { addresses, app });
@@ -125,7 +124,6 @@ impl RunningServer {
             "certificate",
             certificate::keep_current(self.reload.certificate.clone()),
         ));
-        tokio::spawn(supervisor::task("accounts", self.reload.clone().follow_accounts()));
         self.status.app.start_tasks();
         if let Some(limit) = sd_notify::watchdog_enabled() {
             let watchdog = watchdog::run(self.status.app.clone(), pings, self.drain.clone(), limit);

@@ -1,12 +1,13 @@
 //! Reloads changed files without closing connections.
 
-use std::ffi::OsStr;
+use std::path::Path;
 use std::sync::Arc;
 use std::{io, thread};
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::supervisor;
 use ecconfigd_control::App;
+use ecconfigd_replication::Log;
 use inotify::{Inotify, WatchMask};
 use tokio::task;
 
@@ -19,62 +20,42 @@ pub(crate) struct Reload {
 }
 
 impl Reload {
-    /// Reloads accounts, certificate and repositories.
+    /// Reloads the certificate and the repositories.
     pub(crate) async fn everything(self: &Arc<Self>) {
         let this = self.clone();
         let done = task::spawn_blocking(move || {
-            this.accounts();
+            this.app.log.check_accounts_file();
             this.certificate.reload();
             this.app.log.reread_repositories();
         });
         if done.await.is_ok() {
-            tracing::info!("reloaded accounts, certificate and repositories");
-        }
-    }
-
-    /// Reloads the accounts whenever another member changes them.
-    pub(crate) async fn follow_accounts(self: Arc<Self>) {
-        let mut changes = self.app.log.watch_accounts().await;
-        loop {
-            let this = self.clone();
-            let _ = task::spawn_blocking(move || this.load_accounts()).await;
-            if changes.changed().await.is_err() {
-                return;
-            }
-        }
-    }
-
-    /// Reloads the accounts after a change on this host. Blocks.
-    pub(crate) fn accounts(&self) {
-        self.load_accounts();
-        self.app.log.accounts_changed();
-    }
-
-    fn load_accounts(&self) {
-        match self.app.accounts.reload() {
-            Ok(()) => tracing::debug!("reloaded the accounts"),
-            Err(error) => tracing::error!(
-                "cannot reload the accounts, so the previous ones remain in use: {error}"
-            ),
+            tracing::info!("reloaded the certificate and the repositories");
         }
     }
 }
 
-/// The files that hold accounts.
-const ACCOUNTS: [&str; 3] = ["accounts", "accounts.changes", "svn-auth.htdigest"];
-
-/// Starts a thread that calls `changed` whenever another program changes the accounts. Logs a warning if the files
-/// cannot be watched.
-pub(crate) fn watch_accounts(layout: &Layout, changed: impl Fn() + Send + 'static) {
+/// Starts a thread that reports edits of the account files, so that nobody relies on one.
+pub(crate) fn watch_accounts(layout: &Layout, log: Arc<Log>) {
+    let accounts = layout.accounts();
+    let htdigest = layout.htdigest();
+    let changed = move |name: &Path| {
+        if accounts.ends_with(name) {
+            log.check_accounts_file();
+        } else if htdigest.ends_with(name) && htdigest.exists() {
+            tracing::warn!(
+                "ignoring the change to {}, which is imported only at the first start; to change an account, run \
+                 `ecconfigd users` or `ecconfigd passwd NAME`",
+                htdigest.display(),
+            );
+        }
+    };
     let started = watches(layout).and_then(|inotify| {
         thread::Builder::new()
             .name("watch".into())
             .spawn(supervisor::thread("account files", move || read_events(inotify, changed)))
     });
     if let Err(error) = started {
-        tracing::warn!(
-            "cannot watch the account files ({error}); run `systemctl reload ecconfigd` after each account change",
-        );
+        tracing::warn!("cannot watch the account files: {error}");
     }
 }
 
@@ -87,7 +68,7 @@ fn watches(layout: &Layout) -> io::Result<Inotify> {
     Ok(inotify)
 }
 
-fn read_events(mut inotify: Inotify, changed: impl Fn()) {
+fn read_events(mut inotify: Inotify, changed: impl Fn(&Path)) {
     let mut buffer = [0; 4096];
     loop {
         let events = match inotify.read_events_blocking(&mut buffer) {
@@ -96,9 +77,8 @@ fn read_events(mut inotify: Inotify, changed: impl Fn()) {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return tracing::error!("cannot watch the account files: {error}"),
         };
-        let is_account = |name: &OsStr| ACCOUNTS.iter().any(|file| name == *file);
-        if events.filter_map(|event| event.name).any(is_account) {
-            changed();
+        for name in events.filter_map(|event| event.name) {
+            changed(Path::new(name));
         }
     }
 }

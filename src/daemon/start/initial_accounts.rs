@@ -5,9 +5,12 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use ecconfigd_accounts::{self as accounts, ADMIN, Accounts, SERVICE};
+use ecconfigd_accounts::{
+    self as accounts, ADMIN, AccountsFile, Role, SERVICE, StoredAccount, StoredAccounts,
+};
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_replication::is_new_installation;
 
 use crate::daemon::failure::Failure;
 
@@ -16,32 +19,50 @@ const HTDIGEST_MODE: u32 = 0o640;
 /// Maximum size of a credential file, in bytes.
 const MAX_CREDENTIAL: u64 = 4096;
 
-/// Creates the missing built-in accounts. Their passwords come from systemd credentials, or are generated and saved in
-/// a file for the administrator. Does nothing on cluster members, which use the cluster's accounts.
+/// The accounts that a new installation has before its first start.
+///
+/// # Errors
+/// If the accounts file or the original's password file cannot be read.
+pub(crate) fn supplied_accounts(layout: &Layout) -> Result<StoredAccounts, Failure> {
+    let file = AccountsFile::of(layout);
+    let mut accounts = file.read()?;
+    // Importing again would revive the accounts that have been deleted since.
+    if !file.path().exists() {
+        accounts::import_htdigest(&layout.htdigest(), &mut accounts)?;
+    }
+    Ok(accounts)
+}
+
+/// Writes the accounts for a new installation's log. The passwords of missing built-in accounts come from systemd
+/// credentials, or are generated and saved in a file for the administrator.
 ///
 /// # Errors
 /// If an account cannot be created, or a credential is invalid.
 pub(crate) fn create_accounts(layout: &Layout) -> Result<(), Failure> {
-    let file = accounts::AccountsFile::of(layout);
-    if file.belongs_to_member() {
+    if !is_new_installation(layout) {
         return Ok(());
     }
-    let known = Accounts::load(&file, &layout.htdigest(), None)?;
-    for name in [ADMIN, SERVICE].into_iter().filter(|name| !known.contains(name)) {
+    let mut accounts = supplied_accounts(layout)?;
+    for name in [ADMIN, SERVICE] {
+        if accounts.contains_key(name) {
+            continue;
+        }
         let password = match credential(layout, name)? {
             Some(password) => password,
             None => generated_password(&layout.initial_passwords(), name)?,
         };
-        file.set_password(name, None, &password)?;
+        let hash = accounts::hash_password(&password)?;
+        accounts.insert(name.to_owned(), StoredAccount { role: Role::default_for(name), hash });
         tracing::info!(account = name, "created account {name}");
     }
-    check_original_files(layout, &Accounts::load(&file, &layout.htdigest(), None)?);
+    AccountsFile::of(layout).write(&accounts)?;
+    check_original_files(layout, &accounts);
     Ok(())
 }
 
 /// Restricts access to the original's password file, whose digests are easy to crack, and warns about accounts that
 /// have less access here than the original's files grant.
-fn check_original_files(layout: &Layout, accounts: &Accounts) {
+fn check_original_files(layout: &Layout, accounts: &StoredAccounts) {
     let path = layout.htdigest();
     if let Ok(metadata) = fs::metadata(&path)
         && metadata.permissions().mode() & !HTDIGEST_MODE & 0o777 != 0

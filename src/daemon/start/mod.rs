@@ -2,7 +2,7 @@
 
 pub(super) mod backoff;
 pub(super) mod first_start;
-mod initial_accounts;
+pub(super) mod initial_accounts;
 pub(super) mod lock;
 pub(super) mod state_directory;
 pub(super) mod system_limits;
@@ -13,13 +13,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
 use std::time::SystemTime;
 
-use ecconfigd_accounts as accounts;
 use ecconfigd_backup as backup;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::state_format;
 use ecconfigd_changes::ConfigStore;
 use ecconfigd_momentum::ClusterBoot;
-use ecconfigd_replication::{Log, LogConfig, check_log_is_readable};
+use ecconfigd_replication::{Log, LogConfig, check_log_is_readable, is_clustered};
 use tokio::runtime::{self, Runtime};
 
 use self::lock::ServerLock;
@@ -42,7 +41,7 @@ pub(crate) fn cluster_name(layout: &Layout) -> String {
 
 /// The server's files, opened by the one process that may change them.
 pub(crate) struct OpenedState {
-    pub(crate) log: Log,
+    pub(crate) log: Arc<Log>,
     /// The listening port, which is advertised to other members.
     pub(crate) port: Arc<AtomicU16>,
     pub(crate) runtime: Runtime,
@@ -61,7 +60,12 @@ impl OpenedState {
         let layout = args.layout();
         state_format::check(&layout)?;
         first_start::create_state(&layout)?;
-        let lock = lock::acquire(&layout)?;
+        Self::with_lock(args, lock::acquire(&layout)?)
+    }
+
+    /// Like [`Self::open`], for a process that already holds the lock.
+    pub(crate) fn with_lock(args: &Args, lock: ServerLock) -> Result<Self, Failure> {
+        let layout = args.layout();
         check_log_is_readable(&layout).map_err(Failure::config)?;
         state_format::record(&layout)
             .map_err(|error| Failure::cannot_write(&layout.state_format(), &error))?;
@@ -70,7 +74,7 @@ impl OpenedState {
         first_start::create_directories(&layout)?;
         first_start::empty_spool(&layout)?;
         let certificate = Arc::new(Certificate::start(&layout, SystemTime::now())?);
-        let open = match accounts::AccountsFile::of(&layout).belongs_to_member() {
+        let open = match is_clustered(&layout) {
             true => ConfigStore::open_for_member,
             false => ConfigStore::open,
         };
@@ -93,6 +97,6 @@ impl OpenedState {
         let port = config.port.clone();
         let log = Log::start(config, cluster_name(&layout))
             .map_err(|error| Failure::log_unusable(&layout.cluster(), &error))?;
-        Ok(Self { log, port, runtime, store, certificate, lock })
+        Ok(Self { log: log.into(), port, runtime, store, certificate, lock })
     }
 }

@@ -35,17 +35,25 @@ pub enum KeyRight {
 
 type Metrics = watch::Receiver<RaftMetrics<u64, MemberInfo>>;
 
-#[derive(Debug)]
+/// Returns the key that this server presents. It can be replaced while the server runs.
+type OwnKey = Box<dyn Fn() -> Option<KeyId> + Send + Sync>;
+
 pub struct KeyRights {
-    own_key: String,
+    own_key: OwnKey,
     state: Arc<StateStore>,
     /// Set once openraft has opened the log.
     metrics: OnceLock<Metrics>,
     unknown_peer: Notify,
 }
 
+impl std::fmt::Debug for KeyRights {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("KeyRights").finish_non_exhaustive()
+    }
+}
+
 impl KeyRights {
-    pub fn new(own_key: String, state: Arc<StateStore>) -> Self {
+    pub fn new(own_key: OwnKey, state: Arc<StateStore>) -> Self {
         Self { own_key, state, metrics: OnceLock::new(), unknown_peer: Notify::new() }
     }
 
@@ -55,10 +63,11 @@ impl KeyRights {
     }
 
     pub fn right(&self, key: &KeyId) -> KeyRight {
+        let is_own = self.is_own(key);
         let key = key.to_string();
         if self.is_member(&key) {
             KeyRight::Member
-        } else if key == self.own_key {
+        } else if is_own {
             KeyRight::Command
         } else if self.state.current().admissions.by_key(&key).is_some() {
             KeyRight::Announce
@@ -68,7 +77,7 @@ impl KeyRights {
     }
 
     pub fn is_own(&self, key: &KeyId) -> bool {
-        key.to_string() == self.own_key
+        (self.own_key)() == Some(*key)
     }
 
     fn is_member(&self, key: &str) -> bool {
@@ -188,7 +197,7 @@ mod tests {
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let introduced = introduced.iter().map(|number| member(*number)).collect();
         let state = Arc::new(StateStore::open(database, 1, introduced).unwrap());
-        let rights = KeyRights::new(key(1).to_string(), state.clone());
+        let rights = KeyRights::new(Box::new(|| Some(key(1))), state.clone());
         (dir, state, rights)
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
+use ecconfigd_accounts::AccountsFile;
 use ecconfigd_momentum::DEFAULT_PORT;
 use ecconfigd_repository::Store;
 use ecconfigd_repository::browse;
@@ -29,10 +30,9 @@ pub async fn initialize(local: &Member) -> io::Result<()> {
     for command in standalone::differences(&local.machine.store, &state) {
         state = ecconfigd_state::apply(&state, 0, &command).0;
     }
-    // An unreadable accounts file is copied later, once it has been fixed.
-    state.accounts = local.machine.accounts.read().unwrap_or_default().into();
+    state.accounts = AccountsFile::of(&local.layout).read().map_err(io::Error::other)?.into();
     state.pushers = logged_pushers(&local.machine.store);
-    let copy = node_keys::read_copy(&local.node_keys_file);
+    let copy = node_keys::read_copy(&local.layout.node_keys());
     (state.node_keys, state.api_tokens) = (copy.node_keys, copy.api_tokens);
     if state.secret_keys.is_empty() {
         state.secret_keys = local.key_file.public();
@@ -52,12 +52,10 @@ async fn own_info(local: &Member) -> MemberInfo {
 
 /// Turns a standalone server into the first member of a cluster.
 pub async fn convert_to_cluster(local: &Member) -> Result<(), Error> {
-    // From now on, `ecconfigd passwd` queues its changes for replication.
     let introduction =
         Introduction { name: local.name.clone(), members: vec![own_info(local).await] };
     task::block_in_place(|| local.membership.introduction.write(&introduction))?;
     standalone::adopt_manual_changes(local).await;
-    standalone::copy_accounts(local).await?;
     let own = BTreeMap::from([(local.id, own_info(local).await)]);
     let renamed = local.raft.change_membership(ChangeMembers::SetNodes(own), true).await;
     renamed.map_err(io::Error::other)?;

@@ -202,26 +202,7 @@ pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Propose
         let (outcome, index) = (CommandResult::Rejected(stale), applied_index());
         return Ok(Proposed::Committed { outcome, index });
     }
-    let gate = match &proposal.command {
-        // The accounts file of a standalone server has been checked already, and is copied in any order.
-        Command::ChangeAccount(change)
-            if change.removes_administrator() && !local.is_standalone() =>
-        {
-            let closed = local.leadership.append_gate.write().await;
-            if timeout(REQUEST_TIMEOUT, has_applied_own_log(local)).await != Ok(true) {
-                return Ok(Proposed::NotLeader(None));
-            }
-            let state = local.machine.state.current();
-            if state.accounts.get(&change.name) == change.from.as_ref()
-                && change.removes_last_administrator(state.accounts.iter())
-            {
-                let outcome = CommandResult::Rejected(Rejection::StaleAccount(change.name.clone()));
-                return Ok(Proposed::Committed { outcome, index: applied_index() });
-            }
-            (None, Some(closed))
-        }
-        _ => (Some(local.leadership.append_gate.read().await), None),
-    };
+    let gate = local.leadership.append_gate.read().await;
     let appended = local.raft.client_write_ff(proposal).await.map_err(|e| closed(&e))?;
     drop(gate);
     // openraft logs a warning for every response whose receiver was dropped.
@@ -239,14 +220,6 @@ pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Propose
         Err(ClientWriteError::ForwardToLeader(to)) => Ok(Proposed::NotLeader(to.leader_id)),
         Err(error) => Err(closed(&error)),
     }
-}
-
-/// Waits until every entry in this member's log is applied. Returns false unless it is the leader. The caller must have
-/// closed the append gate.
-async fn has_applied_own_log(local: &Member) -> bool {
-    let Some(metrics) = local.leadership.newest_metrics().await else { return false };
-    let last = metrics.borrow().last_log_index.unwrap_or_default();
-    local.is_leader() && wait_applied_to(local, last).await && local.is_leader()
 }
 
 /// Whether a change was authorized under rules that are no longer in force, or whether that cannot be determined.
@@ -339,7 +312,7 @@ fn log_failure(error: &PeerError) {
 }
 
 /// `is_sent` indicates whether the change may have reached another member. Scripts match the words "may or may not".
-fn no_quorum(is_sent: bool) -> Error {
+pub(crate) fn no_quorum(is_sent: bool) -> Error {
     let (error, outcome): (fn(String) -> Error, _) = match is_sent {
         true => (
             Error::OutcomeUnknown,

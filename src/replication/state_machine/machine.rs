@@ -8,8 +8,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_accounts as accounts;
-use ecconfigd_base::layout::Layout;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::state_format::FORMAT;
 use ecconfigd_base::tunable::Tunable;
@@ -54,7 +52,6 @@ pub(crate) enum ApplyObstacle {
 #[derive(Clone)]
 pub(crate) struct StateMachine {
     pub(crate) store: Arc<ConfigStore>,
-    pub(crate) accounts: accounts::AccountsFile,
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) state: Arc<StateStore>,
     pub(crate) peers: Arc<Peers>,
@@ -74,7 +71,6 @@ pub(crate) struct StateMachine {
 
 impl StateMachine {
     pub(crate) fn new(
-        layout: &Layout,
         log: &LogStore,
         store: Arc<ConfigStore>,
         state: Arc<StateStore>,
@@ -82,7 +78,6 @@ impl StateMachine {
     ) -> Self {
         Self {
             store,
-            accounts: accounts::AccountsFile::of(layout),
             inbox: log.inbox.clone(),
             state,
             peers,

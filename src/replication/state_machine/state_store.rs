@@ -1,6 +1,6 @@
 //! The replicated state in memory and on disk.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,11 +13,8 @@ use tokio::sync::{Notify, watch};
 
 use super::member_directory::AnnouncedMembers;
 use super::state::AppliedState;
-use crate::log::{Database, Row, metadata_row};
+use crate::log::{Database, Row};
 use crate::raft::{LogId, MemberInfo, Types};
-
-/// The metadata key for the names in the original ecconfigd's password file.
-const HTDIGEST_NAMES: &str = "old-names";
 
 /// The replicated state, its watchers, and related state that is local to this member.
 pub(crate) struct StateStore {
@@ -42,8 +39,6 @@ pub(crate) struct StateStore {
     accounts_changed: watch::Sender<()>,
     node_keys_changed: watch::Sender<()>,
     secret_keys_changed: watch::Sender<()>,
-    /// See [`ecconfigd_accounts::ClusterAccounts`].
-    htdigest_names: ArcSwap<BTreeSet<String>>,
     /// Triggers an immediate retry of an entry that could not be applied.
     pub(crate) retry_now: Notify,
 }
@@ -88,7 +83,6 @@ impl StateStore {
             accounts_changed: watch::Sender::default(),
             node_keys_changed: watch::Sender::default(),
             secret_keys_changed: watch::Sender::default(),
-            htdigest_names: ArcSwap::default(),
             retry_now: Notify::default(),
         }
     }
@@ -239,27 +233,6 @@ impl StateStore {
 
     pub(crate) fn watch_node_keys(&self) -> watch::Receiver<()> {
         self.node_keys_changed.subscribe()
-    }
-
-    /// See [`ecconfigd_accounts::ClusterAccounts`].
-    pub(crate) fn htdigest_names(&self) -> BTreeSet<String> {
-        (**self.htdigest_names.load()).clone()
-    }
-
-    /// Records the names that were in the original ecconfigd's password file when this server became a member, minus
-    /// any that have since been used for cluster accounts. `in_file` is used only the first time. Blocks.
-    ///
-    /// # Errors
-    /// If the stored names cannot be deserialized.
-    pub(crate) fn store_htdigest_names(&self, in_file: BTreeSet<String>) -> io::Result<()> {
-        let known: Option<BTreeSet<String>> = self.database.get(HTDIGEST_NAMES)?;
-        let mut names = known.clone().unwrap_or(in_file);
-        names.retain(|name| !self.current.load().accounts.contains_key(name));
-        if known.as_ref() != Some(&names) {
-            self.database.put(&[metadata_row(HTDIGEST_NAMES, &names)?]);
-        }
-        self.htdigest_names.store(Arc::new(names));
-        Ok(())
     }
 
     /// The log entries that have not been applied here. The last ones may never be committed. Blocks.

@@ -32,17 +32,17 @@ impl CredentialsCopy {
 
 pub(crate) async fn copy_loop(local: Arc<Member>) {
     let mut changed = local.machine.state.watch_node_keys();
-    let path = local.node_keys_file.clone();
+    let path = local.layout.node_keys();
     let mut written = task::spawn_blocking(move || read_copy(&path)).await.unwrap_or_default();
     loop {
         let current = CredentialsCopy::of(&local.machine.state.current());
         if current != written {
-            let (path, keys) = (local.node_keys_file.clone(), current.clone());
+            let (path, keys) = (local.layout.node_keys(), current.clone());
             let copied = task::spawn_blocking(move || write_copy(&path, &keys)).await;
             if let Err(error) = copied.map_err(io::Error::other).flatten() {
                 tracing::warn!(
                     "cannot write {}, so backups will lack the newest node keys and API tokens: {error}",
-                    local.node_keys_file.display(),
+                    local.layout.node_keys().display(),
                 );
                 sleep(RETRY_INTERVAL).await;
                 continue;

@@ -1,22 +1,18 @@
 //! A standalone server is the only member of its log. It commits like a cluster member, but its administrator may also
-//! change repositories and accounts manually, and the log adopts whatever is on disk. Once another server is admitted,
+//! change repositories manually, and the log adopts whatever is on disk. Once another server is admitted,
 //! the log is authoritative and the disk follows it.
 
-use std::collections::BTreeSet;
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_accounts::AccountChange;
 use ecconfigd_changes::{Findings, SnapshotOverrides};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::BOOT;
 use ecconfigd_repository::Store;
 use ecconfigd_state::{Command, Operation, Refs, State, SubclusterChange};
 use tokio::task;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use super::accounts::submit_change;
 use crate::Error;
 use crate::member::Member;
 use crate::membership::bootstrap;
@@ -25,7 +21,6 @@ use crate::proposal::submit::wait_applied_to;
 
 /// How long startup waits for the log to be replayed.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Initializes the log, or replays the changes lost in a crash or power failure and then adopts the manual changes
 /// made while the server was down.
@@ -119,39 +114,6 @@ async fn check_adopted(local: &Member, change: &Command) {
             found,
             "validation found problems in files added manually to subcluster {subcluster}: {found}",
         );
-    }
-}
-
-/// Copies changes in the accounts file into the log.
-pub(crate) async fn copy_accounts(local: &Member) -> Result<(), Error> {
-    let file = local.machine.accounts.clone();
-    let read = task::spawn_blocking(move || file.read()).await.map_err(io::Error::other)?;
-    let on_disk = read.map_err(io::Error::other)?;
-    let state = local.machine.state.current();
-    let known = state.accounts.iter().map(|(name, _)| name);
-    let names: BTreeSet<&String> = on_disk.keys().chain(known).collect();
-    for name in names {
-        let (from, account) = (state.accounts.get(name), on_disk.get(name));
-        if from != account {
-            let (name, from, account) = (name.clone(), from.cloned(), account.cloned());
-            let change = AccountChange { name, from, account };
-            submit_change(local, change).await?;
-        }
-    }
-    Ok(())
-}
-
-/// Runs [`copy_accounts`] whenever the file changes, until this server is no longer standalone.
-pub(crate) async fn copy_accounts_loop(local: Arc<Member>) {
-    let mut changed_locally = local.accounts_changed.subscribe();
-    while local.is_standalone() {
-        match copy_accounts(&local).await {
-            Ok(()) => _ = changed_locally.changed().await,
-            Err(error) => {
-                tracing::debug!("cannot copy the accounts into the replication log: {error}");
-                sleep(RETRY_INTERVAL).await;
-            }
-        }
     }
 }
 

@@ -7,19 +7,11 @@ use hyper::{Request, StatusCode};
 use serde::de::DeserializeOwned;
 
 use super::server::ErrorResponse;
-use super::wire::{
-    ADMIT, ADMITTED, ANNOUNCE, APPEND, AUDIT, IMPORT, MAX_REQUEST_BYTES, MEMBERS, NODE_KEY, REVOKE,
-    SNAPSHOT, TOKENS, TRY_ADDRESS, VOTE,
-};
+use super::wire::{ANNOUNCE, APPEND, HOST, MAX_REQUEST_BYTES, SNAPSHOT, VOTE};
 use crate::membership::{KeyRight, KeyRights};
 
 /// Requests addressed to a specific log, whose ID is appended to the path.
 const LOG_PATHS: [&str; 3] = [APPEND, VOTE, SNAPSHOT];
-/// Requests that local subcommands may make.
-const LOCAL_PATHS: [&str; 9] =
-    [TOKENS, AUDIT, IMPORT, MEMBERS, ADMIT, ADMITTED, REVOKE, TRY_ADDRESS, NODE_KEY];
-/// Requests that only local subcommands may make, not other members.
-const LOCAL_ONLY_PATHS: [&str; 6] = [TOKENS, IMPORT, ADMIT, REVOKE, TRY_ADDRESS, NODE_KEY];
 
 pub struct AuthorizedRequest<'a> {
     access: &'a KeyRights,
@@ -82,8 +74,8 @@ impl<'a> AuthorizedRequest<'a> {
 
 fn may_request(right: KeyRight, is_own: bool, path: &str) -> bool {
     match right {
-        KeyRight::Member => is_own || !LOCAL_ONLY_PATHS.contains(&path),
-        KeyRight::Command => LOCAL_PATHS.contains(&path),
+        KeyRight::Member => is_own || path != HOST,
+        KeyRight::Command => path == HOST,
         KeyRight::Announce => path == ANNOUNCE,
         KeyRight::Nothing => false,
     }
@@ -96,12 +88,12 @@ mod tests {
     #[test]
     fn each_right_allows_only_its_requests() {
         let allowed = |right, is_own| {
-            let paths = [APPEND, ANNOUNCE, MEMBERS, REVOKE].into_iter();
+            let paths = [APPEND, ANNOUNCE, HOST].into_iter();
             paths.filter(|path| may_request(right, is_own, path)).collect::<Vec<_>>()
         };
-        assert_eq!(allowed(KeyRight::Member, false), [APPEND, ANNOUNCE, MEMBERS]);
-        assert_eq!(allowed(KeyRight::Member, true), [APPEND, ANNOUNCE, MEMBERS, REVOKE]);
-        assert_eq!(allowed(KeyRight::Command, true), [MEMBERS, REVOKE]);
+        assert_eq!(allowed(KeyRight::Member, false), [APPEND, ANNOUNCE]);
+        assert_eq!(allowed(KeyRight::Member, true), [APPEND, ANNOUNCE, HOST]);
+        assert_eq!(allowed(KeyRight::Command, true), [HOST]);
         assert_eq!(allowed(KeyRight::Announce, false), [ANNOUNCE]);
         assert!(allowed(KeyRight::Nothing, false).is_empty());
     }

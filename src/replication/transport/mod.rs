@@ -5,7 +5,7 @@
 //! module. `wire` defines the paths and bodies.
 
 mod authorize;
-mod body;
+pub(crate) mod body;
 mod link;
 mod peers;
 mod rpc;
@@ -22,7 +22,7 @@ pub(super) use rpc::NetworkFactory;
 pub(super) use server::{ErrorResponse, unavailable};
 pub use wire::MAX_RESPONSE_BYTES;
 pub(super) use wire::{
-    ADMIT, ADMITTED, ANNOUNCE, APPEND, AUDIT, CATCH_UP, COMPARE, FORWARD, IMPORT, LEAD,
-    LOG_POSITION, LogPosition, MEMBERS, NODE_KEY, NODE_REPORTS, PROPOSE, Propose, Proposed, READ,
-    REMOVE_NODE, REVOKE, ROLLOUTS, ReadIndex, STATUS, TOKENS, TRANSFER_LEADERSHIP, TRY_ADDRESS,
+    ANNOUNCE, APPEND, CATCH_UP, COMPARE, FORWARD, LEAD, LOG_POSITION, LogPosition, NODE_REPORTS,
+    PROPOSE, Propose, Proposed, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, STATUS,
+    TRANSFER_LEADERSHIP,
 };

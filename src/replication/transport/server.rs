@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ecconfigd_momentum::is_same_node;
-use ecconfigd_state::Command;
 use ecconfigd_tls::KeyId;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
@@ -20,17 +19,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::authorize::AuthorizedRequest;
 use super::wire::{
-    ADMIT, ADMITTED, ANNOUNCE, APPEND, AUDIT, COMPARE, FORWARD, IMPORT, LEAD, LOG_POSITION,
-    MEMBERS, MemberBody, NODE_KEY, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE, Propose, READ,
-    REMOVE_NODE, REVOKE, ROLLOUTS, ReadIndex, SNAPSHOT, STATUS, SnapshotRequest, TOKENS,
-    TRANSFER_LEADERSHIP, TRY_ADDRESS, VOTE,
+    ANNOUNCE, APPEND, COMPARE, FORWARD, HOST, LEAD, LOG_POSITION, MemberBody, NODE_REPORTS,
+    OBJECTS, PACKS, PORT, PROPOSE, Propose, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, SNAPSHOT,
+    STATUS, SnapshotRequest, TRANSFER_LEADERSHIP, VOTE,
 };
 use super::wire::{FETCH_SECRET_KEYS, STORE_SECRET_KEY};
 use super::{body, transfer};
-use crate::Log;
 use crate::leadership::channel;
 use crate::membership::KeyRight;
-use crate::membership::admit;
 use crate::membership::announce;
 use crate::node_reports;
 use crate::proposal::submit;
@@ -39,6 +35,7 @@ use crate::stale_log;
 use crate::state_machine::machine::StateMachine;
 use crate::sync::secret_keys;
 use crate::transport::snapshot;
+use crate::{Log, host};
 
 const STALE_LOG: &str = "this server's replication log may be an outdated copy";
 
@@ -118,45 +115,9 @@ async fn respond(
         (Method::POST, READ) if local.is_leader() => json(&ReadIndex(local.read_index().await)),
         (Method::POST, READ) => json(&ReadIndex(None)),
         (Method::POST, super::CATCH_UP) => json(&local.catch_up().await.map_err(unavailable)?),
-        (Method::POST, MEMBERS) => json(&local.member_statuses().await),
-        (Method::POST, AUDIT) => json(&local.machine.state.current().audit.records()),
-        (Method::POST, ADMITTED) => json(&admit::waiting(local)),
-        (Method::POST, TRY_ADDRESS) => {
-            let (name, address): (String, String) = authorized.json(request).await?;
-            json(&admit::try_address(local, &name, &address).await)
-        }
-        (Method::POST, ADMIT) => {
-            let (name, admitted): (String, String) = authorized.json(request).await?;
-            let invalid = |()| (StatusCode::BAD_REQUEST, "invalid key".to_owned());
-            let (admitted, log) = (admitted.parse().map_err(invalid)?, log.clone());
-            let done = tokio::task::spawn_blocking(move || log.admit(&name, admitted)).await;
-            json(&done.map_err(unavailable)?.map(drop).map_err(|error| error.to_string()))
-        }
-        (Method::POST, REVOKE) => {
-            let name: String = authorized.json(request).await?;
-            let done = admit::revoke(local, &name).await;
-            if done.is_ok() {
-                tracing::info!(
-                    "an administrator on this host removed server {name} from the cluster",
-                );
-            }
-            json(&done.map_err(|error| error.to_string()))
-        }
-        (Method::POST, NODE_KEY) => {
-            let command = Command::ChangeNodeKeys(authorized.json(request).await?);
-            let done = submit::submit(local, command).await;
-            json(&done.map_err(|error| error.to_string()))
-        }
-        (Method::POST, TOKENS) => {
-            // Another member may have created a token a moment ago.
-            let caught_up = local.catch_up().await.map_err(|error| error.to_string());
-            let state = local.machine.state.current();
-            json(&caught_up.map(|()| (&state.node_keys, Vec::from_iter(state.subcluster_names()))))
-        }
-        (Method::POST, IMPORT) => {
-            let (history, member) = (authorized.json(request).await?, local.clone());
-            let done = tokio::task::spawn_blocking(move || submit::import(&member, history)).await;
-            json(&done.map_err(unavailable)?.map_err(|error| error.to_string()))
+        (Method::POST, HOST) => {
+            let response = host::execute(log, authorized.json(request).await?).await;
+            Ok(Response::new(body::bytes(response.map_err(unavailable)?)))
         }
         (Method::POST, STORE_SECRET_KEY) => {
             let key: String = authorized.json(request).await?;

@@ -27,8 +27,6 @@ pub const PROPOSE: &str = "/v3/propose";
 pub const READ: &str = "/read";
 /// Makes the member apply every committed entry before it responds.
 pub const CATCH_UP: &str = "/catch-up";
-/// The members and their status.
-pub const MEMBERS: &str = "/members";
 /// The status of the responding member.
 pub const STATUS: &str = "/standing";
 /// The [`LogPosition`] of the responding member.
@@ -43,22 +41,8 @@ pub const TRANSFER_LEADERSHIP: &str = "/hand-over";
 pub const LEAD: &str = "/lead";
 /// An admitted server announces its log ID, in decimal. The response lists the members.
 pub const ANNOUNCE: &str = "/v3/announce";
-/// The servers that have been admitted but are not members.
-pub const ADMITTED: &str = "/admitted";
-/// The audit records, oldest first.
-pub const AUDIT: &str = "/audit";
-/// Admits the server with this name and key, from a local subcommand.
-pub const ADMIT: &str = "/admit";
-/// Revokes the admission of the named server.
-pub const REVOKE: &str = "/revoke";
-/// A change to the node keys, from a local subcommand.
-pub const NODE_KEY: &str = "/node-key";
-/// The node keys, the join tokens and the names of the subclusters, for a local subcommand.
-pub const TOKENS: &str = "/tokens";
-/// A Subversion history, from a local subcommand.
-pub const IMPORT: &str = "/import";
-/// Makes the member try another address for the named member.
-pub const TRY_ADDRESS: &str = "/look-at";
+/// A request from a subcommand on the same host.
+pub const HOST: &str = "/host";
 /// Removes the reports of the named node.
 pub const REMOVE_NODE: &str = "/forget-node";
 /// The node reports that the member has received.

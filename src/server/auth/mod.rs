@@ -11,7 +11,7 @@ use ecconfigd_control::{App, Caller, Error, login};
 use ecconfigd_http::{RequestBody, request_bytes};
 use headers::HeaderMapExt;
 use headers::authorization::{Authorization, Basic, Bearer};
-use hyper::{HeaderMap, Request};
+use hyper::Request;
 
 /// Authenticates a request by its name and password or its API token or, if it has none, by the connection's node key.
 ///
@@ -46,22 +46,4 @@ async fn with_token(
 ) -> Result<Caller, Error> {
     // Boxed to keep the future of every request small.
     Box::pin(login::token::log_in(app, token, client, || request_bytes(request))).await
-}
-
-/// Checks that the caller still has the role that the request started with. The body may arrive many minutes after the
-/// head, and the account may have been changed or deleted in between.
-///
-/// # Errors
-/// Same as [`authenticate`].
-pub(crate) async fn confirm(
-    app: &Arc<App>,
-    headers: &HeaderMap,
-    caller: &Caller,
-) -> Result<(), Error> {
-    if caller.node.is_some() || caller.token.is_some() {
-        return caller.check_revocation(app);
-    }
-    let Authorization(basic) =
-        headers.typed_get::<Authorization<Basic>>().ok_or(Error::Unauthorized)?;
-    login::confirm(app, (basic.username(), basic.password()), caller).await
 }

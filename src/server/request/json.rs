@@ -15,14 +15,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::upload::Upload;
-use crate::auth;
 
 /// Reads a JSON request body. The content type is required, because browsers do not send it cross-site without the
 /// server's consent.
 ///
 /// # Errors
 /// [`Error::NotJson`], [`Error::TooLarge`], [`Error::BadRequest`] if the body does not match `T`, and the errors of
-/// [`Upload::receive`] and [`auth::confirm`].
+/// [`Upload::receive`] and [`Caller::check_revocation`].
 pub(crate) async fn read<T: DeserializeOwned>(
     app: &Arc<App>,
     caller: &Caller,
@@ -52,7 +51,7 @@ pub(crate) async fn receive(
         return Err(Error::TooLarge(limit));
     }
     let upload = Upload::receive(&head.headers, body, limit, app, caller).await?;
-    auth::confirm(app, &head.headers, caller).await?;
+    caller.check_revocation(app)?;
     Ok(upload)
 }
 

@@ -6,8 +6,6 @@ use ecconfigd_api::{Done, PasswordRequest};
 use ecconfigd_control::{App, Caller, Error, login};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
-use headers::HeaderMapExt;
-use headers::authorization::{Authorization, Basic};
 use hyper::{Request, Response, StatusCode};
 
 use crate::request::json;
@@ -15,15 +13,13 @@ use crate::request::json;
 /// Changes the caller's password. The new password is in effect by the time the response is sent.
 ///
 /// # Errors
-/// The errors of [`login::change_password`].
+/// The errors of [`login::management::change_own_password`].
 pub(crate) async fn put(
     app: &Arc<App>,
     caller: &Caller,
     request: Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
-    let Authorization(old) =
-        request.headers().typed_get::<Authorization<Basic>>().ok_or(Error::Unauthorized)?;
     let PasswordRequest { password } = json::read(app, caller, request).await?;
-    login::change_password(app, caller, old.password().to_owned(), password).await?;
+    login::management::change_own_password(app, caller, password).await?;
     Ok(json::respond(StatusCode::OK, &Done {}))
 }

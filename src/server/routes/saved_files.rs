@@ -16,7 +16,6 @@ use ecconfigd_momentum::masking::{mask_bytes, mask_patch};
 use ecconfigd_repository::Subcluster;
 use hyper::{Request, Response, StatusCode};
 
-use crate::auth;
 use crate::request::json;
 use crate::request::upload::Upload;
 
@@ -46,7 +45,7 @@ pub(crate) async fn put(
     let committer = &node_identity::commit_identity(app, caller, &node)?;
     let (head, body) = request.into_parts();
     let upload = Upload::receive(&head.headers, body, MAX_SAVED_FILE, app, committer).await?;
-    auth::confirm(app, &head.headers, caller).await?;
+    caller.check_revocation(app)?;
     let is_patch = path.ends_with(".diff");
     let read = move || read(&upload).map(|content| masked(&content, is_patch));
     let content = app.pools.writes.run(caller.client, read).await??;

@@ -59,7 +59,7 @@ impl Staging {
             .accounts
             .iter()
             .map(|(line, role)| line.account(*role).map(|account| (line.user.clone(), account)));
-        Ok(AccountsFile::of(&self.layout).lock()?.write(&accounts.collect::<Result<_, _>>()?)?)
+        Ok(AccountsFile::of(&self.layout).write(&accounts.collect::<Result<_, _>>()?)?)
     }
 
     /// Keeps the original key and certificate if modern clients accept them, and otherwise creates new ones. Returns a

@@ -18,9 +18,9 @@ use hyper::header::{CONTENT_TYPE, HeaderMap};
 use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 
+use crate::Server;
 use crate::request::upload::Upload;
 use crate::routes::git;
-use crate::{Server, auth};
 
 /// Whether a request to `git-receive-pack` is a joint push.
 pub(crate) fn is_joint(headers: &HeaderMap) -> bool {
@@ -45,7 +45,7 @@ pub(crate) async fn post(
     let (head, body) = request.into_parts();
     let upload = Upload::receive(&head.headers, body, MAX_PUSH_BODY, app, caller).await?;
     METRICS.receive_pack_bytes.inc_by(upload.bytes());
-    auth::confirm(app, &head.headers, caller).await?;
+    caller.check_revocation(app)?;
     // Reserved up front, because the reports must be sent once the pushes have been applied.
     let report_share = response_quota.reserve(caller, SMALL_RESPONSE + 2 * MAX_FINDINGS)?;
     let notice = RolloutNotice::new(app, subcluster.name().as_str());

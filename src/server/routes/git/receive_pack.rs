@@ -15,9 +15,9 @@ use ecconfigd_repository::Subcluster;
 use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 
+use crate::Server;
 use crate::request::upload::Upload;
 use crate::routes::git;
-use crate::{Server, auth};
 
 /// Receives a push and responds with git's status report.
 ///
@@ -34,7 +34,7 @@ pub(crate) async fn post(
     let received = Upload::receive_partial(&head.headers, body, MAX_PUSH_BODY, app, caller);
     let (upload, failure) = received.await?;
     METRICS.receive_pack_bytes.inc_by(upload.bytes());
-    auth::confirm(app, &head.headers, caller).await?;
+    caller.check_revocation(app)?;
     // Reserved up front, because the report must be sent once the push has been applied.
     let report_share = response_quota.reserve(caller, SMALL_RESPONSE + MAX_FINDINGS)?;
     let may_rebase = head.headers.contains_key(REBASE_HEADER) && caller.is_administrator();

@@ -35,7 +35,7 @@ pub(super) async fn get(
     app.subcluster(caller, name.clone()).await?;
     let shared = app.clone();
     let work = move || {
-        let role = shared.accounts.fresh().with_stamp(&account).map(|(account, _)| account.role);
+        let role = shared.accounts.get(&account).map(|account| account.role);
         active_settings(&shared.store).map(|active| explain(&active, &account, role, &name, &path))
     };
     Ok(json::respond(StatusCode::OK, &app.pools.reads.run_for(caller, work).await??))

@@ -111,9 +111,7 @@ impl EventSource {
     }
 
     fn is_caller_known(&self) -> bool {
-        let Self { app, caller, .. } = self;
-        caller.check_revocation(app).is_ok()
-            && (caller.node.is_some() || app.accounts.load().contains(&caller.account.name))
+        self.caller.check_revocation(&self.app).is_ok()
     }
 
     fn event(&mut self, status: &TaggedContent) -> Bytes {

@@ -1,0 +1,175 @@
+//! The subcommand's side of a request.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ecconfigd_api::{Admitted, MemberStatus};
+use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_changes::ImportedHistory;
+use ecconfigd_state::{Command, State};
+use ecconfigd_tls::{KeyId, Pair, ServerTls};
+use http_body_util::BodyExt;
+use hyper::Method;
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+
+use super::request::{HostError, HostRequest, execute};
+use crate::Log;
+use crate::raft::MemberInfo;
+use crate::transport::wire::HOST;
+use crate::transport::{PeerError, PeerLink, body};
+
+/// Includes the time that the server needs to query the other members.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// An import indexes an entire history and sends it to the other members.
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// The way to this host's log. All methods block, and a change is committed when its method succeeds.
+pub enum HostClient {
+    /// The running server has the log. Requests authenticate with its own key.
+    Server {
+        /// Locates the key.
+        layout: Layout,
+        /// Where the server listens.
+        address: SocketAddr,
+    },
+    /// The server is stopped, and the subcommand has opened the log.
+    InProcess(Arc<Log>),
+}
+
+impl HostClient {
+    /// The status of all members.
+    ///
+    /// # Errors
+    /// If the server does not respond.
+    pub fn members(&self) -> Result<Vec<MemberStatus>, HostError> {
+        self.call(HostRequest::Members, REQUEST_TIMEOUT)
+    }
+
+    /// The servers that have been admitted but are not members.
+    ///
+    /// # Errors
+    /// If the server does not respond.
+    pub fn admitted(&self) -> Result<Vec<Admitted>, HostError> {
+        self.call(HostRequest::Admitted, REQUEST_TIMEOUT)
+    }
+
+    /// The audit records, oldest first.
+    ///
+    /// # Errors
+    /// If the server does not respond.
+    pub fn audit(&self) -> Result<Vec<AuditRecord>, HostError> {
+        self.call(HostRequest::Audit, REQUEST_TIMEOUT)
+    }
+
+    /// The state after every change that any member has acknowledged.
+    ///
+    /// # Errors
+    /// If the server does not respond, or has no quorum.
+    pub fn state(&self) -> Result<State, HostError> {
+        self.call(HostRequest::State, CHANGE_TIMEOUT)
+    }
+
+    /// Appends a command that needs no pack.
+    ///
+    /// # Errors
+    /// If the server does not respond, has no quorum, or rejects the change.
+    pub fn submit(&self, command: Command) -> Result<(), HostError> {
+        self.call(HostRequest::Submit(command.into()), CHANGE_TIMEOUT)
+    }
+
+    /// Commits a history from Subversion as one entry.
+    ///
+    /// # Errors
+    /// If the server does not respond, has no quorum, or rejects the change.
+    pub fn import(&self, history: ImportedHistory) -> Result<(), HostError> {
+        self.call(HostRequest::Import(history), IMPORT_TIMEOUT)
+    }
+
+    /// Allows the server with this host name and key to join.
+    ///
+    /// # Errors
+    /// If the server does not respond, has no quorum, or rejects the change.
+    pub fn admit(&self, name: &str, key: KeyId) -> Result<(), HostError> {
+        self.call(
+            HostRequest::Admit { name: name.to_owned(), key: key.to_string() },
+            CHANGE_TIMEOUT,
+        )
+    }
+
+    /// Revokes a server's admission, and waits until it has left the cluster.
+    ///
+    /// # Errors
+    /// If the server does not respond, has no quorum, or rejects the change.
+    pub fn remove(&self, name: &str) -> Result<(), HostError> {
+        self.call(HostRequest::Remove { name: name.to_owned() }, CHANGE_TIMEOUT)
+    }
+
+    /// Gives the server another address for a member. This needs no quorum.
+    ///
+    /// # Errors
+    /// If the server does not respond, or cannot reach the member there.
+    pub fn try_address(&self, name: &str, address: &str) -> Result<(), HostError> {
+        self.call(
+            HostRequest::TryAddress { name: name.to_owned(), address: address.to_owned() },
+            CHANGE_TIMEOUT,
+        )
+    }
+
+    fn call<T: DeserializeOwned>(
+        &self,
+        request: HostRequest,
+        limit: Duration,
+    ) -> Result<T, HostError> {
+        let response = match self {
+            Self::Server { layout, address } => {
+                send(layout, *address, &request, limit).map_err(|error| HostError::Unreachable {
+                    address: address.to_string(),
+                    cause: error.to_string(),
+                })?
+            }
+            Self::InProcess(log) => {
+                let response = log.member.runtime.block_on(execute(log, request));
+                response.map_err(|error| HostError::Failed(error.to_string()))?.into()
+            }
+        };
+        serde_json::from_slice(&response).map_err(|error| {
+            HostError::Failed(format!(
+                "cannot read the server's response: {error}\n\
+             hint: if ecconfigd was just upgraded, run `systemctl restart ecconfigd`"
+            ))
+        })?
+    }
+}
+
+fn send(
+    layout: &Layout,
+    address: SocketAddr,
+    request: &impl serde::Serialize,
+    limit: Duration,
+) -> io::Result<Bytes> {
+    let pair = Pair::load(&layout.certificates()).map_err(io::Error::other)?;
+    let tls = Arc::new(ServerTls::new(pair).map_err(io::Error::other)?);
+    let key = tls.key().map_err(io::Error::other)?.to_string();
+    let name = format!("ecconfigd on {address}");
+    let link =
+        PeerLink::new(MemberInfo { name, address: address.to_string(), key }, Arc::default(), tls);
+    let request = body::bytes(serde_json::to_vec(request)?);
+    let exchange = async {
+        let response =
+            link.send(Method::POST, HOST, request).await.map_err(|error| match error {
+                PeerError::Unreachable(_, cause) => cause,
+                other => io::Error::other(other),
+            })?;
+        Ok(response.into_body().collect().await.map_err(io::Error::other)?.to_bytes())
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime
+        .block_on(async { timeout(limit, exchange).await })
+        .map_err(|_| io::ErrorKind::TimedOut)?
+}

@@ -1,0 +1,8 @@
+//! Requests from `ecconfigd` subcommands to the log on the same host.
+
+mod client;
+mod request;
+
+pub use client::HostClient;
+pub use request::HostError;
+pub(crate) use request::{HostRequest, execute};

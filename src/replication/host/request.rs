@@ -1,0 +1,112 @@
+//! What a subcommand can request, and how the process that has the log executes it.
+
+use std::io;
+use std::sync::Arc;
+
+use ecconfigd_changes::ImportedHistory;
+use ecconfigd_state::{Command, Rejection};
+use serde::{Deserialize, Serialize};
+use tokio::task;
+
+use crate::member::Member;
+use crate::membership::admit;
+use crate::proposal::submit;
+use crate::sync::accounts;
+use crate::{Error, Log};
+
+/// Each variant belongs to a method of [`super::HostClient`].
+#[derive(Serialize, Deserialize)]
+pub(crate) enum HostRequest {
+    Members,
+    Admitted,
+    Audit,
+    State,
+    Submit(Box<Command>),
+    Import(ImportedHistory),
+    Admit { name: String, key: String },
+    Remove { name: String },
+    TryAddress { name: String, address: String },
+}
+
+/// Why a subcommand's request failed.
+#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
+pub enum HostError {
+    /// The server did not respond.
+    #[error(
+        "cannot reach ecconfigd at {address}: {cause}\n\
+         hint: to check whether it is running, run `systemctl status ecconfigd`"
+    )]
+    Unreachable {
+        /// Where the server was expected, as `HOST:PORT`.
+        address: String,
+        /// The error of the connection.
+        cause: String,
+    },
+    /// The replicated state rejected the command.
+    #[error(transparent)]
+    Rejected(Rejection),
+    /// Any other failure, such as a lost quorum, with its message.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<Error> for HostError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::RejectedCommand(rejection) => Self::Rejected(rejection),
+            other => Self::Failed(other.to_string()),
+        }
+    }
+}
+
+/// Returns the JSON of a `Result` with a [`HostError`].
+pub(crate) async fn execute(log: &Arc<Log>, request: HostRequest) -> io::Result<Vec<u8>> {
+    let log = log.clone();
+    let local = log.member.clone();
+    match request {
+        HostRequest::Members => encode(Ok(local.member_statuses().await)),
+        HostRequest::Admitted => encode(Ok(admit::waiting(&local))),
+        HostRequest::Audit => encode(Ok(log.state().audit.records())),
+        HostRequest::State => {
+            let confirmed = require_quorum(&local).await;
+            task::spawn_blocking(move || encode(confirmed.map(|()| log.state().clone()))).await?
+        }
+        HostRequest::Submit(command) => {
+            let result = change(&local, move || log.submit_blocking(*command)).await;
+            // `ecconfigd users` lists the file, and this process may be about to exit. A server retries a failure.
+            let _ = accounts::update_copy(&local).await;
+            encode(result)
+        }
+        HostRequest::Import(history) => {
+            encode(change(&local, move || submit::import(&log.member, history)).await)
+        }
+        HostRequest::Admit { name, key } => {
+            let key = key.parse().map_err(|()| io::Error::other("invalid key"))?;
+            encode(change(&local, move || log.admit(&name, key).map(drop)).await)
+        }
+        HostRequest::Remove { name } => {
+            encode(change(&local, move || log.members().revoke_admission(&name)).await)
+        }
+        HostRequest::TryAddress { name, address } => {
+            encode(admit::try_address(&local, &name, &address).await.map_err(Error::Unreplicated))
+        }
+    }
+}
+
+/// Runs blocking work that appends to the log. The quorum is checked first, because an entry that an isolated leader
+/// has appended can still be committed much later.
+async fn change(
+    local: &Member,
+    work: impl FnOnce() -> Result<(), Error> + Send + 'static,
+) -> Result<(), Error> {
+    require_quorum(local).await?;
+    task::spawn_blocking(work).await.map_err(io::Error::other)?
+}
+
+async fn require_quorum(local: &Member) -> Result<(), Error> {
+    local.catch_up().await.map_err(|_| submit::no_quorum(false))
+}
+
+fn encode(result: Result<impl Serialize, Error>) -> io::Result<Vec<u8>> {
+    Ok(serde_json::to_vec(&result.map_err(HostError::from))?)
+}
