@@ -7,7 +7,7 @@ use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use ecconfigd_accounts::{self as accounts, Role, StoredAccount, StoredAccounts};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_changes::ConfigStore;
-use ecconfigd_replication::{Log, LogConfig};
+use ecconfigd_replication::{Log, LogConfig, Submission};
 use ecconfigd_repository::{Author, BOOT, RefUpdate};
 use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use ecconfigd_tls::{Names, ServerTls, ensure};
@@ -59,7 +59,7 @@ fn start(layout: &Layout, runtime: &Runtime) -> Log {
         port: Default::default(),
     };
     let log = Log::start(config, "m0".into()).expect("start the log");
-    log.admit("m1", key).expect("admit a member");
+    log.admit(Submission::by_server(), "m1", key).expect("admit a member");
     log
 }
 
@@ -87,7 +87,8 @@ fn state(c: &mut Criterion) {
         let log = start(&layout, &runtime);
         group.bench_function(BenchmarkId::new("commit", count), |b| {
             b.iter(|| {
-                log.propose(&move_boot(now, next), None).expect("commit the change");
+                log.propose(Submission::by_server(), &move_boot(now, next), None)
+                    .expect("commit the change");
                 std::mem::swap(&mut now, &mut next);
             });
         });

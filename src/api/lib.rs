@@ -32,6 +32,7 @@ mod traffic;
 
 pub use accounts::{AccessExplanation, AccessVerdict, DecidingRule};
 pub use accounts::{AccountRoleRequest, AccountStatus, AccountUpdate, NewAccountRequest};
+pub use accounts::{AuditAction, AuditPage, AuditQuery, AuditRecord, MAX_AUDIT_PAGE};
 pub use accounts::{
     CreatedJoinToken, CreatedToken, JoinTokenRequest, JoinTokenStatus, MAX_JOIN_TOKEN_DAYS,
     MAX_TOKEN_DAYS, MAX_TOKEN_NAME, OWN_TOKEN, TokenRequest, TokenRevocation, TokenStatus,

@@ -1,70 +1,37 @@
-//! The audit log: who changed accounts, roles, members, overrides, certificates and settings.
+//! Who runs a command on a server's host, and notes of what it did outside the replicated log.
 //!
-//! The server records changes that arrive over the network. A command on the server's host appends a note to a file,
-//! which the server imports within a second or at its next start. The log is therefore complete, and names the
-//! operator who typed the command instead of the service user.
+//! A restore or a new certificate is not a log entry, and may happen while the server is stopped. Such a command appends
+//! a note to a file, which the server imports into the audit log within a second or at its next start.
 
-use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
-use std::time::SystemTime;
 
 use nix::unistd::{Uid, User, geteuid, getuid};
 use serde::{Deserialize, Serialize};
 
 use crate::files::if_present;
 use crate::layout::Layout;
+use crate::time::unix_now;
 
 /// Maximum number of bytes of notes to import in one batch.
 const MAX_READ: u64 = 1 << 20;
 /// The `loginuid` of a process outside any login session (proc(5)).
 const NO_LOGIN: u32 = u32::MAX;
 
-/// An entry of the audit log.
+/// An action that the audit log does not have yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AuditRecord {
+pub struct AuditNote {
     /// The time in Unix seconds.
     pub when: i64,
-    /// The account name, or the Unix user and login name.
+    /// The Unix user and login name.
     pub who: String,
-    /// The client's address, or the host on which the command ran.
+    /// The host on which the command ran.
     pub from: String,
-    /// The action as a sentence without a subject, such as `deleted account postmaster`.
+    /// The action as a sentence without a subject, such as `restored the backup`.
     pub what: String,
-    /// Set if the action forced an invalid revision to go live.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub forced: Option<ForcedRevision>,
-}
-
-/// An invalid revision that an administrator forced to go live.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ForcedRevision {
-    /// The subcluster name.
-    pub subcluster: String,
-    /// The commit ID.
-    pub commit: String,
-    /// The administrator's justification.
-    pub reason: String,
-}
-
-impl AuditRecord {
-    /// Creates a record with the current time.
-    pub fn now(who: impl Into<String>, from: impl Into<String>, what: impl Into<String>) -> Self {
-        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        let when = since.map_or(0, |since| since.as_secs().cast_signed());
-        Self { when, who: who.into(), from: from.into(), what: what.into(), forced: None }
-    }
-}
-
-impl fmt::Display for AuditRecord {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { who, from, what, .. } = self;
-        let text = format!("{who} {what} from {from}");
-        f.write_str(&text.replace(char::is_control, " "))
-    }
 }
 
 static OPERATOR: OnceLock<String> = OnceLock::new();
@@ -77,6 +44,11 @@ pub fn remember_operator() {
 /// The user who started this process.
 pub fn operator_name() -> &'static str {
     OPERATOR.get_or_init(operator)
+}
+
+/// The name of this host.
+pub fn host_name() -> String {
+    nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned()
 }
 
 /// The Unix user, followed by the login name if that differs: `root (login postmaster)`.
@@ -115,9 +87,13 @@ impl AuditNotes {
     /// # Errors
     /// If the file cannot be written.
     pub fn add(&self, what: impl Into<String>) -> io::Result<()> {
-        let who = operator_name();
-        let host = nix::unistd::gethostname()?.to_string_lossy().into_owned();
-        let mut line = serde_json::to_string(&AuditRecord::now(who, host, what))?;
+        let note = AuditNote {
+            when: unix_now(),
+            who: operator_name().to_owned(),
+            from: host_name(),
+            what: what.into(),
+        };
+        let mut line = serde_json::to_string(&note)?;
         line.push('\n');
         let mut file = self.open()?;
         file.write_all(line.as_bytes())?;
@@ -128,11 +104,11 @@ impl AuditNotes {
     ///
     /// # Errors
     /// If the file cannot be read.
-    pub fn read(&self) -> io::Result<Vec<AuditRecord>> {
+    pub fn read(&self) -> io::Result<Vec<AuditNote>> {
         self.read_up_to(MAX_READ)
     }
 
-    fn read_up_to(&self, limit: u64) -> io::Result<Vec<AuditRecord>> {
+    fn read_up_to(&self, limit: u64) -> io::Result<Vec<AuditNote>> {
         let Some(file) = if_present(File::open(&self.0))? else { return Ok(Vec::new()) };
         let text = io::read_to_string(file.take(limit))?;
         Ok(text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
@@ -142,7 +118,7 @@ impl AuditNotes {
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub fn remove(&self, recorded: &[AuditRecord]) -> io::Result<()> {
+    pub fn remove(&self, recorded: &[AuditNote]) -> io::Result<()> {
         let file = self.open()?;
         let mut remaining = self.read_up_to(u64::MAX)?;
         remaining.retain(|note| !recorded.contains(note));
@@ -170,17 +146,11 @@ mod tests {
         assert_eq!(notes.read().unwrap(), []);
         notes.add("deleted account postmaster").unwrap();
         let first = notes.read().unwrap();
-        assert!(first[0].to_string().contains(" deleted account postmaster from "), "{first:?}");
+        assert_eq!(first[0].what, "deleted account postmaster");
         fs::write(&notes.0, fs::read_to_string(&notes.0).unwrap() + "{\"damaged\n").unwrap();
         notes.add("set the password of account auditor").unwrap();
         notes.remove(&first).unwrap();
         let [remaining] = notes.read().unwrap().try_into().unwrap();
         assert_eq!(remaining.what, "set the password of account auditor");
-    }
-
-    #[test]
-    fn record_is_displayed_on_one_line() {
-        let record = AuditRecord::now("root\n", "here", "did\tthis");
-        assert_eq!(record.to_string(), "root  did this from here");
     }
 }

@@ -120,6 +120,11 @@ impl Layout {
         self.state().join("cluster-members")
     }
 
+    /// The files of the audit log: `/var/ecconfigd/audit`.
+    pub fn audit(&self) -> PathBuf {
+        self.state().join("audit")
+    }
+
     /// Audit records from local commands that the server has yet to import: `/var/ecconfigd/audit-notes`.
     pub fn audit_notes(&self) -> PathBuf {
         self.state().join("audit-notes")

@@ -40,5 +40,5 @@ pub use push_rules::{
     entry_rejection_reason, is_ordinary_ref, is_signed_payload_stored, validate_joint_push,
     validate_push,
 };
-pub use settings::{active_settings, rules_changed_since, settings_on_disk};
+pub use settings::{active_settings, may_change_rules, settings_on_disk};
 pub use store::ConfigStore;

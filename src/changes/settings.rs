@@ -7,10 +7,11 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_git::{file_history, libgit2};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::have_same_rules;
-use ecconfigd_repository::{BOOT, Error, SubclusterName, removed_names};
+use ecconfigd_repository::{BOOT, Error, Quarantine, SubclusterName, removed_names};
 use ecconfigd_settings::{
     ActiveSettings, MAX_SEARCHED_REVISIONS, MAX_SETTINGS_SIZE, SETTINGS_FILE, SETTINGS_NAME,
 };
+use ecconfigd_state::{RefTransaction, SubclusterChange};
 use git2::Repository;
 use parking_lot::Mutex;
 
@@ -54,18 +55,25 @@ pub fn active_settings(store: &ConfigStore) -> Result<Arc<ActiveSettings>, Error
     Ok(active)
 }
 
-/// The newest commit of `global`, for [`rules_changed_since`]. Read it before the settings, so that they are not older.
-pub(crate) fn global_head(store: &ConfigStore) -> Option<Id> {
-    Some(store.get(GLOBAL).ok()?.snapshot().head?.commit)
-}
-
-/// Whether the approval, writers or signature rules differ from those at this commit of `global`. Blocks.
-///
-/// # Errors
-/// If `global` cannot be read or lacks the commit.
-pub fn rules_changed_since(store: &ConfigStore, commit: Id) -> Result<bool, Error> {
-    let before = store.get(GLOBAL)?.read(|repository| settings_at(repository, commit))?;
-    Ok(!have_same_rules(&before, &*active_settings(store)?))
+/// Whether a change alters the rules that authorize requests, or that cannot be determined. Blocks.
+pub fn may_change_rules(
+    store: &ConfigStore,
+    change: &SubclusterChange,
+    quarantine: Option<&Quarantine>,
+) -> bool {
+    let boot = change.transaction().and_then(RefTransaction::boot);
+    let Some(boot) = boot.filter(|_| change.subcluster == GLOBAL) else { return false };
+    let keeps_rules = |repository: &Repository| {
+        Ok(have_same_rules(
+            &settings_at(repository, boot.old)?,
+            &settings_at(repository, boot.new)?,
+        ))
+    };
+    let compared = store.get(GLOBAL).and_then(|global| match quarantine {
+        Some(quarantine) => keeps_rules(&quarantine.repository(&global)?),
+        None => global.read(keeps_rules),
+    });
+    !compared.unwrap_or(false)
 }
 
 /// Like [`active_settings`], for a command that runs outside the server process.

@@ -182,6 +182,11 @@ async fn act(console: &Console, name: &str, mut visit: Visit) -> Result<Response
     }
     let (_, action, submit) = pages::find_form(name).ok_or(Error::NoRoute)?;
     visit.section = pages::find(name).and_then(|page| page.1);
+    // A commit names the revision that it is based on, and its preview needs no quorum.
+    if !matches!(action, Action::Commit) {
+        visit.visitor.caller.catch_up(&console.app).await?;
+    }
+    let visitor = &visit.visitor;
     let caller = visitor.caller.clone();
     caller.authorize(&console.app, action).await?;
     // Checked before a worker is taken, because the response to a wrong password is delayed.

@@ -142,6 +142,10 @@ impl Default for Quotas {
 }
 
 impl ClusterFacts for App {
+    fn rules_generation(&self) -> u64 {
+        self.log.state().rules_generation()
+    }
+
     fn registered_nodes(&self, subcluster: &str) -> Vec<String> {
         let state = self.log.state();
         let keys = state.node_keys.valid().filter(|(_, key)| key.own_subcluster() == subcluster);

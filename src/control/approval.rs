@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use ecconfigd_accounts::Role;
 use ecconfigd_api::{
-    ApprovalRequest, LapsedApproval, PatchWarning, PreviewedSubcluster, ProposalStatus,
-    ScheduleStatus,
+    ApprovalRequest, AuditAction, ErrorCode, LapsedApproval, PatchWarning, PreviewedSubcluster,
+    ProposalStatus, ScheduleStatus,
 };
 use ecconfigd_base::time::utc;
 use ecconfigd_changes as changes;
@@ -19,9 +19,10 @@ use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::{self, ChangeProposal};
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, Reviewed};
+use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, RefUpdate};
-use ecconfigd_state::{Operation, RefTransaction, State};
+use ecconfigd_state::{AuditEvent, Credential, Operation, RefTransaction, State, SubclusterChange};
 use parking_lot::Mutex;
 
 use crate::error::Error;
@@ -195,8 +196,6 @@ pub async fn approve(
     request: ApprovalRequest,
 ) -> Result<ProposalStatus, Error> {
     let Administrator { app, caller } = administrator.clone();
-    // Other administrators may have approved the proposal, or changed the rules, through another member.
-    app.log.catch_up().await?;
     let work = move |it: &Administrator| approve_now(it, (&subcluster, &name), &request);
     Ok(administrator.run(work).await?.with_notice(&app, &caller).await)
 }
@@ -229,7 +228,8 @@ pub fn approve_now(
         let review = OpenProposal::find(&administrator.app.store, subcluster, name)?.review()?;
         match try_approve(administrator, review, request, &options) {
             Ok(Some(accepted)) => return Ok(accepted),
-            Ok(None) | Err(Error::Repository(repository::Error::Stale { .. })) => {}
+            Ok(None) => {}
+            Err(error) if error.problem().code == ErrorCode::Stale => {}
             Err(error) => return Err(error),
         }
     }
@@ -269,8 +269,13 @@ fn try_approve(
     let own = &review.halves[0];
     let (notice, mut moves) = (RolloutNotice::new(app, own.name()), Vec::new());
     let is_final = !is_scheduled && status.approved_by.len() >= status.required;
+    let mut submission = with_approvers(caller, &state, &status.approved_by);
+    // The approval itself may have been recorded by an earlier attempt.
+    let verb = if is_new { "approved" } else { "merged" };
+    submission.intent = describe(verb, &review.halves, Some(&review.facts.digest));
     if is_final {
-        let committed = commit(administrator, &review, &status.approved_by, options)?;
+        let options = PushOptions { submission: Some(submission), ..options.clone() };
+        let committed = commit(administrator, &review, &status.approved_by, &options)?;
         let revision = |half: usize| Some(committed.get(half)?.1.head?.revision);
         (status.revision, status.global_revision) = (revision(0), revision(1));
         for (half, (boot, applied)) in review.halves.iter().zip(&committed) {
@@ -280,12 +285,25 @@ fn try_approve(
         let commands = own.snapshot.approval(&own.proposal, record).into_iter();
         let updates = commands.map(|RefCommand { name, old, new }| RefUpdate { name, old, new });
         let change = RefTransaction { updates: updates.collect(), ..Default::default() };
-        administrator.propose(own.subcluster.name(), Operation::Move(change), None)?;
-    }
-    if is_new {
-        audit(administrator, "approved", &review.halves, Some(&review.facts.digest));
+        let change = SubclusterChange {
+            subcluster: own.name().to_owned(),
+            change: Operation::Move(change),
+            author: caller.submitter(),
+        };
+        app.log.propose(submission, &change, None)?;
     }
     Ok((is_final || !is_new).then_some(AcceptedApproval { status, notice, moves }))
+}
+
+/// A submission that is rejected if one of the approvals that were counted in `state` has lapsed.
+pub(crate) fn with_approvers(caller: &Caller, state: &State, approved_by: &[String]) -> Submission {
+    let mut submission = caller.submission();
+    for (name, account) in state.accounts.iter().filter(|(name, _)| approved_by.contains(name)) {
+        let credential =
+            Credential::Password { account: name.clone(), generation: account.generation() };
+        submission.authority.relies_on.push(credential);
+    }
+    submission
 }
 
 /// Commits all halves and deletes the proposal, in one log entry. Returns each half's update of `boot` with its result.
@@ -338,16 +356,18 @@ pub fn reject(
     for half in &halves {
         administrator.app.authorize(administrator.caller.actor(), Action::Push(half.name()))?;
     }
+    let intent = describe("rejected", &halves, None);
+    let submission = Some(Submission { intent, ..administrator.caller.submission() });
+    let options = PushOptions { submission, ..PushOptions::default() };
     let own = push_to(administrator, &halves[0]);
     match halves.get(1) {
         Some(global) => JointPush { own, global: push_to(administrator, global) }
-            .delete_proposal([&halves[0].proposal, &global.proposal])?,
+            .delete_proposal([&halves[0].proposal, &global.proposal], &options)?,
         None => {
-            let (deletion, options) = (halves[0].proposal.deletion(), PushOptions::default());
+            let deletion = halves[0].proposal.deletion();
             own.commit_commands(&[deletion], None, ChangeSource::Server, &options)?;
         }
     }
-    audit(administrator, "rejected", &halves, None);
     Ok(())
 }
 
@@ -358,22 +378,19 @@ fn push_to<'a>(
     Push { app, subcluster: &half.subcluster, caller }
 }
 
-fn audit(
-    Administrator { app, caller }: &Administrator,
-    verb: &str,
-    halves: &[ProposalHalf],
-    digest: Option<&PatchDigest>,
-) {
-    let both =
-        |part: fn(&ProposalHalf) -> String| Vec::from_iter(halves.iter().map(part)).join(" and ");
-    let subclusters = both(|half| half.name().to_owned());
-    let commits = both(|half| format!("{:.12}", half.proposal.commit.to_string()));
-    let (name, by) = (&halves[0].proposal.name, halves[0].proposal.proposed_by.join(" and "));
+/// One audit event for each half of a proposal.
+fn describe(verb: &str, halves: &[ProposalHalf], digest: Option<&PatchDigest>) -> Vec<AuditEvent> {
+    let by = halves[0].proposal.proposed_by.join(" and ");
     let digest = digest.map(|digest| format!(", digest {digest:.12}")).unwrap_or_default();
-    let what = format!(
-        "{verb} proposal {name} for {subclusters} (commit {commits}{digest}, pushed by {by})"
-    );
-    app.log.audit(caller.audit_record(what));
+    let event = |half: &ProposalHalf| {
+        let ChangeProposal { name, commit, .. } = &half.proposal;
+        let subcluster = half.name();
+        let what = format!(
+            "{verb} proposal {name} for {subcluster} (commit {commit:.12}{digest}, pushed by {by})"
+        );
+        AuditEvent::in_subcluster(AuditAction::Proposal, subcluster, what)
+    };
+    halves.iter().map(event).collect()
 }
 
 /// What an account's approvals are bound to, if it is an administrator.

@@ -4,13 +4,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ecconfigd_accounts::{Account, Role};
-use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::active_settings;
 use ecconfigd_http::Requester;
 use ecconfigd_policy::access::{self, Action, Actor};
+use ecconfigd_replication::Submission;
 use ecconfigd_repository::Author;
 use ecconfigd_settings::ActiveSettings;
+use ecconfigd_state::{AuditEvent, Authority, Command, Credential};
 
 use crate::app::App;
 use crate::error::Error;
@@ -29,9 +30,27 @@ pub struct Caller {
     pub node: Option<AuthenticatedNode>,
     /// The API token, if the account authenticated with one. The role in `account` is then the token's.
     pub token: Option<AuthenticatedToken>,
+    /// The generation of the rules before anything was authorized for this request.
+    rules: u64,
 }
 
 impl Caller {
+    /// A caller who has just authenticated.
+    pub(crate) fn new(app: &App, account: Account, client: IpAddr) -> Self {
+        Self { account, client, node: None, token: None, rules: app.log.state().rules_generation() }
+    }
+
+    /// Waits for every change that any member has acknowledged. A request that decides what to change by reading the state
+    /// calls this before it is authorized, so that it finds what was created through another member a moment ago.
+    ///
+    /// # Errors
+    /// If there is no quorum, or the credential has ended.
+    pub async fn catch_up(&mut self, app: &App) -> Result<(), Error> {
+        app.log.require_quorum().await?;
+        self.rules = app.log.state().rules_generation();
+        self.check_revocation(app)
+    }
+
     /// The role of the caller's account.
     pub fn role(&self) -> Role {
         self.account.role
@@ -110,9 +129,44 @@ impl Caller {
         app.authorize(self.actor(), action).is_ok()
     }
 
-    /// An audit record of something that the caller has just done.
-    pub fn audit_record(&self, what: String) -> AuditRecord {
-        AuditRecord::now(self.label(), self.client.to_string(), what)
+    pub(crate) fn credential(&self) -> Credential {
+        match (&self.node, &self.token) {
+            (Some(node), _) => node.credential(),
+            (_, Some(token)) => token.credential(),
+            _ => Credential::Password {
+                account: self.account.name.clone(),
+                generation: self.account.generation,
+            },
+        }
+    }
+
+    /// Names the caller in a log entry, which is rejected if the credential or the rules have changed by then.
+    pub fn submission(&self) -> Submission {
+        let authority = Authority::new(self.label(), self.client.to_string(), self.credential());
+        // A node saves its files right after a change to the rules has reached it, and no rule is about those files.
+        let rules = self.node.is_none().then_some(self.rules);
+        Authority { rules, ..authority }.into()
+    }
+
+    /// Appends a command that needs no pack, and returns when this member has applied it.
+    pub(crate) async fn submit(&self, app: &App, command: Command) -> Result<(), Error> {
+        self.submit_with(app, None, command).await
+    }
+
+    /// Like [`Self::submit`], with an audit event that replaces the command's own.
+    pub(crate) async fn submit_with(
+        &self,
+        app: &App,
+        intent: Option<AuditEvent>,
+        command: Command,
+    ) -> Result<(), Error> {
+        let log = app.log.clone();
+        let submission = Submission { intent: Vec::from_iter(intent), ..self.submission() };
+        Ok(app
+            .pools
+            .pushes
+            .run_for(self, move || log.submit_blocking(submission, command))
+            .await??)
     }
 
     /// The caller as the submitter of a log entry. Unlike [`Self::author`], this names the token.

@@ -297,6 +297,8 @@ fn repository_code(error: &repository::Error) -> ErrorCode {
 
 fn rejection_code(rejection: &Rejection) -> ErrorCode {
     match rejection {
+        Rejection::CredentialEnded => ErrorCode::Unauthenticated,
+        Rejection::StaleRules | Rejection::SupportingCredentialEnded => ErrorCode::Stale,
         Rejection::Pinned { .. } => ErrorCode::Unavailable,
         Rejection::ApiToken(ApiTokenRejection::NameInUse(_)) => ErrorCode::AlreadyExists,
         Rejection::StaleSecretKeys(_) => ErrorCode::SecretKeyChanged,

@@ -12,12 +12,11 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use ecconfigd_api::{CreatedJoinToken, JoinTokenRequest, JoinTokenStatus, MAX_JOIN_TOKEN_DAYS};
-use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository as repository;
-use ecconfigd_state::{NodeKeyChange, NodeKeys, token_id};
+use ecconfigd_state::{Authority, Command, Credential, NodeKeyChange, NodeKeys, token_id};
 use sha2::{Digest, Sha256};
 
 use crate::login::token::AuthenticatedToken;
@@ -141,7 +140,6 @@ pub async fn create(
     request: &JoinTokenRequest,
 ) -> Result<CreatedJoinToken, Error> {
     let node = node_name(&request.node)?;
-    app.log.catch_up().await?;
     let keys = app.log.state().node_keys.clone();
     let subcluster = subcluster_of(&keys, request);
     caller.authorize(app, Action::RegisterNode(subcluster)).await?;
@@ -151,13 +149,11 @@ pub async fn create(
         node_keys::authorize_eviction(app, caller, &node).await?;
     }
     let (created, change) = prepare(&keys, request, caller.label(), caller.token.as_ref())?;
-    node_keys::run(app, caller.client, change).await?;
+    caller.submit(app, Command::ChangeNodeKeys(change)).await?;
     // A later registration ends the token. After one in between, nobody must learn the secret.
     if !is_unrestricted {
         node_keys::authorize_eviction(app, caller, &node).await?;
     }
-    let what = format!("created a token for node {node} in subcluster {subcluster}");
-    app.log.audit(caller.audit_record(what));
     Ok(created)
 }
 
@@ -175,15 +171,12 @@ pub async fn list(app: &App, caller: &Caller) -> Vec<JoinTokenStatus> {
 /// Same as [`revocation`], and `forbidden` unless the caller controls the subcluster of each token. Also fails if the
 /// change cannot be committed.
 pub async fn revoke(app: &Arc<App>, caller: &Caller, name: &str) -> Result<(), Error> {
-    app.log.catch_up().await?;
     let keys = app.log.state().node_keys.clone();
     let change = revocation(&keys, name, "eccfg token list --nodes")?;
     for token in unused(&keys).iter().filter(|token| token.node.eq_ignore_ascii_case(name)) {
         caller.authorize(app, Action::EvictNode(&token.subcluster)).await?;
     }
-    node_keys::run(app, caller.client, change).await?;
-    app.log.audit(caller.audit_record(format!("revoked the tokens for node {name}")));
-    Ok(())
+    caller.submit(app, Command::ChangeNodeKeys(change)).await
 }
 
 /// Registers a node with a join token. `key` is the key that the connection authenticated with.
@@ -205,22 +198,32 @@ pub async fn register(
     let find = || {
         let state = app.log.state();
         let (id, subcluster) = state.node_keys.find_token(&hash)?;
-        let may_register = |(_, creator)| {
-            let action = Action::RegisterNode(subcluster);
-            login::token::caller_of(app, creator, client).is_ok_and(|it| it.may(app, action))
-        };
-        let is_valid = state.node_keys.allows(id, key?, unix_now())
-            && token.split_once(CREATOR_SEPARATOR).is_none_or(may_register);
-        is_valid.then(|| (id.to_owned(), subcluster.to_owned()))
+        let mut parents = Vec::new();
+        if let Some((_, creator)) = token.split_once(CREATOR_SEPARATOR) {
+            let creator = login::token::caller_of(app, creator, client).ok();
+            parents.push(
+                creator
+                    .filter(|creator| creator.may(app, Action::RegisterNode(subcluster)))?
+                    .credential(),
+            );
+        }
+        let mut authority = Authority::new(
+            format!("node {}", wanted.node),
+            client.to_string(),
+            Credential::JoinToken,
+        );
+        authority.rules = (!parents.is_empty()).then(|| state.rules_generation());
+        authority.relies_on = parents;
+        let is_valid = state.node_keys.allows(id, key?, unix_now());
+        is_valid.then(|| (id.to_owned(), subcluster.to_owned(), authority))
     };
     // Another member may have created the token a moment ago.
     let throttle = &app.logins.throttle;
     let may_be_new = || !throttle.was_rejected(client, &digest) && !throttle.is_throttled(client);
-    // Or it may have revoked the API token that created this one.
-    if find().map_or_else(may_be_new, |_| token.contains(CREATOR_SEPARATOR)) {
+    if find().is_none() && may_be_new() {
         let _ = app.log.catch_up().await;
     }
-    let Some((id, bound)) = find() else {
+    let Some((id, bound, authority)) = find() else {
         return Err(login::reject_login(app, "a node token", client, digest).into());
     };
     let requested = wanted.subcluster.as_deref().unwrap_or("default");
@@ -233,8 +236,11 @@ pub async fn register(
         );
         return Err(Error::Forbidden(message.into()));
     }
-    node_keys::run(app, client, wanted.registration(key, "", Some(id))?).await?;
-    let who = format!("node {}", wanted.node);
-    app.log.audit(AuditRecord::now(who, client.to_string(), "registered itself with a token"));
-    Ok(())
+    let command = Command::ChangeNodeKeys(wanted.registration(key, "", Some(id))?);
+    let log = app.log.clone();
+    Ok(app
+        .pools
+        .pushes
+        .run(client, move || log.submit_blocking(authority.into(), command))
+        .await??)
 }

@@ -46,6 +46,8 @@ mod shared_keys;
 pub mod subclusters;
 pub mod tokens;
 
+pub use ecconfigd_replication::AuditLog;
+
 pub use self::app::{App, Pools, Quotas};
 pub use self::caller::Caller;
 pub use self::error::{Error, unreadable};

@@ -4,10 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_api::AuditAction;
 use ecconfigd_git::protocol::member_list_tag;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::{Introduction, Log};
+use ecconfigd_state::{AuditEvent, Command};
 use ecconfigd_tls::KeyId;
 use tokio::sync::Notify;
 
@@ -76,20 +78,21 @@ pub async fn admit(
     let key: KeyId = key.parse().map_err(|()| {
         Error::BadRequest("invalid key: expected sha256// followed by 32 bytes in base64".into())
     })?;
-    // Root may have admitted the server, or the rules may have changed, through another member a moment ago.
-    app.log.catch_up().await?;
     if let Some(introduction) = app.log.members().introduction(&name, key) {
         let what = format!("joined the admitted server {name} to the cluster with key {key}");
-        app.log.audit(caller.audit_record(what));
+        caller
+            .submit_with(
+                app,
+                Some(AuditEvent::new(AuditAction::Member, what)),
+                Command::RecordAudit,
+            )
+            .await?;
         return Ok(introduction);
     }
     caller.authorize(app, Action::AdmitMember { name: &name, key: &key.to_string() }).await?;
-    let (worker, server) = (app.clone(), name.clone());
-    let introduction =
-        app.pools.pushes.run_for(caller, move || worker.log.admit(&server, key)).await??;
-    let what = format!("admitted server {name} to the cluster with key {key}");
-    app.log.audit(caller.audit_record(what));
-    Ok(introduction)
+    let log = app.log.clone();
+    let submission = caller.submission();
+    Ok(app.pools.pushes.run_for(caller, move || log.admit(submission, &name, key)).await??)
 }
 
 /// Removes a server from the cluster.
@@ -97,12 +100,8 @@ pub async fn admit(
 /// # Errors
 /// If the server is not admitted, or the change cannot be committed.
 pub async fn remove(app: &Arc<App>, caller: &Caller, name: String) -> Result<(), Error> {
-    let (worker, server) = (app.clone(), name.clone());
-    app.pools
-        .pushes
-        .run_for(caller, move || worker.log.members().revoke_admission(&server))
-        .await??;
-    let what = format!("removed member {name} from the cluster");
-    app.log.audit(caller.audit_record(what));
-    Ok(())
+    let log = app.log.clone();
+    let submission = caller.submission();
+    let revoke = move || log.members().revoke_admission(submission, &name);
+    Ok(app.pools.pushes.run_for(caller, revoke).await??)
 }

@@ -10,6 +10,7 @@ use ecconfigd_api::NodeReport;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::PolicyRejection;
 use ecconfigd_replication::NodeKey;
+use ecconfigd_state::Credential;
 
 use crate::app::App;
 use crate::caller::Caller;
@@ -38,8 +39,13 @@ impl AuthenticatedNode {
         let (subcluster, name) = (known.own_subcluster().to_owned(), known.node);
         // Account names cannot contain spaces, so this is never mistaken for an account in the log or the history.
         let account = Account { name: format!("node {name}"), role: Role::Service, generation: 0 };
-        let node = Some(Self { name, subcluster, key: key.clone() });
-        Ok(Caller { account, client, node, token: None })
+        let mut caller = Caller::new(app, account, client);
+        caller.node = Some(Self { name, subcluster, key: key.clone() });
+        Ok(caller)
+    }
+
+    pub(crate) fn credential(&self) -> Credential {
+        Credential::NodeKey(self.key.to_string())
     }
 
     /// Checks that the key is still valid.
@@ -139,7 +145,7 @@ pub fn commit_identity(app: &App, caller: &Caller, node: &str) -> Result<Caller,
         None => Ok(caller.clone()),
         Some(own) if own.name.eq_ignore_ascii_case(node) => {
             let account = Account { name: SERVICE.to_owned(), role: Role::Service, generation: 0 };
-            Ok(Caller { account, client: caller.client, node: None, token: None })
+            Ok(Caller::new(app, account, caller.client))
         }
         Some(AuthenticatedNode { name, .. }) => {
             Err(Error::Forbidden(format!("node {name} can only write to {name}/").into()))

@@ -1,15 +1,15 @@
 //! Registering a node's key, revoking it, and removing the node.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 
-use ecconfigd_api::{NodeRemoval, NodeRevocation};
+use ecconfigd_api::{AuditAction, NodeRemoval, NodeRevocation};
 use ecconfigd_base::time::unix_now;
 use ecconfigd_momentum::{GLOBAL, is_node_name};
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::{ANY_KEY, NodeKey, NodeKeyChange};
 use ecconfigd_repository::{self as repository, SubclusterName};
+use ecconfigd_state::{AuditEvent, Command};
 use ecconfigd_tls::KeyId;
 
 use crate::{App, Caller, Error, rollouts};
@@ -102,9 +102,7 @@ pub async fn register(
             caller.authorize(app, Action::EvictNode(replaced.own_subcluster())).await?;
         }
     }
-    run(app, caller.client, change).await?;
-    app.log.audit(caller.audit_record(format!("registered node {}", wanted.node)));
-    Ok(())
+    caller.submit(app, Command::ChangeNodeKeys(change)).await
 }
 
 /// Revokes a node's key and its unused tokens.
@@ -112,8 +110,6 @@ pub async fn register(
 /// # Errors
 /// If the node has neither, the caller does not control its subcluster, or the change cannot be committed.
 pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<NodeRevocation, Error> {
-    // Another member may have registered the node a moment ago.
-    app.log.catch_up().await?;
     if !caller.is_unrestricted(app).await {
         authorize_eviction(app, caller, node).await?;
     }
@@ -124,9 +120,6 @@ pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<NodeR
         );
         return Err(repository::Error::NotFound(missing).into());
     };
-    let revoked = if revocation.only_tokens { "tokens for" } else { "key of" };
-    let what = format!("revoked the {revoked} node {}", node.escape_debug());
-    app.log.audit(caller.audit_record(what));
     Ok(revocation)
 }
 
@@ -139,19 +132,23 @@ pub async fn remove_node(
     node: &str,
     caller: &Caller,
 ) -> Result<NodeRemoval, Error> {
-    // Another member may have registered the node or created a token a moment ago.
-    app.log.catch_up().await?;
     if !caller.is_unrestricted(app).await {
         authorize_eviction(app, caller, node).await?;
     }
     revoke_if_any(app, node, caller).await?;
-    let (worker, name) = (app.clone(), node.to_owned());
+    let worker = app.clone();
+    let name = node.to_owned();
+    let submission = caller.submission();
     // Release any hold, or a new machine with this name would start on the old revision.
-    app.pools.pushes.run(caller.client, move || rollouts::unhold(&worker, &name)).await??;
+    app.pools
+        .pushes
+        .run(caller.client, move || rollouts::unhold(&worker, submission, &name))
+        .await??;
+    // Reports are not in the log, so their removal is authorized and recorded first.
+    let event = AuditEvent::new(AuditAction::Node, format!("removed node {}", node.escape_debug()));
+    caller.submit_with(app, Some(event), Command::RecordAudit).await?;
     let known = app.nodes.local.remove_node(node).await;
     let missed = app.log.remove_node_reports(node).await;
-    let what = format!("removed node {}", node.escape_debug());
-    app.log.audit(caller.audit_record(what));
     Ok(NodeRemoval { known, missed })
 }
 
@@ -162,8 +159,6 @@ pub(crate) async fn authorize_eviction(
     caller: &Caller,
     node: &str,
 ) -> Result<Option<String>, Error> {
-    // Another member may have registered the node a moment ago.
-    app.log.catch_up().await?;
     let node = node.to_ascii_lowercase();
     let mut subclusters = BTreeSet::from_iter(rollouts::held_in(app, &node));
     let key =
@@ -201,15 +196,6 @@ async fn revoke_if_any(
             caller.authorize(app, Action::EvictNode(subcluster)).await?;
         }
     }
-    run(app, caller.client, NodeKeyChange::Revoke { node, when }).await?;
+    caller.submit(app, Command::ChangeNodeKeys(NodeKeyChange::Revoke { node, when })).await?;
     Ok(Some(NodeRevocation { only_tokens }))
-}
-
-pub(crate) async fn run(
-    app: &Arc<App>,
-    client: IpAddr,
-    change: NodeKeyChange,
-) -> Result<(), Error> {
-    let worker = app.clone();
-    Ok(app.pools.pushes.run(client, move || worker.log.change_node_keys(change)).await??)
 }

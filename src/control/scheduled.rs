@@ -6,8 +6,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_api::{ErrorCode, Problem, ProposalStatus};
-use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_api::{AuditAction, ErrorCode, Problem, ProposalStatus};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::{unix_now, utc};
 use ecconfigd_changes as changes;
@@ -24,9 +23,10 @@ use ecconfigd_policy::schedule::{
     CANCELLED_RETENTION, CancelReason, Schedule, ScheduleCredential, ScheduleDecision,
     ScheduleFacts, check_time,
 };
+use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Author, RefUpdate, Subcluster};
-use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
+use ecconfigd_state::{AuditEvent, Operation, RefTransaction, State, SubclusterChange};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -43,8 +43,6 @@ const MAX_ATTEMPTS: usize = 6;
 const MAX_SLEEP: i64 = 10;
 /// The backoff after a failure that may be temporary.
 const BACKOFF: Duration = Duration::from_secs(2);
-/// The author of what the server does on its own.
-const SERVER: &str = "ecconfigd";
 
 /// The pending changes of a subcluster, the next one first, followed by the most recently cancelled ones. Blocks.
 ///
@@ -120,7 +118,7 @@ pub fn cancel(
             return Err(repository::Error::BadRef(message).into());
         }
         let reason = CancelReason::Requested(caller.label());
-        record_cancellation(app, &halves, &reason, caller.submitter())
+        record_cancellation(app, &halves, &reason, caller.submission())
     })
 }
 
@@ -202,12 +200,9 @@ fn author_of(app: &App, review: &Review, schedule: &Schedule) -> Option<Caller> 
     let client = Ipv4Addr::LOCALHOST.into();
     let caller = match &schedule.credential {
         ScheduleCredential::Token(id) => token::caller_of(app, id, client).ok()?,
-        ScheduleCredential::Password(_) => Caller {
-            account: app.accounts.get(name)?.authenticated(name),
-            client,
-            node: None,
-            token: None,
-        },
+        ScheduleCredential::Password(_) => {
+            Caller::new(app, app.accounts.get(name)?.authenticated(name), client)
+        }
     };
     let is_same =
         caller.account.name == *name && credential_of(app, &caller)? == schedule.credential;
@@ -285,7 +280,9 @@ fn process(app: &Arc<App>, subcluster: &str, name: &str) -> Result<(), Error> {
         let is_kept = entry.cancelled.is_some_and(|it| unix_now() - it.time < CANCELLED_RETENTION);
         return match is_kept {
             true => Ok(()),
-            false => propose(app, vec![(subcluster, snapshot.expiry(name))], &server()),
+            false => {
+                propose(app, vec![(subcluster, snapshot.expiry(name))], Submission::by_server())
+            }
         };
     }
     let review = match OpenProposal::find(&app.store, subcluster, name) {
@@ -293,7 +290,8 @@ fn process(app: &Arc<App>, subcluster: &str, name: &str) -> Result<(), Error> {
         found => found?.review()?,
     };
     let Some(ScheduleEntry { schedule, .. }) = &review.scheduled else { return Ok(()) };
-    let status = approval::status_of(app, &app.log.state(), &review)?;
+    let state = app.log.state();
+    let status = approval::status_of(app, &state, &review)?;
     let active = active_settings(&app.store)?;
     let author = author_of(app, &review, schedule).filter(|author| {
         let pushes = review.halves.iter().map(|half| Action::Push(half.name()));
@@ -311,29 +309,36 @@ fn process(app: &Arc<App>, subcluster: &str, name: &str) -> Result<(), Error> {
     let reason = match (facts.decide(unix_now()), author) {
         (ScheduleDecision::Cancel(reason), _) => reason,
         (ScheduleDecision::Deploy, Some(author)) => {
-            match deploy(&Administrator::new(app, &author), &review, schedule, &status) {
+            match deploy(&Administrator::new(app, &author), &state, &review, schedule, &status) {
                 Err(error) if is_final(&error) => CancelReason::Rejected(error.chain()),
                 result => return result,
             }
         }
         _ => return Ok(()),
     };
-    record_cancellation(app, &review.halves, &reason, server())
+    record_cancellation(app, &review.halves, &reason, Submission::by_server())
 }
 
 fn deploy(
     author: &Administrator,
+    state: &State,
     review: &Review,
     schedule: &Schedule,
     status: &ProposalStatus,
 ) -> Result<(), Error> {
     let options = PushOptions::read(&schedule.options).map_err(Error::BadRequest)?;
-    let options = PushOptions { deploys: Some(schedule.clone()), ..options };
-    approval::commit(author, review, &status.approved_by, &options)?;
-    let (name, target, at) = (&status.name, status.target(), utc(schedule.at));
-    let what = format!("deployed change {name} to {target}, as scheduled for {at}");
-    author.app.log.audit(author.caller.audit_record(what));
-    Ok(())
+    let mut submission = approval::with_approvers(&author.caller, state, &status.approved_by);
+    for subcluster in review.halves.iter().map(ProposalHalf::name) {
+        let what = format!(
+            "deployed change {} to {subcluster}, as scheduled for {}",
+            status.name,
+            utc(schedule.at)
+        );
+        submission.intent.push(AuditEvent::in_subcluster(AuditAction::Schedule, subcluster, what));
+    }
+    let options =
+        PushOptions { deploys: Some(schedule.clone()), submission: Some(submission), ..options };
+    approval::commit(author, review, &status.approved_by, &options).map(drop)
 }
 
 /// Whether the change itself was rejected. Anything else, such as a lost quorum, is retried during the grace period.
@@ -351,16 +356,20 @@ fn record_cancellation(
     app: &App,
     halves: &[ProposalHalf],
     reason: &CancelReason,
-    author: Author,
+    mut submission: Submission,
 ) -> Result<(), Error> {
     let (text, own) = (reason.to_string(), halves[0].name());
     let changes = halves.iter().map(|half| {
         // The reason can quote files of the subcluster, and every node can read `global`.
         let text = if half.name() == own { &text } else { "see the other half" };
-        (half.name(), half.snapshot.cancellation(&half.proposal, author.when, text))
+        (half.name(), half.snapshot.cancellation(&half.proposal, unix_now(), text))
     });
-    propose(app, changes.collect(), &author)?;
     let (name, by) = (&halves[0].proposal.name, halves[0].proposal.proposed_by.join(" and "));
+    for subcluster in halves.iter().map(ProposalHalf::name) {
+        let what = format!("cancelled scheduled change {name} for {subcluster} by {by}: {reason}");
+        submission.intent.push(AuditEvent::in_subcluster(AuditAction::Schedule, subcluster, what));
+    }
+    propose(app, changes.collect(), submission)?;
     let target = Vec::from_iter(halves.iter().map(ProposalHalf::name)).join(" and ");
     if !matches!(reason, CancelReason::Requested(_)) {
         tracing::warn!(
@@ -368,13 +377,17 @@ fn record_cancellation(
             "scheduled change {name} for {target} was not deployed: {reason}; to see it, run `eccfg scheduled {name}`"
         );
     }
-    let what = format!("cancelled scheduled change {name} for {target} by {by}: {reason}");
-    app.log.audit(AuditRecord::now(&author.who, author.from, what));
     Ok(())
 }
 
 /// Updates the records of several subclusters in one log entry.
-fn propose(app: &App, changes: Vec<(&str, Vec<RefCommand>)>, author: &Author) -> Result<(), Error> {
+fn propose(
+    app: &App,
+    changes: Vec<(&str, Vec<RefCommand>)>,
+    submission: Submission,
+) -> Result<(), Error> {
+    let sender = &submission.authority;
+    let author = Author { who: sender.who.clone(), from: sender.from.clone(), when: unix_now() };
     let entry = |(subcluster, commands): (&str, Vec<RefCommand>)| {
         let update = |RefCommand { name, old, new }| RefUpdate { name, old, new };
         let updates = commands.into_iter().map(update).collect();
@@ -382,10 +395,6 @@ fn propose(app: &App, changes: Vec<(&str, Vec<RefCommand>)>, author: &Author) ->
         SubclusterChange { subcluster: subcluster.to_owned(), change, author: author.clone() }
     };
     let entries: Vec<_> = changes.into_iter().map(entry).collect();
-    app.log.propose_all(&Vec::from_iter(entries.iter().map(|entry| (entry, None))))?;
+    app.log.propose_all(submission, &Vec::from_iter(entries.iter().map(|entry| (entry, None))))?;
     Ok(())
-}
-
-fn server() -> Author {
-    Author { who: SERVER.to_owned(), from: Ipv4Addr::LOCALHOST.to_string(), when: unix_now() }
 }

@@ -3,18 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ecconfigd_api::{ErrorCode, Problem, SecretComparisonRequest, SecretKeyStatus, SecretsRequest};
+use ecconfigd_api::{
+    AuditAction, ErrorCode, Problem, SecretComparisonRequest, SecretKeyStatus, SecretsRequest,
+};
 use ecconfigd_base::print::printable;
 use ecconfigd_changes::prepare::OverlaidSecrets;
+use ecconfigd_changes::secrets;
 use ecconfigd_changes::secrets::LiveSecret;
-use ecconfigd_changes::{ClusterFacts, secrets};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::Keyring;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Quarantine, Subcluster};
-use ecconfigd_state::{Rejection, SecretKeyRecord};
+use ecconfigd_state::{AuditEvent, Command, Rejection, SecretKeyRecord};
 use tokio::runtime::Handle;
 
 use crate::limits::MAX_SECRET_KEYS;
@@ -101,8 +103,10 @@ pub async fn create_key(
     name: String,
     replaces: Option<String>,
 ) -> Result<SecretKeyStatus, Error> {
-    let subcluster = current(app, caller, &name, Action::ChangeSecretKeys(&name)).await?;
-    let (worker, author) = (app.clone(), caller.submitter());
+    let subcluster = app.subcluster(caller, name).await?;
+    let worker = app.clone();
+    let author = caller.submitter();
+    let submission = caller.submission();
     let create = move || {
         let (name, keys) = (subcluster.name().as_str(), keys_of(&worker, &subcluster));
         if keys.first().map(|(recipient, _)| recipient) != replaces.as_ref() {
@@ -119,7 +123,7 @@ pub async fn create_key(
             check_first_key(&worker, &subcluster)?;
         }
         let (by, when) = (author.who.clone(), author.when);
-        let recipient = Keyring::of(&worker.log).create(name, replaces, author)?;
+        let recipient = Keyring::of(&worker.log).create(name, replaces, author, submission)?;
         Ok(SecretKeyStatus { recipient, by, when, needed_by: None })
     };
     app.pools.pushes.run_for(caller, create).await?
@@ -150,10 +154,11 @@ pub async fn destroy_key(
     name: String,
     recipient: String,
 ) -> Result<(), Error> {
-    let subcluster = current(app, caller, &name, Action::ChangeSecretKeys(&name)).await?;
-    let (worker, author) = (app.clone(), caller.submitter());
+    let subcluster = app.subcluster(caller, name).await?;
+    let worker = app.clone();
+    let sender = caller.clone();
     let destroy = move || {
-        let attempt = || try_destroy(&worker, &subcluster, &recipient, author.clone());
+        let attempt = || try_destroy(&worker, &subcluster, &recipient, &sender);
         for _ in 1..MAX_ATTEMPTS {
             match attempt() {
                 Err(Error::Repository(repository::Error::Stale { .. })) => {}
@@ -169,7 +174,7 @@ fn try_destroy(
     app: &App,
     subcluster: &Subcluster,
     recipient: &str,
-    author: repository::Author,
+    caller: &Caller,
 ) -> Result<(), Error> {
     let name = subcluster.name().as_str();
     let in_use = |reason: &str, hint: &str| {
@@ -195,7 +200,13 @@ fn try_destroy(
         let hint = "retry when no release or proposal has a secret that is encrypted to it";
         return in_use(&format!("{location} needs it"), hint);
     }
-    Ok(Keyring::of(&app.log).destroy(name, recipient, unchanged, author)?)
+    Ok(Keyring::of(&app.log).destroy(
+        name,
+        recipient,
+        unchanged,
+        caller.submitter(),
+        caller.submission(),
+    )?)
 }
 
 /// For each key that is needed, its recipient and one secret that needs it. Blocks.
@@ -242,10 +253,6 @@ pub async fn read(
     let (worker, reader) = (app.clone(), caller.clone());
     let decrypt = move || {
         let (name, keyring) = (subcluster.name().as_str(), Keyring::of(&worker.log));
-        // The account was authenticated before this member caught up, and may have been deleted or demoted.
-        if reader.node.is_none() && !worker.has_administrator(&reader.account.name) {
-            return Err(Error::Unauthorized);
-        }
         let keys = keyring.private_keys(name);
         if keys.is_empty() {
             return Err(no_key(&subcluster));
@@ -257,12 +264,18 @@ pub async fn read(
             let paths = paths[..plaintexts.len()].join(", ");
             let revision = secrets::describe(&subcluster, commit);
             let what = format!("read {noun} {paths} of subcluster {name} at {revision}");
-            keyring.audit(reader.audit_record(what))?;
+            record_read(&worker, &reader, name, what)?;
         }
         Ok(plaintexts)
     };
     let pool = if caller.node.is_some() { &app.pools.reads } else { &app.pools.pushes };
     pool.run_for(caller, decrypt).await?
+}
+
+/// Fails unless the caller is still authorized when the record is committed. Blocks.
+fn record_read(app: &App, caller: &Caller, subcluster: &str, what: String) -> Result<(), Error> {
+    let event = AuditEvent::in_subcluster(AuditAction::Secret, subcluster, what);
+    Ok(app.log.submit_blocking(caller.submission().with(event), Command::RecordAudit)?)
 }
 
 /// Checks the secrets of an authorized push, and returns the recipients that they need. Blocks.
@@ -316,9 +329,7 @@ fn authorize(
     action: Action<'_>,
 ) -> Result<(), Error> {
     Keyring::of(&app.log).catch_up_blocking()?;
-    if !app.has_administrator(&caller.account.name) {
-        return Err(Error::Unauthorized);
-    }
+    caller.check_revocation(app)?;
     Handle::current().block_on(caller.authorize(app, action))
 }
 
@@ -357,9 +368,10 @@ pub(crate) fn reencrypt(
     for paths in paths.chunks(MAX_AUDITED_PATHS) {
         let noun = if paths.len() == 1 { "secret" } else { "secrets" };
         let paths = paths.join(", ");
-        keyring.audit(caller.audit_record(format!(
+        let what = format!(
             "read {noun} {paths} of subcluster {name} at {revision} for a copy in {target}"
-        )))?;
+        );
+        record_read(app, caller, name, what)?;
     }
     Ok(ciphertexts)
 }
@@ -374,7 +386,7 @@ pub(crate) fn current_or_first_key(
         return Ok(recipient);
     }
     authorize(administrator, Action::ChangeSecretKeys(name))?;
-    Ok(Keyring::of(&app.log).create(name, None, caller.author())?)
+    Ok(Keyring::of(&app.log).create(name, None, caller.submitter(), caller.submission())?)
 }
 
 /// The paths of the secrets that copying `commit` to the subcluster `target` would copy. Blocks.

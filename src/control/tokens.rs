@@ -7,7 +7,7 @@ use ecconfigd_api::{
     CreatedToken, MAX_TOKEN_DAYS, MAX_TOKEN_NAME, OWN_TOKEN, TokenRequest, TokenRevocation,
     TokenStatus,
 };
-use ecconfigd_base::time::{format_utc, unix_now};
+use ecconfigd_base::time::unix_now;
 use ecconfigd_momentum::masking::API_TOKEN_PREFIX;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::ApiTokenLog;
@@ -46,8 +46,6 @@ pub async fn create(
         let text = format!("a token can be limited to at most {MAX_SUBCLUSTERS} subclusters");
         return Err(Error::BadRequest(text));
     }
-    // Another member may have created a subcluster a moment ago.
-    app.log.catch_up().await?;
     for name in &subclusters {
         app.subcluster(caller, name.clone()).await?;
     }
@@ -72,18 +70,8 @@ pub async fn create(
         )));
     }
     let status = status_of(token.clone(), caller.role());
-    let record = caller.audit_record(format!(
-        "created {} ({role}, {}, until {} UTC)",
-        limits_of(&token),
-        match &token.subclusters[..] {
-            [] => "all subclusters".to_owned(),
-            names => format!("limited to {}", names.join(" ")),
-        },
-        format_utc("%F %R", expires),
-    ));
     let change = ApiTokenChange::Create { id: status.id.clone(), token };
-    ApiTokenLog::of(&app.log).change(change).await?;
-    app.log.audit(record);
+    ApiTokenLog::of(&app.log).change(caller.submission(), change).await?;
     Ok(CreatedToken { token: secret, status })
 }
 
@@ -171,7 +159,10 @@ pub async fn revoke(app: &App, caller: &Caller, id: &str) -> Result<TokenRevocat
         caller.authorize(app, Action::RevokeAnyToken).await?;
     }
     let log = ApiTokenLog::of(&app.log);
-    log.change(ApiTokenChange::Revoke { id: status.id.clone(), when: unix_now() }).await?;
-    app.log.audit(caller.audit_record(format!("revoked token {}/{}", status.account, status.name)));
+    log.change(
+        caller.submission(),
+        ApiTokenChange::Revoke { id: status.id.clone(), when: unix_now() },
+    )
+    .await?;
     Ok(TokenRevocation { status, missed: log.propagate().await })
 }

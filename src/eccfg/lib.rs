@@ -41,6 +41,7 @@ use libsystemd::logging::connected_to_journal;
 
 use self::cli::args::CommandLine;
 pub use self::cli::completion::VARIABLE as COMPLETION_VARIABLE;
+pub use self::commands::audit::AuditOptions;
 pub use self::error::Error;
 pub use self::login::password;
 

@@ -121,6 +121,8 @@ impl ConfigChange<'_> {
 pub fn have_same_rules(first: &ActiveSettings, second: &ActiveSettings) -> bool {
     let (a, b) = (&first.settings, &second.settings);
     first.is_locked() == second.is_locked()
+        && a.cluster.allows_shared_password == b.cluster.allows_shared_password
+        && a.cluster.keys_access_all_subclusters == b.cluster.keys_access_all_subclusters
         && a.cluster.requires_signatures == b.cluster.requires_signatures
         && (&a.approval, &a.writers, &a.signers) == (&b.approval, &b.writers, &b.signers)
 }

@@ -7,10 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::Impairment;
-use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_base::supervisor;
 use ecconfigd_repository::{Applied, Quarantine, repair};
-use ecconfigd_state::{Command, NodeKeyChange, OutboxChange, State, SubclusterChange};
+use ecconfigd_state::{Command, OutboxChange, RequestId, State, SubclusterChange};
 use ecconfigd_tls::KeyId;
 use parking_lot::Mutex;
 use rustls::ServerConfig;
@@ -23,11 +22,11 @@ use super::membership::{ClusterMembers, Introduction, admit, bootstrap};
 use super::proposal::submit::{self, submit};
 use super::start::LogConfig;
 use super::status::{LogStatus, warning};
-use super::sync::{accounts, audit, node_keys, secret_keys, standalone};
-use crate::Error;
-use crate::repair::compare_on_all_members;
+use super::sync::{accounts, node_keys, secret_keys, standalone};
+use crate::repair::{compare_on_all_members, retained};
 use crate::state_machine::AppliedState;
 use crate::transport::server;
+use crate::{Error, Submission, audit};
 
 /// How long a reload waits for the repositories to be checked.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
@@ -71,8 +70,8 @@ impl Log {
         runtime.spawn(supervisor::task("scrub", async move {
             scrubbed.repairer.scrub_loop(|| scrubbed.is_standalone()).await;
         }));
-        let notes = Arc::new(AuditNotes::of(&config.layout));
-        runtime.spawn(supervisor::task("audit notes", audit::audit_loop(member.clone(), notes)));
+        runtime.spawn(supervisor::task("audit notes", audit::notes::import_loop(member.clone())));
+        runtime.spawn(supervisor::task("retained data", retained::check_loop(member.clone())));
         if member.is_standalone() {
             runtime.block_on(standalone::start(&member))?;
             runtime.block_on(secret_keys::adopt_restored(&member));
@@ -114,10 +113,11 @@ impl Log {
     /// The reason for the rejection, or [`Error::OutcomeUnknown`].
     pub fn propose(
         &self,
+        submission: Submission,
         change: &SubclusterChange,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
-        Ok(self.propose_all(&[(change, quarantine)])?.pop().unwrap_or_default())
+        Ok(self.propose_all(submission, &[(change, quarantine)])?.pop().unwrap_or_default())
     }
 
     /// Like [`Log::propose`] for several subclusters, with at most one change each. The changes are atomic, even if a
@@ -127,6 +127,7 @@ impl Log {
     /// The reason why one of them was rejected, or [`Error::OutcomeUnknown`].
     pub fn propose_all(
         &self,
+        submission: Submission,
         changes: &[(&SubclusterChange, Option<&Quarantine>)],
     ) -> Result<Vec<Applied>, Error> {
         if self.config.has_lost_log && self.started.elapsed() < LOST_LOG_GRACE_PERIOD {
@@ -139,15 +140,7 @@ impl Log {
             return Err(Error::Unreplicated("this read replica cannot reach the leader, so nothing was changed; retry when it has \
                  reconnected or use another server".into()));
         }
-        submit::propose(&self.member, changes)
-    }
-
-    /// Changes the node keys on all members. Blocks.
-    ///
-    /// # Errors
-    /// [`Error::RejectedCommand`] if the change is invalid, [`Error::Unreplicated`] without a quorum.
-    pub fn change_node_keys(&self, change: NodeKeyChange) -> Result<(), Error> {
-        self.submit_blocking(Command::ChangeNodeKeys(change))
+        submit::propose(&self.member, submission, changes)
     }
 
     /// Returns a receiver that is notified when the node keys or API tokens change.
@@ -160,7 +153,13 @@ impl Log {
     /// # Errors
     /// If there is no quorum.
     pub async fn change_outbox(&self, change: OutboxChange) -> Result<(), Error> {
-        self.member.until_stopped(submit(&self.member, Command::ChangeNotifications(change))).await
+        self.member
+            .until_stopped(submit(
+                &self.member,
+                Submission::by_server(),
+                Command::ChangeNotifications(change),
+            ))
+            .await
     }
 
     /// Appends a command that needs no pack, and returns when this member has applied it. Blocks.
@@ -168,16 +167,25 @@ impl Log {
     /// # Errors
     /// [`Error::RejectedCommand`] if the command is rejected, [`Error::Unreplicated`] without a quorum, or the local
     /// error on a standalone server.
-    pub fn submit_blocking(&self, command: Command) -> Result<(), Error> {
+    pub fn submit_blocking(&self, submission: Submission, command: Command) -> Result<(), Error> {
         self.member.machine.state.reserve_space()?;
-        self.config.runtime.block_on(self.member.until_stopped(submit(&self.member, command)))
+        self.config.runtime.block_on(self.member.until_stopped(submit(
+            &self.member,
+            submission,
+            command,
+        )))
     }
 
     /// Admits the server with this name and key. The first admission turns a standalone server into a cluster. Blocks.
     ///
     /// # Errors
     /// If another server has that name, or there is no quorum.
-    pub fn admit(&self, name: &str, key: KeyId) -> Result<Introduction, Error> {
+    pub fn admit(
+        &self,
+        submission: Submission,
+        name: &str,
+        key: KeyId,
+    ) -> Result<Introduction, Error> {
         {
             let _guard = self.converting.lock();
             if self.member.is_standalone() {
@@ -185,7 +193,8 @@ impl Log {
                 self.member.spawn_loops();
             }
         }
-        let admitted = admit::add(&self.member, name.to_ascii_lowercase(), key.to_string());
+        let admitted =
+            admit::add(&self.member, submission, name.to_ascii_lowercase(), key.to_string());
         self.config.runtime.block_on(self.member.until_stopped(admitted))
     }
 
@@ -224,12 +233,20 @@ impl Log {
         self.member.removed_nodes.subscribe()
     }
 
-    /// Logs a change made on this server, and adds it to the replicated audit log.
-    pub fn audit(&self, record: AuditRecord) {
-        tracing::info!(account = record.who, client = record.from, "{record}");
-        let member = self.member.clone();
-        // Not supervised: the task is scoped to one request.
-        self.config.runtime.spawn(async move { audit::record(&member, record).await });
+    /// The ID for a request that this member has received, and that the leader will submit.
+    ///
+    /// # Errors
+    /// If random numbers are unavailable.
+    pub fn new_request_id(&self) -> Result<RequestId, Error> {
+        Ok(submit::new_request_id(&self.member)?)
+    }
+
+    /// Like [`Log::catch_up`], before a change that is decided by reading the state.
+    ///
+    /// # Errors
+    /// If there is no quorum.
+    pub async fn require_quorum(&self) -> Result<(), Error> {
+        self.catch_up().await.map_err(|_| submit::no_quorum(false))
     }
 
     /// The TLS configuration for connections from members and from local subcommands.

@@ -1,6 +1,7 @@
 //! This crate's fuzz target: see [`crate::fuzzing`].
 
 use ecconfigd_api::SelfReportedStatus;
+use ecconfigd_state::Authority;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -35,7 +36,7 @@ pub fn member_message(data: &[u8]) {
         LOG_POSITION => read::<LogPosition>(json),
         STATUS => read::<SelfReportedStatus>(json),
         READ => read::<ReadIndex>(json),
-        HOST => read::<HostRequest>(json),
+        HOST => read::<(Authority, HostRequest)>(json),
         ANNOUNCE => {
             read::<u64>(json);
             read::<Vec<MemberInfo>>(json);

@@ -11,7 +11,8 @@
 //! | `newer_log` | tells a log that a newer version has written from a damaged one |
 //! | `proposal` | entries, their submission to the leader, and pending requests |
 //! | `state_machine` | performs the effects of commands in the repositories; checkpoints and snapshots |
-//! | `sync` | files outside the log: accounts, audit notes, node keys, keys for secrets, and manually changed repositories |
+//! | `audit` | the files of the audit log, and queries |
+//! | `sync` | files outside the log: accounts, node keys, keys for secrets, and manually changed repositories |
 //! | `membership`, `leadership` | members, their addresses and rights, elections and leadership transfer |
 //! | `transport`, `host` | requests from members and from local subcommands: HTTP/2 over mutual TLS |
 //! | `repair`, `stale_log`, `recover` | damaged repositories, outdated logs, and permanent loss of quorum |
@@ -31,6 +32,7 @@
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
+mod audit;
 mod facade;
 #[doc(hidden)]
 pub mod fuzzing;
@@ -57,6 +59,7 @@ mod sync;
 mod tests;
 mod transport;
 
+pub use audit::AuditLog;
 pub use ecconfigd_state::{
     ANY_KEY, MAX_PUSHERS, NodeKey, NodeKeyChange, NodeKeys, Notification, Observation, Outbox,
     OutboxChange, PUSHER_BYTES, token_id,
@@ -67,6 +70,7 @@ pub use leadership::channel::{LeaderCallError, LeaderChannel, LeaderHandler, Lea
 pub use membership::{ClusterMembers, Introduction};
 pub use newer_log::{NewerLog, check_log_is_readable};
 pub use node_reports::{NodeReportResponses, NodeReportSource};
+pub use proposal::entry::Submission;
 pub use proposal::error::Error;
 pub use recover::{RecoveryError, recover};
 pub use start::{

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::supervisor;
 use tokio::runtime::Handle;
-use tokio::sync::broadcast;
+use tokio::sync::{Notify, broadcast};
 
 use super::impairment::SelfObservation;
 use super::leadership::Leadership;
@@ -50,6 +50,7 @@ pub(super) struct Member {
     pub(super) shutdown: ShutdownDeadline,
     pub(super) accounts_copy: AccountsCopy,
     pub(super) layout: Layout,
+    pub(super) snapshot_installed: Notify,
     /// Broadcasts the names of removed nodes.
     pub(super) removed_nodes: broadcast::Sender<String>,
     /// Provides the local node reports to other members, once this server is serving.
@@ -108,6 +109,7 @@ impl Member {
             observation: SelfObservation::default(),
             shutdown: ShutdownDeadline::new(),
             layout: log_config.layout.clone(),
+            snapshot_installed: Notify::new(),
             removed_nodes: broadcast::Sender::new(64),
             node_reports: Arc::default(),
             leader_handler: OnceLock::new(),
@@ -160,6 +162,11 @@ impl Member {
         }));
     }
 
+    /// The time for this member's decisions, in Unix seconds.
+    pub(super) fn now(&self) -> i64 {
+        ecconfigd_base::time::unix_now()
+    }
+
     /// Whether no other server has ever been admitted.
     pub(super) fn is_standalone(&self) -> bool {
         !self.membership.is_clustered() && self.machine.state.current().admissions.is_empty()
@@ -192,6 +199,18 @@ impl Member {
         let voters: Vec<u64> = membership.voter_ids().collect();
         let all = membership.nodes().map(|(id, node)| (*id, (node.clone(), voters.contains(id))));
         all.collect()
+    }
+
+    /// The other members. The leader comes first, because it is most likely to be up and current.
+    pub(super) fn others(&self) -> Vec<MemberInfo> {
+        if self.is_standalone() {
+            return Vec::new();
+        }
+        let leader = self.leader().map(|(_, leader)| leader.key);
+        let mut others =
+            Vec::from_iter(self.machine.peers.others(&self.machine.state.members()).cloned());
+        others.sort_by_key(|member| Some(&member.key) != leader.as_ref());
+        others
     }
 
     /// The index that must be applied here for a linearizable read; `None` if no leader with a quorum responds.

@@ -144,7 +144,7 @@ fn apply_remaining(
 async fn apply_once(machine: &mut StateMachine, entry: Entry<Types>) -> Option<ApplyObstacle> {
     // The state machine would delete a damaged pack to fetch it again, and then report it as never received.
     if let EntryPayload::Normal(proposal) = &entry.payload {
-        for change in proposal.command.subcluster_changes() {
+        for change in proposal.request.command.subcluster_changes() {
             let pack = change.pack().filter(|_| proposal.inline_pack(change).is_none());
             if let Some(Err(error)) = pack.map(|pack| machine.inbox.verify(pack)) {
                 return Some(ApplyObstacle::Local(error.to_string()));
@@ -222,6 +222,6 @@ fn machine(
     let store = ConfigStore::open_for_member(layout.repositories()).map_err(io::Error::other)?;
     let log = LogStore::new(0, database, Arc::new(Inbox::open(store.dir())?))?;
     let peers = Arc::new(Peers::new(tls, key, layout.spool(), Arc::default()));
-    let machine = StateMachine::new(&log, Arc::new(store), state, peers);
+    let machine = StateMachine::new(layout, &log, Arc::new(store), state, peers);
     Ok(StateMachine { is_recovering: true, ..machine })
 }

@@ -99,7 +99,7 @@ impl LogConfig {
         let introductions = [self.layout.introduction(), self.layout.cluster_members()];
         let membership = LocalMembership::new(access, tls.into(), introductions, is_clustered);
         let log = LogStore::new(identity.id, database, inbox)?;
-        let machine = StateMachine::new(&log, self.store.clone(), state, peers);
+        let machine = StateMachine::new(&self.layout, &log, self.store.clone(), state, peers);
         let parts = MemberParts {
             id: identity.id,
             name: identity.name,
@@ -198,8 +198,8 @@ pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)
     }
 }
 
-/// Moves aside the repositories of a newly admitted server, which receives the cluster's instead. Returns their new
-/// location, if there were any. Must be called before the repositories are opened.
+/// Moves aside the repositories and the audit log of a newly admitted server, which receives the cluster's instead.
+/// Returns the repositories' new location, if there were any. Must be called before they are opened.
 ///
 /// # Errors
 /// If the write-ahead log cannot be read or the repositories cannot be moved.
@@ -208,7 +208,11 @@ pub fn move_repositories_aside(layout: &Layout) -> io::Result<Option<PathBuf>> {
     // A member that has only lost its log keeps its repositories.
     let was_member = log.exists() || wal::WalContent::read(&log)?.is_valid();
     let is_new = layout.introduction().exists() && !was_member;
-    if is_new { files::rename_aside(&layout.repositories(), "before-joining") } else { Ok(None) }
+    if !is_new {
+        return Ok(None);
+    }
+    files::rename_aside(&layout.audit(), "before-joining")?;
+    files::rename_aside(&layout.repositories(), "before-joining")
 }
 
 /// Restores the member list from its second copy if the `cluster` directory is missing, so that the server rejoins

@@ -209,7 +209,7 @@ async fn respond(
         return Box::pin(console::handle(&server.console, client, *request, admitted)).await;
     }
     let key = slot.client().key();
-    let caller = &*progress.caller.insert(authenticate(app, &request, client, key).await?);
+    let caller = progress.caller.insert(authenticate(app, &request, client, key).await?);
     drop(head);
     slot.authenticated();
     // Parse after authentication, so that anonymous clients cannot probe which URLs exist.
@@ -225,6 +225,11 @@ async fn respond(
         let _share = app.quotas.requests.take(client, request_bytes(&request))?;
         Box::pin(app.log.catch_up()).await?;
     }
+    if route.needs_current_state(request.method()) {
+        let _share = app.quotas.requests.take_for(caller, request_bytes(&request))?;
+        Box::pin(caller.catch_up(app)).await?;
+    }
+    let caller = &*caller;
     // This comes first, so that the response does not reveal whether the subcluster exists.
     for name in route.subclusters() {
         app.authorize(caller.actor(), Action::SeeSubcluster(name))?;
@@ -238,6 +243,9 @@ async fn respond(
         Route::List => Ok(list(app, caller, &request)),
         Route::Nodes(query) => Box::pin(nodes::get(app, caller, query)).await,
         Route::Node(name) => Box::pin(nodes::remove(app, &name, caller)).await,
+        Route::Audit => {
+            Box::pin(crate::routes::audit::get(app, caller, request.uri().query())).await
+        }
         Route::NodeKeys => Ok(node_keys::list(app, caller)),
         Route::NodeKey(wanted) => {
             let callers = (caller, &**slot.client());

@@ -1,14 +1,14 @@
-//! Applies commands to the state.
+//! Applies requests to the state.
 
 use std::collections::BTreeSet;
 
 use ecconfigd_accounts::AccountChange;
-use ecconfigd_git::refs::check_ref_names;
-use ecconfigd_momentum::is_same_node;
+use ecconfigd_git::refs::{BOOT, check_ref_names};
+use ecconfigd_momentum::{GLOBAL, is_same_node};
 
 use crate::{
-    Command, Notification, Operation, Outcome, Overrides, RefTransaction, Refs, Rejection, State,
-    SubclusterChange,
+    AuditAppend, Command, Notification, Operation, Outcome, Overrides, RefTransaction, Refs,
+    Rejection, Request, State, SubclusterChange,
 };
 
 /// A side effect that a member must perform after applying a command.
@@ -20,31 +20,79 @@ pub enum Effect {
     RemoveRepository(String),
     /// Report that this notification was dropped undelivered, because the outbox is full.
     ReportDropped(Notification),
+    /// Write these records to the audit log.
+    AppendAudit(AuditAppend),
 }
 
-/// Applies the command at this log index. Unless the outcome is [`Outcome::Applied`], the state is
-/// unchanged and there are no effects.
-pub fn apply(state: &State, index: u64, command: &Command) -> (State, Outcome, Vec<Effect>) {
+/// Applies the entry at this log index. `time` is the leader's, in Unix seconds. Unless the outcome is
+/// [`Outcome::Applied`], there are no effects, and nothing changes but the stored outcomes.
+pub fn apply(
+    state: &State,
+    index: u64,
+    time: i64,
+    request: &Request,
+) -> (State, Outcome, Vec<Effect>) {
+    if let Some(first) = state.outcomes.get(request.id) {
+        let outcome = first.map_or_else(Outcome::Rejected, |()| Outcome::AlreadyApplied);
+        return (state.clone(), outcome, Vec::new());
+    }
+    let mut next = state.clone();
+    match authorize_and_change(&mut next, index, time, request) {
+        Ok(effects) => {
+            next.outcomes.record(request.id, time, None);
+            (next, Outcome::Applied, effects)
+        }
+        Err(rejection) => {
+            let mut next = state.clone();
+            next.outcomes.record(request.id, time, Some(rejection.clone()));
+            (next, Outcome::Rejected(rejection), Vec::new())
+        }
+    }
+}
+
+/// Like [`apply`], for a command that is not in any log, such as one that builds a new log's initial state.
+pub fn apply_command(
+    state: &State,
+    index: u64,
+    command: &Command,
+) -> (State, Outcome, Vec<Effect>) {
     let mut next = state.clone();
     match change(&mut next, index, command) {
         Ok(effects) => (next, Outcome::Applied, effects),
-        Err(rejection) if is_already_applied(state, command, &rejection) => {
-            (state.clone(), Outcome::AlreadyApplied(rejection), Vec::new())
-        }
         Err(rejection) => (state.clone(), Outcome::Rejected(rejection), Vec::new()),
     }
+}
+
+/// A failure may leave the state partially modified.
+fn authorize_and_change(
+    state: &mut State,
+    index: u64,
+    time: i64,
+    request: &Request,
+) -> Result<Vec<Effect>, Rejection> {
+    request.authority.check(state, time)?;
+    let writes = state.count_writes();
+    let mut effects = change(state, index, &request.command)?;
+    let has_effect = state.count_writes() != writes || request.command == Command::RecordAudit;
+    if has_effect && !request.events.is_empty() {
+        effects.push(Effect::AppendAudit(state.audit.append(request, time)));
+    }
+    Ok(effects)
 }
 
 /// Applies a command in place. A failure may leave the state partially modified.
 fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect>, Rejection> {
     match command {
-        Command::ChangeSubclusters { changes, member } => {
+        Command::ChangeSubclusters { changes, member, changes_rules } => {
             let mut names = BTreeSet::new();
             if let Some(second) = changes.iter().find(|change| !names.insert(&change.subcluster)) {
                 return Err(Rejection::RepeatedSubcluster(second.subcluster.clone()));
             }
             for change in changes {
                 change_subcluster(state, index, change, member)?;
+            }
+            if *changes_rules {
+                state.begin_rules_generation();
             }
             return Ok(changes.iter().cloned().map(Effect::ChangeRepository).collect());
         }
@@ -56,6 +104,9 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
             return Ok(vec![Effect::RemoveRepository(subcluster.clone())]);
         }
         Command::AdoptRepository { subcluster, refs, overrides } => {
+            if subcluster == GLOBAL && refs.get(BOOT) != Some(&state.value_of(GLOBAL, BOOT)) {
+                state.begin_rules_generation();
+            }
             state.set_subcluster(subcluster, refs, overrides.clone());
         }
         Command::ChangeAccount(change @ AccountChange { name, from, account }) => {
@@ -77,8 +128,8 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
         Command::ChangeApiTokens(change) => {
             state.api_tokens.apply(change).map_err(Rejection::ApiToken)?;
         }
-        Command::ChangeSecretKeys(change) => crate::secret_keys::apply(state, index, change)?,
-        Command::RecordAudit { id, record } => state.audit.record_once(index, *id, record),
+        Command::ChangeSecretKeys(change) => crate::secret_keys::apply(state, change)?,
+        Command::RecordAudit => {}
         Command::ChangeNotifications(change) => {
             let dropped = state.outbox.apply(index, change.clone());
             return Ok(dropped.into_iter().map(Effect::ReportDropped).collect());
@@ -124,10 +175,7 @@ fn change_subcluster(
         _ => {
             let mut overrides = before.clone();
             overrides.apply(change);
-            if overrides != before {
-                state.set_overrides(name, overrides);
-                state.audit.record_change(index, change);
-            }
+            state.set_overrides(name, overrides);
             return Ok(());
         }
     };
@@ -140,7 +188,9 @@ fn change_subcluster(
     if let Some(origin) = &transaction.origin {
         state.pushers.record(index, name, &change.author, origin);
     }
-    state.audit.record_change(index, change);
+    if let Some((reason, boot)) = transaction.forced.as_ref().zip(transaction.boot()) {
+        state.forced.record_forced(index, name, &change.author, boot.new, reason);
+    }
     Ok(())
 }
 
@@ -175,41 +225,8 @@ fn has_new_values(state: &State, name: &str, transaction: &RefTransaction) -> bo
     transaction.updates.iter().all(|update| state.value_of(name, &update.name) == update.new)
 }
 
-/// Whether a command is rejected only because the state already reflects it.
-fn is_already_applied(state: &State, command: &Command, rejection: &Rejection) -> bool {
-    let has = |change: &SubclusterChange| {
-        let (name, overrides) = (&change.subcluster, state.overrides_of(&change.subcluster));
-        match &change.change {
-            _ if !state.has_subcluster(name) => false,
-            Operation::Create(transaction) if transaction.updates.is_empty() => false,
-            Operation::Create(transaction) | Operation::Move(transaction) => {
-                has_new_values(state, name, transaction)
-            }
-            Operation::SetRollout(next) => overrides.rollout.as_deref() == Some(&**next),
-            _ => {
-                let mut after = overrides.clone();
-                after.apply(change);
-                after == overrides
-            }
-        }
-    };
-    match (command, rejection) {
-        (Command::ChangeAccount(change), _) => {
-            state.accounts.get(&change.name) == change.account.as_ref()
-        }
-        (
-            Command::ChangeSubclusters { .. },
-            Rejection::SubclusterExists(_)
-            | Rejection::StaleRef { .. }
-            | Rejection::StaleRollouts(_),
-        ) => command.subcluster_changes().iter().all(has),
-        _ => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use ecconfigd_base::audit::AuditRecord;
     use ecconfigd_fleet::rollout::RolloutState;
     use ecconfigd_git::protocol::Id;
     use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
@@ -236,22 +253,30 @@ mod tests {
             change,
             author: author.clone(),
         });
-        Command::ChangeSubclusters { changes: changes.into(), member: "m0".into() }
+        Command::ChangeSubclusters {
+            changes: changes.into(),
+            member: "m0".into(),
+            changes_rules: false,
+        }
     }
 
     /// `global` and `west`, with `boot` at 1.
     fn two_subclusters() -> State {
         let create = Operation::Create(update(BOOT, 0, 1));
-        apply(&State::default(), 1, &command([("global", create.clone()), ("west", create)])).0
+        apply_command(
+            &State::default(),
+            1,
+            &command([("global", create.clone()), ("west", create)]),
+        )
+        .0
     }
 
     #[test]
     fn references_of_several_subclusters_move_together() {
         let both = command([("global", moves(1, 2)), ("west", moves(1, 3))]);
-        let (state, outcome, effects) = apply(&two_subclusters(), 2, &both);
+        let (state, outcome, effects) = apply_command(&two_subclusters(), 2, &both);
         assert_eq!((outcome, effects.len()), (Outcome::Applied, 2));
         assert_eq!(["global", "west"].map(|name| state.value_of(name, BOOT)), [id(2), id(3)]);
-        assert!(matches!(apply(&state, 3, &both).1, Outcome::AlreadyApplied(_)));
     }
 
     #[test]
@@ -263,7 +288,6 @@ mod tests {
         let (none, pin) = (Operation::EndConflict, Operation::Pin { node: "m1".into() });
         for (before, second, rejection) in [
             (none.clone(), ("west", moves(9, 3)), stale.clone()),
-            // Only half of the command has been applied, so it is not a retry.
             (moves(1, 3), ("west", moves(1, 3)), stale),
             (Operation::BeginConflict, ("west", moves(1, 3)), Rejection::InConflict("west".into())),
             (pin, ("west", moves(1, 3)), pinned),
@@ -271,16 +295,18 @@ mod tests {
             (none.clone(), ("east", moves(1, 3)), Rejection::NoSubcluster("east".into())),
             (none, ("global", moves(2, 3)), Rejection::RepeatedSubcluster("global".into())),
         ] {
-            let state = apply(&two_subclusters(), 2, &command([("west", before)])).0;
-            let result = apply(&state, 3, &command([("global", moves(1, 2)), second]));
+            let state = apply_command(&two_subclusters(), 2, &command([("west", before)])).0;
+            let result = apply_command(&state, 3, &command([("global", moves(1, 2)), second]));
             assert_eq!(result, (state, Outcome::Rejected(rejection), Vec::new()));
         }
     }
 
     #[test]
     fn deleting_a_subcluster_removes_its_refs_and_overrides() {
-        let state = apply(&two_subclusters(), 2, &command([("west", Operation::BeginConflict)])).0;
-        let state = apply(&state, 3, &Command::DeleteSubcluster { subcluster: "west".into() }).0;
+        let state =
+            apply_command(&two_subclusters(), 2, &command([("west", Operation::BeginConflict)])).0;
+        let state =
+            apply_command(&state, 3, &Command::DeleteSubcluster { subcluster: "west".into() }).0;
         assert_eq!((state.subclusters.len(), state.refs.len()), (1, 1));
         assert_eq!(state.overrides_of("west"), Overrides::default());
     }
@@ -295,38 +321,14 @@ mod tests {
     fn planner_step_applies_only_to_the_states_that_it_was_based_on() {
         let pin = Operation::Pin { node: "m1".into() };
         let locks = command([("global", pin), ("west", Operation::BeginConflict)]);
-        let before = apply(&two_subclusters(), 2, &locks).0;
+        let before = apply_command(&two_subclusters(), 2, &locks).0;
         let step = command([("global", rollout(1)), ("west", rollout(1))]);
-        let (state, outcome, _) = apply(&before, 3, &step);
-        assert_eq!((outcome, audited(&state)), (Outcome::Applied, audited(&before)));
-        assert!(matches!(apply(&state, 4, &step).1, Outcome::AlreadyApplied(_)));
+        let (state, outcome, _) = apply_command(&before, 3, &step);
+        assert_eq!(outcome, Outcome::Applied);
         for serial in [1, 3] {
             let step = command([("global", rollout(2)), ("west", rollout(serial))]);
             let stale = Outcome::Rejected(Rejection::StaleRollouts("west".into()));
-            assert_eq!(apply(&state, 4, &step), (state.clone(), stale, Vec::new()));
+            assert_eq!(apply_command(&state, 4, &step), (state.clone(), stale, Vec::new()));
         }
-    }
-
-    fn audit(id: u64, what: &str) -> Command {
-        let (who, from, what) = ("root".into(), "m0".into(), what.into());
-        Command::RecordAudit { id, record: AuditRecord { when: 0, who, from, what, forced: None } }
-    }
-
-    fn audited(state: &State) -> Vec<String> {
-        state.audit.records().into_iter().map(|record| record.what).collect()
-    }
-
-    #[test]
-    fn identical_change_is_audited_again_but_a_retry_is_not() {
-        let log = [audit(1, "a"), audit(2, "a"), audit(3, "b"), audit(1, "a")];
-        let state =
-            (1..).zip(&log).fold(State::default(), |state, (n, next)| apply(&state, n, next).0);
-        assert_eq!(audited(&state), ["a", "a", "b"]);
-    }
-
-    #[test]
-    fn inherited_audit_records_come_before_those_of_a_new_log() {
-        let old = apply(&apply(&State::default(), 1, &audit(1, "a")).0, 900, &audit(2, "b")).0;
-        assert_eq!(audited(&apply(&old.for_new_log(), 1, &audit(3, "c")).0), ["a", "b", "c"]);
     }
 }

@@ -3,15 +3,13 @@
 use std::sync::Arc;
 
 use ecconfigd_accounts::AccountChange;
-use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_fleet::rollout::TrafficSeries;
 use ecconfigd_git::refs::RefNameConflict;
 use serde::{Deserialize, Serialize};
 
 use crate::{NodeKeyChange, NodeKeyRejection, OutboxChange, Overrides, Refs, SubclusterChange};
 
-/// A change that every member applies. A member resubmits a command if the response is lost, so a command can
-/// appear in the log more than once.
+/// A change that every member applies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Changes one or more subclusters atomically.
@@ -20,6 +18,8 @@ pub enum Command {
         changes: Vec<SubclusterChange>,
         /// The host name of the submitting member. A pinned subcluster accepts commits from only one member.
         member: String,
+        /// Whether a commit to `global` changes what anybody may do.
+        changes_rules: bool,
     },
     /// Deletes a subcluster. Members retain its repository temporarily.
     DeleteSubcluster {
@@ -35,7 +35,7 @@ pub enum Command {
         /// The subcluster's overrides.
         overrides: Overrides,
     },
-    /// Creates, changes or removes an account if it still has its old value, so a retry cannot undo a later change.
+    /// Creates, changes or removes an account if it still has its old value.
     ChangeAccount(AccountChange),
     /// Registers or revokes a node's key, or creates a join token.
     ChangeNodeKeys(NodeKeyChange),
@@ -43,13 +43,8 @@ pub enum Command {
     ChangeApiTokens(crate::ApiTokenChange),
     /// Creates or destroys a key for secrets.
     ChangeSecretKeys(crate::SecretKeyChange),
-    /// Adds an audit record for a change that has no command of its own, or whose command names no author.
-    RecordAudit {
-        /// A random number that distinguishes a retry from a second, identical change.
-        id: u64,
-        /// Who changed what.
-        record: AuditRecord,
-    },
+    /// Only records the request's events, such as the reading of a secret.
+    RecordAudit,
     /// Queues notifications, or records an attempt to deliver one.
     ChangeNotifications(OutboxChange),
     /// Stores the time series of a rollout, or a later version of it.
@@ -90,8 +85,8 @@ impl Command {
 pub enum Outcome {
     /// The command took effect.
     Applied,
-    /// This precondition failed only because the state already reflects the command, usually after a retry.
-    AlreadyApplied(Rejection),
+    /// An earlier entry with the same request ID took effect.
+    AlreadyApplied,
     /// The command was rejected and changed nothing.
     Rejected(Rejection),
 }
@@ -99,6 +94,25 @@ pub enum Outcome {
 /// Why a command was rejected. A variant with a single field holds the name of the subcluster or account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
+    /// The outcome of an earlier attempt, if there was one, is no longer stored.
+    #[error(
+        "this server is too far behind the others, so the change may or may not have been committed\n\
+         hint: check before you retry"
+    )]
+    Expired,
+    /// The sender's password, role, token or key has changed since the request was authenticated.
+    #[error(
+        "the password, token or key of this request is no longer valid\nnote: nothing was changed"
+    )]
+    CredentialEnded,
+    /// One of [`Authority::relies_on`](crate::Authority::relies_on) has changed.
+    #[error(
+        "an approval or a token that this request depends on is no longer valid\nnote: nothing was changed"
+    )]
+    SupportingCredentialEnded,
+    /// The request was authorized under earlier rules.
+    #[error("global/ecconfigd.conf was changed concurrently\nnote: nothing was changed; try again")]
+    StaleRules,
     /// The subcluster does not exist.
     #[error("subcluster \"{0}\" does not exist")]
     NoSubcluster(String),

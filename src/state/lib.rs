@@ -1,18 +1,19 @@
 //! The replicated state, the commands that change it, and the function that applies them.
 //!
-//! Every member of a cluster calls [`apply`] with the same commands in the same order. It returns the next
+//! Every member of a cluster calls [`apply`] with the same requests in the same order. It returns the next
 //! [`State`], an [`Outcome`] for the client, and the [`Effect`]s that `replication` performs in the repositories.
 //!
 //! | file | content |
 //! |---|---|
+//! | `request`, `authority` | a request's ID and stored outcome, and what authorized it |
 //! | `command` | the commands in the log, and the reasons for rejecting one |
 //! | `subcluster_change` | the operations on one subcluster, and its overrides |
 //! | `apply` | what each command does |
 //! | `state`, `table` | the state, and the rows in which it is stored |
 //! | the other files | parts of the state with their own rules |
 //!
-//! Invariant: pure. It does no I/O and reads no clock; commands carry their timestamps. A rejected command changes
-//! nothing, and every command is idempotent. The serialized forms are on disk and on the wire, and
+//! Invariant: pure. It does no I/O and reads no clock; each entry carries the leader's time. A rejected request changes
+//! nothing, and no request takes effect twice. The serialized forms are on disk and on the wire, and
 //! `replication/tests/formats` pins them.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
@@ -21,10 +22,12 @@ mod admissions;
 mod api_tokens;
 mod apply;
 mod audit;
+mod authority;
 mod command;
 mod node_keys;
 mod outbox;
 mod pushers;
+mod request;
 mod secret_keys;
 mod state;
 mod subcluster_change;
@@ -35,14 +38,16 @@ mod traffic;
 
 pub use admissions::{Admission, Admissions};
 pub use api_tokens::{ApiToken, ApiTokenChange, ApiTokenRejection, ApiTokens};
-pub use apply::{Effect, apply};
-pub use audit::AuditLog;
+pub use apply::{Effect, apply, apply_command};
+pub use audit::{AuditAppend, AuditEvent, AuditFile, AuditIndex, describe};
+pub use authority::{Authority, Credential};
 pub use command::{Command, Outcome, Rejection};
 pub use node_keys::{
     ANY_KEY, NodeKey, NodeKeyChange, NodeKeyRejection, NodeKeys, UnusedToken, token_id,
 };
 pub use outbox::{Notification, Observation, Outbox, OutboxChange};
 pub use pushers::{MAX_PUSHERS, PUSHER_BYTES, Pushers};
+pub use request::{Outcomes, Request, RequestId};
 pub use secret_keys::{SecretKeyChange, SecretKeyOperation, SecretKeyRecord, SecretKeyTable};
 pub use state::{Refs, State, SubclusterState};
 pub use subcluster_change::{Operation, Origin, Overrides, RefTransaction, SubclusterChange};

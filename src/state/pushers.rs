@@ -1,4 +1,4 @@
-//! The accounts that pushed revisions authored by someone else.
+//! The accounts that pushed revisions authored by someone else, or that forced invalid ones.
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::Author;
@@ -23,6 +23,9 @@ pub(crate) struct Pushed {
     who: String,
     /// The index of the log entry that added the revision.
     entry: u64,
+    /// The justification for a forced revision.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
 }
 
 impl Pushers {
@@ -31,12 +34,30 @@ impl Pushers {
         self.0.get(&format!("{subcluster}/{commit}")).map(|pushed| pushed.who.clone())
     }
 
+    /// The justification that was given for forcing a revision.
+    pub fn reason(&self, subcluster: &str, commit: Id) -> Option<String> {
+        self.0.get(&format!("{subcluster}/{commit}"))?.reason.clone()
+    }
+
+    pub(crate) fn record_forced(
+        &mut self,
+        entry: u64,
+        subcluster: &str,
+        author: &Author,
+        commit: Id,
+        reason: &str,
+    ) {
+        let pushed = Pushed { who: author.who.clone(), entry, reason: Some(reason.to_owned()) };
+        self.0.insert(format!("{subcluster}/{commit}"), pushed);
+        self.evict_oldest();
+    }
+
     /// Records the pusher of the revisions that the log entry with this index added.
     pub(crate) fn record(&mut self, entry: u64, subcluster: &str, author: &Author, from: &Origin) {
         match from {
             Origin::Pushed(commits) => {
                 for commit in commits {
-                    let pushed = Pushed { who: author.who.clone(), entry };
+                    let pushed = Pushed { who: author.who.clone(), entry, reason: None };
                     self.0.insert(format!("{subcluster}/{commit}"), pushed);
                 }
             }
@@ -71,7 +92,7 @@ impl Pushers {
 impl FromIterator<(String, Id, String)> for Pushers {
     fn from_iter<I: IntoIterator<Item = (String, Id, String)>>(found: I) -> Self {
         let row = |(subcluster, commit, who)| {
-            (format!("{subcluster}/{commit}"), Pushed { who, entry: 0 })
+            (format!("{subcluster}/{commit}"), Pushed { who, entry: 0, reason: None })
         };
         let mut pushers = Self(found.into_iter().map(row).collect());
         pushers.evict_oldest();

@@ -3,14 +3,13 @@
 //! The private halves never enter the log or the state, whose old versions stay on disk for an unknown time. Each
 //! member keeps them in one file, from which a destroyed key can be erased.
 
-use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_git::refs::{Author, BOOT};
 use serde::{Deserialize, Serialize};
 
 use crate::{Refs, Rejection, State, StateTable};
 
 /// The prefix of the branches that hold proposals.
-const PROPOSALS: &str = "refs/heads/proposals/";
+pub(crate) const PROPOSALS: &str = "refs/heads/proposals/";
 
 /// The keys of all subclusters, keyed by `SUBCLUSTER/RECIPIENT`. They outlive their subcluster, which may be undeleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,20 +100,6 @@ impl SecretKeyTable {
     }
 }
 
-impl SecretKeyChange {
-    /// The record that applying the change adds to the audit log.
-    pub fn audit_record(&self) -> AuditRecord {
-        let Self { subcluster, recipient, .. } = self;
-        let done = match self.operation {
-            SecretKeyOperation::Create { .. } => "created",
-            SecretKeyOperation::Destroy { .. } => "destroyed",
-        };
-        let Author { who, from, when } = self.author.clone();
-        let what = format!("{done} secret key {recipient} of subcluster {subcluster}");
-        AuditRecord { when, who, from, what, forced: None }
-    }
-}
-
 impl State {
     /// The references of a subcluster whose secrets can reach a node: `boot` and the proposals.
     pub fn live_refs(&self, subcluster: &str) -> Refs {
@@ -124,12 +109,7 @@ impl State {
     }
 }
 
-/// Applies the change at this log index. A retry changes nothing.
-pub(crate) fn apply(
-    state: &mut State,
-    index: u64,
-    change: &SecretKeyChange,
-) -> Result<(), Rejection> {
+pub(crate) fn apply(state: &mut State, change: &SecretKeyChange) -> Result<(), Rejection> {
     let SecretKeyChange { subcluster, recipient, operation, author } = change;
     if !state.has_subcluster(subcluster) {
         return Err(Rejection::NoSubcluster(subcluster.clone()));
@@ -158,7 +138,6 @@ pub(crate) fn apply(
         _ => return Err(Rejection::StaleSecretKeys(subcluster.clone())),
     };
     state.secret_keys.0.insert(row, record);
-    state.audit.record_once(index, 0, &change.audit_record());
     Ok(())
 }
 
@@ -201,19 +180,22 @@ mod tests {
             ..RefTransaction::default()
         });
         let change = SubclusterChange { subcluster: "west".into(), change, author: author() };
-        Command::ChangeSubclusters { changes: vec![change], member: "m0".into() }
+        Command::ChangeSubclusters {
+            changes: vec![change],
+            member: "m0".into(),
+            changes_rules: false,
+        }
     }
 
     #[track_caller]
     fn after(state: &State, command: &Command) -> State {
-        let index = state.audit.records().len() as u64;
-        let (next, outcome, _) = crate::apply(state, index, command);
+        let (next, outcome, _) = crate::apply_command(state, 1, command);
         assert_eq!(outcome, Outcome::Applied);
         next
     }
 
     fn is_rejected(state: &State, command: &Command) -> bool {
-        matches!(crate::apply(state, 1, command).1, Outcome::Rejected(_))
+        matches!(crate::apply_command(state, 1, command).1, Outcome::Rejected(_))
     }
 
     fn rotated() -> State {
@@ -234,7 +216,7 @@ mod tests {
             assert!(is_rejected(&state, &command), "{command:?}");
         }
         let state = after(&state, &destroy("old", &state));
-        assert_eq!((recipients(&state), state.audit.records().len()), (vec!["new".into()], 3));
+        assert_eq!(recipients(&state), ["new"]);
         assert_eq!(after(&state, &create("old", None)), state, "a late retry revives nothing");
     }
 

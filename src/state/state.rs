@@ -11,9 +11,12 @@ use crate::api_tokens::ApiTokens;
 use crate::secret_keys::SecretKeyTable;
 use crate::table::StoredTable;
 use crate::traffic::TrafficTable;
-use crate::{Admissions, AuditLog, NodeKeys, Outbox, Overrides, Pushers, StateRow, StateTable};
+use crate::{
+    Admissions, AuditIndex, NodeKeys, Outbox, Outcomes, Overrides, Pushers, StateRow, StateTable,
+};
 
 const EPOCH: &str = "epoch";
+const RULES: &str = "rules";
 
 /// The references of one subcluster, by their full names.
 pub type Refs = BTreeMap<String, Id>;
@@ -32,10 +35,16 @@ pub struct State {
     pub accounts: StateTable<StoredAccount>,
     /// The servers that may be members.
     pub admissions: Admissions,
-    /// Who changed what.
-    pub audit: AuditLog,
+    /// The outcomes of recent requests.
+    pub outcomes: Outcomes,
+    /// The files of the audit log.
+    pub audit: AuditIndex,
     /// The pushers of revisions authored by someone else.
     pub pushers: Pushers,
+    /// The revisions that were forced despite validation errors.
+    pub forced: Pushers,
+    /// Counters that entries refer to.
+    generations: StateTable<u64>,
     /// Node keys and join tokens.
     pub node_keys: NodeKeys,
     /// The hashes and limits of the API tokens.
@@ -78,7 +87,7 @@ impl State {
     pub const SECRET_KEYS: &str = "secret_keys";
 
     /// All tables, with their names on disk.
-    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 15] {
+    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 19] {
         [
             ("subclusters", &mut self.subclusters),
             ("refs", &mut self.refs),
@@ -87,6 +96,10 @@ impl State {
             (Self::ADMISSIONS, &mut self.admissions.0),
             ("audit", &mut self.audit.0),
             ("pushers", &mut self.pushers.0),
+            ("forced", &mut self.forced.0),
+            ("generations", &mut self.generations),
+            ("outcomes", &mut self.outcomes.by_id),
+            ("outcome_horizon", &mut self.outcomes.horizon),
             (Self::NODE_KEYS, &mut self.node_keys.keys),
             ("join_tokens", &mut self.node_keys.tokens),
             (Self::API_TOKENS, &mut self.api_tokens.0),
@@ -132,8 +145,8 @@ impl State {
     /// The state that a new log inherits: audit records, notifications and the keys for secrets. A new log reads
     /// everything else from files.
     pub fn for_new_log(&self) -> Self {
-        let (mut audit, mut outbox) = (self.audit.clone(), self.outbox.clone());
-        audit.0 = audit.0.renumbered();
+        let audit = self.audit.clone();
+        let mut outbox = self.outbox.clone();
         outbox.notifications = outbox.notifications.renumbered();
         Self { audit, outbox, secret_keys: self.secret_keys.clone(), ..Self::default() }
     }
@@ -147,6 +160,20 @@ impl State {
     pub fn begin_epoch(&mut self, random: u64) {
         // JSON numbers are exact up to 53 bits, and 0 means that no epoch is set.
         self.origin.insert(EPOCH.to_owned(), (random >> 11).max(1));
+    }
+
+    /// Increases whenever the rules in `global` may have changed.
+    pub fn rules_generation(&self) -> u64 {
+        self.generations.get(RULES).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn begin_rules_generation(&mut self) {
+        self.generations.insert(RULES.to_owned(), self.rules_generation() + 1);
+    }
+
+    /// Increases with every change to a row.
+    pub(crate) fn count_writes(&mut self) -> u64 {
+        self.tables().iter().map(|(_, table)| table.writes()).sum()
     }
 
     /// Whether this subcluster exists.

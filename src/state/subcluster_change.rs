@@ -8,7 +8,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
 use serde::{Deserialize, Serialize};
 
-/// An idempotent change to one subcluster.
+/// A change to one subcluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubclusterChange {
     /// The name of the subcluster.
@@ -63,10 +63,6 @@ pub struct RefTransaction {
     /// The recipients that new secrets are encrypted to. A move is rejected if one has been destroyed meanwhile.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub secret_keys: BTreeSet<String>,
-    /// The commit of `global` whose rules authorized the change. The leader does not append the entry if the rules have
-    /// changed since.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub authorized_at: Option<Id>,
 }
 
 /// Who pushed revisions authored by someone else.

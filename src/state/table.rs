@@ -41,6 +41,8 @@ impl StateRow {
 pub struct StateTable<V> {
     rows: RedBlackTreeMapSync<String, V>,
     changed: BTreeSet<String>,
+    /// Counts the changes to this table and to those that it was cloned from.
+    writes: u64,
 }
 
 impl<V> StateTable<V> {
@@ -63,8 +65,12 @@ impl<V> StateTable<V> {
         self.rows.size()
     }
 
+    pub(crate) fn first(&self) -> Option<(&String, &V)> {
+        self.rows.first()
+    }
+
     /// All rows in the order of their keys.
-    pub fn iter(&self) -> impl Iterator<Item = (&String, &V)> {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&String, &V)> {
         self.rows.iter()
     }
 
@@ -86,6 +92,7 @@ impl<V> StateTable<V> {
     pub(crate) fn remove(&mut self, key: &str) {
         if self.rows.remove_mut(key) {
             self.changed.insert(key.to_owned());
+            self.writes += 1;
         }
     }
 }
@@ -94,6 +101,7 @@ impl<V: PartialEq> StateTable<V> {
     pub(crate) fn insert(&mut self, key: String, value: V) {
         if self.rows.get(&key) != Some(&value) {
             self.changed.insert(key.clone());
+            self.writes += 1;
             self.rows.insert_mut(key, value);
         }
     }
@@ -109,7 +117,7 @@ impl<V: Clone + PartialEq> StateTable<V> {
 
 impl<V> Default for StateTable<V> {
     fn default() -> Self {
-        Self { rows: RedBlackTreeMapSync::new_sync(), changed: BTreeSet::new() }
+        Self { rows: RedBlackTreeMapSync::new_sync(), changed: BTreeSet::new(), writes: 0 }
     }
 }
 
@@ -151,6 +159,8 @@ pub(crate) trait StoredTable {
 
     fn keys(&self) -> BTreeSet<String>;
 
+    fn writes(&self) -> u64;
+
     /// The serialized rows that have changed since the last call.
     fn take_changed(&mut self, name: &str) -> io::Result<Vec<StateRow>>;
 }
@@ -167,6 +177,10 @@ impl<V: PartialEq + Serialize + DeserializeOwned> StoredTable for StateTable<V> 
     fn replace(&mut self, before: &dyn StoredTable) {
         self.changed = self.keys();
         self.changed.extend(before.keys());
+    }
+
+    fn writes(&self) -> u64 {
+        self.writes
     }
 
     fn keys(&self) -> BTreeSet<String> {

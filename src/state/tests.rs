@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use ecconfigd_accounts::{AccountChange, Role, StoredAccount};
 use ecconfigd_api::Event;
-use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
@@ -134,7 +133,7 @@ fn command() -> impl Strategy<Value = Command> {
     ];
     prop_oneof![
         16 => (vec(subcluster_change(), 1..3), one_of(HOSTS))
-            .prop_map(|(changes, member)| Command::ChangeSubclusters { changes, member }),
+            .prop_map(|(changes, member)| Command::ChangeSubclusters { changes, member, changes_rules: false }),
         1 => one_of(SUBCLUSTERS).prop_map(|subcluster| Command::DeleteSubcluster { subcluster }),
         2 => (one_of(SUBCLUSTERS), id()).prop_map(|(subcluster, boot)| {
             let (refs, overrides) = ([(BOOT.into(), boot)].into(), Overrides::default());
@@ -145,11 +144,7 @@ fn command() -> impl Strategy<Value = Command> {
         }),
         4 => node_key_change().prop_map(Command::ChangeNodeKeys),
         3 => api_token_change().prop_map(Command::ChangeApiTokens),
-        1 => (0..3_u64, one_of(WORDS)).prop_map(|(id, what)| {
-            let (who, from) = ("root".into(), "here".into());
-            Command::RecordAudit { id, record: AuditRecord { when: 0, who, from, what, forced: None } }
-        }),
-        4 => secret_key_change().prop_map(Command::ChangeSecretKeys),
+                4 => secret_key_change().prop_map(Command::ChangeSecretKeys),
         3 => outbox_change().prop_map(Command::ChangeNotifications),
         2 => (one_of(SUBCLUSTERS), 0..3_u64, 0..3_u64)
             .prop_map(|(name, started, end)| traffic::tests::record(&name, started, end)),
@@ -163,7 +158,7 @@ fn log() -> impl Strategy<Value = Vec<(u64, Command)>> {
 }
 
 fn replay(state: State, log: &[(u64, Command)]) -> State {
-    log.iter().fold(state, |state, (index, command)| apply(&state, *index, command).0)
+    log.iter().fold(state, |state, (index, command)| apply_command(&state, *index, command).0)
 }
 
 fn round_trip<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T {
@@ -175,8 +170,8 @@ proptest! {
     fn commands_are_idempotent(log in log()) {
         let mut state = State::default();
         for (index, command) in &log {
-            state = apply(&state, *index, command).0;
-            prop_assert_eq!(&apply(&state, index + 1, command).0, &state, "{:?}", command);
+            state = apply_command(&state, *index, command).0;
+            prop_assert_eq!(&apply_command(&state, index + 1, command).0, &state, "{:?}", command);
         }
     }
 
@@ -194,8 +189,8 @@ proptest! {
         let (mut leader, mut follower) = (State::default(), State::default());
         let mut disk = BTreeMap::<String, BTreeMap<String, Vec<u8>>>::new();
         for ((index, command), restarts) in log.iter().zip(restarts) {
-            let on_leader = apply(&leader, *index, command);
-            let on_follower = apply(&follower, *index, &round_trip(command));
+            let on_leader = apply_command(&leader, *index, command);
+            let on_follower = apply_command(&follower, *index, &round_trip(command));
             prop_assert_eq!(&on_leader, &on_follower);
             (leader, follower) = (on_leader.0, on_follower.0);
             for StateRow { table, key, value } in follower.take_changed_rows().unwrap() {
@@ -218,7 +213,7 @@ proptest! {
         let (mut state, mut repositories) = (State::default(), BTreeMap::<String, Refs>::new());
         for (index, command) in log.iter().filter(|entry| !matches!(entry.1, Command::AdoptRepository { .. })) {
             let effects;
-            (state, _, effects) = apply(&state, *index, command);
+            (state, _, effects) = apply_command(&state, *index, command);
             for effect in effects {
                 match effect {
                     Effect::ChangeRepository(change) => {
@@ -229,7 +224,7 @@ proptest! {
                         prop_assert!(!(refs.contains_key(REFS[1]) && refs.contains_key(REFS[2])));
                     }
                     Effect::RemoveRepository(name) => drop(repositories.remove(&name)),
-                    Effect::ReportDropped(_) => {}
+                    Effect::ReportDropped(_) | Effect::AppendAudit(_) => {}
                 }
             }
             for name in SUBCLUSTERS {

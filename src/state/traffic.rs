@@ -66,7 +66,7 @@ pub(crate) mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{Command, Outcome, Overrides, Refs, State, apply};
+    use crate::{Command, Outcome, Overrides, Refs, State, apply_command};
 
     /// A command with a series that ends at `end`.
     pub(crate) fn record(subcluster: &str, started: u64, end: u64) -> Command {
@@ -81,7 +81,7 @@ pub(crate) mod tests {
     fn replay(names: &[String], log: impl IntoIterator<Item = Command>) -> State {
         let mut state = State::default();
         names.iter().for_each(|it| state.set_subcluster(it, &Refs::new(), Overrides::default()));
-        log.into_iter().fold(state, |state, command| apply(&state, 1, &command).0)
+        log.into_iter().fold(state, |state, command| apply_command(&state, 1, &command).0)
     }
 
     fn ends(state: &State, subcluster: &str) -> Vec<u64> {
@@ -110,6 +110,6 @@ pub(crate) mod tests {
         let log = [record("west", 1, 1), record("west-2", 1, 2), delete];
         let state = replay(&["west".into(), "west-2".into()], log);
         assert_eq!((ends(&state, "west"), ends(&state, "west-2")), (vec![], vec![2]));
-        assert!(matches!(apply(&state, 2, &record("west", 1, 3)).1, Outcome::Rejected(_)));
+        assert!(matches!(apply_command(&state, 2, &record("west", 1, 3)).1, Outcome::Rejected(_)));
     }
 }

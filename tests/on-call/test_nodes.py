@@ -117,7 +117,7 @@ class Nodes(TestCase):
         for text in HOSTILE:
             self.assertEqual(self.server.report("mta9", "", restart=text, edited=text, differs=text, probe=text), 200)
             pages = ["node?name=mta9", *(f"{it}={quote(text)}" for it in (
-                "nodes?q", "nodes?removed", "remove-node?name", "audit?q", "account?name", "revoke-token?id"))]
+                "nodes?q", "nodes?removed", "remove-node?name", "audit?account", "account?name", "revoke-token?id"))]
             for page in pages:
                 self.assertEqual(self.browser.open(f"/console/{page}").all("#x, [href^=javascript]"), [], (page, text))
             self.assertEqual(self.browser.open("/console/node?name=mta9").text.count(text), 4)

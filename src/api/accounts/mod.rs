@@ -1,10 +1,12 @@
 //! Accounts, their tokens, and what they may do.
 
 mod access;
+mod audit;
 mod management;
 mod tokens;
 
 pub use self::access::{AccessExplanation, AccessVerdict, DecidingRule};
+pub use self::audit::{AuditAction, AuditPage, AuditQuery, AuditRecord, MAX_AUDIT_PAGE};
 pub use self::management::{AccountRoleRequest, AccountStatus, AccountUpdate, NewAccountRequest};
 pub use self::tokens::{
     CreatedJoinToken, CreatedToken, JoinTokenRequest, JoinTokenStatus, MAX_JOIN_TOKEN_DAYS,

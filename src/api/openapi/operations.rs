@@ -260,6 +260,15 @@ fn accounts(api: &mut Document) {
         .returns::<AccountUpdate>(200, "The account.");
     api.add("removeAccount", "DELETE /accounts/{account}", "Remove an account")
         .returns::<AccountUpdate>(200, "The account is removed.");
+    api.add("searchAuditLog", "GET /audit", "Search the audit log")
+        .query::<i64>("since", "The earliest time, in Unix seconds.")
+        .query::<i64>("until", "The latest time, in Unix seconds.")
+        .query::<String>("account", "An account, including its tokens, or a Unix user.")
+        .query::<String>("subcluster", "The name of a subcluster.")
+        .query::<AuditAction>("action", "The kind of action.")
+        .query::<u64>("before", "Selects only lower serial numbers, to continue after a full page.")
+        .query::<u64>("count", "How many records to return. The default is 100, and the maximum 10,000.")
+        .returns::<AuditPage>(200, "The newest records that match.");
     api.add("listTokens", "GET /tokens", "List API tokens")
         .returns::<Vec<TokenStatus>>(200, "The tokens.");
     api.add("createToken", "POST /tokens", "Create an API token")

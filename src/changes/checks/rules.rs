@@ -24,6 +24,9 @@ pub trait ClusterFacts: Sync {
 
     /// Whether an administrator has this account name.
     fn has_administrator(&self, account: &str) -> bool;
+
+    /// See [`ecconfigd_state::State::rules_generation`]. Read it before the settings, so that they are not older.
+    fn rules_generation(&self) -> u64;
 }
 
 impl fmt::Debug for dyn ClusterFacts + '_ {
@@ -86,6 +89,10 @@ mod tests {
     struct OneAdministrator;
 
     impl ClusterFacts for OneAdministrator {
+        fn rules_generation(&self) -> u64 {
+            0
+        }
+
         fn registered_nodes(&self, _: &str) -> Vec<String> {
             Vec::new()
         }

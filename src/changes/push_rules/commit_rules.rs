@@ -14,7 +14,6 @@ use ecconfigd_state::Origin;
 use git2::{ObjectType, Oid, Repository};
 
 use crate::prepare::template_tree;
-use crate::settings::global_head;
 use crate::{ConfigStore, PreparedChange, active_settings};
 
 /// Maximum number of commits in a push when each commit is authorized individually.
@@ -132,8 +131,7 @@ impl SignedCommit {
     }
 }
 
-/// Returns the rejection if `account` may not create this subcluster. Otherwise, records in `prepared` which settings
-/// have authorized it. Blocks.
+/// Returns the rejection if `account` may not create this subcluster. Blocks.
 ///
 /// # Errors
 /// If the settings or the prepared history cannot be read.
@@ -141,9 +139,8 @@ pub fn authorize_creation(
     store: &ConfigStore,
     name: &SubclusterName,
     account: &str,
-    prepared: &mut PreparedChange,
+    prepared: &PreparedChange,
 ) -> Result<Option<PolicyRejection>, Error> {
-    prepared.change.authorized_at = global_head(store);
     let active = active_settings(store)?;
     let copied_from = match &prepared.change.origin {
         Some(Origin::CopiedFrom(original)) => Some(original.as_str()),

@@ -22,8 +22,7 @@ use super::fast_forward;
 use super::other_authors::OtherAuthorRevisions;
 use crate::checks::{LiveChange, OtherHalf};
 use crate::proposals::{APPROVALS, ProposalRefs, base_of, is_proposal_name};
-use crate::settings::global_head;
-use crate::{ConfigStore, Findings, active_settings};
+use crate::{ClusterFacts, ConfigStore, Findings, active_settings};
 
 /// Maximum number of changed paths that are listed for the log.
 const MAX_PATHS: usize = 20;
@@ -54,8 +53,8 @@ pub struct PushValidation {
     pub findings: Findings,
     /// The reason given, if validation errors were overridden.
     pub forced: Option<String>,
-    /// See [`ecconfigd_state::RefTransaction::authorized_at`].
-    pub authorized_at: Option<Id>,
+    /// The generation of the rules that were applied, if any were.
+    pub rules: Option<u64>,
 }
 
 impl PushValidation {
@@ -95,8 +94,10 @@ pub fn validate_push(
     should_continue: &dyn Fn() -> bool,
 ) -> Result<PushValidation, Error> {
     let snapshot = subcluster.snapshot();
-    let authorized_at =
-        commands.iter().any(targets_live_config).then(|| global_head(store)).flatten();
+    let rules = pusher
+        .cluster
+        .filter(|_| commands.iter().any(targets_live_config))
+        .map(ClusterFacts::rules_generation);
     let active = &if commands.iter().any(targets_live_config) {
         active_settings(store)?
     } else {
@@ -118,7 +119,7 @@ pub fn validate_push(
             false => reject("duplicate ref in push"),
         });
         let verdicts = verdicts.collect::<Result<_, _>>()?;
-        let mut validation = PushValidation { verdicts, authorized_at, ..Default::default() };
+        let mut validation = PushValidation { verdicts, rules, ..Default::default() };
         validator.check_files(commands, None, &mut validation)?;
         Ok(validation)
     };
@@ -151,7 +152,7 @@ pub fn validate_joint_push(
     halves: [JointHalf<'_>; 2],
     should_continue: &dyn Fn() -> bool,
 ) -> Result<[PushValidation; 2], Error> {
-    let authorized_at = global_head(store);
+    let rules = halves[0].pusher.cluster.map(ClusterFacts::rules_generation);
     let active = &*active_settings(store)?;
     let snapshots = halves.map(|half| half.subcluster.snapshot());
     let [first, second] = halves.map(|half| match half.quarantine {
@@ -171,7 +172,7 @@ pub fn validate_joint_push(
         [0, 1].map(|half| validators[half].validate_command(halves[half].command));
     let mut validations = [first?, second?].map(|verdict| PushValidation {
         verdicts: vec![verdict],
-        authorized_at,
+        rules,
         ..Default::default()
     });
     // The trees of a rejected half may be unsafe to read.

@@ -194,8 +194,6 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let Visit { app, parameters, .. } = visit;
     let administrator = Administrator::new(app, &visit.visitor.caller);
     let wanted @ (subcluster, name) = (parameters.get("s"), parameters.get("name"));
-    // Other administrators may have approved the proposal, or changed the rules, through another member.
-    Handle::current().block_on(app.log.catch_up())?;
     let review = OpenProposal::find(&app.store, subcluster, name)?.review()?;
     let commit = Id::from_hex(parameters.get("commit").as_bytes()).ok_or(Error::BadUrl)?;
     let digest = parameters.get("digest");

@@ -4,11 +4,11 @@ use std::io;
 use std::sync::Arc;
 
 use ecconfigd_accounts::{self as accounts, AccountChange, AccountEdit, Role, StoredAccount};
-use ecconfigd_api::{AccountStatus, AccountUpdate, ErrorCode, Problem};
+use ecconfigd_api::{AccountStatus, AccountUpdate, AuditAction, ErrorCode, Problem};
 use ecconfigd_policy::AccountTransition;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository as repository;
-use ecconfigd_state::{Command, Rejection};
+use ecconfigd_state::{AuditEvent, Command, Rejection};
 
 use crate::{App, Caller, Error};
 
@@ -57,9 +57,6 @@ pub async fn execute(
     caller.authorize(app, Action::ManageAccounts).await?;
     accounts::check_name(&name).map_err(public)?;
     let edit = prepare(app, caller, name.clone(), operation).await?;
-    // A member that lags behind may have missed a new approval rule, or the caller's own demotion.
-    app.log.catch_up().await?;
-    caller.check_revocation(app)?;
     let change = edit.plan(&name, app.accounts.get(&name).as_ref()).map_err(public)?;
     let from = change.from.as_ref().map(|account| account.role);
     let to = change.account.as_ref().map(|account| account.role);
@@ -90,7 +87,9 @@ pub async fn change_own_password(
     let name = &caller.account.name;
     let edit = prepare(app, caller, name.clone(), AccountOperation::SetPassword(password)).await?;
     let stored = app.accounts.unchanged(&caller.account)?;
-    commit(app, caller, edit.plan(name, Some(&stored)).map_err(public)?).await
+    let change = edit.plan(name, Some(&stored)).map_err(public)?;
+    let event = AuditEvent::new(AuditAction::Account, "changed their own password".into());
+    caller.submit_with(app, Some(event), Command::ChangeAccount(change)).await
 }
 
 /// Checks and hashes the operation's password, if it has one.
@@ -121,11 +120,7 @@ async fn prepare(
 }
 
 async fn commit(app: &Arc<App>, caller: &Caller, change: AccountChange) -> Result<(), Error> {
-    let record = caller.audit_record(change.to_string());
-    let log = app.log.clone();
-    let submit =
-        move || log.submit_blocking(Command::ChangeAccount(change)).map(|()| log.audit(record));
-    match app.pools.pushes.run_for(caller, submit).await?.map_err(Error::from) {
+    match caller.submit(app, Command::ChangeAccount(change)).await {
         Err(Error::RejectedCommand(Rejection::LastAdministrator(name))) => {
             Err(public(accounts::Error::LastAdministrator(name)))
         }

@@ -14,8 +14,8 @@ use ecconfigd_accounts::{
     self as accounts, Account, LastLogins, MAX_PASSWORD, PasswordCache, Role, SERVICE,
     StoredAccount,
 };
-use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::time::unix_now;
 use ecconfigd_policy::{PolicyRejection, roles};
 use ecconfigd_replication::Log;
 use parking_lot::Mutex;
@@ -78,13 +78,24 @@ impl AccountStore {
     }
 }
 
+/// A failed login to this server.
+#[derive(Clone)]
+pub struct FailedLogin {
+    /// The time in Unix seconds.
+    pub when: i64,
+    /// The account, or a placeholder if it does not exist.
+    pub who: String,
+    /// The client's address.
+    pub from: IpAddr,
+}
+
 /// This server's login state.
 pub struct Logins {
     pub(crate) throttle: LoginThrottle,
     attempts: Arc<LoginAttempts>,
     /// The time and address of each account's last login to this server.
     pub last: LastLogins,
-    failures: Mutex<VecDeque<AuditRecord>>,
+    failures: Mutex<VecDeque<FailedLogin>>,
     token_uses: token::RecordedUses,
 }
 
@@ -104,15 +115,11 @@ impl Logins {
         let who = if is_known { name } else { "an unknown user" };
         let mut failures = self.failures.lock();
         failures.truncate(MAX_FAILURES - 1);
-        failures.push_front(AuditRecord::now(
-            who,
-            client.to_string(),
-            "failed to log in to this server",
-        ));
+        failures.push_front(FailedLogin { when: unix_now(), who: who.to_owned(), from: client });
     }
 
     /// The most recent failed logins, newest first.
-    pub fn failures(&self) -> VecDeque<AuditRecord> {
+    pub fn failures(&self) -> VecDeque<FailedLogin> {
         self.failures.lock().clone()
     }
 }
@@ -164,7 +171,7 @@ pub fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Erro
 
 fn caller_of(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
     check_shared_password(app, &account)?;
-    Ok(Caller { account, client, node: None, token: None })
+    Ok(Caller::new(app, account, client))
 }
 
 /// Fails for the account that nodes share, if the settings require node keys.

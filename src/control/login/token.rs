@@ -10,8 +10,8 @@ use ecconfigd_accounts::Role;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_policy::access::Actor;
 use ecconfigd_policy::tokens::TokenLimits;
-use ecconfigd_replication::ApiTokenLog;
-use ecconfigd_state::{ApiToken, ApiTokenChange};
+use ecconfigd_replication::{ApiTokenLog, Submission};
+use ecconfigd_state::{ApiToken, ApiTokenChange, Credential};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use tokio::time::{sleep, timeout};
@@ -50,6 +50,14 @@ impl AuthenticatedToken {
         limits_of(&self.stored)
     }
 
+    pub(crate) fn credential(&self) -> Credential {
+        Credential::ApiToken {
+            id: self.id().to_owned(),
+            account: self.stored.account.clone(),
+            role: self.of_account,
+        }
+    }
+
     pub(crate) fn actor(&self) -> Actor<'_> {
         Actor::ApiToken { limits: self.limits(), of_account: self.of_account }
     }
@@ -59,9 +67,10 @@ impl AuthenticatedToken {
     /// # Errors
     /// [`Error::InvalidToken`].
     pub fn check(&self, app: &App) -> Result<(), Error> {
-        let (token, of_account) = valid(app, self.id()).ok_or(Error::InvalidToken)?;
-        let role = |of_account| limits_of(&token).effective_role(of_account);
-        (role(of_account) == role(self.of_account)).then_some(()).ok_or(Error::InvalidToken)
+        self.credential()
+            .is_valid(&app.log.state(), unix_now())
+            .then_some(())
+            .ok_or(Error::InvalidToken)
     }
 }
 
@@ -173,7 +182,8 @@ fn record_use(app: &Arc<App>, id: &str) {
     let (app, change) = (app.clone(), ApiTokenChange::RecordUse { id: id.to_owned(), when });
     // Not supervised: the task is scoped to one request.
     tokio::spawn(async move {
-        if let Err(error) = ApiTokenLog::of(&app.log).change(change).await {
+        if let Err(error) = ApiTokenLog::of(&app.log).change(Submission::by_server(), change).await
+        {
             tracing::debug!("cannot record the use of an API token: {error}");
         }
     });

@@ -123,10 +123,14 @@ impl JointPush<'_> {
     ///
     /// # Errors
     /// If either half has moved, or the change cannot be committed.
-    pub(crate) fn delete_proposal(&self, halves: [&ChangeProposal; 2]) -> Result<(), Error> {
+    pub(crate) fn delete_proposal(
+        &self,
+        halves: [&ChangeProposal; 2],
+        options: &PushOptions,
+    ) -> Result<(), Error> {
         let commands = halves.map(|proposal| [proposal.deletion()]);
-        let (validation, options) = (PushValidation::default(), PushOptions::default());
-        let pushed = Pushed::new(None, &validation, &options);
+        let validation = PushValidation::default();
+        let pushed = Pushed::new(None, &validation, options);
         self.propose([0, 1].map(|half| (&commands[half][..], pushed)))?;
         Ok(())
     }
@@ -140,15 +144,17 @@ impl JointPush<'_> {
         });
         let [own, global] = halves.map(|(push, commands, pushed)| push.entry(commands, pushed));
         let entries = [own?, global?];
+        let mut submission = self.own.submission(halves[0].2);
         for (push, commands, pushed) in halves {
+            submission.intent.extend(push.describe_options(commands, pushed.options));
             push.before_proposal(commands, pushed)?;
         }
         let changes = [0, 1].map(|half| (&entries[half], halves[half].2.quarantine));
-        let mut applied = self.own.app.log.propose_all(&changes)?;
+        let mut applied = self.own.app.log.propose_all(submission, &changes)?;
         // A resubmitted entry succeeds even if its results cannot be looked up.
         applied.resize_with(halves.len(), Default::default);
-        for ((push, commands, pushed), applied) in halves.into_iter().zip(&applied) {
-            push.after_proposal(commands, pushed, *applied);
+        for (push, applied) in pushes.into_iter().zip(&applied) {
+            push.warn_renumbered(applied.renumbered);
         }
         Ok(applied)
     }

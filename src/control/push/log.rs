@@ -113,8 +113,11 @@ impl Push<'_> {
         }
     }
 
-    /// Warns that revision numbers now refer to different commits.
+    /// Warns if revision numbers now refer to different commits.
     pub(crate) fn warn_renumbered(&self, revisions: usize) {
+        if revisions == 0 {
+            return;
+        }
         let (who, name) = (self.caller.label(), self.subcluster.name());
         tracing::warn!(
             account = self.caller.account.name,

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::io::BufRead;
 
 use ecconfigd_accounts::Role;
-use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_api::{AuditAction, ErrorCode, Problem};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::secret_path;
 use ecconfigd_base::time::utc;
@@ -21,15 +21,16 @@ use ecconfigd_changes::{
     OtherAuthorRevisions, PreparedChange, PushValidation, Pusher, Verdict, proposals, validate_push,
 };
 use ecconfigd_fleet::rollout::PushIntent;
-use ecconfigd_git::protocol::{Id, PushRequest, RefCommand, Reporting, report};
+use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::roles::PushRights;
+use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{
     Applied, BOOT, InlinePack, PackLimits, Quarantine, ReceiveOptions, RefUpdate, Subcluster,
 };
-use ecconfigd_state::{Operation, Origin, RefTransaction, SubclusterChange};
+use ecconfigd_state::{AuditEvent, Operation, Origin, RefTransaction, SubclusterChange};
 
 pub use self::commit::{AcceptedCommit, DraftCommit};
 pub use self::joint::JointPush;
@@ -63,7 +64,7 @@ struct Pushed<'a> {
     quarantine: Option<&'a Quarantine>,
     other_authors: Option<&'a OtherAuthorRevisions>,
     forced: Option<&'a str>,
-    authorized_at: Option<Id>,
+    rules: Option<u64>,
     /// Whether a file that is named like a secret may have changed.
     may_change_secrets: bool,
     options: &'a PushOptions,
@@ -85,12 +86,11 @@ impl<'a> Pushed<'a> {
             }
             Verdict::Rejected(_) => false,
         });
-        let authorized_at = validation.authorized_at;
         Self {
             quarantine,
             other_authors,
             forced,
-            authorized_at,
+            rules: validation.rules,
             may_change_secrets,
             options,
             joint_with: None,
@@ -355,8 +355,10 @@ impl Push<'_> {
     fn propose(&self, commands: &[RefCommand], pushed: Pushed<'_>) -> Result<Applied, Error> {
         let entry = self.entry(commands, pushed)?;
         self.before_proposal(commands, pushed)?;
-        let applied = self.app.log.propose(&entry, pushed.quarantine)?;
-        self.after_proposal(commands, pushed, applied);
+        let mut submission = self.submission(pushed);
+        submission.intent.extend(self.describe_options(commands, pushed.options));
+        let applied = self.app.log.propose(submission, &entry, pushed.quarantine)?;
+        self.warn_renumbered(applied.renumbered);
         Ok(applied)
     }
 
@@ -365,38 +367,48 @@ impl Push<'_> {
         if let Some(boot) = commands.iter().find(|command| command.name == BOOT) {
             let (now, plan) = (pushed.options.now, pushed.options.plan.clone());
             let intent = PushIntent { after: boot.old, commit: boot.new, now, plan };
-            rollouts::announce(self.app, self.subcluster.name().as_str(), intent)?;
+            rollouts::announce(
+                self.app,
+                self.submission(pushed).authority,
+                self.subcluster.name().as_str(),
+                intent,
+            )?;
         }
         Ok(())
     }
 
-    /// Records what a committed change has done besides moving references. A joint push calls this for each half.
-    fn after_proposal(&self, commands: &[RefCommand], pushed: Pushed<'_>, applied: Applied) {
-        if applied.renumbered > 0 {
-            self.warn_renumbered(applied.renumbered);
-        }
-        if commands.iter().any(|command| command.name == BOOT) {
-            self.audit_rollout_options(pushed.options);
-        }
-        if let Some((at, command)) = pushed.options.at.zip(commands.first()) {
-            let (name, subcluster) =
-                (command.name.trim_start_matches(PROPOSALS), self.subcluster.name());
-            let what = format!("scheduled change {name} to {subcluster} for {}", utc(at));
-            self.app.log.audit(self.caller.audit_record(what));
-        }
+    fn submission(&self, pushed: Pushed<'_>) -> Submission {
+        let mut submission =
+            pushed.options.submission.clone().unwrap_or_else(|| self.caller.submission());
+        // The validation applies all rules again, and may come minutes after the login.
+        submission.authority.rules = pushed.rules.or(submission.authority.rules);
+        submission
     }
 
-    /// Audits any override of the rollout settings.
-    fn audit_rollout_options(&self, options: &PushOptions) {
-        let Self { app, subcluster, caller } = *self;
-        let name = subcluster.name();
-        let record = |what| app.log.audit(caller.audit_record(what));
-        if options.plan.is_some() {
-            record(format!("set custom waves for a revision of {name}"));
+    /// The audit events for a schedule, and for any override of the rollout settings.
+    fn describe_options(&self, commands: &[RefCommand], options: &PushOptions) -> Vec<AuditEvent> {
+        let name = self.subcluster.name().as_str();
+        let mut events = Vec::new();
+        let mut add = |action, what| events.push(AuditEvent::in_subcluster(action, name, what));
+        let moves_boot = commands.iter().any(|command| command.name == BOOT);
+        if moves_boot && options.plan.is_some() {
+            add(AuditAction::Rollout, format!("set custom waves for a revision of {name}"));
         }
-        if options.now {
-            record(format!("skipped the waves for a revision of {name}"));
+        if moves_boot && options.now {
+            add(AuditAction::Rollout, format!("skipped the waves for a revision of {name}"));
         }
+        if let Some((at, command)) = options.at.zip(commands.first()) {
+            let change = command.name.trim_start_matches(PROPOSALS);
+            add(
+                AuditAction::Schedule,
+                format!(
+                    "scheduled change {change} to {name} for {} (commit {})",
+                    utc(at),
+                    command.new
+                ),
+            );
+        }
+        events
     }
 
     /// Converts a result to the outcome for the client.
@@ -466,7 +478,6 @@ impl Push<'_> {
             forced: pushed.forced.filter(|_| moves_boot).map(str::to_owned),
             overrides: None,
             secret_keys: self.check_secrets(commands, pushed)?,
-            authorized_at: pushed.authorized_at.filter(|_| moves_boot),
         };
         Ok(SubclusterChange {
             subcluster: self.subcluster.name().to_string(),
@@ -479,7 +490,7 @@ impl Push<'_> {
     ///
     /// # Errors
     /// If the change is rejected or cannot be committed.
-    pub fn commit(&self, prepared: &PreparedChange) -> Result<(), Error> {
+    pub fn commit(&self, prepared: &PreparedChange, submission: Submission) -> Result<(), Error> {
         let PreparedChange { change, quarantine } = prepared;
         let command = |RefUpdate { name, old, new }| RefCommand { old, new, name };
         let commands: Vec<RefCommand> = change.updates.iter().cloned().map(command).collect();
@@ -487,7 +498,7 @@ impl Push<'_> {
             &commands,
             Some(quarantine),
             ChangeSource::Server,
-            &PushOptions::default(),
+            &PushOptions { submission: Some(submission), ..PushOptions::default() },
         )
         .map(drop)
     }

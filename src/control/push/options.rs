@@ -4,6 +4,7 @@ use ecconfigd_fleet::rollout::PlanRequest;
 use ecconfigd_git::protocol::{AT, BAKE, FORCE_INVALID, NOW, RefCommand, WAVES};
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::schedule::Schedule;
+use ecconfigd_replication::Submission;
 use ecconfigd_settings::MAX_BAKE;
 
 /// Maximum length of a reason, in characters. The reason is stored with the revision.
@@ -11,7 +12,7 @@ const MAX_REASON: usize = 200;
 const MAX_WAVES: usize = 16;
 
 /// The options of a push.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PushOptions {
     /// The reason for committing an invalid configuration.
     pub(crate) force_invalid: Option<String>,
@@ -23,6 +24,8 @@ pub struct PushOptions {
     pub(crate) at: Option<i64>,
     /// The schedule that this push carries out. Clients cannot set it.
     pub(crate) deploys: Option<Schedule>,
+    /// Replaces the caller's plain submission for a push that the server has prepared. Clients cannot set it.
+    pub(crate) submission: Option<Submission>,
     /// A warning line for each unknown option.
     pub unknown: Vec<String>,
 }

@@ -120,7 +120,7 @@ fn sort_jobs(leader: &mut LeaderState, jobs: Vec<PlannerJob>) -> (PendingRequest
                     let _ = respond.send(PlannerResponse::Done);
                 }
             }
-            PlannerRequest::Command(command) => requests.commands.push((command, respond)),
+            PlannerRequest::Command(command) => requests.commands.push((*command, respond)),
             PlannerRequest::Status(name) => {
                 requests.statuses.entry(name).or_default().push(respond)
             }

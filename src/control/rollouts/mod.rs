@@ -19,7 +19,8 @@ mod view;
 use std::time::Duration;
 
 use ecconfigd_api::{
-    ErrorCode, Problem, RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus, RolloutStop,
+    AuditAction, ErrorCode, Problem, RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus,
+    RolloutStop,
 };
 use ecconfigd_changes::active_settings;
 use ecconfigd_fleet::rollout::{
@@ -28,11 +29,12 @@ use ecconfigd_fleet::rollout::{
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication as replication;
-use ecconfigd_replication::LeaderCallError;
+use ecconfigd_replication::{LeaderCallError, Submission};
 use ecconfigd_repository as repository;
+use ecconfigd_state::{AuditEvent, Authority};
 use tokio::time::{sleep, timeout};
 
-use self::requests::{PlannerRequest, PlannerResponse, RETRY_INTERVAL};
+use self::requests::{CommandRequest, PlannerRequest, PlannerResponse, RETRY_INTERVAL};
 use crate::app::App;
 use crate::{Caller, Error};
 
@@ -126,7 +128,15 @@ pub async fn execute(
     for name in directed_by(app, &command) {
         caller.authorize(app, Action::DirectRollout(&name)).await?;
     }
-    match app.planner.command(command).await {
+    let affected =
+        directed_by(app, &command).into_iter().next().unwrap_or_else(|| subcluster.to_owned());
+    let submission = caller.submission().with(AuditEvent::in_subcluster(
+        AuditAction::Rollout,
+        &affected,
+        record,
+    ));
+    let request = CommandRequest { id: app.log.new_request_id()?, submission, command };
+    match app.planner.command(request).await {
         Ok(PlannerResponse::Done) => {}
         Ok(PlannerResponse::Rejected(error)) => return Err(rejection(error, subcluster)),
         Ok(PlannerResponse::Failed(problem)) => return Err(Error::Problem(*problem)),
@@ -135,7 +145,6 @@ pub async fn execute(
         }
         _ => return Err(unknown_outcome(subcluster)),
     }
-    app.log.audit(caller.audit_record(record));
     // The command is committed even if this member does not catch up in time.
     let _ = app.log.catch_up().await;
     Ok(())
@@ -198,7 +207,12 @@ pub(crate) fn held_in(app: &App, node: &str) -> Vec<String> {
 ///
 /// # Errors
 /// If the settings cannot be read, the requested plan is invalid, or the leader cannot commit the change.
-pub(crate) fn announce(app: &App, subcluster: &str, intent: PushIntent) -> Result<(), Error> {
+pub(crate) fn announce(
+    app: &App,
+    authority: Authority,
+    subcluster: &str,
+    intent: PushIntent,
+) -> Result<(), Error> {
     check_plan(app, subcluster, intent.plan.as_ref())?;
     let settings = &active_settings(&app.store)?.settings;
     // The first revision of a subcluster has nothing to fall back to.
@@ -215,7 +229,11 @@ pub(crate) fn announce(app: &App, subcluster: &str, intent: PushIntent) -> Resul
     if !is_needed {
         return Ok(());
     }
-    run(app, PlannerCommand::Announce { subcluster: subcluster.to_owned(), intent })
+    run(
+        app,
+        authority.into(),
+        PlannerCommand::Announce { subcluster: subcluster.to_owned(), intent },
+    )
 }
 
 /// Checks the custom waves of a push against the settings. Blocks.
@@ -236,20 +254,22 @@ pub(crate) fn check_plan(
 ///
 /// # Errors
 /// If the leader cannot commit the change.
-pub(crate) fn unhold(app: &App, node: &str) -> Result<(), Error> {
+pub(crate) fn unhold(app: &App, submission: Submission, node: &str) -> Result<(), Error> {
     let node = node.to_ascii_lowercase();
-    if held_in(app, &node).is_empty() {
-        return Ok(());
-    }
-    run(app, PlannerCommand::Unhold { node })
+    let Some(subcluster) = held_in(app, &node).into_iter().next() else { return Ok(()) };
+    let what = format!("released the hold on node {node} in {subcluster}");
+    let event = AuditEvent::in_subcluster(AuditAction::Rollout, &subcluster, what);
+    run(app, submission.with(event), PlannerCommand::Unhold { node })
 }
 
 /// Executes an idempotent command that prepares or follows another change. Blocks.
-fn run(app: &App, command: PlannerCommand) -> Result<(), Error> {
-    let response = async { app.planner.command(command).await.map_err(unavailable) };
+fn run(app: &App, submission: Submission, command: PlannerCommand) -> Result<(), Error> {
+    let request = CommandRequest { id: app.log.new_request_id()?, submission, command };
+    let response = async { app.planner.command(request).await.map_err(unavailable) };
     match app.planner.leader.block_on(response)? {
         PlannerResponse::Done | PlannerResponse::Rejected(CommandError::NotHeld(_)) => Ok(()),
         PlannerResponse::Failed(problem) => Err(match problem.code {
+            ErrorCode::Unauthenticated | ErrorCode::Stale => Error::Problem(*problem),
             ErrorCode::DiskFull => repository::Error::DiskFull.into(),
             ErrorCode::DiskReadOnly => repository::Error::DiskReadOnly.into(),
             _ => Error::Unavailable(

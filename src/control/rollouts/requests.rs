@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use ecconfigd_api::{Problem, RolloutStatus};
 use ecconfigd_fleet::rollout::{CommandError, PlannerCommand, TrafficSeries};
-use ecconfigd_replication::{LeaderCallError, LeaderChannel, LeaderTerm, Log};
+use ecconfigd_replication::{LeaderCallError, LeaderChannel, LeaderTerm, Log, Submission};
+use ecconfigd_state::RequestId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
@@ -22,7 +23,7 @@ pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 #[serde(rename_all = "lowercase")]
 pub(super) enum PlannerRequest {
     Reports(ReportBatch),
-    Command(PlannerCommand),
+    Command(Box<CommandRequest>),
     /// The status of this subcluster.
     Status(String),
 }
@@ -38,6 +39,14 @@ pub(super) enum PlannerResponse {
     Failed(Box<Problem>),
     /// Nothing was done: the server is not a leader with a quorum, is busy, or needs all of the member's reports.
     Declined,
+}
+
+/// A command for the planner, with everything that its log entry needs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct CommandRequest {
+    pub(super) id: RequestId,
+    pub(super) submission: Submission,
+    pub(super) command: PlannerCommand,
 }
 
 /// A request that waits for the planner.
@@ -96,11 +105,11 @@ impl PlannerLink {
     /// Sends a command, and repeats it while the leader changes.
     pub(super) async fn command(
         &self,
-        command: PlannerCommand,
+        command: CommandRequest,
     ) -> Result<PlannerResponse, LeaderCallError> {
         let (started, mut error) = (Instant::now(), LeaderCallError::NotHandled);
         while started.elapsed() < LEADER_TIMEOUT {
-            let request = PlannerRequest::Command(command.clone());
+            let request = PlannerRequest::Command(command.clone().into());
             let response = match self.leader.term() {
                 Some(term) => self.send(term, request, COMMAND_TIMEOUT).await,
                 None => Err(LeaderCallError::NotHandled),
@@ -108,8 +117,6 @@ impl PlannerLink {
             match response {
                 Ok(PlannerResponse::Declined) | Err(LeaderCallError::NotHandled) => {}
                 Err(LeaderCallError::NoResponse) => error = LeaderCallError::NoResponse,
-                // The cause may be that an earlier attempt has succeeded.
-                Ok(PlannerResponse::Rejected(_)) if error == LeaderCallError::NoResponse => break,
                 response => return response,
             }
             sleep(RETRY_INTERVAL).await;

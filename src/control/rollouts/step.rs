@@ -14,15 +14,16 @@ use ecconfigd_fleet::rollout::{
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication as replication;
+use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{browse, server_author};
 use ecconfigd_settings::{SETTINGS_NAME, Settings};
-use ecconfigd_state::{Operation, State, SubclusterChange};
+use ecconfigd_state::{Operation, Rejection, State, SubclusterChange};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::reports::CollectedReports;
-use super::requests::PlannerResponse;
+use super::requests::{CommandRequest, PlannerResponse};
 use super::view;
 use crate::Error;
 use crate::app::App;
@@ -38,7 +39,7 @@ type Responder = oneshot::Sender<PlannerResponse>;
 /// The requests that wait for the next step. Dropping one declines it.
 #[derive(Default)]
 pub(super) struct PendingRequests {
-    pub(super) commands: Vec<(PlannerCommand, Responder)>,
+    pub(super) commands: Vec<(CommandRequest, Responder)>,
     /// By subcluster.
     pub(super) statuses: BTreeMap<String, Vec<Responder>>,
 }
@@ -74,9 +75,6 @@ enum StepResult {
     Stored,
     /// The inputs changed meanwhile.
     Outdated,
-    /// The log rejected the changes as stale. That also happens if they were stored, and were proposed again to a new
-    /// leader that had already built on them.
-    Stale,
     Rejected(PlannerResponse),
 }
 
@@ -128,7 +126,7 @@ impl LeaderState {
             let _ = respond.send(self.execute(app, &command));
         }
         for _ in 0..MAX_STEPS {
-            let result = self.step(app, None, &mut requests.statuses);
+            let result = self.step(app, None, Submission::by_server(), &mut requests.statuses);
             match &result {
                 Err(error) if !self.is_failing => {
                     tracing::warn!("cannot advance the rollouts, will retry: {error}");
@@ -146,29 +144,35 @@ impl LeaderState {
         true
     }
 
-    fn execute(&mut self, app: &App, command: &PlannerCommand) -> PlannerResponse {
-        let (mut response, mut may_be_stored) = (PlannerResponse::Declined, false);
+    /// A plan that the log rejects as stale is computed again, and is then a new request. Their IDs are consecutive, so any
+    /// leader can look up what an earlier one has done with the command.
+    fn execute(&mut self, app: &App, request: &CommandRequest) -> PlannerResponse {
+        let mut id = request.id;
         for _ in 0..MAX_STEPS {
-            match self.step(app, Some(command), &mut BTreeMap::new()) {
+            let state = app.log.state();
+            while let Some(Err(Rejection::StaleRollouts(_))) = state.outcomes.get(id) {
+                id.nonce = id.nonce.wrapping_add(1);
+            }
+            let result = match state.outcomes.get(id) {
+                Some(first) => first.map(|()| StepResult::Stored).map_err(replication::Error::from),
+                None => {
+                    let submission = Submission { id: Some(id), ..request.submission.clone() };
+                    self.step(app, Some(&request.command), submission, &mut BTreeMap::new())
+                }
+            };
+            match result.map_err(Error::from) {
                 Ok(StepResult::Settled | StepResult::Stored) => return PlannerResponse::Done,
                 Ok(StepResult::Outdated) => {}
-                Ok(StepResult::Stale) => may_be_stored = true,
-                Ok(StepResult::Rejected(rejection)) => {
-                    response = rejection;
-                    break;
-                }
+                Ok(StepResult::Rejected(rejection)) => return rejection,
                 Err(error) => {
-                    let error = Error::from(error);
-                    tracing::warn!("cannot change the rollout state: {}", error.chain());
+                    if error.is_unexpected() {
+                        tracing::warn!("cannot change the rollout state: {}", error.chain());
+                    }
                     return PlannerResponse::Failed(error.problem().into());
                 }
             }
         }
-        // The command may have been rejected because of its own effect. The other commands are idempotent.
-        if may_be_stored && let PlannerCommand::Control { subcluster, .. } = command {
-            return PlannerResponse::Failed(super::unknown_outcome(subcluster).problem().into());
-        }
-        response
+        PlannerResponse::Declined
     }
 
     /// Responds to `statuses` if the step changes nothing. A subcluster that cannot be read takes no part, and catches
@@ -177,6 +181,7 @@ impl LeaderState {
         &mut self,
         app: &App,
         command: Option<&PlannerCommand>,
+        submission: Submission,
         statuses: &mut BTreeMap<String, Vec<Responder>>,
     ) -> Result<StepResult, replication::Error> {
         let snapshots = view::snapshots(app);
@@ -222,17 +227,18 @@ impl LeaderState {
             // If the queue is full, the next version of the series includes this one.
             let _ = app.planner.series.try_send(series);
         }
-        let result = if changes.is_empty() {
+        // Even a command without an effect gets an entry, so that a late duplicate cannot have one.
+        let result = if changes.is_empty() && command.is_none() {
             for (name, responders) in std::mem::take(statuses) {
                 let status = PlannerResponse::Status(self.planner.status(&input, &name).into());
                 responders.into_iter().for_each(|respond| _ = respond.send(status.clone()));
             }
             StepResult::Settled
         } else {
-            match store(app, changes) {
+            match store(app, submission, changes) {
                 Ok(()) => StepResult::Stored,
                 Err(replication::Error::Repository(repository::Error::Stale { .. })) => {
-                    return Ok(StepResult::Stale);
+                    return Ok(StepResult::Outdated);
                 }
                 Err(error) => return Err(error),
             }
@@ -308,7 +314,11 @@ fn count_keys(state: &State, states: &RolloutStates) -> BTreeMap<String, usize> 
 }
 
 /// Commits the states as one entry. Blocks.
-fn store(app: &App, states: RolloutStates) -> Result<(), replication::Error> {
+fn store(
+    app: &App,
+    submission: Submission,
+    states: RolloutStates,
+) -> Result<(), replication::Error> {
     let author = server_author();
     let changes = states.into_iter().map(|(subcluster, state)| SubclusterChange {
         subcluster,
@@ -316,7 +326,9 @@ fn store(app: &App, states: RolloutStates) -> Result<(), replication::Error> {
         author: author.clone(),
     });
     let changes: Vec<SubclusterChange> = changes.collect();
-    app.log.propose_all(&changes.iter().map(|change| (change, None)).collect::<Vec<_>>()).map(drop)
+    app.log
+        .propose_all(submission, &changes.iter().map(|change| (change, None)).collect::<Vec<_>>())
+        .map(drop)
 }
 
 fn log_event(name: &str, event: &RolloutEvent) {

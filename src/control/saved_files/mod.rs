@@ -2,17 +2,20 @@
 
 mod rate_limiter;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::slice;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ecconfigd_api::AuditAction;
 use ecconfigd_base::supervisor;
 use ecconfigd_changes::{SavedFile, prepare};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::QuotaShare;
+use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::Subcluster;
+use ecconfigd_state::{AuditEvent, Authority};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, Sender};
@@ -46,13 +49,16 @@ struct BatchKey {
 
 struct QueuedFile {
     file: Arc<SavedFile>,
+    /// Who sent the file.
+    authority: Authority,
     /// The file's share of the request body quota.
     _share: QuotaShare,
     result: Sender<Result<Option<Id>, Error>>,
 }
 
 impl SaveQueue {
-    /// Commits a file and returns the commit, or `None` if the content is unchanged.
+    /// Commits a file and returns the commit, or `None` if the content is unchanged. `caller` is the commit identity, and
+    /// `authority` the real sender.
     ///
     /// # Errors
     /// Same as [`Push::commit`].
@@ -61,6 +67,7 @@ impl SaveQueue {
         app: &Arc<App>,
         subcluster: Arc<Subcluster>,
         caller: &Caller,
+        authority: Authority,
         (file, _share): (SavedFile, QuotaShare),
     ) -> Result<Option<Id>, Error> {
         let key = BatchKey {
@@ -68,7 +75,7 @@ impl SaveQueue {
             account: caller.account.name.clone(),
         };
         let (result, saved) = oneshot::channel();
-        let waiting = QueuedFile { file: file.into(), _share, result };
+        let waiting = QueuedFile { file: file.into(), authority, _share, result };
         if self.add(key.clone(), waiting) {
             let task = CommitTask { app: app.clone(), subcluster, caller: caller.clone() };
             // Use a separate task, so that other nodes' files are saved even if this client disconnects. It is
@@ -149,8 +156,7 @@ impl CommitTask {
                 let _ = tokio::time::timeout(delay, full).await;
             }
             let Some(waiting) = self.app.saves.next(key) else { return };
-            let files: Vec<_> = waiting.iter().map(|queued| queued.file.clone()).collect();
-            let results = self.commit_each(&files).await;
+            let results = self.commit_each(&waiting).await;
             for (waiting, result) in waiting.into_iter().zip(results) {
                 // The client may have disconnected.
                 let _ = waiting.result.send(result);
@@ -159,7 +165,7 @@ impl CommitTask {
     }
 
     /// Commits the files together. If that fails, commits them one by one, so that one bad file cannot fail the rest.
-    async fn commit_each(&self, files: &[Arc<SavedFile>]) -> Vec<Result<Option<Id>, Error>> {
+    async fn commit_each(&self, files: &[QueuedFile]) -> Vec<Result<Option<Id>, Error>> {
         match self.commit(files).await {
             Ok(commit) => files.iter().map(|_| Ok(commit)).collect(),
             Err(error) if files.len() == 1 => vec![Err(error)],
@@ -173,23 +179,42 @@ impl CommitTask {
         }
     }
 
-    async fn commit(&self, files: &[Arc<SavedFile>]) -> Result<Option<Id>, Error> {
+    async fn commit(&self, files: &[QueuedFile]) -> Result<Option<Id>, Error> {
         for _ in 1..MAX_ATTEMPTS {
             match self.commit_once(files).await {
-                Err(Error::Repository(repository::Error::Stale { .. })) => {
-                    // Another member has committed, so catch up before retrying.
-                    self.app.log.catch_up().await?;
-                }
+                Err(Error::Repository(repository::Error::Stale { .. })) => {}
                 result => return result,
             }
         }
         self.commit_once(files).await
     }
 
-    async fn commit_once(&self, files: &[Arc<SavedFile>]) -> Result<Option<Id>, Error> {
+    /// The server submits a batch on behalf of all its senders.
+    fn submission(&self, files: &[QueuedFile]) -> Submission {
+        if let [only] = files {
+            return only.authority.clone().into();
+        }
+        let senders = files.iter().map(|queued| &queued.authority);
+        let authority = Authority {
+            relies_on: senders.clone().map(|sender| sender.credential.clone()).collect(),
+            rules: senders.clone().filter_map(|sender| sender.rules).min(),
+            ..Authority::server()
+        };
+        let names = Vec::from_iter(BTreeSet::from_iter(senders.map(|sender| sender.who.as_str())));
+        let subcluster = self.subcluster.name().as_str();
+        let what = format!("saved files in {subcluster} for {}", names.join(", "));
+        Submission::from(authority).with(AuditEvent::in_subcluster(
+            AuditAction::Push,
+            subcluster,
+            what,
+        ))
+    }
+
+    async fn commit_once(&self, files: &[QueuedFile]) -> Result<Option<Id>, Error> {
         let (app, subcluster, caller) =
             (self.app.clone(), self.subcluster.clone(), self.caller.clone());
-        let files = files.to_vec();
+        let submission = self.submission(files);
+        let files = Vec::from_iter(files.iter().map(|queued| queued.file.clone()));
         let commit = move || {
             let mut author = caller.author();
             if let [file] = &files[..] {
@@ -197,7 +222,8 @@ impl CommitTask {
             }
             let prepared = prepare::saved_files(&subcluster, &files, &author, &app.spool_dir)?;
             let Some(prepared) = prepared else { return Ok(None) };
-            Push { app: &app, subcluster: &subcluster, caller: &caller }.commit(&prepared)?;
+            Push { app: &app, subcluster: &subcluster, caller: &caller }
+                .commit(&prepared, submission)?;
             Ok(prepared.change.updates.first().map(|update| update.new))
         };
         self.app.pools.pushes.run_for(&self.caller, commit).await?

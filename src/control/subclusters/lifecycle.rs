@@ -86,19 +86,15 @@ fn with_content(
 pub(super) fn propose(
     administrator: &Administrator,
     name: &SubclusterName,
-    mut prepared: PreparedChange,
+    prepared: PreparedChange,
 ) -> Result<(), Error> {
     let (store, account) = (&administrator.app.store, &administrator.caller.account.name);
-    if let Some(rejection) = changes::authorize_creation(store, name, account, &mut prepared)? {
+    if let Some(rejection) = changes::authorize_creation(store, name, account, &prepared)? {
         return Err(rejection.into());
     }
     check(administrator, name, &prepared)?;
     let PreparedChange { change, quarantine } = prepared;
-    match administrator.propose(name, Operation::Create(change), Some(&quarantine))?.unchanged {
-        // An identical subcluster was created concurrently.
-        true => Err(repository::Error::Exists(name.clone()).into()),
-        false => Ok(()),
-    }
+    administrator.propose(name, Operation::Create(change), Some(&quarantine)).map(drop)
 }
 
 /// Validates the files of a new subcluster. If the files were already live, either in another subcluster or in this one
@@ -241,7 +237,7 @@ fn overlay_once(
     let (author, spool) = (&caller.author(), &app.spool_dir);
     let prepared = prepare::overlay((destination, onto), (source, from), secrets, author, spool)?;
     let Some(prepared) = prepared else { return Ok(()) };
-    Push { app, subcluster: destination, caller }.commit(&prepared)?;
+    Push { app, subcluster: destination, caller }.commit(&prepared, caller.submission())?;
     let (who, client) = (&caller.label(), caller.client);
     let (from, name) = (source.name(), destination.name());
     tracing::info!(
@@ -267,8 +263,6 @@ pub async fn delete(administrator: Administrator, name: String) -> Result<(), Er
             "cannot delete subcluster {name}: every cluster requires it"
         )));
     }
-    // The log entry cannot name the rules that authorized it, so they must be current.
-    administrator.app.log.catch_up().await?;
     administrator.run(move |administrator| remove(administrator, &name)).await
 }
 
@@ -281,8 +275,10 @@ fn remove(
     let active = active_settings(&app.store)?;
     authorize_deletion(&active, name.as_str(), &caller.account.name)?;
     subcluster.as_deref().map_or(Ok(()), scheduled::require_none_pending)?;
-    app.log.submit_blocking(Command::DeleteSubcluster { subcluster: name.to_string() })?;
-    app.log.audit(caller.audit_record(format!("deleted subcluster {name}")));
+    app.log.submit_blocking(
+        caller.submission(),
+        Command::DeleteSubcluster { subcluster: name.to_string() },
+    )?;
     Ok(())
 }
 

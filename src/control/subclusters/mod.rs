@@ -57,7 +57,7 @@ impl Administrator {
     ) -> Result<Applied, Error> {
         let author = self.caller.submitter();
         let entry = SubclusterChange { subcluster: name.to_string(), change, author };
-        Ok(self.app.log.propose(&entry, quarantine)?)
+        Ok(self.app.log.propose(self.caller.submission(), &entry, quarantine)?)
     }
 }
 

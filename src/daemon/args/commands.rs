@@ -82,15 +82,17 @@ pub(crate) enum HostCommand {
         #[arg(long = "ttl", value_name = "TIME", default_value = "1h", value_parser = parse_time)]
         valid_for: u64,
     },
-    /// Show the audit log.
+    /// Search the audit log.
     ///
-    /// Lists who changed accounts, roles, members, overrides, certificates and subclusters on any member, when, and
-    /// from where, oldest first. For commits, see `eccfg log`. Queries the server on this host, or the one at --listen.
-    #[command(after_help = examples(&["ecconfigd audit", "ecconfigd audit --count 10"]))]
+    /// Lists who committed or changed anything on any member, when, and from where, oldest first. Queries the server on
+    /// this host, or the one at --listen. On other machines, use `eccfg audit`.
+    #[command(after_help = examples(&["ecconfigd audit --count 10", "ecconfigd audit --since yesterday --action account"]))]
     Audit {
-        /// Show only the last N entries.
-        #[arg(long, value_name = "N", default_value_t = 100)]
-        count: usize,
+        #[command(flatten)]
+        options: ecconfigd_eccfg::AuditOptions,
+        /// Show only the records about this subcluster.
+        #[arg(long, value_name = "NAME")]
+        subcluster: Option<String>,
     },
     /// Validate a subcluster's live configuration.
     ///

@@ -7,7 +7,7 @@ use ecconfigd_control::join_token;
 use ecconfigd_state::Command;
 use ecconfigd_tls as tls;
 
-use super::{audit, local_server};
+use super::local_server;
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 
@@ -40,8 +40,7 @@ pub(crate) fn token(
     let (created, change) =
         join_token::prepare(&keys, &request, by, None).map_err(Failure::system)?;
     local_server::client(args).submit(Command::ChangeNodeKeys(change))?;
-    let what = format!("created a token for node {name} in subcluster {subcluster}");
-    audit::note(&args.layout(), what);
+    json::changed(true);
     let CreatedJoinToken { token, status } = &created;
     let server = local_server::public_address(args);
     // Scripts log standard error, so the token must appear only in the document.
@@ -97,7 +96,7 @@ pub(crate) fn revoke(args: &Args, name: &str) -> Result<(), Failure> {
     let change =
         join_token::revocation(&keys, name, "ecconfigd token list").map_err(Failure::usage)?;
     local_server::client(args).submit(Command::ChangeNodeKeys(change))?;
-    audit::note(&args.layout(), format!("revoked the tokens for node {name}"));
+    json::changed(true);
     print::line(format_args!("Revoked the unused tokens for node {name}."));
     Ok(())
 }

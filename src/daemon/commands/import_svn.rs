@@ -10,8 +10,8 @@ use ecconfigd_subversion::import::{self, AuthorMap, Conversion, DumpSource, Impo
 use ecconfigd_subversion::takeover::is_original_in_place;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
+use super::local_server;
 use super::local_server::LocalLog;
-use super::{audit, local_server};
 use crate::daemon::args::{Args, ConversionOptions, ImportOptions};
 use crate::daemon::failure::Failure;
 use crate::daemon::start::{first_start, system_limits, user};
@@ -67,10 +67,7 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
                 "the import failed: {reason}\nhint: it is safe to run the same command again"
             ))
         })?;
-        audit::note(
-            &layout,
-            format!("imported {name} from Subversion, up to revision {}", conversion.newest),
-        );
+        json::changed(true);
     }
     json::set("revision", conversion.newest);
     json::set("report", Vec::from_iter(conversion.report.iter().map(ToString::to_string)));

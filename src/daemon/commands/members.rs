@@ -63,14 +63,14 @@ pub(crate) fn admit(args: &Args, name: &str, key: &str) -> Result<(), Failure> {
         Failure::usage("invalid key: expected sha256// followed by 32 bytes in base64")
     })?;
     client(args).admit(name, key)?;
-    audit::note(&args.layout(), format!("admitted server {name} to the cluster with key {key}"));
+    json::changed(true);
     print::line(format_args!("Admitted {name}. To finish, run `eccfg join HOST` on it."));
     Ok(())
 }
 
 pub(crate) fn remove(args: &Args, name: &str) -> Result<(), Failure> {
     client(args).remove(name)?;
-    audit::note(&args.layout(), format!("removed member {name}"));
+    json::changed(true);
     print::line(format_args!("Removed {name} from the cluster and revoked its key."));
     print::line("If global/msgc_server.conf still lists it, remove it there too.");
     Ok(())

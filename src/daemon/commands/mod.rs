@@ -86,7 +86,9 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
         }
         HostCommand::Token { .. } => create_token::list(args),
         HostCommand::Notify(NotifyCommand::Test { name }) => test_notification::send(layout, name),
-        HostCommand::Audit { count } => audit::audit(args, *count),
+        HostCommand::Audit { options, subcluster } => {
+            audit::audit(args, options, subcluster.clone())
+        }
         HostCommand::Ping { quiet, .. } => ping::ping(args, *quiet),
     };
     result.map(|()| ExitCode::SUCCESS)

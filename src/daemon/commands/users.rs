@@ -69,9 +69,10 @@ fn commit(args: &Args, name: &str, edit: AccountEdit) -> Result<AccountChange, F
                 None => accounts.remove(name),
             };
             AccountsFile::of(layout).write(&accounts)?;
+            audit::note(layout, &change);
         }
     }
-    audit::note(&args.layout(), &change);
+    json::changed(true);
     Ok(change)
 }
 

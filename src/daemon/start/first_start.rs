@@ -9,7 +9,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::{PreparedChange, prepare};
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_replication::{self as replication, Log};
+use ecconfigd_replication::{self as replication, Log, Submission};
 use ecconfigd_repository::{Author, Store, SubclusterName};
 use ecconfigd_state::{Operation, SubclusterChange};
 use ecconfigd_subversion::import::IMPORT_TAG;
@@ -143,8 +143,12 @@ pub(crate) fn create_repositories(store: &Store, log: &Log) -> Result<(), Failur
         };
         let PreparedChange { change, quarantine } = first.map_err(failed)?;
         let (subcluster, change) = (name.to_string(), Operation::Create(change));
-        log.propose(&SubclusterChange { subcluster, change, author }, Some(&quarantine))
-            .map_err(|error| Failure::repositories(store.dir(), error))?;
+        log.propose(
+            Submission::by_server(),
+            &SubclusterChange { subcluster, change, author },
+            Some(&quarantine),
+        )
+        .map_err(|error| Failure::repositories(store.dir(), error))?;
     }
     Ok(())
 }

@@ -45,7 +45,7 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
             "reject",
         ],
     ),
-    ("Secrets and accounts", &["secret", "token", "account"]),
+    ("Secrets and accounts", &["secret", "token", "account", "audit"]),
     ("Subclusters", &["subcluster", "cherry-pick", "rollout"]),
     (
         "This node",

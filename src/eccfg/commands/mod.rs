@@ -1,5 +1,6 @@
 //! One file per command. `eccfg watch` is in `agent`.
 
+pub mod audit;
 mod change;
 mod helper;
 mod inspect;
@@ -105,6 +106,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
             status::run(session, format, ignored, &files)
         }
         EccfgCommand::Access(AccessCommand::Explain(options)) => access::explain(session, &options),
+        EccfgCommand::Audit(options) => audit::run(session, &options),
         EccfgCommand::Account(command) => setup::account::run(session, &command),
         EccfgCommand::Info => info::run(session),
         EccfgCommand::Diff(options) => match compare::subclusters(session, &options) {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ecconfigd_api::{Admitted, MemberStatus};
-use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_api::{Admitted, AuditPage, AuditQuery, MemberStatus};
+use ecconfigd_base::audit::{host_name, operator_name};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_changes::ImportedHistory;
-use ecconfigd_state::{Command, State};
+use ecconfigd_state::{Authority, Command, Credential, State};
 use ecconfigd_tls::{KeyId, Pair, ServerTls};
 use http_body_util::BodyExt;
 use hyper::Method;
@@ -59,12 +59,12 @@ impl HostClient {
         self.call(HostRequest::Admitted, REQUEST_TIMEOUT)
     }
 
-    /// The audit records, oldest first.
+    /// Searches the audit log.
     ///
     /// # Errors
     /// If the server does not respond.
-    pub fn audit(&self) -> Result<Vec<AuditRecord>, HostError> {
-        self.call(HostRequest::Audit, REQUEST_TIMEOUT)
+    pub fn audit(&self, query: AuditQuery) -> Result<AuditPage, HostError> {
+        self.call(HostRequest::Audit(query), CHANGE_TIMEOUT)
     }
 
     /// The state after every change that any member has acknowledged.
@@ -126,15 +126,15 @@ impl HostClient {
         request: HostRequest,
         limit: Duration,
     ) -> Result<T, HostError> {
+        let operator = Authority::new(operator_name(), host_name(), Credential::Host);
         let response = match self {
-            Self::Server { layout, address } => {
-                send(layout, *address, &request, limit).map_err(|error| HostError::Unreachable {
+            Self::Server { layout, address } => send(layout, *address, &(operator, request), limit)
+                .map_err(|error| HostError::Unreachable {
                     address: address.to_string(),
                     cause: error.to_string(),
-                })?
-            }
+                })?,
             Self::InProcess(log) => {
-                let response = log.member.runtime.block_on(execute(log, request));
+                let response = log.member.runtime.block_on(execute(log, operator, request));
                 response.map_err(|error| HostError::Failed(error.to_string()))?.into()
             }
         };

@@ -3,8 +3,9 @@
 use std::io;
 use std::sync::Arc;
 
+use ecconfigd_api::AuditQuery;
 use ecconfigd_changes::ImportedHistory;
-use ecconfigd_state::{Command, Rejection};
+use ecconfigd_state::{Authority, Command, Rejection};
 use serde::{Deserialize, Serialize};
 use tokio::task;
 
@@ -12,14 +13,14 @@ use crate::member::Member;
 use crate::membership::admit;
 use crate::proposal::submit;
 use crate::sync::accounts;
-use crate::{Error, Log};
+use crate::{AuditLog, Error, Log, Submission};
 
 /// Each variant belongs to a method of [`super::HostClient`].
 #[derive(Serialize, Deserialize)]
 pub(crate) enum HostRequest {
     Members,
     Admitted,
-    Audit,
+    Audit(AuditQuery),
     State,
     Submit(Box<Command>),
     Import(ImportedHistory),
@@ -60,32 +61,39 @@ impl From<Error> for HostError {
 }
 
 /// Returns the JSON of a `Result` with a [`HostError`].
-pub(crate) async fn execute(log: &Arc<Log>, request: HostRequest) -> io::Result<Vec<u8>> {
+pub(crate) async fn execute(
+    log: &Arc<Log>,
+    operator: Authority,
+    request: HostRequest,
+) -> io::Result<Vec<u8>> {
     let log = log.clone();
+    let submission = Submission::from(operator);
     let local = log.member.clone();
     match request {
         HostRequest::Members => encode(Ok(local.member_statuses().await)),
         HostRequest::Admitted => encode(Ok(admit::waiting(&local))),
-        HostRequest::Audit => encode(Ok(log.state().audit.records())),
+        HostRequest::Audit(query) => {
+            task::spawn_blocking(move || encode(Ok(AuditLog::of(&log).query(&query)))).await?
+        }
         HostRequest::State => {
             let confirmed = require_quorum(&local).await;
             task::spawn_blocking(move || encode(confirmed.map(|()| log.state().clone()))).await?
         }
         HostRequest::Submit(command) => {
-            let result = change(&local, move || log.submit_blocking(*command)).await;
+            let result = change(&local, move || log.submit_blocking(submission, *command)).await;
             // `ecconfigd users` lists the file, and this process may be about to exit. A server retries a failure.
             let _ = accounts::update_copy(&local).await;
             encode(result)
         }
         HostRequest::Import(history) => {
-            encode(change(&local, move || submit::import(&log.member, history)).await)
+            encode(change(&local, move || submit::import(&log.member, submission, history)).await)
         }
         HostRequest::Admit { name, key } => {
             let key = key.parse().map_err(|()| io::Error::other("invalid key"))?;
-            encode(change(&local, move || log.admit(&name, key).map(drop)).await)
+            encode(change(&local, move || log.admit(submission, &name, key).map(drop)).await)
         }
         HostRequest::Remove { name } => {
-            encode(change(&local, move || log.members().revoke_admission(&name)).await)
+            encode(change(&local, move || log.members().revoke_admission(submission, &name)).await)
         }
         HostRequest::TryAddress { name, address } => {
             encode(admit::try_address(&local, &name, &address).await.map_err(Error::Unreplicated))

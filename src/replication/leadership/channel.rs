@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use crate::member::Member;
 use crate::proposal::submit::{submit, wait_applied_to};
 use crate::transport::{ErrorResponse, LinkPurpose, PeerError, ROLLOUTS, unavailable};
-use crate::{Error, Log};
+use crate::{Error, Log, Submission};
 
 /// Handles a request on the leader. It receives the key of the member that sent the request, and returns `None` for
 /// an unsupported request.
@@ -108,7 +108,13 @@ impl LeaderChannel {
     /// # Errors
     /// If there is no quorum, or the subcluster no longer exists.
     pub async fn record_traffic(&self, series: TrafficSeries) -> Result<(), Error> {
-        self.0.until_stopped(submit(&self.0, Command::RecordTraffic(series.into()))).await
+        self.0
+            .until_stopped(submit(
+                &self.0,
+                Submission::by_server(),
+                Command::RecordTraffic(series.into()),
+            ))
+            .await
     }
 
     /// Sends a request to another member that is the leader in `term`.

@@ -115,6 +115,11 @@ impl Database {
         self.reserve.fill()
     }
 
+    /// Frees the reserved space, and returns whether there was any.
+    pub(crate) fn release_reserve(&self) -> bool {
+        self.reserve.release()
+    }
+
     /// Whether the disk has space for the next change. Refills a released reserve.
     pub(crate) fn has_space(&self) -> bool {
         self.reserve.fill().is_ok() && self.reserve.has_free_space()

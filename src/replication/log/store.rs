@@ -253,7 +253,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::proposal::entry::Proposal;
+
     use crate::raft::MemberInfo;
     use crate::tests::idempotency::command;
     use crate::tests::openraft_suite::Builder;
@@ -269,7 +269,8 @@ mod tests {
 
     fn push_entry(index: u64) -> Entry<Types> {
         let change = RefTransaction { pack: Some(PACK.into()), ..RefTransaction::default() };
-        let proposal = Proposal::new(command("default", Operation::Move(change)));
+        let proposal =
+            crate::tests::idempotency::proposal(command("default", Operation::Move(change)));
         Entry { log_id: log_id(index), payload: EntryPayload::Normal(proposal) }
     }
 

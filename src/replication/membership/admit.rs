@@ -9,10 +9,10 @@ use ecconfigd_state::Command;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::introduction::Introduction;
-use crate::Error;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
+use crate::{Error, Submission};
 
 /// Timeout for the leader to demote a voter and then remove it.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -26,9 +26,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// # Errors
 /// [`BadRef`](ecconfigd_repository::Error::BadRef) if another machine has the same name,
 /// [`Error::Unreplicated`] without a quorum.
-pub async fn add(local: &Member, name: String, key: String) -> Result<Introduction, Error> {
+pub async fn add(
+    local: &Member,
+    submission: Submission,
+    name: String,
+    key: String,
+) -> Result<Introduction, Error> {
     reject_duplicate_name(local, &name, &key).await?;
-    submit(local, Command::AdmitMember { name: name.clone(), key }).await?;
+    submit(local, submission, Command::AdmitMember { name: name.clone(), key }).await?;
     Ok(introduction(local, name))
 }
 
@@ -114,8 +119,7 @@ pub fn waiting(local: &Member) -> Vec<Admitted> {
 /// [`NotFound`](ecconfigd_repository::Error::NotFound) if it has not been admitted,
 /// [`BadRef`](ecconfigd_repository::Error::BadRef) if it is this server, and
 /// [`Error::Unreplicated`] if it may still be a member.
-pub async fn revoke(local: &Member, name: &str) -> Result<(), Error> {
-    local.catch_up().await?;
+pub async fn revoke(local: &Member, submission: Submission, name: &str) -> Result<(), Error> {
     let state = local.machine.state.current();
     let found = state.admissions.admitted().find(|(other, _)| is_same_node(other, name));
     let Some((name, admission)) = found else {
@@ -131,7 +135,7 @@ pub async fn revoke(local: &Member, name: &str) -> Result<(), Error> {
     }
     let mut changed = local.machine.state.members_changed();
     let name = name.clone();
-    submit(local, Command::RemoveMember { name: name.clone() }).await?;
+    submit(local, submission, Command::RemoveMember { name: name.clone() }).await?;
     let removed = async {
         while local.membership.access.is_in_membership(&admission.key) {
             // The sender lives as long as the state.

@@ -11,11 +11,11 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::introduction::Introduction;
-use crate::Error;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 use crate::transport::{ANNOUNCE, LinkPurpose, PeerError};
+use crate::{Error, Submission};
 
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 /// A listed server usually joins within this time. If it takes longer, the server logs why it is still waiting.
@@ -160,7 +160,7 @@ pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result
     match state.admissions.by_key(&key) {
         Some((_, known)) if known.id != Some(id) && !state.admissions.has_id(id) => {
             local.membership.announcements.count()?;
-            submit(local, Command::AnnounceMember { key, id }).await
+            submit(local, Submission::by_server(), Command::AnnounceMember { key, id }).await
         }
         // The log is known, or the server has not been admitted.
         _ => Ok(()),

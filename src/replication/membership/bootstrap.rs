@@ -14,11 +14,11 @@ use tokio::task;
 
 use super::introduction::Introduction;
 use super::listed::{address_of, listed_peers};
-use crate::Error;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 use crate::sync::{node_keys, standalone};
+use crate::{Error, Submission};
 
 /// Timeout for the first member to elect itself.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,9 +28,12 @@ pub async fn initialize(local: &Member) -> io::Result<()> {
     // `recover` leaves the audit records, notifications and keys for secrets of the previous log here.
     let mut state = local.machine.state.current().for_new_log();
     for command in standalone::differences(&local.machine.store, &state) {
-        state = ecconfigd_state::apply(&state, 0, &command).0;
+        state = ecconfigd_state::apply_command(&state, 0, &command).0;
     }
     state.accounts = AccountsFile::of(&local.layout).read().map_err(io::Error::other)?.into();
+    if state.audit.files().next().is_none() {
+        state.audit = local.machine.audit.scan()?;
+    }
     state.pushers = logged_pushers(&local.machine.store);
     let copy = node_keys::read_copy(&local.layout.node_keys());
     (state.node_keys, state.api_tokens) = (copy.node_keys, copy.api_tokens);
@@ -63,7 +66,7 @@ pub async fn convert_to_cluster(local: &Member) -> Result<(), Error> {
     for change in
         [Command::AdmitMember { name, key: key.clone() }, Command::AnnounceMember { key, id }]
     {
-        submit(local, change).await?;
+        submit(local, Submission::by_server(), change).await?;
     }
     purge_bootstrap_entries(local).await?;
     local.membership.set_clustered();

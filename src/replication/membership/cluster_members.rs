@@ -8,7 +8,7 @@ use ecconfigd_tls::KeyId;
 
 use super::admit;
 use super::introduction::Introduction;
-use crate::{Error, Log};
+use crate::{Error, Log, Submission};
 
 /// The servers of a cluster, or a single standalone server.
 #[derive(Clone, Copy)]
@@ -108,10 +108,10 @@ impl<'a> ClusterMembers<'a> {
     /// # Errors
     /// [`NotFound`](ecconfigd_repository::Error::NotFound) if it has not been admitted,
     /// [`Error::Unreplicated`] without a quorum.
-    pub fn revoke_admission(self, name: &str) -> Result<(), Error> {
+    pub fn revoke_admission(self, submission: Submission, name: &str) -> Result<(), Error> {
         match self.0.cluster() {
             Some(cluster) => {
-                let revoked = admit::revoke(&cluster, name);
+                let revoked = admit::revoke(&cluster, submission, name);
                 self.0.config.runtime.block_on(cluster.until_stopped(revoked))
             }
             None => Err(Error::Repository(repository::Error::NotFound(

@@ -4,25 +4,54 @@ use std::collections::BTreeMap;
 
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, InlinePack};
-use ecconfigd_state::{Command, Rejection, SubclusterChange};
+use ecconfigd_state::{AuditEvent, Authority, Rejection, Request, RequestId, SubclusterChange};
 use serde::{Deserialize, Serialize};
 
-use super::pending::NO_TICKET;
 use crate::Error;
 
-/// A command, with the data that members need to apply it.
+/// What a use case supplies with a command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Submission {
+    /// Who sent the request, and what authorized it.
+    pub authority: Authority,
+    /// Audit events that do not follow from the command. See [`ecconfigd_state::describe`].
+    pub intent: Vec<AuditEvent>,
+    /// Set if the request was received by another member, or has been submitted before.
+    pub id: Option<RequestId>,
+}
+
+impl From<Authority> for Submission {
+    fn from(authority: Authority) -> Self {
+        Self { authority, intent: Vec::new(), id: None }
+    }
+}
+
+impl Submission {
+    /// For what no user has requested.
+    pub fn by_server() -> Self {
+        Authority::server().into()
+    }
+
+    /// Adds an event to the intent.
+    pub fn with(mut self, event: AuditEvent) -> Self {
+        self.intent.push(event);
+        self
+    }
+}
+
+/// A request, with the data that members need to apply it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Proposal {
-    pub(crate) command: Command,
+    pub(crate) request: Request,
     /// The command's small packs, by name. A large pack is sent to the members ahead of the entry.
     pub(crate) packs: BTreeMap<String, InlinePack>,
-    /// Identifies the request that waits for the result on the submitting member (`pending`).
-    pub(crate) ticket: u64,
+    /// When the leader appended the entry, in Unix seconds; 0 until then.
+    pub(crate) time: i64,
 }
 
 impl Proposal {
-    pub(crate) fn new(command: Command) -> Self {
-        Self { command, packs: BTreeMap::new(), ticket: NO_TICKET }
+    pub(crate) fn new(request: Request) -> Self {
+        Self { request, packs: BTreeMap::new(), time: 0 }
     }
 
     /// The inline pack for one of the command's changes, if any.
@@ -33,7 +62,7 @@ impl Proposal {
     /// The packs that the command refers to but the entry does not contain.
     pub(crate) fn large_packs(&self) -> impl Iterator<Item = &str> {
         let referenced =
-            self.command.subcluster_changes().iter().filter_map(SubclusterChange::pack);
+            self.request.command.subcluster_changes().iter().filter_map(SubclusterChange::pack);
         referenced.filter(|pack| !self.packs.contains_key(*pack))
     }
 }

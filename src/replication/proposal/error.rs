@@ -37,6 +37,7 @@ impl From<Rejection> for Error {
             Rejection::StaleRollouts(_) => Stale { name: "the rollouts".into() },
             // This concerns one reference, so a push can retry the others without it.
             conflict @ Rejection::RefNameConflict { .. } => BadRef(conflict.to_string()),
+            Rejection::Expired => return Self::OutcomeUnknown(rejection.to_string()),
             other => return Self::RejectedCommand(other),
         })
     }

@@ -30,7 +30,7 @@ struct WaitingMember {
 impl FairnessQueue {
     /// Updates the queue with the result of a command.
     pub(crate) fn note(&self, command: &Command, result: &CommandResult) {
-        let Command::ChangeSubclusters { changes, member } = command else { return };
+        let Command::ChangeSubclusters { changes, member, .. } = command else { return };
         for change in changes {
             if matches!(&change.change, Operation::Move(moved) if moved.boot().is_some()) {
                 match result {

@@ -2,7 +2,6 @@
 //! success need not wait for the leader's response, and that response lacks the cause of a local failure.
 
 use std::collections::HashMap;
-use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -12,9 +11,6 @@ use tokio::sync::oneshot;
 use super::entry::CommandResult;
 use crate::Error;
 
-/// The ticket of a change that no local request waits for.
-pub(crate) const NO_TICKET: u64 = 0;
-
 #[derive(Default)]
 pub(crate) struct PendingProposals(
     Mutex<HashMap<u64, oneshot::Sender<Result<CommandResult, Error>>>>,
@@ -23,17 +19,16 @@ pub(crate) struct PendingProposals(
 /// A pending request. Dropping it cancels the wait.
 pub(super) struct PendingProposal {
     all: Arc<PendingProposals>,
-    /// Included in the log entry of the change.
-    pub(super) ticket: u64,
+    /// The nonce of the request ID.
+    ticket: u64,
     outcome: oneshot::Receiver<Result<CommandResult, Error>>,
 }
 
 impl PendingProposals {
-    pub(super) fn register(self: &Arc<Self>) -> io::Result<PendingProposal> {
-        let ticket = getrandom::u64().map_err(io::Error::other)?;
+    pub(super) fn register(self: &Arc<Self>, ticket: u64) -> PendingProposal {
         let (sender, outcome) = oneshot::channel();
         self.0.lock().insert(ticket, sender);
-        Ok(PendingProposal { all: self.clone(), ticket, outcome })
+        PendingProposal { all: self.clone(), ticket, outcome }
     }
 
     /// Resolves the request with this ticket, if it is waiting on this member.
@@ -87,8 +82,8 @@ mod tests {
     #[tokio::test]
     async fn request_receives_only_its_own_outcome() {
         let all = Arc::new(PendingProposals::default());
-        let one = all.register().unwrap();
-        let other = all.register().unwrap();
+        let one = all.register(1);
+        let other = all.register(1);
         all.resolve(0, Ok(CommandResult::Failed));
         all.resolve(one.ticket, Ok(CommandResult::Failed));
         assert_eq!(one.outcome(std::future::pending()).await.unwrap(), CommandResult::Failed);
@@ -98,7 +93,7 @@ mod tests {
     #[tokio::test]
     async fn cause_of_a_failure_is_kept_if_it_arrives_with_the_response() {
         let all = Arc::new(PendingProposals::default());
-        let pending = all.register().unwrap();
+        let pending = all.register(1);
         let ticket = pending.ticket;
         let committed = async {
             all.resolve(ticket, Err(DiskFull.into()));
@@ -111,7 +106,7 @@ mod tests {
     #[tokio::test]
     async fn failure_that_the_log_has_not_recorded_is_an_unknown_outcome() {
         let all = Arc::new(PendingProposals::default());
-        let pending = all.register().unwrap();
+        let pending = all.register(1);
         all.resolve(pending.ticket, Err(DiskFull.into()));
         let outcome = pending.outcome(async { Err(Error::OutcomeUnknown(String::new())) }).await;
         assert!(matches!(outcome, Err(Error::OutcomeUnknown(_))), "{outcome:?}");
@@ -120,7 +115,7 @@ mod tests {
     #[test]
     fn dropped_request_is_unregistered() {
         let all = Arc::new(PendingProposals::default());
-        let pending = all.register().unwrap();
+        let pending = all.register(1);
         let ticket = pending.ticket;
         drop(pending);
         assert!(all.0.lock().is_empty());

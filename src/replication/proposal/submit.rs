@@ -7,18 +7,20 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ecconfigd_api::AuditAction;
 use ecconfigd_base::metrics::METRICS;
-use ecconfigd_changes::{ImportedHistory, SnapshotOverrides, prepare, rules_changed_since};
-use ecconfigd_git::refs::BOOT;
-use ecconfigd_momentum::{GLOBAL, is_same_node};
+use ecconfigd_changes::{ImportedHistory, SnapshotOverrides, may_change_rules, prepare};
+use ecconfigd_momentum::is_same_node;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, InlinePack, Quarantine};
-use ecconfigd_state::{Command, Operation, Rejection, SubclusterChange};
+use ecconfigd_state::{
+    AuditEvent, Authority, Command, Operation, Request, RequestId, SubclusterChange, describe,
+};
 use openraft::error::ClientWriteError;
-use tokio::task::{self, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::entry::{CommandResult, Proposal};
+use super::entry::{CommandResult, Proposal, Submission};
 use crate::Error;
 use crate::member::Member;
 use crate::raft::MemberInfo;
@@ -33,22 +35,51 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How long to wait for a committed change to be applied locally. The change is acknowledged even if this expires.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
-/// What has changed, in the error for a change that was authorized under outdated rules.
-const RULES: &str = "global/ecconfigd.conf";
+
+/// The ID for a request that this member has just received.
+pub(crate) fn new_request_id(local: &Member) -> io::Result<RequestId> {
+    let after = local.machine.state.current().applied.map_or(0, |id| id.index);
+    Ok(RequestId { after, nonce: getrandom::u64().map_err(io::Error::other)? })
+}
+
+pub(crate) fn new_proposal(
+    local: &Member,
+    submission: Submission,
+    command: Command,
+) -> io::Result<Proposal> {
+    let Submission { authority, intent, id } = submission;
+    let id = id.map_or_else(|| new_request_id(local), Ok)?;
+    let events = describe(&local.machine.state.current(), &command, intent);
+    Ok(Proposal::new(Request { id, authority, events, command }))
+}
+
+/// Logs the events of a successful request, on the member that submitted it.
+fn log_events(Authority { who, from, .. }: &Authority, events: &[AuditEvent]) {
+    for event in events {
+        let text = format!("{who} {} from {from}", event.what).replace(char::is_control, " ");
+        tracing::info!(account = who, client = from, "{text}");
+    }
+}
 
 /// Proposes changes to subclusters as one command. Each quarantine holds the pack of its change. Blocks.
 pub(crate) fn propose(
     local: &Member,
+    submission: Submission,
     changes: &[(&SubclusterChange, Option<&Quarantine>)],
 ) -> Result<Vec<Applied>, Error> {
     if local.is_standalone() {
         changes.iter().try_for_each(|(change, _)| check_for_manual_changes(local, change))?;
     }
     local.machine.state.reserve_space()?;
-    let mut proposal = Proposal::new(Command::ChangeSubclusters {
+    let store = &local.machine.store;
+    let command = Command::ChangeSubclusters {
         changes: changes.iter().map(|(change, _)| (*change).clone()).collect(),
         member: local.name.clone(),
-    });
+        changes_rules: changes
+            .iter()
+            .any(|(change, quarantine)| may_change_rules(store, change, *quarantine)),
+    };
+    let mut proposal = new_proposal(local, submission.clone(), command)?;
     let mut large = Vec::new();
     for quarantine in changes.iter().filter_map(|(_, quarantine)| *quarantine) {
         let Some(name) = quarantine.pack() else { continue };
@@ -64,12 +95,16 @@ pub(crate) fn propose(
         for pack in large {
             send_pack(local, pack).await?;
         }
-        match pinned_elsewhere(local, &proposal.command) {
-            Some((subcluster, master)) => forward(local, proposal, subcluster, master).await,
+        match pinned_elsewhere(local, &proposal.request.command) {
+            Some(master) => forward(local, proposal, &master).await,
             None => submit_and_wait(local, proposal).await,
         }
     };
     let result = local.runtime.block_on(local.until_stopped(committed));
+    // The use cases log what happens to references and overrides, in more detail.
+    if result.is_ok() {
+        log_events(&submission.authority, &submission.intent);
+    }
     // A standalone server has no second planner, so a repository was replaced, together with its rollout state. Every
     // later step would be rejected too.
     if matches!(result, Err(Error::Repository(repository::Error::Stale { .. })))
@@ -81,15 +116,15 @@ pub(crate) fn propose(
     result
 }
 
-/// The first subcluster in a command that is pinned to another member, and that member.
-fn pinned_elsewhere(local: &Member, command: &Command) -> Option<(String, MemberInfo)> {
+/// The other member that a subcluster in a command is pinned to, if any.
+fn pinned_elsewhere(local: &Member, command: &Command) -> Option<MemberInfo> {
     let changes = command.subcluster_changes().iter();
     changes.filter(|change| matches!(change.change, Operation::Move(_))).find_map(|change| {
         let subcluster = local.machine.store.get(&change.subcluster).ok()?;
         let master = subcluster.snapshot().overrides().master.clone()?;
         let mut members = local.members().into_values().map(|(member, _)| member);
         let member = members.find(|member| is_same_node(&member.name, &master))?;
-        (member.key != local.key).then(|| (change.subcluster.clone(), member))
+        (member.key != local.key).then_some(member)
     })
 }
 
@@ -97,14 +132,18 @@ fn pinned_elsewhere(local: &Member, command: &Command) -> Option<(String, Member
 async fn forward(
     local: &Member,
     proposal: Proposal,
-    subcluster: String,
-    master: MemberInfo,
+    master: &MemberInfo,
 ) -> Result<Vec<Applied>, Error> {
-    let request = serde_json::to_vec(&Propose { proposal }).map_err(io::Error::other)?;
-    let link = local.machine.peers.link(&master, LinkPurpose::Control);
+    let request =
+        serde_json::to_vec(&Propose { proposal: proposal.clone() }).map_err(io::Error::other)?;
+    let link = local.machine.peers.link(master, LinkPurpose::Control);
     let response = link.call(FORWARD, request, COMMIT_TIMEOUT + REQUEST_TIMEOUT).await;
     let Ok(response) = response.inspect_err(log_failure) else {
-        return Err(Rejection::Pinned { subcluster, master: master.name }.into());
+        // Only the response may be lost. The log returns that outcome, or else rejects the request for good.
+        return submit_and_wait(local, proposal).await.map_err(|error| match error {
+            Error::Unreplicated(_) => no_quorum(true),
+            other => other,
+        });
     };
     let (result, index): (CommandResult, u64) =
         serde_json::from_slice(&response).map_err(io::Error::other)?;
@@ -117,21 +156,29 @@ pub(crate) async fn submit_forwarded(
     local: &Member,
     mut proposal: Proposal,
 ) -> Result<(CommandResult, u64), Error> {
-    if let Command::ChangeSubclusters { member, .. } = &mut proposal.command {
+    if let Command::ChangeSubclusters { member, .. } = &mut proposal.request.command {
         member.clone_from(&local.name);
     }
     commit(local, proposal).await
 }
 
 /// Submits a command that has no packs. Returns when it has been applied on this member.
-pub(crate) async fn submit(local: &Member, command: Command) -> Result<(), Error> {
-    submit_and_wait(local, Proposal::new(command)).await.map(drop)
+pub(crate) async fn submit(
+    local: &Member,
+    submission: Submission,
+    command: Command,
+) -> Result<(), Error> {
+    let proposal = new_proposal(local, submission, command)?;
+    let authority = proposal.request.authority.clone();
+    let events = proposal.request.events.clone();
+    submit_and_wait(local, proposal).await?;
+    log_events(&authority, &events);
+    Ok(())
 }
 
 /// Returns as soon as readers on this member see the change.
 async fn submit_and_wait(local: &Member, proposal: Proposal) -> Result<Vec<Applied>, Error> {
-    let pending = local.machine.pending.register()?;
-    let proposal = Proposal { ticket: pending.ticket, ..proposal };
+    let pending = local.machine.pending.register(proposal.request.id.nonce);
     let committed = async { commit(local, proposal).await.map(|(result, _index)| result) };
     pending.outcome(committed).await?.into_result()
 }
@@ -188,20 +235,11 @@ async fn submit_once(local: &Member, proposal: &Proposal) -> Option<(CommandResu
 }
 
 /// Appends a change to the log, if this member is the leader. Returns when the entry is committed and applied.
-pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Proposed, Error> {
+pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Proposed, Error> {
     let closed = |error: &dyn Display| Error::Unreplicated(error.to_string());
     let applied_index = || local.machine.state.current().applied.map_or(0, |id| id.index);
     local.machine.committed.wait_for_backlog(applied_index()).await;
-    if has_outdated_rules(local, &proposal.command).await {
-        // A server that has lost the leadership may itself be the one that is behind.
-        if local.leader().is_none_or(|(id, _)| id != local.id) {
-            return Ok(Proposed::NotLeader(None));
-        }
-        let stale = Rejection::StaleRef { subcluster: GLOBAL.into(), reference: RULES.into() };
-        // The sender waits for this index, so it has the new rules when the client retries.
-        let (outcome, index) = (CommandResult::Rejected(stale), applied_index());
-        return Ok(Proposed::Committed { outcome, index });
-    }
+    proposal.time = local.now();
     let gate = local.leadership.append_gate.read().await;
     let appended = local.raft.client_write_ff(proposal).await.map_err(|e| closed(&e))?;
     drop(gate);
@@ -220,28 +258,6 @@ pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Propose
         Err(ClientWriteError::ForwardToLeader(to)) => Ok(Proposed::NotLeader(to.leader_id)),
         Err(error) => Err(closed(&error)),
     }
-}
-
-/// Whether a change was authorized under rules that are no longer in force, or whether that cannot be determined.
-async fn has_outdated_rules(local: &Member, command: &Command) -> bool {
-    let mut changes = command.subcluster_changes().iter();
-    let Some(commit) = changes.find_map(|change| change.transaction()?.authorized_at) else {
-        return false;
-    };
-    if local.machine.state.current().value_of(GLOBAL, BOOT) == commit {
-        return false;
-    }
-    let (store, command) = (local.machine.store.clone(), command.clone());
-    let is_outdated = move || {
-        // A change that is resubmitted after a lost response must get its real outcome.
-        let is_applied = |change: &SubclusterChange| {
-            let found = store.get(&change.subcluster).ok().zip(change.transaction());
-            found.is_some_and(|(it, moved)| it.has_applied(&moved.updates).unwrap_or(false))
-        };
-        rules_changed_since(&store, commit).unwrap_or(true)
-            && !command.subcluster_changes().iter().all(is_applied)
-    };
-    task::spawn_blocking(is_outdated).await.unwrap_or(true)
 }
 
 /// Sends a request to the leader, and stops waiting if another member becomes the leader. A connection to an
@@ -327,10 +343,17 @@ pub(crate) fn no_quorum(is_sent: bool) -> Error {
 }
 
 /// Commits a history from Subversion as one entry. Blocks.
-pub(crate) fn import(local: &Member, history: ImportedHistory) -> Result<(), Error> {
+pub(crate) fn import(
+    local: &Member,
+    mut submission: Submission,
+    history: ImportedHistory,
+) -> Result<(), Error> {
+    submission.authority.rules = Some(local.machine.state.current().rules_generation());
     history.authorize(&local.machine.store)?;
     let (change, quarantine) = prepare::import(&local.machine.store, history)?;
-    propose(local, &[(&change, Some(&quarantine))])?;
+    let what = format!("imported {} from Subversion", change.subcluster);
+    submission.intent.push(AuditEvent::in_subcluster(AuditAction::Push, &change.subcluster, what));
+    propose(local, submission, &[(&change, Some(&quarantine))])?;
     // The next command reads the repository on disk, which is written after the acknowledgment.
     local.runtime.block_on(local.until_stopped(local.catch_up()))
 }

@@ -210,7 +210,13 @@ impl StateMachine {
         };
         for entry in later {
             if let EntryPayload::Normal(proposal) = entry.payload {
-                state = ecconfigd_state::apply(&state, entry.log_id.index, &proposal.command).0;
+                state = ecconfigd_state::apply(
+                    &state,
+                    entry.log_id.index,
+                    proposal.time,
+                    &proposal.request,
+                )
+                .0;
             }
             if matches_disk(&state) {
                 return false;

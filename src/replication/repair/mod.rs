@@ -6,6 +6,7 @@
 
 mod check;
 mod restore;
+pub(crate) mod retained;
 mod scrub;
 
 pub(super) use check::{Repairer, compare_on_all_members};

@@ -9,7 +9,7 @@ use ecconfigd_changes::{ConfigStore, SnapshotOverrides, stored_overrides};
 use ecconfigd_repository::repair;
 use ecconfigd_repository::{Applied, Error, Head, InlinePack, Quarantine, SnapshotHold};
 use ecconfigd_state::{
-    Effect, Operation, Outcome, RefTransaction, Rejection, State, SubclusterChange,
+    AuditAppend, Effect, Operation, Outcome, RefTransaction, Rejection, State, SubclusterChange,
 };
 use openraft::{Entry, EntryPayload};
 use tokio::task;
@@ -26,15 +26,15 @@ const CHECK_BACKOFF: Backoff = Backoff::new(RETRY_INTERVAL, Duration::from_secs(
 /// The context in which an effect is performed.
 #[derive(Clone, Copy)]
 struct Attempt {
-    /// See [`Proposal::ticket`].
+    /// Identifies the request that may be waiting on this member.
     ticket: u64,
     /// This entry and later ones may have been applied before the server restarted.
     is_replay: bool,
     /// Whether a failure may abort the command and be returned to the client: no other member exists, and nothing has
     /// been written yet.
     may_abort: bool,
-    /// The command has no other effect, so its client can get the response early.
-    is_only_effect: bool,
+    /// Whether the client can get the response before the state is published.
+    may_respond_early: bool,
 }
 
 impl StateMachine {
@@ -47,19 +47,26 @@ impl StateMachine {
         proposal: &Proposal,
         is_replay: bool,
     ) -> CommandResult {
-        let (next, outcome, effects) = ecconfigd_state::apply(state, index, &proposal.command);
+        let (next, outcome, effects) =
+            ecconfigd_state::apply(state, index, proposal.time, &proposal.request);
         let mut attempt = Attempt {
-            ticket: proposal.ticket,
+            ticket: proposal.request.id.nonce,
             is_replay,
             may_abort: !is_replay && self.is_only_member(),
-            is_only_effect: effects.len() == 1,
+            // The client's next request must be authorized under the new rules.
+            may_respond_early: proposal.request.command.subcluster_changes().len() == 1
+                && next.rules_generation() == state.rules_generation(),
         };
-        if outcome != Outcome::Applied {
-            let result = self.result_of_unapplied(proposal, outcome, attempt).await;
-            return result.unwrap_or_else(|abandoned| abandoned);
+        match outcome {
+            Outcome::Applied => {}
+            Outcome::AlreadyApplied => return self.result_of_retry(proposal).await,
+            Outcome::Rejected(rejection) => {
+                *state = next;
+                return CommandResult::Rejected(rejection);
+            }
         }
         // No repository may change while the pack for another is still being fetched.
-        for change in proposal.command.subcluster_changes().iter().skip(1) {
+        for change in proposal.request.command.subcluster_changes().iter().skip(1) {
             self.fetch_pack(proposal, change).await;
         }
         let changed = effects.iter().filter_map(|effect| match effect {
@@ -89,39 +96,12 @@ impl StateMachine {
         result
     }
 
-    /// The result of a command that changed nothing. A command that was resubmitted after a lost response counts as
-    /// successful even if other commits have followed it. Only the repository's history reveals that case.
-    async fn result_of_unapplied(
-        &self,
-        proposal: &Proposal,
-        outcome: Outcome,
-        attempt: Attempt,
-    ) -> Result<CommandResult, CommandResult> {
-        let changes = proposal.command.subcluster_changes();
-        match outcome {
-            Outcome::Applied | Outcome::AlreadyApplied(Rejection::StaleRollouts(_)) => {}
-            // A single server never loses a response, so another client made the same change.
-            Outcome::AlreadyApplied(rejection) if self.is_only_member() => {
-                return Ok(CommandResult::Rejected(rejection));
-            }
-            Outcome::AlreadyApplied(_) => {}
-            Outcome::Rejected(rejection @ Rejection::StaleRef { .. }) => {
-                for change in changes {
-                    let (name, change) = (&change.subcluster, change.clone());
-                    if !self.state.current().has_subcluster(name) {
-                        return Ok(CommandResult::Rejected(rejection));
-                    }
-                    let check = move |this: &Self| this.is_in_history(&change);
-                    if !self.retry(Some(name), None, attempt, check).await? {
-                        return Ok(CommandResult::Rejected(rejection));
-                    }
-                }
-            }
-            Outcome::Rejected(rejection) => return Ok(CommandResult::Rejected(rejection)),
-        }
-        let (store, changes) = (self.store.clone(), changes.to_vec());
+    /// Looks up the revisions that an earlier entry for this request has created.
+    async fn result_of_retry(&self, proposal: &Proposal) -> CommandResult {
+        let store = self.store.clone();
+        let changes = proposal.request.command.subcluster_changes().to_vec();
         let heads = move || changes.iter().map(|change| already_applied(&store, change)).collect();
-        Ok(CommandResult::Applied(task::spawn_blocking(heads).await.unwrap_or_default()))
+        CommandResult::Applied(task::spawn_blocking(heads).await.unwrap_or_default())
     }
 
     /// Returns the result of a repository change. The error is the result of an abandoned command.
@@ -141,6 +121,14 @@ impl StateMachine {
             }
             Effect::RemoveRepository(name) => {
                 let work = move |this: &Self| this.store.remove(&name);
+                self.retry(None, None, attempt, work).await.map(|()| None)
+            }
+            Effect::AppendAudit(AuditAppend { file, offset, text }) => {
+                let work = move |this: &Self| {
+                    Ok(this
+                        .state
+                        .with_reserve(|| this.audit.write(&file, offset, text.as_bytes()))?)
+                };
                 self.retry(None, None, attempt, work).await.map(|()| None)
             }
             Effect::ReportDropped(notification) => {
@@ -239,7 +227,7 @@ impl StateMachine {
         &self,
         change: &SubclusterChange,
         inline: Option<&InlinePack>,
-        Attempt { ticket, is_replay, may_abort, is_only_effect }: Attempt,
+        Attempt { ticket, is_replay, may_abort, may_respond_early }: Attempt,
     ) -> Result<Applied, Error> {
         let name = &change.subcluster;
         if is_replay && let Operation::Move(transaction) = &change.change {
@@ -275,7 +263,7 @@ impl StateMachine {
             Err(Error::Exists(_)) => self.recreate(change, quarantine)?,
             applied => applied?,
         };
-        if is_only_effect {
+        if may_respond_early {
             self.pending.resolve(ticket, Ok(CommandResult::Applied(vec![applied])));
         }
         Ok(applied)
@@ -316,7 +304,7 @@ impl StateMachine {
     pub(crate) fn last_interrupted_joint_commit(&self) -> io::Result<u64> {
         let is_interrupted = |entry: &Entry<Types>| {
             let EntryPayload::Normal(proposal) = &entry.payload else { return false };
-            let changes = proposal.command.subcluster_changes();
+            let changes = proposal.request.command.subcluster_changes();
             changes.len() > 1 && changes.iter().any(|it| self.is_in_history(it).unwrap_or(false))
         };
         let last = self.state.unapplied_entries()?.into_iter().rfind(is_interrupted);
@@ -388,5 +376,5 @@ fn already_applied(store: &ConfigStore, change: &SubclusterChange) -> Applied {
         let revision = store.get(&change.subcluster).ok()?.revision_of(update.new)?;
         Some(Head { commit: update.new, revision })
     });
-    Applied { unchanged: true, head, ..Applied::default() }
+    Applied { head, ..Applied::default() }
 }

@@ -8,6 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_base::layout::Layout;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::state_format::FORMAT;
 use ecconfigd_base::tunable::Tunable;
@@ -26,6 +27,7 @@ use tokio::time::sleep;
 
 use super::state::{AppliedState, SnapshotManifest};
 use super::state_store::StateStore;
+use crate::audit::AuditFiles;
 use crate::log::{CommittedEntries, LeaderAppend, LogStore};
 use crate::proposal::entry::CommandResult;
 use crate::proposal::fairness::FairnessQueue;
@@ -52,6 +54,7 @@ pub(crate) enum ApplyObstacle {
 #[derive(Clone)]
 pub(crate) struct StateMachine {
     pub(crate) store: Arc<ConfigStore>,
+    pub(crate) audit: Arc<AuditFiles>,
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) state: Arc<StateStore>,
     pub(crate) peers: Arc<Peers>,
@@ -71,6 +74,7 @@ pub(crate) struct StateMachine {
 
 impl StateMachine {
     pub(crate) fn new(
+        layout: &Layout,
         log: &LogStore,
         store: Arc<ConfigStore>,
         state: Arc<StateStore>,
@@ -78,6 +82,7 @@ impl StateMachine {
     ) -> Self {
         Self {
             store,
+            audit: AuditFiles::new(layout.audit()).into(),
             inbox: log.inbox.clone(),
             state,
             peers,
@@ -106,14 +111,19 @@ impl StateMachine {
         }
     }
 
-    /// Syncs the repositories, and records that all entries so far have been applied to them.
+    /// Syncs the repositories and the audit log, and records that all entries so far have been applied to them.
     ///
     /// # Errors
     /// If this or an earlier sync failed. The server must then be restarted: written data may be lost even though it
     /// is still readable.
     pub(crate) async fn checkpoint(&self) -> io::Result<()> {
-        let (state, store) = (self.state.clone(), self.store.clone());
-        let saved = move || state.save(|| store.sync().map_err(io::Error::other));
+        let this = self.clone();
+        let saved = move || {
+            this.state.save(|| {
+                this.store.sync().map_err(io::Error::other)?;
+                this.audit.sync()
+            })
+        };
         task::spawn_blocking(saved).await.map_err(io::Error::other)?
     }
 
@@ -182,14 +192,15 @@ impl RaftStateMachine<Types> for StateMachine {
                     state.membership = StoredMembership::new(Some(log_id), membership);
                 }
                 EntryPayload::Normal(proposal) => {
-                    is_deletion = matches!(proposal.command, Command::DeleteSubcluster { .. });
+                    is_deletion =
+                        matches!(proposal.request.command, Command::DeleteSubcluster { .. });
                     if is_deletion {
                         self.checkpoint().await.map_err(write_error)?;
                     }
                     let (is_replay, next) = (self.state.may_be_applied(&log_id), &mut state.state);
                     result = self.apply_entry(next, log_id.index, &proposal, is_replay).await;
                     if !is_replay {
-                        self.fairness.note(&proposal.command, &result);
+                        self.fairness.note(&proposal.request.command, &result);
                     }
                 }
             }

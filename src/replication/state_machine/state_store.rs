@@ -173,6 +173,19 @@ impl StateStore {
         self.database.reserve_space()
     }
 
+    /// Runs a small write, using the log's reserved space if the disk is full. Blocks.
+    pub(super) fn with_reserve(&self, write: impl Fn() -> io::Result<()>) -> io::Result<()> {
+        match write() {
+            Err(error)
+                if error.kind() == io::ErrorKind::StorageFull
+                    && self.database.release_reserve() =>
+            {
+                write()
+            }
+            result => result,
+        }
+    }
+
     /// Whether the disk has space for another change. Blocks.
     pub(crate) fn has_space(&self) -> bool {
         self.database.has_space()
@@ -271,7 +284,7 @@ mod tests {
     use ecconfigd_git::protocol::Id;
     use ecconfigd_git::refs::RefUpdate;
     use ecconfigd_state::{
-        Command, NodeKey, NodeKeyChange, Operation, Origin, RefTransaction, apply,
+        Command, NodeKey, NodeKeyChange, Operation, Origin, RefTransaction, apply_command,
     };
 
     use super::*;
@@ -339,7 +352,7 @@ mod tests {
 
     fn advance(store: &StateStore, command: &Command) {
         let mut state = (*store.current()).clone();
-        state.state = apply(&state, 0, command).0;
+        state.state = apply_command(&state, 0, command).0;
         store.advance(state).unwrap();
     }
 
@@ -406,8 +419,12 @@ mod tests {
         commands().iter().for_each(|command| advance(&store, command));
         let before = store.current();
         let mut state = (*before).clone();
-        state.state =
-            apply(&state, 0, &change_default(Operation::Move(moves("refs/heads/boot", 4, 5)))).0;
+        state.state = apply_command(
+            &state,
+            0,
+            &change_default(Operation::Move(moves("refs/heads/boot", 4, 5))),
+        )
+        .0;
         let rows = state.take_changed(&before).unwrap();
         let written: Vec<_> = rows.iter().map(|row| (&*row.table, &*row.key)).collect();
         assert_eq!(written, [("state", "applied"), ("refs", "default/refs/heads/boot")]);

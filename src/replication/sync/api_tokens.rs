@@ -7,7 +7,7 @@ use ecconfigd_state::{ApiTokenChange, Command};
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::transport::{CATCH_UP, LinkPurpose};
-use crate::{Error, Log};
+use crate::{Error, Log, Submission};
 /// How long a member has to confirm that it is up to date.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -25,9 +25,9 @@ impl<'a> ApiTokenLog<'a> {
     ///
     /// # Errors
     /// If the change is rejected, or there is no quorum.
-    pub async fn change(self, change: ApiTokenChange) -> Result<(), Error> {
+    pub async fn change(self, submission: Submission, change: ApiTokenChange) -> Result<(), Error> {
         let member: &Member = &self.0.member;
-        member.until_stopped(submit(member, Command::ChangeApiTokens(change))).await
+        member.until_stopped(submit(member, submission, Command::ChangeApiTokens(change))).await
     }
 
     /// Makes all other members apply the committed changes. Returns the names of those that did not confirm it.

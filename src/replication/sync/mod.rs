@@ -1,9 +1,8 @@
-//! Files that mirror the log or feed into it: the accounts, the audit notes of local subcommands, the copy of the node
+//! Files that mirror the log or feed into it: the accounts, the copy of the node
 //! keys, the private keys for secrets and, on a standalone server, manually changed repositories.
 
 pub(crate) mod accounts;
 pub(crate) mod api_tokens;
-pub(crate) mod audit;
 pub(crate) mod key_file;
 pub(crate) mod node_keys;
 pub(crate) mod secret_keys;

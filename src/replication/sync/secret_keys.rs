@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::backoff::Backoff;
 use ecconfigd_changes::secrets::SubclusterKeys;
 use ecconfigd_git::refs::Author;
@@ -18,14 +17,13 @@ use ecconfigd_state::{Command, Refs, SecretKeyChange, SecretKeyOperation};
 use tokio::task::{self, JoinSet};
 use tokio::time::timeout;
 
-use super::audit;
 use super::key_file::RESTORE_HINT;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 use crate::transport::wire::{FETCH_SECRET_KEYS, STORE_SECRET_KEY};
 use crate::transport::{LinkPurpose, PeerError};
-use crate::{Error, Log};
+use crate::{Error, Log, Submission};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delays between attempts to get missing keys or to write the file.
@@ -78,11 +76,18 @@ impl<'a> Keyring<'a> {
         subcluster: &str,
         replaces: Option<String>,
         author: Author,
+        submission: Submission,
     ) -> Result<String, Error> {
         let key = SecretKey::generate();
         let recipient = key.recipient().to_string();
         self.run(distribute(self.0, key))?;
-        self.change(subcluster, &recipient, SecretKeyOperation::Create { replaces }, author)?;
+        self.change(
+            subcluster,
+            &recipient,
+            SecretKeyOperation::Create { replaces },
+            author,
+            submission,
+        )?;
         Ok(recipient)
     }
 
@@ -98,19 +103,15 @@ impl<'a> Keyring<'a> {
         recipient: &str,
         unchanged: Refs,
         author: Author,
+        submission: Submission,
     ) -> Result<(), Error> {
-        self.change(subcluster, recipient, SecretKeyOperation::Destroy { unchanged }, author)
-    }
-
-    /// Records an access to secrets. Unlike [`Log::audit`], it returns only when the record is committed.
-    ///
-    /// # Errors
-    /// If there is no quorum, or the disk is full.
-    pub fn audit(self, record: AuditRecord) -> Result<(), Error> {
-        self.0.machine.state.reserve_space()?;
-        self.run(audit::submit_record(self.0, record.clone()))?;
-        tracing::info!(account = record.who, client = record.from, "{record}");
-        Ok(())
+        self.change(
+            subcluster,
+            recipient,
+            SecretKeyOperation::Destroy { unchanged },
+            author,
+            submission,
+        )
     }
 
     /// Waits until this member has every change that any member has acknowledged.
@@ -142,13 +143,12 @@ impl<'a> Keyring<'a> {
         recipient: &str,
         operation: SecretKeyOperation,
         author: Author,
+        submission: Submission,
     ) -> Result<(), Error> {
         let (subcluster, recipient) = (subcluster.to_owned(), recipient.to_owned());
         let change = SecretKeyChange { subcluster, recipient, operation, author };
-        let record = change.audit_record();
         self.0.machine.state.reserve_space()?;
-        self.run(submit(self.0, Command::ChangeSecretKeys(change)))?;
-        tracing::info!(account = record.who, client = record.from, "{record}");
+        self.run(submit(self.0, submission, Command::ChangeSecretKeys(change)))?;
         // The response must not overtake the file, which backups read. `sync_loop` reports and retries a failure.
         let _ = self.run(async {
             self.catch_up().await?;
@@ -200,7 +200,7 @@ pub(crate) async fn adopt_restored(local: &Member) {
             operation: SecretKeyOperation::Create { replaces },
             author: Author { who: record.by.clone(), from: "localhost".into(), when: record.when },
         };
-        match submit(local, Command::ChangeSecretKeys(change)).await {
+        match submit(local, Submission::by_server(), Command::ChangeSecretKeys(change)).await {
             Ok(()) => tracing::info!("restored secret key {recipient} of subcluster {name}"),
             Err(error) => tracing::error!("cannot restore secret key {recipient}: {error}"),
         }

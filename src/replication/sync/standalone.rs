@@ -13,11 +13,11 @@ use ecconfigd_state::{Command, Operation, Refs, State, SubclusterChange};
 use tokio::task;
 use tokio::time::timeout;
 
-use crate::Error;
 use crate::member::Member;
 use crate::membership::bootstrap;
 use crate::proposal::entry::Proposal;
-use crate::proposal::submit::wait_applied_to;
+use crate::proposal::submit::{new_proposal, wait_applied_to};
+use crate::{Error, Submission};
 
 /// How long startup waits for the log to be replayed.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -86,12 +86,19 @@ async fn adopt_differences(local: &Member) {
     for change in found.await.unwrap_or_default() {
         log_adopted(&change);
         check_adopted(local, &change).await;
-        if let Err(error) = local.raft.client_write(Proposal::new(change)).await {
+        if let Err(error) = append(local, change).await {
             return tracing::error!(
                 "cannot record a manual repository change in the replication log: {error}"
             );
         }
     }
+}
+
+/// Appends a command while the gate is closed to all others.
+async fn append(local: &Member, command: Command) -> io::Result<()> {
+    let proposal = new_proposal(local, Submission::by_server(), command)?;
+    let written = local.raft.client_write(Proposal { time: local.now(), ..proposal }).await;
+    written.map(drop).map_err(io::Error::other)
 }
 
 /// Logs validation problems in files that went live through a manual change.

@@ -1,10 +1,14 @@
 //! Commands that are applied twice: resubmitted after a lost response, or replayed after a crash.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
 use ecconfigd_accounts::{self as accounts, AccountChange, Role};
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{Applied, Author, Head, RefUpdate, Store};
-use ecconfigd_state::{Command, Overrides, RefTransaction, Rejection};
+use ecconfigd_state::{
+    Authority, Command, Overrides, RefTransaction, Rejection, Request, RequestId,
+};
 use git2::{Repository, Signature, Time};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;
@@ -30,7 +34,14 @@ pub(crate) fn command(subcluster: &str, change: ecconfigd_state::Operation) -> C
     let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
     let change =
         ecconfigd_state::SubclusterChange { subcluster: subcluster.into(), change, author };
-    Command::ChangeSubclusters { changes: vec![change], member: "m0".into() }
+    Command::ChangeSubclusters { changes: vec![change], member: "m0".into(), changes_rules: false }
+}
+
+/// Equal commands get the same ID, so the second one is a retry.
+pub(crate) fn proposal(command: Command) -> Proposal {
+    let nonce = BuildHasherDefault::<DefaultHasher>::default().hash_one(format!("{command:?}"));
+    let id = RequestId { after: 0, nonce };
+    Proposal::new(Request { id, authority: Authority::server(), events: Vec::new(), command })
 }
 
 fn stale() -> CommandResult {
@@ -46,7 +57,7 @@ pub(super) async fn apply_commands(
 ) -> Vec<CommandResult> {
     let entry = |(index, change): (usize, Command)| {
         let log_id = LogId::new(CommittedLeaderId::new(1, 1), index as u64 + 1);
-        Entry { log_id, payload: EntryPayload::Normal(Proposal::new(change)) }
+        Entry { log_id, payload: EntryPayload::Normal(proposal(change)) }
     };
     machine.apply(changes.enumerate().map(entry).collect::<Vec<_>>()).await.unwrap()
 }
@@ -82,9 +93,7 @@ async fn resubmitted_change_succeeds_after_later_commits() {
     let log = [moves(Id::ZERO, first), mine.clone(), moves(second, third), mine];
     let outcomes = outcomes(&mut machine, &log).await;
     let head = Some(Head { commit: second, revision: 2 });
-    let unchanged =
-        CommandResult::Applied(vec![Applied { unchanged: true, head, ..Applied::default() }]);
-    assert_eq!(outcomes[3], unchanged);
+    assert_eq!(outcomes[3], CommandResult::Applied(vec![Applied { head, ..Applied::default() }]));
 }
 
 #[tokio::test]
@@ -194,16 +203,17 @@ async fn replay_gives_the_same_results_despite_later_overrides() {
         let (_dir, _log, mut machine) = Builder.build().await.unwrap();
         let none = RefTransaction::default();
         outcomes(&mut machine, &[ecconfigd_state::Operation::Create(none)]).await;
-        let [first, second, third, _] = commits(&machine.store);
+        let [first, second, third, fourth] = commits(&machine.store);
         let (accepted, rejected) = (moves(first, second), moves(second, third));
-        let log = [moves(Id::ZERO, first), accepted, start.clone(), rejected.clone()];
+        let log = [moves(Id::ZERO, first), accepted, start.clone(), rejected];
         let [before, after] = apply_and_replay(&mut machine, &log, 3).await;
         assert!(matches!(before.0[..], [CommandResult::Applied(_), _, CommandResult::Rejected(_)]));
         assert_eq!(ignoring_unchanged(&before.0), ignoring_unchanged(&after.0), "{start:?}");
         assert_eq!((before.1, before.2), (after.1, after.2), "{start:?}");
 
         // The replay rejects the change again, even though the override has since been lifted.
-        let [before, after] = apply_and_replay(&mut machine, &[rejected, end], 2).await;
+        let [before, after] =
+            apply_and_replay(&mut machine, &[moves(second, fourth), end], 2).await;
         assert!(matches!(before.0[..], [CommandResult::Rejected(_), _]));
         assert_eq!(ignoring_unchanged(&before.0), ignoring_unchanged(&after.0), "{start:?}");
         assert_eq!((before.1, before.2), (after.1, after.2), "{start:?}");

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ecconfigd_base::layout::Layout;
 use ecconfigd_changes::ConfigStore;
 use ecconfigd_repository::Inbox;
 use ecconfigd_tls::{Names, ServerTls, ensure};
@@ -31,7 +32,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
         let store = Arc::new(ConfigStore::open(repositories).unwrap());
         let state = Arc::new(StateStore::open(database, 1, Vec::new()).unwrap());
         let peers = Arc::new(Peers::new(tls, String::new(), dir.path().to_owned(), Arc::default()));
-        let machine = StateMachine::new(&log, store, state, peers);
+        let machine = StateMachine::new(&Layout::new(dir.path()), &log, store, state, peers);
         Ok((dir, log, machine))
     }
 }

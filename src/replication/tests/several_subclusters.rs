@@ -14,13 +14,13 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{InlinePack, Quarantine};
-use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
+use ecconfigd_state::{Operation, RefTransaction, Rejection, SubclusterChange};
 use ecconfigd_tls::{KeyId, Names, ServerTls, ensure};
 use git2::{Buf, Repository, Signature};
 use tokio::runtime::Runtime;
 use tokio_rustls::TlsAcceptor;
 
-use crate::{Error, Log, LogConfig};
+use crate::{Error, Log, LogConfig, Submission};
 
 const BOTH: [&str; 2] = ["global", "west"];
 
@@ -75,7 +75,7 @@ impl Server {
         let server = Self::start(root, "m0");
         let [global, west] =
             BOTH.map(|name| change(name, Operation::Create(RefTransaction::default())));
-        server.log.propose_all(&[(&global, None), (&west, None)]).unwrap();
+        server.log.propose_all(Submission::by_server(), &[(&global, None), (&west, None)]).unwrap();
         server
     }
 
@@ -139,7 +139,7 @@ impl Server {
         let changes: Vec<_> = commits.iter().map(|(change, pack)| (change, Some(pack))).collect();
         Ok(self
             .log
-            .propose_all(&changes)?
+            .propose_all(Submission::by_server(), &changes)?
             .iter()
             .map(|applied| applied.head.unwrap().revision)
             .collect())
@@ -172,25 +172,25 @@ fn change_that_was_authorized_under_outdated_rules_is_rejected() {
     let root = tempfile::tempdir().unwrap();
     let server = Server::first(root.path());
     // The repository on disk may be written after the acknowledgment.
-    let propose = |commit: (SubclusterChange, Quarantine)| {
-        let (name, new) =
-            (commit.0.subcluster.clone(), commit.0.transaction().unwrap().updates[0].new);
-        server.propose(&[commit])?;
-        eventually(|| server.repository(&name).refname_to_id(BOOT).ok() == Some(new.into()));
-        Ok(new)
+    let propose = |rules, (change, quarantine): (SubclusterChange, Quarantine)| {
+        let mut submission = Submission::by_server();
+        submission.authority.rules = rules;
+        server.log.propose(submission, &change, Some(&quarantine))?;
+        let new = change.transaction().unwrap().updates[0].new;
+        eventually(|| {
+            server.repository(&change.subcluster).refname_to_id(BOOT).ok() == Some(new.into())
+        });
+        Ok(())
     };
-    let set = |text: &str| propose(server.commit_file("global", "ecconfigd.conf", text.as_bytes()));
-    let first = set("").unwrap();
-    let push = |content: &[u8]| {
-        let mut commit = server.commit("west", content);
-        let Operation::Move(transaction) = &mut commit.0.change else { unreachable!() };
-        transaction.authorized_at = Some(first);
-        propose(commit)
-    };
+    let set =
+        |text: &str| propose(None, server.commit_file("global", "ecconfigd.conf", text.as_bytes()));
+    set("").unwrap();
+    let first = server.log.state().rules_generation();
+    let push = |content: &[u8]| propose(Some(first), server.commit("west", content));
     set("rollout { bake = 1 }").unwrap();
     push(b"other settings do not matter").unwrap();
     set("approval { }").unwrap();
-    assert!(matches!(push(b"too late"), Err(Error::Repository(repository::Error::Stale { .. }))));
+    assert!(matches!(push(b"too late"), Err(Error::RejectedCommand(Rejection::StaleRules))));
 }
 
 #[test]
@@ -248,7 +248,10 @@ fn other_member_receives_both_packs() {
     let list = format!("msgc_server {{\npeers = [\nm0 = \"{a}\"\nm1 = \"{b}\"\n]\n}}\n");
     let first = Server::first(roots[0].path());
     first.propose(&[first.commit("global", list.as_bytes())]).unwrap();
-    let introduction = first.log.admit("m1", tls(roots[1].path()).key().unwrap()).unwrap();
+    let introduction = first
+        .log
+        .admit(Submission::by_server(), "m1", tls(roots[1].path()).key().unwrap())
+        .unwrap();
     let layout = Layout::new(roots[1].path());
     fs::create_dir_all(layout.cluster()).unwrap();
     fs::write(layout.introduction(), serde_json::to_vec(&introduction).unwrap()).unwrap();

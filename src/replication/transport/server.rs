@@ -19,9 +19,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::authorize::AuthorizedRequest;
 use super::wire::{
-    ANNOUNCE, APPEND, COMPARE, FORWARD, HOST, LEAD, LOG_POSITION, MemberBody, NODE_REPORTS,
-    OBJECTS, PACKS, PORT, PROPOSE, Propose, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, SNAPSHOT,
-    STATUS, SnapshotRequest, TRANSFER_LEADERSHIP, VOTE,
+    ANNOUNCE, APPEND, AUDIT_FILE, COMPARE, FORWARD, HOST, LEAD, LOG_POSITION, MemberBody,
+    NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE, Propose, READ, REMOVE_NODE, ROLLOUTS, ReadIndex,
+    SNAPSHOT, STATUS, SnapshotRequest, TRANSFER_LEADERSHIP, VOTE,
 };
 use super::wire::{FETCH_SECRET_KEYS, STORE_SECRET_KEY};
 use super::{body, transfer};
@@ -116,8 +116,15 @@ async fn respond(
         (Method::POST, READ) => json(&ReadIndex(None)),
         (Method::POST, super::CATCH_UP) => json(&local.catch_up().await.map_err(unavailable)?),
         (Method::POST, HOST) => {
-            let response = host::execute(log, authorized.json(request).await?).await;
+            let (operator, request) = authorized.json(request).await?;
+            let response = host::execute(log, operator, request).await;
             Ok(Response::new(body::bytes(response.map_err(unavailable)?)))
+        }
+        (Method::POST, AUDIT_FILE) => {
+            let (name, length): (String, u64) = authorized.json(request).await?;
+            let audit = local.machine.audit.clone();
+            let content = tokio::task::spawn_blocking(move || audit.read(&name, length)).await;
+            Ok(Response::new(body::bytes(content.map_err(unavailable)?)))
         }
         (Method::POST, STORE_SECRET_KEY) => {
             let key: String = authorized.json(request).await?;

@@ -1,13 +1,17 @@
 //! Receives snapshots from the leader, for a member that needs entries that the leader has purged.
 
+use std::sync::Arc;
+
 use ecconfigd_base::state_format::FORMAT;
 use ecconfigd_repository::Error;
 use ecconfigd_state::SubclusterState;
 use openraft::{Snapshot, Vote};
+use tokio::task;
 
 use super::wire::SnapshotRequest;
 use crate::member::Member;
 use crate::raft::MemberInfo;
+use crate::repair::retained;
 
 /// Fetches a snapshot's objects from the leader that sent it, and passes the snapshot to openraft. Returns this
 /// member's vote.
@@ -15,7 +19,7 @@ use crate::raft::MemberInfo;
 /// No reference moves here: only openraft knows whether the snapshot is newer than this member's state, and the
 /// leader may have been deposed during the fetch.
 pub(super) async fn receive_snapshot(
-    local: &Member,
+    local: &Arc<Member>,
     sent: SnapshotRequest,
 ) -> Result<Vote<u64>, String> {
     let SnapshotRequest { vote, meta, manifest } = sent;
@@ -43,10 +47,15 @@ pub(super) async fn receive_snapshot(
             text
         })?;
     }
+    // What no member can supply must not keep this one from catching up. It is retried and reported later.
+    let member = local.clone();
+    let state = manifest.state.clone();
+    let _ = task::spawn_blocking(move || retained::fetch_missing(&member, &state)).await;
     let snapshot = Snapshot { meta, snapshot: Box::new(manifest) };
     let installed = local.raft.install_full_snapshot(vote, snapshot).await;
     // The repositories may have been damaged before the snapshot arrived.
     local.repairer.request_check();
+    local.snapshot_installed.notify_one();
     installed.map(|response| response.vote).map_err(|error| error.to_string())
 }
 

@@ -16,13 +16,13 @@ use crate::raft::{LogId, MemberInfo};
 use crate::state_machine::state::SnapshotManifest;
 
 /// Log entries and heartbeats. The target's log ID is appended to this path and the next two.
-pub const APPEND: &str = "/v3/append";
+pub const APPEND: &str = "/v4/append";
 /// A request for a vote in an election.
-pub const VOTE: &str = "/v3/vote";
+pub const VOTE: &str = "/v4/vote";
 /// A snapshot for a member that is too far behind.
-pub const SNAPSHOT: &str = "/v3/snapshot";
+pub const SNAPSHOT: &str = "/v4/snapshot";
 /// A change for the leader, as [`Propose`].
-pub const PROPOSE: &str = "/v3/propose";
+pub const PROPOSE: &str = "/v4/propose";
 /// The index that must be applied for a linearizable read.
 pub const READ: &str = "/read";
 /// Makes the member apply every committed entry before it responds.
@@ -34,13 +34,13 @@ pub const LOG_POSITION: &str = "/promise";
 /// Compares a subcluster's repository with the log, and repairs it.
 pub const COMPARE: &str = "/compare";
 /// A change to a subcluster that is pinned to the responding member, as [`Propose`].
-pub const FORWARD: &str = "/v3/forward";
+pub const FORWARD: &str = "/v4/forward";
 /// Makes the leader transfer leadership to the named member.
 pub const TRANSFER_LEADERSHIP: &str = "/hand-over";
 /// Makes the member start an election, as part of a leadership transfer.
 pub const LEAD: &str = "/lead";
 /// An admitted server announces its log ID, in decimal. The response lists the members.
-pub const ANNOUNCE: &str = "/v3/announce";
+pub const ANNOUNCE: &str = "/v4/announce";
 /// A request from a subcommand on the same host.
 pub const HOST: &str = "/host";
 /// Removes the reports of the named node.
@@ -53,6 +53,8 @@ pub const ROLLOUTS: &str = "/rollouts";
 pub const STORE_SECRET_KEY: &str = "/store-secret-key";
 /// The private keys for a list of recipients, as far as the member has them.
 pub const FETCH_SECRET_KEYS: &str = "/secret-keys";
+/// The beginning of a file of the audit log, given as its name and a length in bytes.
+pub const AUDIT_FILE: &str = "/audit-file";
 /// A pack, to be stored (`PUT`) or fetched (`GET`): `/packs/NAME`.
 pub const PACKS: &str = "/packs/";
 /// The objects described by a [`MissingObjects`].

@@ -5,6 +5,7 @@
 
 pub(crate) mod accounts;
 mod action;
+pub(crate) mod audit;
 pub(crate) mod files;
 pub(crate) mod git;
 pub(crate) mod health;
@@ -69,6 +70,8 @@ pub(crate) enum Route {
     Node(String),
     /// `/nodes/NAME/key?subcluster=NAME&replaces=KEY`: a node's key.
     NodeKey(NodeKeyRequest),
+    /// `/audit`
+    Audit,
     /// `/node-keys`: the nodes that have keys.
     NodeKeys,
     /// `/metrics`: for Prometheus.
@@ -124,6 +127,7 @@ impl Route {
             "/accounts" => return Ok(Self::Accounts),
             "/members" => return Ok(Self::Members),
             crate::metrics::PATH => return Ok(Self::Metrics),
+            "/audit" => return Ok(Self::Audit),
             "/node-keys" => return Ok(Self::NodeKeys),
             "/openapi.json" => return Ok(Self::OpenApi),
             "/password" => return Ok(Self::Password),

@@ -51,7 +51,10 @@ pub(crate) async fn put(
     let content = app.pools.writes.run(caller.client, read).await??;
     let share = app.quotas.bodies.take_for(committer, content.len())?;
     let file = SavedFile { node, path, content };
-    let commit = app.saves.save(app, subcluster, committer, (file, share)).await?;
+    let commit = app
+        .saves
+        .save(app, subcluster, committer, caller.submission().authority, (file, share))
+        .await?;
     Ok(json::respond(StatusCode::OK, &SavedCommit { commit }))
 }
 

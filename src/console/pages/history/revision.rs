@@ -69,7 +69,7 @@ fn commit_facts(
 ) -> Result<FactList, Error> {
     let signature = browse::signature(&at.subcluster, info.commit)?;
     let signature = signatures::describe(&visit.app.settings().settings, &signature);
-    let forced = visit.app.log.state().audit.forced(at.name, &[info.commit]).remove(&info.commit);
+    let forced = visit.app.log.state().forced.reason(at.name, info.commit);
     let forced =
         forced.map(|reason| Phrase::badge(Tone::Warning, "Forced despite errors") + " " + reason);
     let origin = origin_of(&info.message).and_then(|origin| {

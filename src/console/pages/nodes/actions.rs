@@ -110,8 +110,6 @@ pub(crate) fn remove(visit: &Visit) -> Result<Response<Body>, Error> {
     if !is_node_name(&name) {
         return Err(Error::BadRequest("invalid node name".into()));
     }
-    // Another member may have registered the node a moment ago.
-    runtime.block_on(app.log.catch_up())?;
     if visit.parameters.get("key") != key_id(visit, &name) {
         return Err(outdated("the node's key has changed"));
     }

@@ -1,7 +1,8 @@
 //! What has happened during a rollout, and the time until what comes next.
 
-use ecconfigd_api::RolloutAction;
+use ecconfigd_api::{AuditAction, AuditQuery, MAX_AUDIT_PAGE, RolloutAction};
 use ecconfigd_base::time::{duration, unix_now, utc};
+use ecconfigd_control::AuditLog;
 use ecconfigd_control::rollouts::describe_action;
 use ecconfigd_policy::access::Action;
 
@@ -44,7 +45,14 @@ fn commands(visit: &Visit, shown: &ShownRollout, started: u64) -> Vec<(u64, Tone
     if !visit.visitor.caller.may(&visit.app, Action::ReadAudit) {
         return Vec::new();
     }
-    let period = started..=shown.record.as_ref().map_or(u64::MAX, |record| record.ended);
+    let query = AuditQuery {
+        since: Some(started.cast_signed()),
+        until: shown.record.as_ref().map(|record| record.ended.cast_signed()),
+        subcluster: Some(shown.status.subcluster.clone()),
+        action: Some(AuditAction::Rollout),
+        count: MAX_AUDIT_PAGE,
+        ..AuditQuery::default()
+    };
     let kinds = [
         (RolloutAction::Pause, Tone::Warning, "Paused"),
         (RolloutAction::Resume, Tone::Active, "Resumed"),
@@ -52,12 +60,11 @@ fn commands(visit: &Visit, shown: &ShownRollout, started: u64) -> Vec<(u64, Tone
     let kinds = kinds.map(|(action, tone, word)| {
         (describe_action(action, &shown.status.subcluster), tone, word)
     });
-    let records = visit.app.log.state().audit.records().into_iter().rev();
-    let events =
-        records.filter(|it| period.contains(&it.when.cast_unsigned())).filter_map(|record| {
-            let (_, tone, word) = kinds.iter().find(|(what, ..)| *what == record.what)?;
-            Some((record.when.cast_unsigned(), *tone, format!("{word} by {}", record.who)))
-        });
+    let records = AuditLog::of(&visit.app.log).query_applied(&query).records.into_iter().rev();
+    let events = records.filter_map(|record| {
+        let (_, tone, word) = kinds.iter().find(|(what, ..)| *what == record.what)?;
+        Some((record.when.cast_unsigned(), *tone, format!("{word} by {}", record.who)))
+    });
     let mut events = Vec::from_iter(events.take(MAX_COMMANDS));
     events.reverse();
     events

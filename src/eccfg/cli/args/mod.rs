@@ -458,6 +458,12 @@ pub enum EccfgCommand {
     #[command(after_help = examples(&["eccfg account list", "eccfg account add --role administrator postmaster"]))]
     #[command(subcommand, aliases = ["accounts", "user", "users"])]
     Account(AccountCommand),
+    /// Search the audit log.
+    ///
+    /// Lists who committed or changed anything, when, and from where, oldest first. It covers all subclusters, unless
+    /// you add --subcluster. Only administrators can read it.
+    #[command(after_help = examples(&["eccfg audit --since yesterday", "eccfg audit --account postmaster --action commit"]))]
+    Audit(crate::AuditOptions),
     /// Store keys and passwords encrypted.
     ///
     /// Only the servers can decrypt a secret. They send it to the registered nodes of its subcluster.

@@ -36,6 +36,18 @@ impl Route {
         }
     }
 
+    /// Whether the server decides what to change by reading its state, which must therefore be current. A push is not such a
+    /// request, because it names the old value of everything that it changes.
+    pub(crate) fn needs_current_state(&self, method: &Method) -> bool {
+        match self {
+            Self::Subcluster { .. }
+            | Self::Subclusters(
+                SubclustersRoute::Status(_) | SubclustersRoute::One(_, SubclusterResource::Secrets),
+            ) => false,
+            _ => !method.is_safe() && self.action(method).is_ok(),
+        }
+    }
+
     /// The action that every request with this method needs. A handler authorizes a second action if the body or the
     /// cluster's state calls for one.
     ///
@@ -46,6 +58,7 @@ impl Route {
         match self {
             Self::ToList => Ok(Action::ReadStatus),
             Self::List | Self::Nodes(_) | Self::NodeKeys => get(Action::ReadStatus),
+            Self::Audit => get(Action::ReadAudit),
             Self::OpenApi => get(Action::ReadStatus),
             Self::Metrics => get(Action::ReadMetrics),
             Self::Password => only("PUT", method, Action::ChangePassword),

@@ -66,6 +66,7 @@ const TABLE: &str = "
       - - - - - - x x x  POST    /join-tokens
       - - - - - - x x x  DELETE  /join-tokens/mta2
 
+      - - - - - - x x x  GET     /audit
       - - - - - - x x x  GET     /accounts
       - - - - - - - - x  POST    /accounts
       - - - - - - - - x  DELETE  /accounts/netops

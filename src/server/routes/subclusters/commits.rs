@@ -26,9 +26,6 @@ pub(super) async fn post(
 ) -> Result<Response<Body>, Error> {
     caller.authorize(app, Action::Push(&name)).await?;
     let upload = json::receive(app, caller, request, MAX_COMMIT_BODY).await?;
-    // The expected revision, or an earlier attempt at this change, may have been committed through another member.
-    app.log.catch_up().await?;
-    caller.check_revocation(app)?;
     let subcluster = app.subcluster(caller, name).await?;
     let work = move |Administrator { app, caller }: &Administrator| {
         let request: CommitRequest = json::parse(&upload, MAX_COMMIT_BODY)?;

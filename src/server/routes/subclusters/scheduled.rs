@@ -43,8 +43,6 @@ pub(super) async fn cancel(
     subcluster: String,
     name: String,
 ) -> Result<Response<Body>, Error> {
-    // The change may have been scheduled through another member a moment ago.
-    administrator.app.log.catch_up().await?;
     administrator.run(move |it| scheduled::cancel(it, (&subcluster, &name))).await?;
     Ok(json::respond(StatusCode::OK, &Done {}))
 }

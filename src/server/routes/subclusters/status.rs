@@ -136,7 +136,9 @@ pub(super) fn get<B>(app: &App, name: &str, request: &Request<B>) -> Result<Resp
     let pushers =
         commits.iter().filter_map(|&id| Some((id, app.log.state().pushers.get(name, id)?)));
     let pushed_by = (!commits.is_empty()).then(|| pushers.collect());
-    let forced = (!commits.is_empty()).then(|| app.log.state().audit.forced(name, &commits));
+    let reasons =
+        commits.iter().filter_map(|&id| Some((id, app.log.state().forced.reason(name, id)?)));
+    let forced = (!commits.is_empty()).then(|| reasons.collect());
     let status = SubclusterHead { pushed_by, forced, ..load(app, name)? };
     Ok(json::respond(StatusCode::OK, &status))
 }

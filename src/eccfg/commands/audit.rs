@@ -1,0 +1,96 @@
+//! `eccfg audit`. `ecconfigd audit` has the same options and output.
+
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use ecconfigd_api::{AuditAction, AuditPage, AuditQuery, MAX_AUDIT_PAGE};
+use ecconfigd_base::print::printable;
+use ecconfigd_base::{json, print};
+
+use crate::Error;
+use crate::history::parse_date;
+use crate::login::LoginAs;
+use crate::session::Session;
+
+/// How many records are shown without `--count` and `--since`.
+const DEFAULT_COUNT: usize = 100;
+
+/// The filters, except for `--subcluster`, which is a global option of eccfg.
+#[derive(Args, Clone, Debug, PartialEq, Eq)]
+pub struct AuditOptions {
+    /// Show only records from this time on, such as 2026-12-01, '2026-12-01 03:00 UTC' or '2 hours ago'.
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    since: Option<i64>,
+    /// Show only records up to this time.
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    until: Option<i64>,
+    /// Show only what this account and its tokens did, or this Unix user on a server.
+    #[arg(long, value_name = "NAME")]
+    account: Option<String>,
+    /// Show only this kind of action.
+    #[arg(long, value_parser = PossibleValuesParser::new(AuditAction::names()).try_map(|name| name.parse::<AuditAction>()))]
+    action: Option<AuditAction>,
+    /// Show only the last N records [default: 100, or all with --since].
+    #[arg(long, value_name = "N")]
+    count: Option<usize>,
+}
+
+fn parse_time(text: &str) -> Result<i64, &'static str> {
+    parse_date(text).map_err(|_| "expected a time such as 2026-12-31, yesterday or '2 weeks ago'")
+}
+
+impl AuditOptions {
+    /// Prints the matching records, oldest first. `fetch` requests one page from a server.
+    ///
+    /// # Errors
+    /// The first error of `fetch`.
+    pub fn show<E>(
+        &self,
+        subcluster: Option<String>,
+        mut fetch: impl FnMut(AuditQuery) -> Result<AuditPage, E>,
+    ) -> Result<(), E> {
+        let wanted =
+            self.count.unwrap_or(if self.since.is_some() { usize::MAX } else { DEFAULT_COUNT });
+        let mut all = AuditPage::default();
+        while all.records.len() < wanted {
+            let count = (wanted - all.records.len()).min(MAX_AUDIT_PAGE);
+            let page = fetch(AuditQuery {
+                since: self.since,
+                until: self.until,
+                account: self.account.clone(),
+                subcluster: subcluster.clone(),
+                action: self.action,
+                before: all.records.last().map(|oldest| oldest.serial),
+                count,
+            })?;
+            let is_last = page.records.len() < count;
+            all.records.extend(page.records.into_iter().rev());
+            all.warnings.extend(page.warnings);
+            if is_last {
+                break;
+            }
+        }
+        all.records.reverse();
+        if json::is_requested() {
+            json::print(&all.records);
+        } else if all.records.is_empty() {
+            print::stderr_line("No records match.");
+        } else {
+            all.records.iter().for_each(print::line);
+        }
+        if self.count.is_none() && all.records.len() == wanted {
+            print::stderr_line(format_args!(
+                "These are the last {wanted} records. For more, add `--since TIME` or `--count N`."
+            ));
+        }
+        all.warnings.dedup();
+        for warning in &all.warnings {
+            print::warning(printable(warning.as_bytes()));
+        }
+        Ok(())
+    }
+}
+
+pub fn run(session: &Session, options: &AuditOptions) -> Result<(), Error> {
+    let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
+    Ok(options.show(session.options.subcluster.clone(), |query| remote.get(&query.url()))?)
+}

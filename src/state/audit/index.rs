@@ -1,0 +1,145 @@
+//! The length and checksum of each file of the audit log.
+//!
+//! Every member writes the same bytes at the same offsets. So replaying an entry changes nothing, a backup takes a prefix
+//! of each file, and a file that was lost or edited is recognized and can be fetched from any member.
+
+use data_encoding::HEXLOWER;
+use ecconfigd_api::AuditRecord;
+use ecconfigd_base::time::format_utc;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::{Request, StateTable};
+
+/// A new file begins each day, and when the last one has this many bytes.
+const FULL_LENGTH: u64 = 1 << 20;
+
+/// The files by name: `SERIAL-DATE.jsonl`, with the serial number and the UTC date of the first record.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditIndex(pub(crate) StateTable<AuditFile>);
+
+/// The summary of a file, which has one record on each line.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditFile {
+    /// The length in bytes. Anything beyond it belongs to later entries.
+    pub length: u64,
+    /// The hex SHA-256 of the previous checksum followed by the last line.
+    checksum: String,
+    /// The serial number of the first record.
+    pub first_serial: u64,
+    last_serial: u64,
+    /// The earliest time of a record, in Unix seconds.
+    pub earliest: i64,
+    /// The latest time of a record, in Unix seconds.
+    pub latest: i64,
+}
+
+/// The lines that an entry adds to a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuditAppend {
+    /// The name of the file.
+    pub file: String,
+    /// Where the lines begin, in bytes.
+    pub offset: u64,
+    /// The lines, each with its line feed.
+    pub text: String,
+}
+
+impl AuditFile {
+    /// Summarizes the complete lines of a file whose index is lost.
+    pub fn of(content: &[u8]) -> Self {
+        let mut file = Self::default();
+        for line in lines(content) {
+            file.add_line(line);
+            if let Ok(record) = serde_json::from_slice(line) {
+                file.add_record(&record);
+            }
+        }
+        file
+    }
+
+    /// Whether this is exactly the content that the summary describes.
+    pub fn matches(&self, content: &[u8]) -> bool {
+        let mut found = Self::default();
+        lines(content).for_each(|line| found.add_line(line));
+        content.len() as u64 == self.length && found.checksum == self.checksum
+    }
+
+    fn add_line(&mut self, line: &[u8]) {
+        let digest = Sha256::new().chain_update(&self.checksum).chain_update(line).finalize();
+        self.checksum = HEXLOWER.encode(&digest);
+        self.length += line.len() as u64;
+    }
+
+    fn add_record(&mut self, record: &AuditRecord) {
+        if self.first_serial == 0 {
+            self.first_serial = record.serial;
+            self.earliest = record.when;
+        }
+        self.last_serial = record.serial;
+        self.earliest = self.earliest.min(record.when);
+        self.latest = self.latest.max(record.when);
+    }
+}
+
+fn lines(content: &[u8]) -> impl Iterator<Item = &[u8]> {
+    content.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"))
+}
+
+impl AuditIndex {
+    /// Whether a file of the audit log could have this name. Such a name is safe to use in a path.
+    pub fn is_file_name(name: &str) -> bool {
+        let is_allowed = |byte: u8| byte.is_ascii_digit() || byte == b'-';
+        name.strip_suffix(".jsonl")
+            .is_some_and(|stem| !stem.is_empty() && stem.bytes().all(is_allowed))
+    }
+
+    /// The names and summaries of the files, oldest first.
+    pub fn files(&self) -> impl DoubleEndedIterator<Item = (&String, &AuditFile)> {
+        self.0.iter()
+    }
+
+    /// Adds a record for each event of a request that has taken effect at this Unix time.
+    pub(crate) fn append(&mut self, request: &Request, time: i64) -> AuditAppend {
+        let last = self.files().next_back();
+        let next_serial = last.map_or(0, |(_, file)| file.last_serial) + 1;
+        let suffix = format_utc("-%F.jsonl", time);
+        let (name, mut file) = match last {
+            Some((name, file)) if name.ends_with(&suffix) && file.length < FULL_LENGTH => {
+                (name.clone(), file.clone())
+            }
+            _ => (format!("{next_serial:012}{suffix}"), AuditFile::default()),
+        };
+        let mut append =
+            AuditAppend { file: name.clone(), offset: file.length, text: String::new() };
+        let authority = &request.authority;
+        for (serial, event) in (next_serial..).zip(&request.events) {
+            let record = AuditRecord {
+                serial,
+                when: time,
+                who: authority.who.clone(),
+                account: authority.credential.account().map(str::to_owned),
+                credential: authority.credential.to_string(),
+                from: authority.from.clone(),
+                action: event.action,
+                subcluster: event.subcluster.clone(),
+                what: event.what.clone(),
+            };
+            let line = serde_json::to_string(&record)
+                .expect("a record has only strings and numbers")
+                + "\n";
+            file.add_line(line.as_bytes());
+            file.add_record(&record);
+            append.text.push_str(&line);
+        }
+        self.0.insert(name, file);
+        append
+    }
+}
+
+/// Seeds a new log from the files. One without any record is left out.
+impl FromIterator<(String, AuditFile)> for AuditIndex {
+    fn from_iter<I: IntoIterator<Item = (String, AuditFile)>>(files: I) -> Self {
+        Self(files.into_iter().filter(|(_, file)| file.first_serial > 0).collect())
+    }
+}
