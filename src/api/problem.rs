@@ -78,6 +78,7 @@ error_codes! {
     UnsupportedMediaType 415 "The request has the wrong content type",
     RangeNotSatisfiable 416 "The range is outside the file",
     TooManyLogins 429 "Too many failed logins from this address",
+    TooManyRequests 429 "Too many audited requests by this account or token",
     Internal 500 "The server failed",
     UnknownMethod 501 "The method is unknown",
     Busy 503 "The server is busy",

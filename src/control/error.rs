@@ -299,6 +299,7 @@ fn rejection_code(rejection: &Rejection) -> ErrorCode {
     match rejection {
         Rejection::CredentialEnded => ErrorCode::Unauthenticated,
         Rejection::StaleRules | Rejection::SupportingCredentialEnded => ErrorCode::Stale,
+        Rejection::TooFrequent { .. } => ErrorCode::TooManyRequests,
         Rejection::Pinned { .. } => ErrorCode::Unavailable,
         Rejection::ApiToken(ApiTokenRejection::NameInUse(_)) => ErrorCode::AlreadyExists,
         Rejection::StaleSecretKeys(_) => ErrorCode::SecretKeyChanged,

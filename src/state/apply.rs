@@ -6,6 +6,7 @@ use ecconfigd_accounts::AccountChange;
 use ecconfigd_git::refs::{BOOT, check_ref_names};
 use ecconfigd_momentum::{GLOBAL, is_same_node};
 
+use crate::audit::rate;
 use crate::{
     AuditAppend, Command, Notification, Operation, Outcome, Overrides, RefTransaction, Refs,
     Rejection, Request, State, SubclusterChange,
@@ -75,6 +76,7 @@ fn authorize_and_change(
     let mut effects = change(state, index, &request.command)?;
     let has_effect = state.count_writes() != writes || request.command == Command::RecordAudit;
     if has_effect && !request.events.is_empty() {
+        rate::charge(state, request, time)?;
         effects.push(Effect::AppendAudit(state.audit.append(request, time)));
     }
     Ok(effects)

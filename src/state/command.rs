@@ -113,6 +113,16 @@ pub enum Rejection {
     /// The request was authorized under earlier rules.
     #[error("global/ecconfigd.conf was changed concurrently\nnote: nothing was changed; try again")]
     StaleRules,
+    /// The sender has caused too many audit records.
+    #[error(
+        "too many audited requests by {who}\nnote: nothing was changed; try again in {seconds} s"
+    )]
+    TooFrequent {
+        /// The account or token.
+        who: String,
+        /// When the next request will be accepted, at the latest.
+        seconds: i64,
+    },
     /// The subcluster does not exist.
     #[error("subcluster \"{0}\" does not exist")]
     NoSubcluster(String),

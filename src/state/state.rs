@@ -8,6 +8,7 @@ use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 use crate::api_tokens::ApiTokens;
+use crate::audit::rate::AuditRates;
 use crate::secret_keys::SecretKeyTable;
 use crate::table::StoredTable;
 use crate::traffic::TrafficTable;
@@ -39,6 +40,7 @@ pub struct State {
     pub outcomes: Outcomes,
     /// The files of the audit log.
     pub audit: AuditIndex,
+    pub(crate) audit_rates: AuditRates,
     /// The pushers of revisions authored by someone else.
     pub pushers: Pushers,
     /// The revisions that were forced despite validation errors.
@@ -87,7 +89,7 @@ impl State {
     pub const SECRET_KEYS: &str = "secret_keys";
 
     /// All tables, with their names on disk.
-    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 19] {
+    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 20] {
         [
             ("subclusters", &mut self.subclusters),
             ("refs", &mut self.refs),
@@ -95,6 +97,7 @@ impl State {
             (Self::ACCOUNTS, &mut self.accounts),
             (Self::ADMISSIONS, &mut self.admissions.0),
             ("audit", &mut self.audit.0),
+            ("audit_rates", &mut self.audit_rates.0),
             ("pushers", &mut self.pushers.0),
             ("forced", &mut self.forced.0),
             ("generations", &mut self.generations),

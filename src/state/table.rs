@@ -89,6 +89,12 @@ impl<V> StateTable<V> {
         rows.next().map(|(key, _)| key.as_str())
     }
 
+    /// Removes the rows that `keep` rejects. Visits the whole table.
+    pub(crate) fn retain(&mut self, keep: impl Fn(&V) -> bool) {
+        let rows = self.rows.clone();
+        rows.iter().filter(|(_, value)| !keep(value)).for_each(|(key, _)| self.remove(key));
+    }
+
     pub(crate) fn remove(&mut self, key: &str) {
         if self.rows.remove_mut(key) {
             self.changed.insert(key.to_owned());

@@ -2,6 +2,7 @@
 
 mod events;
 mod index;
+pub(crate) mod rate;
 
 pub use events::{AuditEvent, describe};
 pub use index::{AuditAppend, AuditFile, AuditIndex};

@@ -1,0 +1,102 @@
+//! Limits how fast one sender can grow the audit log. Records are never evicted, so this is what protects the disk.
+
+use ecconfigd_accounts::Role;
+use serde::{Deserialize, Serialize};
+
+use crate::{ApiTokenChange, Command, NodeKeyChange, Rejection, Request, State, StateTable};
+
+/// A token bucket.
+struct Rate {
+    burst: i64,
+    /// The seconds between requests once the burst is used up.
+    interval: i64,
+}
+
+/// Enough to register a whole fleet at once.
+const OF_ADMINISTRATORS: Rate = Rate { burst: 10_000, interval: 1 };
+const OF_OTHERS: Rate = Rate { burst: 200, interval: 60 };
+
+/// The buckets of recent senders, by [`crate::Authority::who`]. A token does not share its account's, so it cannot lock
+/// its owner out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AuditRates(pub(crate) StateTable<Bucket>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Bucket {
+    /// The Unix time of the last request.
+    updated: i64,
+    /// The seconds after that until the bucket is full again.
+    debt: i64,
+}
+
+impl Bucket {
+    /// A clock that is set back must not lock anybody out.
+    fn debt_at(&self, now: i64) -> i64 {
+        (self.debt - (now - self.updated).abs()).max(0)
+    }
+}
+
+/// Counts a request at this Unix time.
+pub(crate) fn charge(state: &mut State, request: &Request, now: i64) -> Result<(), Rejection> {
+    let Some(rate) = rate_of(state, request) else { return Ok(()) };
+    let who = &request.authority.who;
+    let buckets = &mut state.audit_rates.0;
+    buckets.retain(|bucket| bucket.debt_at(now) > 0);
+    let debt = buckets.get(who).map_or(0, |bucket| bucket.debt_at(now)) + rate.interval;
+    if debt > rate.burst * rate.interval {
+        return Err(Rejection::TooFrequent { who: who.clone(), seconds: rate.interval });
+    }
+    buckets.insert(who.clone(), Bucket { updated: now, debt });
+    Ok(())
+}
+
+/// `None` for whatever may be needed in an emergency: commits, rollout commands, revocations, and root's commands.
+fn rate_of(state: &State, request: &Request) -> Option<Rate> {
+    let account = request.authority.credential.account()?;
+    let is_limited = match &request.command {
+        Command::ChangeAccount(change) => change.name == account && change.sets_password(),
+        Command::ChangeApiTokens(ApiTokenChange::Create { .. })
+        | Command::ChangeNodeKeys(
+            NodeKeyChange::Register { .. } | NodeKeyChange::AddToken { .. },
+        )
+        | Command::RecordAudit => true,
+        _ => false,
+    };
+    let is_administrator = state.accounts.get(account)?.role == Role::Administrator;
+    is_limited.then_some(if is_administrator { OF_ADMINISTRATORS } else { OF_OTHERS })
+}
+
+#[cfg(test)]
+mod tests {
+    use ecconfigd_accounts::StoredAccount;
+
+    use super::*;
+    use crate::{Authority, Credential, RequestId};
+
+    fn request(account: &str, command: Command) -> Request {
+        let credential = Credential::Password { account: account.into(), generation: 0 };
+        let authority = Authority::new(account, "192.0.2.1", credential);
+        Request { id: RequestId::default(), authority, events: Vec::new(), command }
+    }
+
+    #[test]
+    fn flood_delays_only_its_sender_and_never_a_revocation() {
+        let mut state = State::default();
+        for name in ["guest", "auditor"] {
+            state
+                .accounts
+                .insert(name.into(), StoredAccount { role: Role::Reader, hash: String::new() });
+        }
+        let flood = request("guest", Command::RecordAudit);
+        for _ in 0..OF_OTHERS.burst {
+            charge(&mut state, &flood, 0).unwrap();
+        }
+        charge(&mut state, &flood, 59).unwrap_err();
+        charge(&mut state, &request("auditor", Command::RecordAudit), 59).unwrap();
+        let revocation =
+            Command::ChangeApiTokens(ApiTokenChange::Revoke { id: "a".into(), when: 0 });
+        charge(&mut state, &request("guest", revocation), 59).unwrap();
+        charge(&mut state, &flood, 60).unwrap();
+        charge(&mut state, &flood, 60).unwrap_err();
+    }
+}
