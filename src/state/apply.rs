@@ -91,7 +91,7 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
                 return Err(Rejection::RepeatedSubcluster(second.subcluster.clone()));
             }
             for change in changes {
-                change_subcluster(state, index, change, member)?;
+                change_subcluster(state, change, member)?;
             }
             if *changes_rules {
                 state.begin_rules_generation();
@@ -149,7 +149,6 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
 
 fn change_subcluster(
     state: &mut State,
-    index: u64,
     change: &SubclusterChange,
     member: &str,
 ) -> Result<(), Rejection> {
@@ -188,10 +187,10 @@ fn change_subcluster(
     state.subclusters.insert(name.clone(), ());
     transaction.updates.iter().for_each(|update| state.set_ref(name, &update.name, update.new));
     if let Some(origin) = &transaction.origin {
-        state.pushers.record(index, name, &change.author, origin);
+        state.pushers.record(name, &change.author, origin);
     }
     if let Some((reason, boot)) = transaction.forced.as_ref().zip(transaction.boot()) {
-        state.forced.record_forced(index, name, &change.author, boot.new, reason);
+        state.forced.record_forced(name, &change.author, boot.new, reason);
     }
     Ok(())
 }

@@ -1,12 +1,14 @@
 //! The accounts that pushed revisions authored by someone else, or that forced invalid ones.
 
+use std::collections::BTreeMap;
+
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::Author;
 use serde::{Deserialize, Serialize};
 
 use crate::{Origin, StateTable};
 
-/// Maximum number of revisions whose pusher is recorded. The oldest are evicted first.
+/// Maximum number of revisions of one subcluster whose pusher is recorded. The audit log has all of them.
 pub const MAX_PUSHERS: usize = 5_000;
 /// Memory used per record, in bytes: two short strings and the tree nodes.
 pub const PUSHER_BYTES: usize = 400;
@@ -21,8 +23,8 @@ pub struct Pushers(pub(crate) StateTable<Pushed>);
 pub(crate) struct Pushed {
     /// The name of the account.
     who: String,
-    /// The index of the log entry that added the revision.
-    entry: u64,
+    /// The time of the push in Unix seconds.
+    when: i64,
     /// The justification for a forced revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
@@ -41,23 +43,24 @@ impl Pushers {
 
     pub(crate) fn record_forced(
         &mut self,
-        entry: u64,
         subcluster: &str,
         author: &Author,
         commit: Id,
         reason: &str,
     ) {
-        let pushed = Pushed { who: author.who.clone(), entry, reason: Some(reason.to_owned()) };
+        let pushed =
+            Pushed { who: author.who.clone(), when: author.when, reason: Some(reason.to_owned()) };
         self.0.insert(format!("{subcluster}/{commit}"), pushed);
-        self.evict_oldest();
+        self.evict_oldest(subcluster);
     }
 
-    /// Records the pusher of the revisions that the log entry with this index added.
-    pub(crate) fn record(&mut self, entry: u64, subcluster: &str, author: &Author, from: &Origin) {
+    /// Records the pusher of new revisions.
+    pub(crate) fn record(&mut self, subcluster: &str, author: &Author, from: &Origin) {
         match from {
             Origin::Pushed(commits) => {
                 for commit in commits {
-                    let pushed = Pushed { who: author.who.clone(), entry, reason: None };
+                    let pushed =
+                        Pushed { who: author.who.clone(), when: author.when, reason: None };
                     self.0.insert(format!("{subcluster}/{commit}"), pushed);
                 }
             }
@@ -67,7 +70,7 @@ impl Pushers {
                 }
             }
         }
-        self.evict_oldest();
+        self.evict_oldest(subcluster);
     }
 
     fn of(&self, subcluster: &str) -> Vec<(String, Pushed)> {
@@ -76,15 +79,21 @@ impl Pushers {
         rows.map(|(commit, pushed)| (commit.to_owned(), pushed.clone())).collect()
     }
 
-    fn evict_oldest(&mut self) {
-        if self.0.len() <= MAX_PUSHERS {
-            return;
+    /// Evicts from the pusher with the most records, so that a flood displaces only itself.
+    fn evict_oldest(&mut self, subcluster: &str) {
+        let prefix = format!("{subcluster}/");
+        while self.0.len() > MAX_PUSHERS && self.0.with_prefix(&prefix).count() > MAX_PUSHERS {
+            let mut by_pusher: BTreeMap<&str, Vec<(i64, String)>> = BTreeMap::new();
+            for (commit, pushed) in self.0.with_prefix(&prefix) {
+                by_pusher
+                    .entry(&pushed.who)
+                    .or_default()
+                    .push((pushed.when, format!("{prefix}{commit}")));
+            }
+            let mut rows = by_pusher.into_values().max_by_key(Vec::len).unwrap_or_default();
+            rows.sort_unstable();
+            rows.iter().take(EVICTION_BATCH).for_each(|(_, key)| self.0.remove(key));
         }
-        let rows = self.0.iter().map(|(key, pushed)| (pushed.entry, key.clone()));
-        let mut rows: Vec<(u64, String)> = rows.collect();
-        rows.sort_unstable();
-        let surplus = rows.len() - MAX_PUSHERS + EVICTION_BATCH;
-        rows.iter().take(surplus).for_each(|(_, key)| self.0.remove(key));
     }
 }
 
@@ -92,11 +101,9 @@ impl Pushers {
 impl FromIterator<(String, Id, String)> for Pushers {
     fn from_iter<I: IntoIterator<Item = (String, Id, String)>>(found: I) -> Self {
         let row = |(subcluster, commit, who)| {
-            (format!("{subcluster}/{commit}"), Pushed { who, entry: 0, reason: None })
+            (format!("{subcluster}/{commit}"), Pushed { who, when: 0, reason: None })
         };
-        let mut pushers = Self(found.into_iter().map(row).collect());
-        pushers.evict_oldest();
-        pushers
+        Self(found.into_iter().map(row).collect())
     }
 }
 
@@ -112,7 +119,7 @@ mod tests {
 
     fn record(pushers: &mut Pushers, entry: u64, subcluster: &str, from: &Origin) {
         let author = Author { who: format!("admin{entry}"), from: "localhost".into(), when: 0 };
-        pushers.record(entry, subcluster, &author, from);
+        pushers.record(subcluster, &author, from);
     }
 
     #[test]
@@ -127,16 +134,13 @@ mod tests {
     }
 
     #[test]
-    fn oldest_records_are_evicted_regardless_of_commit_id() {
+    fn flood_evicts_only_its_own_records() {
         let mut pushers = Pushers::default();
-        for entry in 1..=MAX_PUSHERS + 1 {
-            // The newest entries have the smallest IDs.
-            let commit = id(MAX_PUSHERS * 2 - entry);
-            record(&mut pushers, entry as u64, "default", &Origin::Pushed(vec![commit]));
-            assert!(pushers.0.len() <= MAX_PUSHERS);
-        }
-        let is_known = |entry: usize| pushers.get("default", id(MAX_PUSHERS * 2 - entry)).is_some();
-        assert!(is_known(MAX_PUSHERS + 1) && is_known(EVICTION_BATCH + 2));
-        assert!(!is_known(1) && !is_known(EVICTION_BATCH + 1));
+        record(&mut pushers, 1, "default", &Origin::Pushed(vec![id(0)]));
+        record(&mut pushers, 1, "west", &Origin::Pushed(vec![id(0)]));
+        record(&mut pushers, 2, "west", &Origin::Pushed((1..2 * MAX_PUSHERS).map(id).collect()));
+        assert!(pushers.of("west").len() <= MAX_PUSHERS);
+        assert!(pushers.get("default", id(0)).is_some());
+        assert!(pushers.get("west", id(0)).is_some());
     }
 }
