@@ -52,8 +52,8 @@ pub use event::Event;
 pub use failure::{FailureStage, NodeFailure, SubclusterRevision};
 pub use inspection::{FileList, Inspection, InspectionResult, ListedFile, UnusedPath};
 pub use members::{
-    AdmitRequest, Admitted, Impairment, MemberList, MemberRole, MemberStatus, PasswordRequest,
-    SelfReportedStatus,
+    AdmitRequest, Admitted, Impairment, MAX_CLOCK_SKEW, MemberList, MemberRole, MemberStatus,
+    PasswordRequest, SelfReportedStatus,
 };
 pub use nodes::{NodeRemoval, NodeRevocation, NodeState, NodeStatus, RegisteredKey};
 pub use probe::ProbeRules;

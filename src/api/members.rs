@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use ecconfigd_base::time::duration;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
@@ -21,6 +22,11 @@ pub struct MemberList {
     /// Servers that have been admitted but have not joined.
     pub admitted: Vec<Admitted>,
 }
+
+/// Clocks that differ by more than this many seconds are reported, and do not confirm each other.
+pub const MAX_CLOCK_SKEW: u64 = 30;
+/// The status of a member whose only problem is its clock.
+const CLOCK_SKEW: &str = "clock-skew";
 
 /// The status of one member, as seen from another.
 #[derive(Debug, Serialize, Deserialize)]
@@ -43,6 +49,9 @@ pub struct MemberStatus {
     /// The member's lag in log entries; `None` if it is unreachable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behind: Option<u64>,
+    /// How many seconds the member's clock is ahead of the cluster's time; `None` if it is unreachable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clock_skew: Option<i64>,
 }
 
 /// A member's raft role.
@@ -72,6 +81,8 @@ pub struct SelfReportedStatus {
     pub log: u64,
     /// The index of the last applied entry.
     pub applied: u64,
+    /// The member's clock, in Unix seconds.
+    pub time: i64,
     /// Whether the member votes but serves no clients.
     pub witness: bool,
     /// Whether the member serves clients but never votes.
@@ -90,9 +101,21 @@ impl MemberStatus {
     /// Describes the member's problem; `None` if it is reachable and healthy.
     pub fn problem(&self) -> Option<String> {
         match &self.own {
-            Some(own) => own.impairment.map(|impairment| impairment.to_string()),
+            Some(own) => {
+                let impairment = own.impairment.map(|impairment| impairment.to_string());
+                impairment.or_else(|| Some(format!("{CLOCK_SKEW}: {}", self.clock_problem()?)))
+            }
             None => Some("unreachable".to_owned()),
         }
+    }
+
+    fn clock_problem(&self) -> Option<String> {
+        let skew = self.clock_skew.filter(|skew| skew.unsigned_abs() > MAX_CLOCK_SKEW)?;
+        let direction = if skew > 0 { "ahead of" } else { "behind" };
+        Some(format!(
+            "its clock is {} {direction} the cluster's; run `timedatectl` there",
+            duration(skew.unsigned_abs())
+        ))
     }
 
     fn row(&self) -> TableRow {
@@ -102,7 +125,9 @@ impl MemberStatus {
             (role, _) => role.into(),
         };
         let own = self.own.as_ref();
-        let status = own.map_or("unreachable", |own| own.impairment.map_or("ok", Impairment::word));
+        let unimpaired = self.clock_problem().map_or("ok", |_| CLOCK_SKEW);
+        let status =
+            own.map_or("unreachable", |own| own.impairment.map_or(unimpaired, Impairment::word));
         let number =
             |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
         let (log, behind) = (number(own.map(|own| own.log)), number(self.behind));
@@ -116,7 +141,7 @@ impl MemberStatus {
         };
         let listed = self.listed.as_ref();
         let listed = listed.map(|listed| format!("no response at its listed address {listed}"));
-        let details = [problem, listed].into_iter().flatten();
+        let details = [problem, self.clock_problem(), listed].into_iter().flatten();
         details.map(|detail| format!("{}: {detail}", self.name))
     }
 }
@@ -292,6 +317,7 @@ mod tests {
 
     fn member(name: &str, role: MemberRole, version: Option<&str>) -> MemberStatus {
         let own = version.map(|version| SelfReportedStatus {
+            time: 0,
             version: version.into(),
             log: 41,
             applied: 41,
@@ -301,6 +327,7 @@ mod tests {
         });
         let (address, behind) = (format!("{name}:2027"), version.map(|_| 0));
         MemberStatus {
+            clock_skew: None,
             name: name.into(),
             address,
             key: String::new(),

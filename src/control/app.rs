@@ -40,7 +40,7 @@ use crate::node_reports::NodeReports;
 use crate::push::CommitQueues;
 use crate::rollouts::PlannerLink;
 use crate::saved_files::SaveQueue;
-use crate::{notifications, rollouts, scheduled};
+use crate::{expiry, notifications, rollouts, scheduled};
 
 /// The state of the running server, shared by the API and the console. Each component owns its own state.
 pub struct App {
@@ -218,6 +218,7 @@ impl App {
         tokio::spawn(supervisor::task("rollout reports", rollouts::send_reports(self.clone())));
         tokio::spawn(supervisor::task("rollout series", rollouts::store_series(self.clone())));
         tokio::spawn(supervisor::task("scheduled changes", scheduled::run(self.clone())));
+        tokio::spawn(supervisor::task("expiry", expiry::run(self.clone())));
         tokio::spawn(supervisor::task("notifications", notifications::run(self.clone())));
         tokio::spawn(supervisor::task("leader alert", notifications::watch_leader(self.clone())));
     }
@@ -290,6 +291,11 @@ impl App {
                 Err(RecvError::Closed) => return,
             }
         }
+    }
+
+    /// The cluster's time in Unix seconds. This host's clock may be wrong.
+    pub fn now(&self) -> i64 {
+        self.log.time().now
     }
 
     /// The most recently loaded settings. Does not block.

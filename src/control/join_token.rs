@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use ecconfigd_api::{CreatedJoinToken, JoinTokenRequest, JoinTokenStatus, MAX_JOIN_TOKEN_DAYS};
-use ecconfigd_base::time::unix_now;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository as repository;
@@ -73,10 +72,11 @@ pub fn prepare(
     request: &JoinTokenRequest,
     by: String,
     creator: Option<&AuthenticatedToken>,
+    when: i64,
 ) -> Result<(CreatedJoinToken, NodeKeyChange), Error> {
     let (node, subcluster) = (node_name(&request.node)?, subcluster_of(keys, request));
     let lifetime = request.expires_in.unwrap_or(DEFAULT_LIFETIME);
-    let (mut token, when) = (generate()?, unix_now());
+    let mut token = generate()?;
     let mut until = when + tokens::lifetime(lifetime, MAX_JOIN_TOKEN_DAYS)?;
     if let Some(creator) = creator {
         token = format!("{token}{CREATOR_SEPARATOR}{}", creator.id());
@@ -88,19 +88,14 @@ pub fn prepare(
         by: by.clone(),
         expires: until,
     };
-    let change = NodeKeyChange::AddToken {
-        hash: token_id(&hash(&token), subcluster),
-        node,
-        by,
-        when,
-        until,
-    };
+    let change =
+        NodeKeyChange::AddToken { hash: token_id(&hash(&token), subcluster), node, by, until };
     Ok((CreatedJoinToken { token, status }, change))
 }
 
 /// The tokens that can still be used, by node and expiry.
-pub fn unused(keys: &NodeKeys) -> Vec<JoinTokenStatus> {
-    let mut tokens = Vec::from_iter(keys.unused_tokens(unix_now()));
+pub fn unused(keys: &NodeKeys, now: i64) -> Vec<JoinTokenStatus> {
+    let mut tokens = Vec::from_iter(keys.unused_tokens(now));
     tokens.sort_by_key(|token| (token.node, token.until));
     Vec::from_iter(tokens.into_iter().map(|token| JoinTokenStatus {
         node: token.node.to_owned(),
@@ -114,9 +109,14 @@ pub fn unused(keys: &NodeKeys) -> Vec<JoinTokenStatus> {
 ///
 /// # Errors
 /// `not-found` if the node has no unused token, which may mean that someone has used it.
-pub fn revocation(keys: &NodeKeys, name: &str, list_command: &str) -> Result<NodeKeyChange, Error> {
+pub fn revocation(
+    keys: &NodeKeys,
+    name: &str,
+    list_command: &str,
+    now: i64,
+) -> Result<NodeKeyChange, Error> {
     let node = node_name(name)?;
-    if keys.unused_tokens(unix_now()).any(|token| token.node == node) {
+    if keys.unused_tokens(now).any(|token| token.node == node) {
         return Ok(NodeKeyChange::RevokeTokens { node });
     }
     let hint = match keys.is_registered(&node) {
@@ -148,7 +148,8 @@ pub async fn create(
     if !is_unrestricted {
         node_keys::authorize_eviction(app, caller, &node).await?;
     }
-    let (created, change) = prepare(&keys, request, caller.label(), caller.token.as_ref())?;
+    let (created, change) =
+        prepare(&keys, request, caller.label(), caller.token.as_ref(), app.now())?;
     caller.submit(app, Command::ChangeNodeKeys(change)).await?;
     // A later registration ends the token. After one in between, nobody must learn the secret.
     if !is_unrestricted {
@@ -160,7 +161,7 @@ pub async fn create(
 /// The unused tokens of the subclusters that the caller may see. Without a quorum, the list may be out of date.
 pub async fn list(app: &App, caller: &Caller) -> Vec<JoinTokenStatus> {
     let _ = app.log.catch_up().await;
-    let mut tokens = unused(&app.log.state().node_keys);
+    let mut tokens = unused(&app.log.state().node_keys, app.now());
     tokens.retain(|token| caller.sees(&token.subcluster));
     tokens
 }
@@ -172,8 +173,10 @@ pub async fn list(app: &App, caller: &Caller) -> Vec<JoinTokenStatus> {
 /// change cannot be committed.
 pub async fn revoke(app: &Arc<App>, caller: &Caller, name: &str) -> Result<(), Error> {
     let keys = app.log.state().node_keys.clone();
-    let change = revocation(&keys, name, "eccfg token list --nodes")?;
-    for token in unused(&keys).iter().filter(|token| token.node.eq_ignore_ascii_case(name)) {
+    let change = revocation(&keys, name, "eccfg token list --nodes", app.now())?;
+    for token in
+        unused(&keys, app.now()).iter().filter(|token| token.node.eq_ignore_ascii_case(name))
+    {
         caller.authorize(app, Action::EvictNode(&token.subcluster)).await?;
     }
     caller.submit(app, Command::ChangeNodeKeys(change)).await
@@ -194,7 +197,7 @@ pub async fn register(
 ) -> Result<(), Error> {
     let (digest, hash) = (Sha256::digest(token).into(), hash(token));
     // A malformed request is not a failed login.
-    wanted.registration(key, "", None)?;
+    wanted.registration(key, "", None, app.now())?;
     let find = || {
         let state = app.log.state();
         let (id, subcluster) = state.node_keys.find_token(&hash)?;
@@ -210,11 +213,11 @@ pub async fn register(
         let mut authority = Authority::new(
             format!("node {}", wanted.node),
             client.to_string(),
-            Credential::JoinToken,
+            Credential::JoinToken { id: id.to_owned(), key: key?.to_owned() },
         );
         authority.rules = (!parents.is_empty()).then(|| state.rules_generation());
         authority.relies_on = parents;
-        let is_valid = state.node_keys.allows(id, key?, unix_now());
+        let is_valid = authority.credential.is_valid(&state, app.now());
         is_valid.then(|| (id.to_owned(), subcluster.to_owned(), authority))
     };
     // Another member may have created the token a moment ago.
@@ -236,7 +239,7 @@ pub async fn register(
         );
         return Err(Error::Forbidden(message.into()));
     }
-    let command = Command::ChangeNodeKeys(wanted.registration(key, "", Some(id))?);
+    let command = Command::ChangeNodeKeys(wanted.registration(key, "", Some(id), app.now())?);
     let log = app.log.clone();
     Ok(app
         .pools

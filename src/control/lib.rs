@@ -27,6 +27,7 @@ pub mod approval;
 mod caller;
 pub mod changes;
 mod error;
+mod expiry;
 pub mod fleet;
 pub mod included;
 pub mod join_token;
@@ -42,7 +43,6 @@ pub mod rollouts;
 pub mod saved_files;
 pub mod scheduled;
 pub mod secrets;
-mod shared_keys;
 pub mod subclusters;
 pub mod tokens;
 

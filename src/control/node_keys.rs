@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ecconfigd_api::{AuditAction, NodeRemoval, NodeRevocation};
-use ecconfigd_base::time::unix_now;
 use ecconfigd_momentum::{GLOBAL, is_node_name};
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::{ANY_KEY, NodeKey, NodeKeyChange};
@@ -36,6 +35,7 @@ impl NodeKeyRequest {
         key: Option<&str>,
         by: &str,
         token: Option<String>,
+        when: i64,
     ) -> Result<NodeKeyChange, Error> {
         let Self { node, subcluster, replaces } = self;
         if !is_node_name(node) {
@@ -61,7 +61,7 @@ impl NodeKeyRequest {
             node: node.to_ascii_lowercase(),
             subcluster: subcluster.clone(),
             by: by.to_owned(),
-            when: unix_now(),
+            when,
             revoked: None,
         };
         let replaces = replaces.clone();
@@ -85,7 +85,7 @@ pub async fn register(
     key: Option<&str>,
     caller: &Caller,
 ) -> Result<(), Error> {
-    let mut change = wanted.registration(key, &caller.label(), None)?;
+    let mut change = wanted.registration(key, &caller.label(), None, app.now())?;
     if let NodeKeyChange::Register { replaces, .. } = &mut change
         && !caller.is_unrestricted(app).await
     {
@@ -184,7 +184,7 @@ async fn revoke_if_any(
     node: &str,
     caller: &Caller,
 ) -> Result<Option<NodeRevocation>, Error> {
-    let (node, when, state) = (node.to_ascii_lowercase(), unix_now(), app.log.state());
+    let (node, when, state) = (node.to_ascii_lowercase(), app.now(), app.log.state());
     let tokens = state.node_keys.unused_tokens(when).filter(|token| token.node == node);
     let subclusters = Vec::from_iter(tokens.map(|token| token.subcluster));
     let only_tokens = !state.node_keys.is_registered(&node);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ecconfigd_api::{AuditAction, ErrorCode, Problem, ProposalStatus};
 use ecconfigd_base::message::Message;
-use ecconfigd_base::time::{unix_now, utc};
+use ecconfigd_base::time::utc;
 use ecconfigd_changes as changes;
 use ecconfigd_changes::active_settings;
 use ecconfigd_changes::proposals::{
@@ -150,7 +150,7 @@ pub(crate) fn admit(
         repository::Error::BadRef(format!("cannot schedule a change for {}: {reason}", utc(at)))
     };
     options.check_commands(commands).map_err(repository::Error::BadRef)?;
-    check_time(at, unix_now()).map_err(|error| reject(&error))?;
+    check_time(at, app.now()).map_err(|error| reject(&error))?;
     if let Some(expires) = caller.token.as_ref().map(|it| it.expires()).filter(|it| *it <= at) {
         return Err(reject(&format_args!(
             "the token expires earlier, at {}\nhint: log in again, or use a token that is valid for longer",
@@ -214,7 +214,7 @@ pub(crate) async fn run(app: Arc<App>) {
     let mut logged = BTreeSet::new();
     loop {
         let mut changes = ChangeListener::new(&app, &[]);
-        let next = agenda(&app).first().map(|(time, ..)| time - unix_now());
+        let next = agenda(&app).first().map(|(time, ..)| time - app.now());
         // A new or partitioned leader may not have the latest cancellations, accounts and rules.
         if next.is_some_and(|seconds| seconds <= 0)
             && app.log.is_leader()
@@ -253,7 +253,7 @@ fn agenda(app: &App) -> Vec<(i64, String, String)> {
 
 /// Returns a message for each change that has to be retried. Blocks.
 fn process_due(app: &Arc<App>) -> BTreeSet<String> {
-    let due = agenda(app).into_iter().take_while(|(time, ..)| *time <= unix_now());
+    let due = agenda(app).into_iter().take_while(|(time, ..)| *time <= app.now());
     let failure = |(_, subcluster, name): (i64, String, String)| {
         let cause = retry_if_stale(|| process(app, &subcluster, &name)).err()?.chain();
         Some(format!(
@@ -274,10 +274,15 @@ fn retry_if_stale(attempt: impl Fn() -> Result<(), Error>) -> Result<(), Error> 
 }
 
 fn process(app: &Arc<App>, subcluster: &str, name: &str) -> Result<(), Error> {
+    if !app.log.time().is_confirmed {
+        return Err(Error::Unavailable(
+            "no majority of the servers agrees on the time (see `ecconfigd members`)".into(),
+        ));
+    }
     let snapshot = app.store.get(subcluster)?.snapshot();
     let Some(entry) = snapshot.schedule(name) else { return Ok(()) };
     if snapshot.proposal(name).is_none() {
-        let is_kept = entry.cancelled.is_some_and(|it| unix_now() - it.time < CANCELLED_RETENTION);
+        let is_kept = entry.cancelled.is_some_and(|it| app.now() - it.time < CANCELLED_RETENTION);
         return match is_kept {
             true => Ok(()),
             false => {
@@ -306,7 +311,7 @@ fn process(app: &Arc<App>, subcluster: &str, name: &str) -> Result<(), Error> {
         approvals: status.approved_by.len(),
         required: status.required,
     };
-    let reason = match (facts.decide(unix_now()), author) {
+    let reason = match (facts.decide(app.now()), author) {
         (ScheduleDecision::Cancel(reason), _) => reason,
         (ScheduleDecision::Deploy, Some(author)) => {
             match deploy(&Administrator::new(app, &author), &state, &review, schedule, &status) {
@@ -362,7 +367,7 @@ fn record_cancellation(
     let changes = halves.iter().map(|half| {
         // The reason can quote files of the subcluster, and every node can read `global`.
         let text = if half.name() == own { &text } else { "see the other half" };
-        (half.name(), half.snapshot.cancellation(&half.proposal, unix_now(), text))
+        (half.name(), half.snapshot.cancellation(&half.proposal, app.now(), text))
     });
     let (name, by) = (&halves[0].proposal.name, halves[0].proposal.proposed_by.join(" and "));
     for subcluster in halves.iter().map(ProposalHalf::name) {
@@ -387,7 +392,7 @@ fn propose(
     submission: Submission,
 ) -> Result<(), Error> {
     let sender = &submission.authority;
-    let author = Author { who: sender.who.clone(), from: sender.from.clone(), when: unix_now() };
+    let author = Author { who: sender.who.clone(), from: sender.from.clone(), when: app.now() };
     let entry = |(subcluster, commands): (&str, Vec<RefCommand>)| {
         let update = |RefCommand { name, old, new }| RefUpdate { name, old, new };
         let updates = commands.into_iter().map(update).collect();

@@ -7,7 +7,6 @@ use ecconfigd_api::{
     CreatedToken, MAX_TOKEN_DAYS, MAX_TOKEN_NAME, OWN_TOKEN, TokenRequest, TokenRevocation,
     TokenStatus,
 };
-use ecconfigd_base::time::unix_now;
 use ecconfigd_momentum::masking::API_TOKEN_PREFIX;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::ApiTokenLog;
@@ -38,7 +37,7 @@ pub async fn create(
     check_name(&name)?;
     let parse = |text: String| text.escape_debug().to_string().parse::<Role>();
     let role = role.map_or(Ok(caller.role()), parse).map_err(Error::BadRequest)?;
-    let created = unix_now();
+    let created = app.now();
     let expires = created + lifetime(expires_in.unwrap_or(DEFAULT_LIFETIME), MAX_TOKEN_DAYS)?;
     subclusters.sort_unstable();
     subclusters.dedup();
@@ -60,7 +59,6 @@ pub async fn create(
         created,
         expires,
         last_used: None,
-        revoked: None,
     };
     if limits_of(&token).effective_role(caller.role()) != role {
         return Err(Error::BadRequest(format!(
@@ -159,10 +157,6 @@ pub async fn revoke(app: &App, caller: &Caller, id: &str) -> Result<TokenRevocat
         caller.authorize(app, Action::RevokeAnyToken).await?;
     }
     let log = ApiTokenLog::of(&app.log);
-    log.change(
-        caller.submission(),
-        ApiTokenChange::Revoke { id: status.id.clone(), when: unix_now() },
-    )
-    .await?;
+    log.change(caller.submission(), ApiTokenChange::Revoke { id: status.id.clone() }).await?;
     Ok(TokenRevocation { status, missed: log.propagate().await })
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_api::Impairment;
 use ecconfigd_base::supervisor;
 use ecconfigd_repository::{Applied, Quarantine, repair};
-use ecconfigd_state::{Command, OutboxChange, RequestId, State, SubclusterChange};
+use ecconfigd_state::{ClusterTime, Command, OutboxChange, RequestId, State, SubclusterChange};
 use ecconfigd_tls::KeyId;
 use parking_lot::Mutex;
 use rustls::ServerConfig;
@@ -18,7 +18,7 @@ use tokio::sync::{broadcast, watch};
 use tokio::time::timeout;
 
 use super::member::Member;
-use super::membership::{ClusterMembers, Introduction, admit, bootstrap};
+use super::membership::{ClusterMembers, Introduction, admit, bootstrap, clocks};
 use super::proposal::submit::{self, submit};
 use super::start::LogConfig;
 use super::status::{LogStatus, warning};
@@ -94,6 +94,11 @@ impl Log {
     /// The replicated state as this member has applied it.
     pub fn state(&self) -> impl Deref<Target = State> + Send + use<> {
         SharedState(self.member.machine.state.current())
+    }
+
+    /// The time for every decision about expiry and schedules.
+    pub fn time(&self) -> ClusterTime {
+        clocks::cluster_time(&self.member)
     }
 
     /// The servers of the cluster.

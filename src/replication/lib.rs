@@ -8,7 +8,6 @@
 //! | `facade` | [`Log`], the API for the rest of the program |
 //! | `member`, `start`, `shutdown` | starting and stopping a member |
 //! | `log` | local storage of the entries, the vote and the state, with a write-ahead log |
-//! | `newer_log` | tells a log that a newer version has written from a damaged one |
 //! | `proposal` | entries, their submission to the leader, and pending requests |
 //! | `state_machine` | performs the effects of commands in the repositories; checkpoints and snapshots |
 //! | `audit` | the files of the audit log, and queries |
@@ -42,7 +41,6 @@ mod leadership;
 mod log;
 mod member;
 mod membership;
-mod newer_log;
 mod node_reports;
 mod proposal;
 mod raft;
@@ -67,8 +65,8 @@ pub use ecconfigd_state::{
 pub use facade::Log;
 pub use host::{HostClient, HostError};
 pub use leadership::channel::{LeaderCallError, LeaderChannel, LeaderHandler, LeaderTerm};
+pub use log::newer::{NewerLog, check_log_is_readable};
 pub use membership::{ClusterMembers, Introduction};
-pub use newer_log::{NewerLog, check_log_is_readable};
 pub use node_reports::{NodeReportResponses, NodeReportSource};
 pub use proposal::entry::Submission;
 pub use proposal::error::Error;

@@ -23,6 +23,7 @@ use super::stale_log::StaleLog;
 use super::start::LogConfig;
 use super::state_machine::machine::StateMachine;
 use super::transport::{NetworkFactory, READ, ReadIndex};
+use crate::membership::clocks::{self, PeerClocks};
 use crate::membership::{announce, reconcile};
 use crate::proposal::submit::{call_leader, wait_applied_to};
 use crate::stale_log;
@@ -50,6 +51,7 @@ pub(super) struct Member {
     pub(super) shutdown: ShutdownDeadline,
     pub(super) accounts_copy: AccountsCopy,
     pub(super) layout: Layout,
+    pub(super) peer_clocks: PeerClocks,
     pub(super) snapshot_installed: Notify,
     /// Broadcasts the names of removed nodes.
     pub(super) removed_nodes: broadcast::Sender<String>,
@@ -109,6 +111,7 @@ impl Member {
             observation: SelfObservation::default(),
             shutdown: ShutdownDeadline::new(),
             layout: log_config.layout.clone(),
+            peer_clocks: PeerClocks::default(),
             snapshot_installed: Notify::new(),
             removed_nodes: broadcast::Sender::new(64),
             node_reports: Arc::default(),
@@ -130,6 +133,7 @@ impl Member {
             "members file",
             announce::write_introduction_loop(self.clone()),
         ));
+        self.runtime.spawn(supervisor::task("clocks", clocks::poll_loop(self.clone())));
         self.runtime.spawn(supervisor::task("role log", self.clone().log_role_loop()));
         self.runtime
             .spawn(supervisor::finite_task("announce", announce::announce_loop(self.clone())));
@@ -162,9 +166,9 @@ impl Member {
         }));
     }
 
-    /// The time for this member's decisions, in Unix seconds.
+    /// The cluster's time in Unix seconds.
     pub(super) fn now(&self) -> i64 {
-        ecconfigd_base::time::unix_now()
+        clocks::cluster_time(self).now
     }
 
     /// Whether no other server has ever been admitted.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ecconfigd_api::{Impairment, MemberRole, MemberStatus, SelfReportedStatus};
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_base::time::unix_now;
 use openraft::RaftMetrics;
 use tokio::time::{sleep, timeout};
 
@@ -32,6 +33,8 @@ impl Member {
     /// The status of all members. A member that does not respond within two seconds counts as unreachable.
     pub(super) async fn member_statuses(&self) -> Vec<MemberStatus> {
         let leader = self.leader().map(|(id, _)| id);
+        let now = self.now();
+        let mut own_status = Some(self.own_status());
         let mut requests = Vec::new();
         let mut known = self.members();
         // A removed server is not in the membership.
@@ -51,7 +54,7 @@ impl Member {
         let mut members = Vec::new();
         for (MemberInfo { name, address, key }, role, request) in requests {
             let own = match request {
-                None => Some(self.own_status()),
+                None => own_status.take(),
                 Some(request) => {
                     let response = request.await.ok().and_then(Result::ok);
                     response.and_then(|response| serde_json::from_slice(&response).ok())
@@ -59,7 +62,17 @@ impl Member {
             };
             let listed = self.machine.peers.addresses.listed(&key);
             let listed = listed.filter(|listed| *listed != address);
-            members.push(MemberStatus { name, address, key, role, listed, own, behind: None });
+            let clock_skew = own.as_ref().map(|own| own.time.saturating_sub(now));
+            members.push(MemberStatus {
+                name,
+                address,
+                key,
+                role,
+                listed,
+                own,
+                behind: None,
+                clock_skew,
+            });
         }
         // Compare with the longest log: a partitioned or joining member does not know how far behind it is.
         let newest = members.iter().filter_map(|member| Some(member.own.as_ref()?.log)).max();
@@ -78,6 +91,7 @@ impl Member {
             version: ecconfigd_base::version::full().into(),
             log: metrics.last_log_index.unwrap_or_default(),
             applied: metrics.last_applied.map_or(0, |id| id.index),
+            time: unix_now(),
             witness: self.leadership.is_witness,
             read_replica: self.leadership.is_read_replica,
             impairment: self.impairment(),

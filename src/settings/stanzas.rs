@@ -149,6 +149,8 @@ stanza! {
         "signatures" => requires_signatures: bool = OneOf(&[("required", true), ("optional", false)], false),
         /// The default for `drift` in the `nodes` stanza.
         "drift" => restores_drift: bool = DRIFT,
+        /// How many days the records of the [audit log](audit.md) are kept.
+        "audit_days" => audit_days: u32 = Integer { from: 30, to: 36_500, default: 400 },
     }
 }
 

@@ -1,4 +1,4 @@
-//! API tokens, stored as hashes. Timestamps come from the member that submitted a change.
+//! API tokens, stored as hashes.
 
 use ecconfigd_accounts::{AccountChange, Role, StoredAccount, salt_of};
 use serde::{Deserialize, Serialize};
@@ -9,8 +9,6 @@ use crate::StateTable;
 const MAX_TOKENS_PER_ACCOUNT: usize = 100;
 /// Maximum number of tokens in a cluster.
 const MAX_TOKENS: usize = 10_000;
-/// How long a revoked token is retained, in seconds, so that a delayed retry of its creation cannot revive it.
-const REVOKED_RETENTION: i64 = 60 * 60;
 
 /// An API token without its secret. Times are Unix seconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,15 +34,12 @@ pub struct ApiToken {
     /// The most recent use that a member has recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used: Option<i64>,
-    /// The time of revocation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub revoked: Option<i64>,
 }
 
 impl ApiToken {
     /// Whether the token is valid at this time, if its account has this password hash.
     pub fn is_valid(&self, password_hash: &str, now: i64) -> bool {
-        self.revoked.is_none() && now < self.expires && salt_of(password_hash) == Some(&self.salt)
+        now < self.expires && salt_of(password_hash) == Some(&self.salt)
     }
 }
 
@@ -62,8 +57,6 @@ pub enum ApiTokenChange {
     Revoke {
         /// The token's public ID.
         id: String,
-        /// The time of revocation.
-        when: i64,
     },
     /// Records a use of a token, if it exists.
     RecordUse {
@@ -111,14 +104,10 @@ impl ApiTokens {
         self.0.iter()
     }
 
-    /// Applies a change. Idempotent.
     pub(crate) fn apply(&mut self, change: &ApiTokenChange) -> Result<(), ApiTokenRejection> {
         match change {
-            ApiTokenChange::Create { id, .. } if self.0.contains_key(id) => {}
             ApiTokenChange::Create { id, token } => self.create(id, token)?,
-            ApiTokenChange::Revoke { id, when } => {
-                self.update(id, |token| token.revoked = token.revoked.or(Some(*when)));
-            }
+            ApiTokenChange::Revoke { id } => self.0.remove(id),
             ApiTokenChange::RecordUse { id, when } => {
                 self.update(id, |token| token.last_used = token.last_used.max(Some(*when)));
             }
@@ -132,28 +121,17 @@ impl ApiTokens {
             salt_of(&account.as_ref()?.hash)
         }
         if let Some(old) = salt(&change.from).filter(|old| salt(&change.account) != Some(old)) {
-            self.remove_if(|token| token.account == change.name && token.salt == old);
+            self.0.retain(|token| token.account != change.name || token.salt != old);
         }
     }
 
     fn create(&mut self, id: &str, new: &ApiToken) -> Result<(), ApiTokenRejection> {
-        let now = new.created;
-        self.remove_if(|token| {
-            token.expires <= now
-                || token.revoked.is_some_and(|when| when.saturating_add(REVOKED_RETENTION) <= now)
-        });
         let own = Vec::from_iter(self.iter().filter(|(_, token)| token.account == new.account));
-        let is_valid = |token: &ApiToken| token.revoked.is_none() && token.salt == new.salt;
+        let is_valid = |token: &ApiToken| new.created < token.expires && token.salt == new.salt;
         if own.iter().any(|(_, token)| is_valid(token) && token.name == new.name) {
             return Err(ApiTokenRejection::NameInUse(new.name.clone()));
         }
-        // Invalid tokens count too, so that one account cannot fill the table by creating and revoking them.
-        if own.len() >= MAX_TOKENS_PER_ACCOUNT {
-            let invalid = own.into_iter().filter(|(_, token)| !is_valid(token));
-            let oldest = invalid.min_by_key(|(_, token)| token.created).map(|(id, _)| id.clone());
-            self.0.remove(&oldest.ok_or(ApiTokenRejection::TooMany)?);
-        }
-        if self.0.len() >= MAX_TOKENS {
+        if own.len() >= MAX_TOKENS_PER_ACCOUNT || self.0.len() >= MAX_TOKENS {
             return Err(ApiTokenRejection::TooMany);
         }
         self.0.insert(id.to_owned(), new.clone());
@@ -167,11 +145,8 @@ impl ApiTokens {
         }
     }
 
-    fn remove_if(&mut self, is_obsolete: impl Fn(&ApiToken) -> bool) {
-        let obsolete = self.iter().filter(|(_, token)| is_obsolete(token));
-        for id in Vec::from_iter(obsolete.map(|(id, _)| id.clone())) {
-            self.0.remove(&id);
-        }
+    pub(crate) fn remove_expired(&mut self, now: i64) {
+        self.0.retain(|token| now < token.expires);
     }
 }
 
@@ -192,23 +167,22 @@ pub(crate) mod tests {
             created,
             expires: created + 100,
             last_used: None,
-            revoked: None,
         };
         ApiTokenChange::Create { id: id.into(), token }
     }
 
     #[test]
-    fn name_is_free_again_after_revocation_or_expiry_and_a_retry_revives_nothing() {
+    fn name_is_free_again_after_revocation_or_expiry() {
         let mut tokens = ApiTokens::default();
         tokens.apply(&create("a", "ci", 0)).unwrap();
         let valid_at = |now| tokens.get("a").unwrap().is_valid(HASH, now);
         assert!(valid_at(99) && !valid_at(100));
         assert!(tokens.apply(&create("b", "ci", 1)).is_err());
-        tokens.apply(&ApiTokenChange::Revoke { id: "a".into(), when: 2 }).unwrap();
+        tokens.apply(&ApiTokenChange::Revoke { id: "a".into() }).unwrap();
         tokens.apply(&create("b", "ci", 3)).unwrap();
-        tokens.apply(&create("a", "ci", 0)).unwrap();
-        assert!(!tokens.get("a").unwrap().is_valid(HASH, 3));
         tokens.apply(&create("c", "ci", 103)).unwrap();
+        assert_eq!(tokens.iter().count(), 2, "the time of a creation deletes nothing");
+        tokens.remove_expired(103);
         assert_eq!(tokens.iter().count(), 1);
     }
 
@@ -219,7 +193,7 @@ pub(crate) mod tests {
             tokens.apply(&create(&id, &id, 0)).unwrap();
         }
         assert_eq!(tokens.apply(&create("a", "a", 0)), Err(ApiTokenRejection::TooMany));
-        tokens.apply(&ApiTokenChange::Revoke { id: "7".into(), when: 0 }).unwrap();
+        tokens.apply(&ApiTokenChange::Revoke { id: "7".into() }).unwrap();
         tokens.apply(&create("a", "a", 0)).unwrap();
         assert_eq!(tokens.iter().count(), MAX_TOKENS_PER_ACCOUNT);
     }

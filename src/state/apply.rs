@@ -12,6 +12,8 @@ use crate::{
     Rejection, Request, State, SubclusterChange,
 };
 
+const DAY: i64 = 24 * 60 * 60;
+
 /// A side effect that a member must perform after applying a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
@@ -62,6 +64,11 @@ pub fn apply_command(
         Ok(effects) => (next, Outcome::Applied, effects),
         Err(rejection) => (state.clone(), Outcome::Rejected(rejection), Vec::new()),
     }
+}
+
+/// Whether a command would change the state.
+pub fn has_effect(state: &State, command: &Command) -> bool {
+    apply_command(state, 0, command).0.count_writes() != state.clone().count_writes()
 }
 
 /// A failure may leave the state partially modified.
@@ -132,6 +139,11 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
         }
         Command::ChangeSecretKeys(change) => crate::secret_keys::apply(state, change)?,
         Command::RecordAudit => {}
+        Command::Expire { now, audit_days } => {
+            state.api_tokens.remove_expired(*now);
+            state.node_keys.remove_expired(*now);
+            state.audit.remove_older_than(now - i64::from(*audit_days) * DAY);
+        }
         Command::ChangeNotifications(change) => {
             let dropped = state.outbox.apply(index, change.clone());
             return Ok(dropped.into_iter().map(Effect::ReportDropped).collect());

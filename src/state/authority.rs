@@ -44,8 +44,13 @@ pub enum Credential {
     },
     /// The node key with this ID.
     NodeKey(String),
-    /// A join token, which the command itself checks and consumes.
-    JoinToken,
+    /// A join token.
+    JoinToken {
+        /// See [`crate::token_id`].
+        id: String,
+        /// The ID of the key that it registers.
+        key: String,
+    },
     /// Access to the server's files, as root has.
     Host,
     /// The server acts on its own.
@@ -83,7 +88,7 @@ impl Credential {
     pub(crate) fn account(&self) -> Option<&str> {
         match self {
             Self::Password { account, .. } | Self::ApiToken { account, .. } => Some(account),
-            Self::NodeKey(_) | Self::JoinToken | Self::Host | Self::Server => None,
+            Self::NodeKey(_) | Self::JoinToken { .. } | Self::Host | Self::Server => None,
         }
     }
 
@@ -100,7 +105,8 @@ impl Credential {
                 })
             }
             Self::NodeKey(id) => state.node_keys.get(id).is_some_and(|key| key.revoked.is_none()),
-            Self::JoinToken | Self::Host | Self::Server => true,
+            Self::JoinToken { id, key } => state.node_keys.allows(id, key, now),
+            Self::Host | Self::Server => true,
         }
     }
 }
@@ -111,7 +117,7 @@ impl fmt::Display for Credential {
             Self::Password { .. } => f.write_str("password"),
             Self::ApiToken { id, .. } => write!(f, "token {id}"),
             Self::NodeKey(id) => write!(f, "node key {id}"),
-            Self::JoinToken => f.write_str("join token"),
+            Self::JoinToken { .. } => f.write_str("join token"),
             Self::Host => f.write_str("host"),
             Self::Server => f.write_str("server"),
         }

@@ -49,6 +49,13 @@ pub enum Command {
     ChangeNotifications(OutboxChange),
     /// Stores the time series of a rollout, or a later version of it.
     RecordTraffic(Arc<TrafficSeries>),
+    /// Removes whatever has expired. Nothing else deletes because of a clock.
+    Expire {
+        /// A [confirmed](crate::ClusterTime::is_confirmed) time, in Unix seconds.
+        now: i64,
+        /// How many days audit records are kept.
+        audit_days: u32,
+    },
     /// Allows a server to become a member.
     AdmitMember {
         /// The server's host name, in lowercase.

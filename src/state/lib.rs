@@ -23,6 +23,7 @@ mod api_tokens;
 mod apply;
 mod audit;
 mod authority;
+mod clock;
 mod command;
 mod node_keys;
 mod outbox;
@@ -38,9 +39,10 @@ mod traffic;
 
 pub use admissions::{Admission, Admissions};
 pub use api_tokens::{ApiToken, ApiTokenChange, ApiTokenRejection, ApiTokens};
-pub use apply::{Effect, apply, apply_command};
+pub use apply::{Effect, apply, apply_command, has_effect};
 pub use audit::{AuditAppend, AuditEvent, AuditFile, AuditIndex, describe};
 pub use authority::{Authority, Credential};
+pub use clock::{ClockReadings, ClusterTime};
 pub use command::{Command, Outcome, Rejection};
 pub use node_keys::{
     ANY_KEY, NodeKey, NodeKeyChange, NodeKeyRejection, NodeKeys, UnusedToken, token_id,

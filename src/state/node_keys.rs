@@ -106,8 +106,6 @@ pub enum NodeKeyChange {
         node: String,
         /// The account that created the token.
         by: String,
-        /// The time of creation, in Unix time.
-        when: i64,
         /// The token's expiry, in Unix time.
         until: i64,
     },
@@ -214,21 +212,16 @@ impl NodeKeys {
     /// Applies a change. Idempotent.
     pub(crate) fn apply(&mut self, change: &NodeKeyChange) -> Result<(), NodeKeyRejection> {
         match change {
-            NodeKeyChange::Register { key, registration, replaces, token } => {
-                match token {
-                    Some(token) => self.register_with_token(key, registration, token)?,
-                    None => self.register(key, registration, replaces.as_deref())?,
-                }
-                self.remove_expired(registration.when);
-            }
+            NodeKeyChange::Register { key, registration, replaces, token } => match token {
+                Some(token) => self.register_with_token(key, registration, token)?,
+                None => self.register(key, registration, replaces.as_deref())?,
+            },
             NodeKeyChange::Revoke { node, when } => {
                 self.revoke(*when, |_, key| key.node == *node);
                 self.remove_unused_tokens(node);
-                self.remove_expired(*when);
             }
             NodeKeyChange::RevokeTokens { node } => self.remove_unused_tokens(node),
-            NodeKeyChange::AddToken { hash, node, by, when, until } => {
-                self.remove_expired(*when);
+            NodeKeyChange::AddToken { hash, node, by, until } => {
                 if self.tokens.len() >= MAX_TOKENS {
                     return Err(NodeKeyRejection::TooManyTokens);
                 }
@@ -311,15 +304,9 @@ impl NodeKeys {
         }
     }
 
-    fn remove_expired(&mut self, now: i64) {
-        let is_expired =
-            |key: &NodeKey| key.revoked.is_some_and(|when| when + REVOKED_KEY_RETENTION < now);
-        let old: Vec<String> =
-            self.keys.iter().filter(|(_, key)| is_expired(key)).map(|(id, _)| id.clone()).collect();
-        old.iter().for_each(|id| self.keys.remove(id));
-        let expired = self.tokens.iter().filter(|(_, token)| token.until + TOKEN_RETENTION < now);
-        let expired: Vec<String> = expired.map(|(hash, _)| hash.clone()).collect();
-        expired.iter().for_each(|hash| self.tokens.remove(hash));
+    pub(crate) fn remove_expired(&mut self, now: i64) {
+        self.keys.retain(|key| key.revoked.is_none_or(|when| now <= when + REVOKED_KEY_RETENTION));
+        self.tokens.retain(|token| now <= token.until + TOKEN_RETENTION);
     }
 }
 
@@ -356,7 +343,7 @@ mod tests {
 
     fn add_token(hash: &str, node: &str) -> NodeKeyChange {
         let (hash, node, by) = (hash.into(), node.into(), "postmaster".into());
-        NodeKeyChange::AddToken { hash, node, by, when: NOW, until: NOW + 60 }
+        NodeKeyChange::AddToken { hash, node, by, until: NOW + 60 }
     }
 
     fn valid(keys: &NodeKeys) -> Vec<(&str, &str)> {
@@ -389,7 +376,7 @@ mod tests {
         keys.apply(&revoke("mta1", NOW)).unwrap();
         keys.apply(&register("a", "mta1", NOW, None)).unwrap_err();
         assert_eq!(valid(&keys), []);
-        keys.apply(&revoke("mta2", NOW + REVOKED_KEY_RETENTION + 1)).unwrap();
+        keys.remove_expired(NOW + REVOKED_KEY_RETENTION + 1);
         assert!(keys.keys.is_empty(), "the revoked key is eventually removed");
     }
 

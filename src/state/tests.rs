@@ -80,7 +80,7 @@ fn node_key_change() -> impl Strategy<Value = NodeKeyChange> {
         (word(), when()).prop_map(|(node, when)| NodeKeyChange::Revoke { node, when }),
         word().prop_map(|node| NodeKeyChange::RevokeTokens { node }),
         (word(), word(), when()).prop_map(|(hash, node, when)| {
-            NodeKeyChange::AddToken { hash, node, by: "root".into(), when, until: when + 50 }
+            NodeKeyChange::AddToken { hash, node, by: "root".into(), until: when + 50 }
         }),
     ]
 }
@@ -89,7 +89,7 @@ fn api_token_change() -> impl Strategy<Value = crate::ApiTokenChange> {
     (0..3, one_of(WORDS), one_of(WORDS), select(&[0_i64, 50, 10_000][..])).prop_map(
         |(kind, id, name, when)| match kind {
             0 => crate::api_tokens::tests::create(&id, &name, when),
-            1 => crate::ApiTokenChange::Revoke { id, when },
+            1 => crate::ApiTokenChange::Revoke { id },
             _ => crate::ApiTokenChange::RecordUse { id, when },
         },
     )

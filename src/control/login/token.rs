@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_accounts::Role;
-use ecconfigd_base::time::unix_now;
 use ecconfigd_policy::access::Actor;
 use ecconfigd_policy::tokens::TokenLimits;
 use ecconfigd_replication::{ApiTokenLog, Submission};
@@ -68,7 +67,7 @@ impl AuthenticatedToken {
     /// [`Error::InvalidToken`].
     pub fn check(&self, app: &App) -> Result<(), Error> {
         self.credential()
-            .is_valid(&app.log.state(), unix_now())
+            .is_valid(&app.log.state(), app.now())
             .then_some(())
             .ok_or(Error::InvalidToken)
     }
@@ -89,7 +88,7 @@ pub(crate) fn valid(app: &App, id: &str) -> Option<(ApiToken, Role)> {
     let state = app.log.state();
     let token = state.api_tokens.get(id)?;
     let account = state.accounts.get(&token.account)?;
-    token.is_valid(&account.hash, unix_now()).then(|| (token.clone(), account.role))
+    token.is_valid(&account.hash, app.now()).then(|| (token.clone(), account.role))
 }
 
 /// The caller that the token with this ID stands for now. This does not count as a use.
@@ -168,7 +167,7 @@ async fn delay(app: Arc<App>, client: IpAddr) -> Result<(), Error> {
 pub(super) struct RecordedUses(Mutex<HashMap<String, i64>>);
 
 fn record_use(app: &Arc<App>, id: &str) {
-    let when = unix_now();
+    let when = app.now();
     let is_recent = |time: i64| when - time < USE_PRECISION;
     if app.log.state().api_tokens.get(id).and_then(|token| token.last_used).is_some_and(is_recent) {
         return;

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use super::exchange::{ReportRequest, read_reports, respond};
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
-use crate::shared_keys::SharedKeys;
+use crate::node_reports::shared_keys::SharedKeys;
 
 /// The maximum age of the merged reports when they are only needed for display.
 const RECENT: Duration = Duration::from_secs(1);

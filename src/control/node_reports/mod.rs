@@ -7,6 +7,7 @@ mod collector;
 mod exchange;
 mod received;
 mod registry;
+pub(crate) mod shared_keys;
 mod unsent;
 
 pub use clock::now;

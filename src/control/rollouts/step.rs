@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ecconfigd_api::{GateVerdict, Release, RolloutOutcome, Timestamp};
 use ecconfigd_base::events;
+use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::{SnapshotOverrides, active_settings};
 use ecconfigd_fleet::rollout::{
     NodeTable, Planner, PlannerCommand, PlannerInput, PlannerStep, RepositoryHead, RolloutEvent,
@@ -197,7 +198,11 @@ impl LeaderState {
             let revoked = state.node_keys.revoked_nodes();
             revoked.into_iter().for_each(|node| reports.remove_revoked(node));
         }
-        let zones = self.read_zones(settings);
+        let mut zones = self.read_zones(settings);
+        // The planner runs on this host's clock, and a wrong one must not open a maintenance window.
+        if !app.log.time().confirms(unix_now()) {
+            zones.clear();
+        }
         let (reports, no_nodes) = (self.reports.as_ref(), NodeTable::default());
         let input = PlannerInput {
             now: self.time_of(Instant::now()),

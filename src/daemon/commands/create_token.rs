@@ -22,7 +22,8 @@ pub(crate) fn token(
     valid_for: u64,
 ) -> Result<(), Failure> {
     join_token::node_name(name).map_err(Failure::usage)?;
-    let state = local_server::client(args).state()?;
+    let client = local_server::client(args);
+    let state = client.state()?;
     let keys = state.node_keys.clone();
     let (node, subcluster) = (name.to_owned(), subcluster.map(str::to_owned));
     let request = JoinTokenRequest { node, subcluster, expires_in: Some(valid_for) };
@@ -38,8 +39,8 @@ pub(crate) fn token(
         tls::fingerprint(&args.layout().certificates()).map_err(Failure::unavailable)?;
     let by = records::operator_name().to_owned();
     let (created, change) =
-        join_token::prepare(&keys, &request, by, None).map_err(Failure::system)?;
-    local_server::client(args).submit(Command::ChangeNodeKeys(change))?;
+        join_token::prepare(&keys, &request, by, None, client.now()?).map_err(Failure::system)?;
+    client.submit(Command::ChangeNodeKeys(change))?;
     json::changed(true);
     let CreatedJoinToken { token, status } = &created;
     let server = local_server::public_address(args);
@@ -61,8 +62,9 @@ pub(crate) fn token(
 /// # Errors
 /// If the server is unreachable or has no quorum.
 pub(crate) fn list(args: &Args) -> Result<(), Failure> {
-    let keys = local_server::client(args).state()?.node_keys;
-    let tokens = join_token::unused(&keys);
+    let client = local_server::client(args);
+    let keys = client.state()?.node_keys;
+    let tokens = join_token::unused(&keys, client.now()?);
     if json::is_requested() {
         json::print(&tokens);
         return Ok(());
@@ -92,10 +94,11 @@ pub(crate) fn list(args: &Args) -> Result<(), Failure> {
 /// If the node has no unused token, which may mean that someone has used it, or the server is unreachable.
 pub(crate) fn revoke(args: &Args, name: &str) -> Result<(), Failure> {
     join_token::node_name(name).map_err(Failure::usage)?;
-    let keys = local_server::client(args).state()?.node_keys;
-    let change =
-        join_token::revocation(&keys, name, "ecconfigd token list").map_err(Failure::usage)?;
-    local_server::client(args).submit(Command::ChangeNodeKeys(change))?;
+    let client = local_server::client(args);
+    let keys = client.state()?.node_keys;
+    let change = join_token::revocation(&keys, name, "ecconfigd token list", client.now()?)
+        .map_err(Failure::usage)?;
+    client.submit(Command::ChangeNodeKeys(change))?;
     json::changed(true);
     print::line(format_args!("Revoked the unused tokens for node {name}."));
     Ok(())

@@ -84,6 +84,15 @@ impl AuditFiles {
         self.names()?.into_iter().map(summarize).collect()
     }
 
+    /// Deletes the files that have expired, which are those before the first one in the index.
+    pub(crate) fn remove_expired(&self, index: &AuditIndex) -> io::Result<()> {
+        let Some((first, _)) = index.files().next() else { return Ok(()) };
+        self.names()?
+            .iter()
+            .filter(|name| *name < first)
+            .try_for_each(|name| fs::remove_file(self.dir.join(name)))
+    }
+
     fn names(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in if_present(fs::read_dir(&self.dir))?.into_iter().flatten() {

@@ -75,6 +75,14 @@ impl HostClient {
         self.call(HostRequest::State, CHANGE_TIMEOUT)
     }
 
+    /// The cluster's time in Unix seconds.
+    ///
+    /// # Errors
+    /// If the server does not respond.
+    pub fn now(&self) -> Result<i64, HostError> {
+        self.call(HostRequest::Time, REQUEST_TIMEOUT)
+    }
+
     /// Appends a command that needs no pack.
     ///
     /// # Errors

@@ -22,6 +22,7 @@ pub(crate) enum HostRequest {
     Admitted,
     Audit(AuditQuery),
     State,
+    Time,
     Submit(Box<Command>),
     Import(ImportedHistory),
     Admit { name: String, key: String },
@@ -75,6 +76,7 @@ pub(crate) async fn execute(
         HostRequest::Audit(query) => {
             task::spawn_blocking(move || encode(Ok(AuditLog::of(&log).query(&query)))).await?
         }
+        HostRequest::Time => encode(Ok(local.now())),
         HostRequest::State => {
             let confirmed = require_quorum(&local).await;
             task::spawn_blocking(move || encode(confirmed.map(|()| log.state().clone()))).await?

@@ -11,6 +11,7 @@ pub(super) mod entry_cache;
 pub(super) mod file_identity;
 pub(super) mod last_entry;
 pub(super) mod leader_append;
+pub(super) mod newer;
 pub(super) mod open;
 mod read_only;
 mod replay;

@@ -11,6 +11,7 @@ mod addresses;
 pub(crate) mod admit;
 pub(crate) mod announce;
 pub(crate) mod bootstrap;
+pub(crate) mod clocks;
 mod cluster_members;
 mod confirm_address;
 mod introduction;

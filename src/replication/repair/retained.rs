@@ -38,6 +38,12 @@ pub(crate) async fn check_loop(local: Arc<Member>) {
         let member = local.clone();
         let check = move || {
             let state = member.machine.state.current();
+            if let Err(error) = member.machine.audit.remove_expired(&state.audit) {
+                tracing::warn!(
+                    "cannot remove expired files from {}: {error}",
+                    member.layout.audit().display()
+                );
+            }
             fetch_missing(&member, &state)
         };
         let missing = task::spawn_blocking(check).await.unwrap_or_default();

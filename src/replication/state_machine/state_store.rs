@@ -328,7 +328,6 @@ mod tests {
                 hash: "abcd".into(),
                 node: "mta7".into(),
                 by: "root".into(),
-                when: 1,
                 until: 2,
             }),
             Command::ChangeNodeKeys(NodeKeyChange::Register {

@@ -55,7 +55,17 @@ pub(super) fn register_log(
         "Number of log entries that the member is behind",
         ["member"],
     );
+    let skew = labeled(
+        registry,
+        "member_clock_skew_seconds",
+        "Difference between the member's clock and the cluster's time",
+        ["member"],
+    );
     for member in members {
+        member
+            .clock_skew
+            .into_iter()
+            .for_each(|seconds| skew([&member.name], seconds.unsigned_abs()));
         up([&member.name], member.own.is_some().into());
         member.behind.into_iter().for_each(|entries| behind([&member.name], entries));
     }

@@ -100,6 +100,7 @@ fn of_command(state: &State, command: &Command) -> Option<AuditEvent> {
         }
         Command::ChangeSubclusters { .. }
         | Command::RecordAudit
+        | Command::Expire { .. }
         | Command::ChangeNotifications(_)
         | Command::RecordTraffic(_)
         | Command::AnnounceMember { .. } => return None,
@@ -171,7 +172,7 @@ fn of_token(state: &State, change: &ApiTokenChange) -> Option<String> {
                 token.account, token.name, token.role
             )
         }
-        ApiTokenChange::Revoke { id, .. } => match state.api_tokens.get(id) {
+        ApiTokenChange::Revoke { id } => match state.api_tokens.get(id) {
             Some(token) => format!("revoked token {}/{}", token.account, token.name),
             None => format!("revoked token {id}"),
         },

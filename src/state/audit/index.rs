@@ -99,6 +99,17 @@ impl AuditIndex {
         self.0.iter()
     }
 
+    /// Removes the oldest files, as long as they have no record from this Unix time on. The last file stays, because the
+    /// serial numbers continue from it.
+    pub(crate) fn remove_older_than(&mut self, time: i64) {
+        while let Some((name, file)) = self.0.first()
+            && file.latest < time
+            && self.0.len() > 1
+        {
+            self.0.remove(&name.clone());
+        }
+    }
+
     /// Adds a record for each event of a request that has taken effect at this Unix time.
     pub(crate) fn append(&mut self, request: &Request, time: i64) -> AuditAppend {
         let last = self.files().next_back();
@@ -141,5 +152,51 @@ impl AuditIndex {
 impl FromIterator<(String, AuditFile)> for AuditIndex {
     fn from_iter<I: IntoIterator<Item = (String, AuditFile)>>(files: I) -> Self {
         Self(files.into_iter().filter(|(_, file)| file.first_serial > 0).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ecconfigd_api::AuditAction;
+
+    use super::*;
+    use crate::{AuditEvent, Authority, Command, RequestId};
+
+    const DAY: i64 = 24 * 60 * 60;
+
+    fn append(index: &mut AuditIndex, time: i64, what: &str) -> AuditAppend {
+        let events = vec![AuditEvent::new(AuditAction::Host, what.into())];
+        let request = Request {
+            id: RequestId::default(),
+            authority: Authority::server(),
+            events,
+            command: Command::RecordAudit,
+        };
+        index.append(&request, time)
+    }
+
+    #[test]
+    fn checksum_reveals_edited_missing_and_reordered_records() {
+        let mut index = AuditIndex::default();
+        let [first, second] = ["one", "two"].map(|what| append(&mut index, 5, what).text);
+        let (_, file) = index.files().next().unwrap();
+        let content = format!("{first}{second}");
+        assert!(file.matches(content.as_bytes()));
+        assert_eq!(AuditFile::of(format!("{content}{{torn").as_bytes()), *file);
+        for wrong in [content.replace("one", "six"), format!("{second}{first}"), second] {
+            assert!(!file.matches(wrong.as_bytes()), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn files_end_with_the_day_or_when_full_and_expire_in_order() {
+        let mut index = AuditIndex::default();
+        append(&mut index, 0, &"x".repeat(FULL_LENGTH as usize));
+        assert_eq!(append(&mut index, 1, "").file, "000000000002-1970-01-01.jsonl");
+        assert_eq!(append(&mut index, DAY, "").file, "000000000003-1970-01-02.jsonl");
+        index.remove_older_than(1);
+        assert_eq!(index.files().count(), 2);
+        index.remove_older_than(9 * DAY);
+        assert_eq!(append(&mut index, 9 * DAY, "").file, "000000000004-1970-01-10.jsonl");
     }
 }

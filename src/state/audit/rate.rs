@@ -93,8 +93,7 @@ mod tests {
         }
         charge(&mut state, &flood, 59).unwrap_err();
         charge(&mut state, &request("auditor", Command::RecordAudit), 59).unwrap();
-        let revocation =
-            Command::ChangeApiTokens(ApiTokenChange::Revoke { id: "a".into(), when: 0 });
+        let revocation = Command::ChangeApiTokens(ApiTokenChange::Revoke { id: "a".into() });
         charge(&mut state, &request("guest", revocation), 59).unwrap();
         charge(&mut state, &flood, 60).unwrap();
         charge(&mut state, &flood, 60).unwrap_err();

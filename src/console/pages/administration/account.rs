@@ -10,7 +10,7 @@ use hyper::Response;
 use tokio::runtime::Handle;
 
 use super::ROWS_PER_PAGE;
-use super::tokens::{add_revocation_notice, facts, table};
+use super::tokens::{facts, table};
 use crate::html::{ButtonStyle, Card, HtmlForm, Page, Paragraph, Phrase, Preformatted, Tone};
 use crate::parameters::url;
 use crate::visit::Visit;
@@ -21,7 +21,6 @@ const LIFETIMES: [u64; 4] = [7, 30, 90, MAX_TOKEN_DAYS];
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let mut page = heading(visit);
-    add_revocation_notice(visit, &mut page);
     add_tokens(visit, &mut page);
     Ok(page)
 }

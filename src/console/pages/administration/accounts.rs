@@ -7,7 +7,7 @@ use ecconfigd_policy::access::Action;
 use tokio::runtime::Handle;
 
 use super::ROWS_PER_PAGE;
-use super::tokens::{add_revocation_notice, table};
+use super::tokens::table;
 use crate::html::{Card, HtmlTable, Page, Paragraph, Phrase};
 use crate::pages::phrases::ago;
 use crate::visit::Visit;
@@ -28,7 +28,6 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let mut page = Page::new("Accounts");
     page.subtitle =
         Phrase::from("To add, change or remove one, use ") + Phrase::typed("eccfg account") + ".";
-    add_revocation_notice(visit, &mut page);
     let head = ["Account", "Role", "Last login to this server", "From"];
     page.add(HtmlTable::new(head, accounts.iter().map(row)));
     page.add(links);

@@ -68,18 +68,6 @@ pub(super) fn table(visit: &Visit, all: &[TokenStatus]) -> HtmlTable {
     )
 }
 
-/// Confirms the revocation of the token in the `revoked` parameter, if it has indeed been revoked.
-pub(super) fn add_revocation_notice(visit: &Visit, page: &mut Page) {
-    let (state, wanted) = (visit.app.log.state(), visit.parameters.get("revoked"));
-    let sees_all = visit.visitor.caller.may(&visit.app, Action::ReadAllTokens);
-    let found =
-        state.api_tokens.iter().find(|(id, token)| *id == wanted && token.revoked.is_some());
-    if let Some((_, token)) = found.filter(|(_, token)| sees_all || is_own(visit, &token.account)) {
-        let text = format!("Revoked token {}/{}.", token.account, token.name);
-        page.add(Notice::new(Tone::Good, text));
-    }
-}
-
 pub(crate) fn confirm_revocation(visit: &Visit) -> Result<Page, Error> {
     let found = tokens::find(&visit.app, &visit.visitor.caller, visit.parameters.get("id"));
     let token = Handle::current().block_on(found)?;
@@ -102,14 +90,14 @@ pub(crate) fn revoke(visit: &Visit) -> Result<Response<Body>, Error> {
     let revocation = tokens::revoke(&visit.app, &visit.visitor.caller, visit.parameters.get("id"));
     let revocation = Handle::current().block_on(revocation)?;
     let (token, missed) = (&revocation.status, revocation.missed.join(", "));
-    if missed.is_empty() {
-        return Ok(see_other(&url(list_of(visit, token), &[("revoked", &token.id)])));
-    }
     let mut page = Page::new(format!("Revoked token {}/{}", token.account, token.name));
     let warning = format!(
         "These servers did not respond, and accept the token for reading until they reconnect: {missed}."
     );
-    page.add(Notice::new(Tone::Warning, warning));
+    page.add(match missed.is_empty() {
+        true => Notice::new(Tone::Good, "No server accepts it any longer."),
+        false => Notice::new(Tone::Warning, warning),
+    });
     page.action(Phrase::button(ButtonStyle::Plain, "Done", url(list_of(visit, token), &[])));
     Ok(visit.respond(&page))
 }

@@ -1,0 +1,42 @@
+//! The leader's task that removes expired tokens, keys, deleted subclusters and audit records.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ecconfigd_base::tunable::Tunable;
+use ecconfigd_changes::active_settings;
+use ecconfigd_replication::Submission;
+use ecconfigd_state::{Command, has_effect};
+use tokio::task;
+use tokio::time::sleep;
+
+use crate::{App, Error};
+
+static INTERVAL: Tunable = Tunable::new("EXPIRY_INTERVAL", Duration::from_secs(60));
+
+pub(crate) async fn run(app: Arc<App>) {
+    loop {
+        sleep(INTERVAL.get()).await;
+        let app = app.clone();
+        if let Ok(Err(error)) = task::spawn_blocking(move || expire(&app)).await {
+            tracing::debug!("cannot remove expired data, will retry: {error}");
+        }
+    }
+}
+
+/// Blocks.
+fn expire(app: &App) -> Result<(), Error> {
+    let time = app.log.time();
+    if !app.log.is_leader() || !time.is_confirmed {
+        return Ok(());
+    }
+    let active = active_settings(&app.store)?;
+    // A file that cannot be used may ask for a longer time than the settings that stand in for it.
+    let audit_days =
+        if active.problem.is_none() { active.settings.cluster.audit_days } else { u32::MAX };
+    let command = Command::Expire { now: time.now, audit_days };
+    if has_effect(&app.log.state(), &command) {
+        app.log.submit_blocking(Submission::by_server(), command)?;
+    }
+    Ok(())
+}

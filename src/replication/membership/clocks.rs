@@ -1,0 +1,88 @@
+//! Reads the clocks of the other voters. [`ClockReadings`] decides which time counts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ecconfigd_api::{MAX_CLOCK_SKEW, SelfReportedStatus};
+use ecconfigd_base::time::{unix_now, utc};
+use ecconfigd_state::{ClockReadings, ClusterTime};
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::member::Member;
+use crate::transport::{LinkPurpose, STATUS};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// A slower response says too little about when its clock was read.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_READING_AGE: Duration = Duration::from_secs(20);
+
+/// The last reading of each other voter, by log ID. It advances with the monotonic clock, so a step of this host's
+/// system clock is noticed at once.
+#[derive(Default)]
+pub(crate) struct PeerClocks(Mutex<BTreeMap<u64, Reading>>);
+
+struct Reading {
+    time: i64,
+    taken: Instant,
+}
+
+pub(crate) fn cluster_time(local: &Member) -> ClusterTime {
+    let own = unix_now();
+    let metrics = local.raft.server_metrics().borrow().clone();
+    let readings = local.peer_clocks.0.lock();
+    let clock_of = |id: u64| {
+        if id == local.id {
+            return Some(own);
+        }
+        let reading =
+            readings.get(&id).filter(|reading| reading.taken.elapsed() < MAX_READING_AGE)?;
+        Some(reading.time.saturating_add_unsigned(reading.taken.elapsed().as_secs()))
+    };
+    let leader = metrics.current_leader.and_then(clock_of);
+    let voters = metrics.membership_config.membership().voter_ids().map(clock_of).collect();
+    ClockReadings { own, leader, voters }.decide()
+}
+
+pub(crate) async fn poll_loop(local: Arc<Member>) {
+    let mut roles = local.raft.server_metrics();
+    let mut was_wrong = false;
+    loop {
+        poll(&local).await;
+        let agreed = cluster_time(&local).now;
+        let is_wrong = agreed.abs_diff(unix_now()) > MAX_CLOCK_SKEW;
+        if is_wrong && !was_wrong {
+            tracing::warn!(
+                "this server's clock differs from the cluster's time ({}); to compare the clocks, run `ecconfigd members`",
+                utc(agreed)
+            );
+        }
+        was_wrong = is_wrong;
+        // After an election, members may be reachable that were not before.
+        if let Ok(Err(_closed)) = timeout(POLL_INTERVAL, roles.changed()).await {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+async fn poll(local: &Member) {
+    let mut requests = JoinSet::new();
+    for (id, (member, is_voter)) in local.members() {
+        if !is_voter || id == local.id {
+            continue;
+        }
+        let link = local.machine.peers.link(&member, LinkPurpose::Control);
+        requests.spawn(async move {
+            let sent = Instant::now();
+            let response = link.call(STATUS, Vec::new(), REQUEST_TIMEOUT).await.ok()?;
+            let SelfReportedStatus { time, .. } = serde_json::from_slice(&response).ok()?;
+            // This process may have been paused, in which case the timeout has not fired.
+            (sent.elapsed() <= REQUEST_TIMEOUT).then_some((id, Reading { time, taken: sent }))
+        });
+    }
+    while let Some(reading) = requests.join_next().await {
+        local.peer_clocks.0.lock().extend(reading.ok().flatten());
+    }
+}

@@ -1,0 +1,77 @@
+//! Which clock a cluster believes. Expiry and schedules depend on it.
+
+use ecconfigd_api::MAX_CLOCK_SKEW;
+
+/// A reading of another member's clock is only accurate to this many seconds.
+const PRECISION: u64 = 2;
+
+/// The clocks that one member knows, in Unix seconds, all at the same moment.
+#[derive(Clone, Debug, Default)]
+pub struct ClockReadings {
+    /// This member's clock.
+    pub own: i64,
+    /// The leader's clock, if it is known.
+    pub leader: Option<i64>,
+    /// One element for each voter, including the leader and this member; `None` if its clock is unknown.
+    pub voters: Vec<Option<i64>>,
+}
+
+/// The time on which the members agree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClusterTime {
+    /// Unix seconds.
+    pub now: i64,
+    /// Whether a majority of the voters has this time. Otherwise nothing may be deleted or deployed because of it.
+    pub is_confirmed: bool,
+}
+
+impl ClusterTime {
+    /// Whether a clock that shows this Unix time is known to be right.
+    pub fn confirms(self, time: i64) -> bool {
+        self.is_confirmed && self.now.abs_diff(time) <= MAX_CLOCK_SKEW
+    }
+}
+
+impl ClockReadings {
+    /// The leader's time, unless a majority agrees on another.
+    pub fn decide(&self) -> ClusterTime {
+        let known = || self.voters.iter().flatten().copied();
+        let has_majority = |time: &i64| {
+            2 * known().filter(|other| other.abs_diff(*time) <= MAX_CLOCK_SKEW).count()
+                > self.voters.len()
+        };
+        let confirmed = self.leader.into_iter().chain(known()).find(has_majority);
+        let chosen = confirmed.or(self.leader).unwrap_or(self.own);
+        let now = if chosen.abs_diff(self.own) <= PRECISION { self.own } else { chosen };
+        ClusterTime { now, is_confirmed: confirmed.is_some() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first voter leads.
+    fn decide(own: i64, voters: &[Option<i64>]) -> (i64, bool) {
+        let time = ClockReadings { own, leader: voters[0], voters: voters.to_vec() }.decide();
+        (time.now, time.is_confirmed)
+    }
+
+    #[test]
+    fn follower_uses_the_time_of_the_leader() {
+        assert_eq!(decide(9_000, &[Some(100), Some(130), Some(9_000)]), (100, true));
+        assert_eq!(decide(101, &[Some(100), Some(101), None]), (101, true));
+    }
+
+    #[test]
+    fn majority_overrules_the_leader() {
+        assert_eq!(decide(9_000, &[Some(9_000), Some(100), Some(110)]), (100, true));
+    }
+
+    #[test]
+    fn time_is_unconfirmed_without_a_majority() {
+        assert_eq!(decide(100, &[Some(131), Some(100)]), (131, false));
+        assert_eq!(decide(100, &[Some(100), None, None]), (100, false));
+        assert_eq!(decide(100, &[Some(100)]), (100, true));
+    }
+}
