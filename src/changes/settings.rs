@@ -7,7 +7,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_git::{file_history, libgit2};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::have_same_rules;
-use ecconfigd_repository::{BOOT, Error, Quarantine, SubclusterName, removed_names};
+use ecconfigd_repository::{BOOT, Error, Quarantine, SubclusterName};
 use ecconfigd_settings::{
     ActiveSettings, MAX_SEARCHED_REVISIONS, MAX_SETTINGS_SIZE, SETTINGS_FILE, SETTINGS_NAME,
 };
@@ -21,8 +21,8 @@ use crate::ConfigStore;
 #[derive(Default)]
 pub(crate) struct SettingsCache(Mutex<Option<(SettingsKey, Arc<ActiveSettings>)>>);
 
-/// The commit of `global`, and the names of the subclusters.
-type SettingsKey = (Id, Vec<SubclusterName>);
+/// The commit of `global`, and the names of the live and the deleted subclusters.
+type SettingsKey = (Id, Vec<SubclusterName>, Vec<String>);
 
 /// Returns the active settings. They are loaded once per revision of `global`, and a problem is logged once. Blocks.
 ///
@@ -36,14 +36,14 @@ pub fn active_settings(store: &ConfigStore) -> Result<Arc<ActiveSettings>, Error
     // The head is read under the lock, so that older settings never replace newer ones.
     let mut cache = store.checks.settings.0.lock();
     let head = global.snapshot().head.map_or(Id::ZERO, |head| head.commit);
-    let key = (head, store.names());
+    let key = (head, store.names(), store.deleted.lock().clone());
     if let Some((_, active)) = cache.as_ref().filter(|(cached, _)| *cached == key) {
         return Ok(active.clone());
     }
     let mut active = global.read(|repository| settings_at(repository, head))?;
     // Deleting a subcluster must not turn a grant for it into one for directories with its name.
     active.settings.subclusters =
-        key.1.iter().map(ToString::to_string).chain(removed_names(store)).collect();
+        key.1.iter().map(ToString::to_string).chain(key.2.clone()).collect();
     let active = Arc::new(active);
     let before =
         cache.replace((key, active.clone())).and_then(|(_, previous)| previous.problem.clone());

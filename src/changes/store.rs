@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ecconfigd_repository::{Applied, Error, Quarantine, Store};
-use ecconfigd_state::{Operation, Overrides, SubclusterChange};
+use ecconfigd_state::{Operation, Overrides, State, SubclusterChange};
+use parking_lot::Mutex;
 
 use crate::checks::CheckCaches;
 use crate::overrides::{self, from_stored, stored_overrides};
@@ -15,6 +16,8 @@ use crate::overrides::{self, from_stored, stored_overrides};
 pub struct ConfigStore {
     store: Arc<Store>,
     pub(crate) checks: CheckCaches,
+    /// The names of the deleted subclusters, on which rules depend.
+    pub(crate) deleted: Mutex<Vec<String>>,
 }
 
 impl Deref for ConfigStore {
@@ -43,7 +46,12 @@ impl ConfigStore {
     }
 
     fn new(store: Store) -> Self {
-        Self { store: Arc::new(store), checks: CheckCaches::default() }
+        Self { store: Arc::new(store), checks: CheckCaches::default(), deleted: Mutex::default() }
+    }
+
+    /// Copies the names of the deleted subclusters from a state, before its repositories are removed.
+    pub fn set_deleted(&self, state: &State) {
+        *self.deleted.lock() = state.deleted.iter().map(|(name, _)| name.clone()).collect();
     }
 
     /// See [`Store::start_maintenance`].

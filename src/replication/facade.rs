@@ -8,8 +8,10 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_api::Impairment;
 use ecconfigd_base::supervisor;
-use ecconfigd_repository::{Applied, Quarantine, repair};
-use ecconfigd_state::{ClusterTime, Command, OutboxChange, RequestId, State, SubclusterChange};
+use ecconfigd_repository::{Applied, Quarantine, RemovedRepository, repair};
+use ecconfigd_state::{
+    ClusterTime, Command, DeletedSubcluster, OutboxChange, RequestId, State, SubclusterChange,
+};
 use ecconfigd_tls::KeyId;
 use parking_lot::Mutex;
 use rustls::ServerConfig;
@@ -174,6 +176,10 @@ impl Log {
     /// error on a standalone server.
     pub fn submit_blocking(&self, submission: Submission, command: Command) -> Result<(), Error> {
         self.member.machine.state.reserve_space()?;
+        // The entry records the references that the retained repository must have.
+        if matches!(command, Command::DeleteSubcluster { .. }) && self.member.is_standalone() {
+            standalone::adopt_blocking(&self.member);
+        }
         self.config.runtime.block_on(self.member.until_stopped(submit(
             &self.member,
             submission,
@@ -221,6 +227,15 @@ impl Log {
         };
         // If the server stops first, the next start repeats the check.
         let _ = self.config.runtime.block_on(member.until_stopped(done));
+    }
+
+    /// The repository of a deleted subcluster, from another member if this one lacks it. Blocks.
+    pub fn deleted_repository(
+        &self,
+        name: &str,
+        deleted: &DeletedSubcluster,
+    ) -> Option<RemovedRepository> {
+        retained::find_or_fetch_deleted(&self.member, name, deleted)
     }
 
     /// Whether this server is the leader. A standalone server always is.

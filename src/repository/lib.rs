@@ -50,9 +50,7 @@ pub use repair::{
 };
 pub use segments::{PackInProgress, PushedPack};
 pub use spool::{Spool, SpoolReader, SpoolWriter};
-pub use subclusters::{
-    RETENTION_DAYS, SnapshotHold, Store, Subcluster, SubclusterName, newest_removal, removed_names,
-};
+pub use subclusters::{RemovedRepository, SnapshotHold, Store, Subcluster, SubclusterName};
 pub use updates::overrides::{ParseOverrides, StoredOverrides};
 pub use updates::{Applied, server_author, signature};
 

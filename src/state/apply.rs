@@ -8,8 +8,8 @@ use ecconfigd_momentum::{GLOBAL, is_same_node};
 
 use crate::audit::rate;
 use crate::{
-    AuditAppend, Command, Notification, Operation, Outcome, Overrides, RefTransaction, Refs,
-    Rejection, Request, State, SubclusterChange,
+    AuditAppend, Command, DeletedSubcluster, Notification, Operation, Origin, Outcome, Overrides,
+    RefTransaction, Refs, Rejection, Request, State, SubclusterChange,
 };
 
 const DAY: i64 = 24 * 60 * 60;
@@ -60,7 +60,7 @@ pub fn apply_command(
     command: &Command,
 ) -> (State, Outcome, Vec<Effect>) {
     let mut next = state.clone();
-    match change(&mut next, index, command) {
+    match change(&mut next, index, 0, command) {
         Ok(effects) => (next, Outcome::Applied, effects),
         Err(rejection) => (state.clone(), Outcome::Rejected(rejection), Vec::new()),
     }
@@ -80,7 +80,7 @@ fn authorize_and_change(
 ) -> Result<Vec<Effect>, Rejection> {
     request.authority.check(state, time)?;
     let writes = state.count_writes();
-    let mut effects = change(state, index, &request.command)?;
+    let mut effects = change(state, index, time, &request.command)?;
     let has_effect = state.count_writes() != writes || request.command == Command::RecordAudit;
     if has_effect && !request.events.is_empty() {
         rate::charge(state, request, time)?;
@@ -90,7 +90,12 @@ fn authorize_and_change(
 }
 
 /// Applies a command in place. A failure may leave the state partially modified.
-fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect>, Rejection> {
+fn change(
+    state: &mut State,
+    index: u64,
+    time: i64,
+    command: &Command,
+) -> Result<Vec<Effect>, Rejection> {
     match command {
         Command::ChangeSubclusters { changes, member, changes_rules } => {
             let mut names = BTreeSet::new();
@@ -105,7 +110,15 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
             }
             return Ok(changes.iter().cloned().map(Effect::ChangeRepository).collect());
         }
-        Command::DeleteSubcluster { subcluster } => {
+        Command::DeleteSubcluster { subcluster, is_retained } => {
+            if let Some(refs) = state.refs_of(subcluster).filter(|_| *is_retained) {
+                let deleted = DeletedSubcluster {
+                    when: time,
+                    refs,
+                    overrides: state.overrides_of(subcluster),
+                };
+                state.deleted.insert(subcluster.clone(), deleted);
+            }
             // The pushers of the subcluster's revisions are retained, because it may be undeleted.
             state.set_subcluster(subcluster, &Refs::new(), Overrides::default());
             state.subclusters.remove(subcluster);
@@ -140,6 +153,7 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
         Command::ChangeSecretKeys(change) => crate::secret_keys::apply(state, change)?,
         Command::RecordAudit => {}
         Command::Expire { now, audit_days } => {
+            remove_expired_subclusters(state, *now);
             state.api_tokens.remove_expired(*now);
             state.node_keys.remove_expired(*now);
             state.audit.remove_older_than(now - i64::from(*audit_days) * DAY);
@@ -159,6 +173,16 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
     Ok(Vec::new())
 }
 
+fn remove_expired_subclusters(state: &mut State, now: i64) {
+    for (name, _) in state.deleted.clone().iter().filter(|(_, deleted)| deleted.has_expired(now)) {
+        state.deleted.remove(name);
+        if !state.has_subcluster(name) {
+            state.pushers.remove_subcluster(name);
+            state.forced.remove_subcluster(name);
+        }
+    }
+}
+
 fn change_subcluster(
     state: &mut State,
     change: &SubclusterChange,
@@ -171,6 +195,16 @@ fn change_subcluster(
             return Err(Rejection::SubclusterExists(name.clone()));
         }
         Operation::Create(transaction) => {
+            if transaction.origin == Some(Origin::Undeleted) {
+                if !state
+                    .deleted
+                    .get(name)
+                    .is_some_and(|deleted| deleted.is_restored_by(transaction))
+                {
+                    return Err(Rejection::StaleDeletion(name.clone()));
+                }
+                state.deleted.remove(name);
+            }
             state.set_overrides(name, transaction.initial_overrides());
             transaction
         }
@@ -318,10 +352,30 @@ mod tests {
     fn deleting_a_subcluster_removes_its_refs_and_overrides() {
         let state =
             apply_command(&two_subclusters(), 2, &command([("west", Operation::BeginConflict)])).0;
-        let state =
-            apply_command(&state, 3, &Command::DeleteSubcluster { subcluster: "west".into() }).0;
+        let state = apply_command(
+            &state,
+            3,
+            &Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true },
+        )
+        .0;
         assert_eq!((state.subclusters.len(), state.refs.len()), (1, 1));
         assert_eq!(state.overrides_of("west"), Overrides::default());
+    }
+
+    #[test]
+    fn undeletion_needs_the_recorded_references_within_30_days() {
+        let deletion = Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true };
+        let deleted = apply_command(&two_subclusters(), 2, &deletion).0;
+        let undelete = |now, boot| {
+            let state = apply_command(&deleted, 3, &Command::Expire { now, audit_days: 400 }).0;
+            let transaction =
+                RefTransaction { origin: Some(Origin::Undeleted), ..update(BOOT, 0, boot) };
+            apply_command(&state, 4, &command([("west", Operation::Create(transaction))])).1
+        };
+        let stale = Outcome::Rejected(Rejection::StaleDeletion("west".into()));
+        assert_eq!(undelete(30 * DAY, 1), Outcome::Applied);
+        assert_eq!(undelete(30 * DAY + 1, 1), stale);
+        assert_eq!(undelete(0, 2), stale);
     }
 
     fn rollout(serial: u64) -> Operation {

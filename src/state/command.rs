@@ -21,10 +21,12 @@ pub enum Command {
         /// Whether a commit to `global` changes what anybody may do.
         changes_rules: bool,
     },
-    /// Deletes a subcluster. Members retain its repository temporarily.
+    /// Deletes a subcluster.
     DeleteSubcluster {
         /// The name of the subcluster.
         subcluster: String,
+        /// Whether it can be undeleted, which it cannot if its repository was removed manually.
+        is_retained: bool,
     },
     /// Adopts a repository that an administrator has changed or added manually on a standalone server.
     AdoptRepository {
@@ -136,6 +138,11 @@ pub enum Rejection {
     /// The subcluster already exists.
     #[error("subcluster \"{0}\" already exists")]
     SubclusterExists(String),
+    /// An undeletion does not match the last deletion of this name.
+    #[error(
+        "deleted subcluster {0} was changed concurrently\nnote: nothing was changed; try again"
+    )]
+    StaleDeletion(String),
     /// The command has two changes for one subcluster.
     #[error("internal error: one replication log entry changes subcluster {0} twice")]
     RepeatedSubcluster(String),

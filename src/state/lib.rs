@@ -25,6 +25,7 @@ mod audit;
 mod authority;
 mod clock;
 mod command;
+mod deleted;
 mod node_keys;
 mod outbox;
 mod pushers;
@@ -44,6 +45,7 @@ pub use audit::{AuditAppend, AuditEvent, AuditFile, AuditIndex, describe};
 pub use authority::{Authority, Credential};
 pub use clock::{ClockReadings, ClusterTime};
 pub use command::{Command, Outcome, Rejection};
+pub use deleted::{DeletedSubcluster, RETENTION_DAYS};
 pub use node_keys::{
     ANY_KEY, NodeKey, NodeKeyChange, NodeKeyRejection, NodeKeys, UnusedToken, token_id,
 };

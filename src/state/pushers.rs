@@ -64,6 +64,7 @@ impl Pushers {
                     self.0.insert(format!("{subcluster}/{commit}"), pushed);
                 }
             }
+            Origin::Undeleted => {}
             Origin::CopiedFrom(source) => {
                 for (commit, pushed) in self.of(source) {
                     self.0.insert(format!("{subcluster}/{commit}"), pushed);
@@ -71,6 +72,12 @@ impl Pushers {
             }
         }
         self.evict_oldest(subcluster);
+    }
+
+    pub(crate) fn remove_subcluster(&mut self, subcluster: &str) {
+        for (commit, _) in self.of(subcluster) {
+            self.0.remove(&format!("{subcluster}/{commit}"));
+        }
     }
 
     fn of(&self, subcluster: &str) -> Vec<(String, Pushed)> {

@@ -233,7 +233,10 @@ mod tests {
 
     #[test]
     fn keys_survive_a_deletion_and_a_new_log() {
-        let deleted = after(&rotated(), &Command::DeleteSubcluster { subcluster: "west".into() });
+        let deleted = after(
+            &rotated(),
+            &Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true },
+        );
         assert_eq!(recipients(&deleted.for_new_log()), ["new", "old"]);
     }
 }

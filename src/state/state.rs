@@ -13,7 +13,8 @@ use crate::secret_keys::SecretKeyTable;
 use crate::table::StoredTable;
 use crate::traffic::TrafficTable;
 use crate::{
-    Admissions, AuditIndex, NodeKeys, Outbox, Outcomes, Overrides, Pushers, StateRow, StateTable,
+    Admissions, AuditIndex, DeletedSubcluster, NodeKeys, Outbox, Outcomes, Overrides, Pushers,
+    StateRow, StateTable,
 };
 
 const EPOCH: &str = "epoch";
@@ -32,6 +33,8 @@ pub struct State {
     pub(crate) refs: StateTable<Id>,
     /// Only subclusters with overrides have a row.
     overrides: StateTable<Overrides>,
+    /// The last deletion of each name.
+    pub deleted: StateTable<DeletedSubcluster>,
     /// The accounts by name. Each member's accounts file is a copy.
     pub accounts: StateTable<StoredAccount>,
     /// The servers that may be members.
@@ -89,11 +92,12 @@ impl State {
     pub const SECRET_KEYS: &str = "secret_keys";
 
     /// All tables, with their names on disk.
-    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 20] {
+    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 21] {
         [
             ("subclusters", &mut self.subclusters),
             ("refs", &mut self.refs),
             ("overrides", &mut self.overrides),
+            ("deleted", &mut self.deleted),
             (Self::ACCOUNTS, &mut self.accounts),
             (Self::ADMISSIONS, &mut self.admissions.0),
             ("audit", &mut self.audit.0),

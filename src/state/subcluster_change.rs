@@ -72,6 +72,8 @@ pub enum Origin {
     Pushed(Vec<Id>),
     /// The revisions were copied from this subcluster and keep their pushers.
     CopiedFrom(String),
+    /// The revisions are those of the deleted subcluster with the same name.
+    Undeleted,
 }
 
 /// The state of a subcluster other than its content. A copy is stored in a file in its repository.

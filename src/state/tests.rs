@@ -134,7 +134,7 @@ fn command() -> impl Strategy<Value = Command> {
     prop_oneof![
         16 => (vec(subcluster_change(), 1..3), one_of(HOSTS))
             .prop_map(|(changes, member)| Command::ChangeSubclusters { changes, member, changes_rules: false }),
-        1 => one_of(SUBCLUSTERS).prop_map(|subcluster| Command::DeleteSubcluster { subcluster }),
+        1 => one_of(SUBCLUSTERS).prop_map(|subcluster| Command::DeleteSubcluster { subcluster, is_retained: true }),
         2 => (one_of(SUBCLUSTERS), id()).prop_map(|(subcluster, boot)| {
             let (refs, overrides) = ([(BOOT.into(), boot)].into(), Overrides::default());
             Command::AdoptRepository { subcluster, refs, overrides }

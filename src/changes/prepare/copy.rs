@@ -33,7 +33,9 @@ pub fn restore(
     removed: &Subcluster,
     spool_dir: &Path,
 ) -> Result<PreparedChange, Error> {
-    prepare_with_refs(store, removed, spool_dir, |_| true)
+    let mut prepared = prepare_with_refs(store, removed, spool_dir, |_| true)?;
+    prepared.change.origin = Some(Origin::Undeleted);
+    Ok(prepared)
 }
 
 fn prepare_with_refs(

@@ -7,7 +7,6 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::{ConfigChange, NewSubcluster, PolicyRejection};
 use ecconfigd_repository::{
     Error, Quarantine, Subcluster, SubclusterName, changed_between, changed_paths, new_objects,
-    newest_removal,
 };
 use ecconfigd_settings::ActiveSettings;
 use ecconfigd_state::Origin;
@@ -143,10 +142,11 @@ pub fn authorize_creation(
 ) -> Result<Option<PolicyRejection>, Error> {
     let active = active_settings(store)?;
     let copied_from = match &prepared.change.origin {
+        Some(Origin::Undeleted) => Some(name.as_str()),
         Some(Origin::CopiedFrom(original)) => Some(original.as_str()),
         _ => None,
     };
-    let was_deleted = newest_removal(store, name).is_some();
+    let was_deleted = store.deleted.lock().iter().any(|deleted| deleted == name.as_str());
     let new = NewSubcluster { name: name.as_str(), account, copied_from, was_deleted };
     let paths = match prepared.change.boot().filter(|_| new.needs_paths(&active)) {
         Some(boot) => {

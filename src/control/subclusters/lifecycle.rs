@@ -10,7 +10,7 @@ use ecconfigd_policy::access::Action;
 use ecconfigd_policy::{approval, authorize_deletion};
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Subcluster, SubclusterName};
-use ecconfigd_state::{Command, Operation, Overrides};
+use ecconfigd_state::{Command, Operation, Overrides, RETENTION_DAYS};
 
 use super::{Administrator, new_name};
 use crate::error::Error;
@@ -277,7 +277,7 @@ fn remove(
     subcluster.as_deref().map_or(Ok(()), scheduled::require_none_pending)?;
     app.log.submit_blocking(
         caller.submission(),
-        Command::DeleteSubcluster { subcluster: name.to_string() },
+        Command::DeleteSubcluster { subcluster: name.to_string(), is_retained: true },
     )?;
     Ok(())
 }
@@ -294,10 +294,22 @@ pub async fn undelete(administrator: Administrator, name: String) -> Result<(), 
 
 fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
-    let removed = app.store.open_removed(name)?;
+    let deleted = app.log.state().deleted.get(name.as_str()).cloned().ok_or_else(|| {
+        repository::Error::NotFound(format!(
+            "no subcluster \"{name}\" was deleted in the last {RETENTION_DAYS} days"
+        ))
+    })?;
+    let removed = app.log.deleted_repository(name.as_str(), &deleted).ok_or_else(|| {
+        Error::Unavailable(format!(
+            "no reachable server has a complete copy of deleted subcluster {name}\n\
+             note: nothing was changed\n\
+             hint: to see which servers are down, run `ecconfigd members` on one of them"
+        ))
+    })?;
+    let removed = removed.open(&app.store)?;
     let (who, client) = (&caller.label(), caller.client);
     let mut prepared = prepare::restore(&app.store, &removed, &app.spool_dir)?;
-    let rollout = removed.snapshot().overrides().rollout.clone();
+    let rollout = deleted.overrides.rollout;
     let rollout = rollout.map(|state| state.undeleted(&state_of(app, GLOBAL), who).into());
     let overrides = Overrides { rollout, ..Overrides::default() };
     prepared.change.overrides = Some(overrides.into());

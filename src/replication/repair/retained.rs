@@ -1,15 +1,22 @@
-//! Keeps this member's copy of the audit log complete. A snapshot has only its index, and files can be lost or damaged.
+//! Keeps this member's copies of the audit log and of the deleted subclusters in step with the state. A snapshot contains
+//! neither, and files can be lost or damaged.
 
+use std::io::BufRead;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
-use ecconfigd_state::State;
+use ecconfigd_base::time::unix_now;
+use ecconfigd_changes::stored_overrides;
+use ecconfigd_repository::{Quarantine, RemovedRepository};
+use ecconfigd_state::{DeletedSubcluster, RETENTION_DAYS, State};
 use tokio::task;
 use tokio::time::timeout;
 
 use crate::audit::read_or_repair;
 use crate::member::Member;
+use crate::state_machine::AppliedState;
+use crate::transport::wire::DELETED_OBJECTS;
 
 /// The first check waits, so that it does not compete with the start.
 const FIRST_DELAY: Duration = Duration::from_secs(30);
@@ -27,7 +34,81 @@ pub(crate) fn fetch_missing(local: &Member, state: &State) -> Vec<String> {
             missing.push(local.layout.audit().join(name).display().to_string());
         }
     }
+    for (name, deleted) in state.deleted.iter() {
+        if find_or_fetch_deleted(local, name, deleted).is_none() {
+            missing
+                .push(format!("deleted subcluster {name} in {}", local.layout.removed().display()));
+        }
+    }
     missing
+}
+
+/// The repository with the references that a subcluster had when it was deleted. Blocks.
+pub(crate) fn find_or_fetch_deleted(
+    local: &Member,
+    name: &str,
+    deleted: &DeletedSubcluster,
+) -> Option<RemovedRepository> {
+    let find = || RemovedRepository::find(&local.machine.store, name, &deleted.ref_list());
+    let fetch = |member| {
+        let request = (name, deleted.ref_list());
+        let store = local.machine.store.clone();
+        let name = name.to_owned();
+        let deleted = deleted.clone();
+        let import = move |pack: &mut dyn BufRead| {
+            let objects = Quarantine::receive_standalone(store.dir(), pack)?;
+            RemovedRepository::create(
+                &store,
+                &name,
+                &deleted.ref_list(),
+                &stored_overrides(&deleted.overrides),
+                &objects,
+            )
+        };
+        let fetched = local.runtime.block_on(local.machine.peers.get_objects(
+            &member,
+            DELETED_OBJECTS,
+            &request,
+            import,
+        ));
+        fetched
+            .inspect_err(|error| tracing::debug!("cannot fetch a deleted subcluster: {error}"))
+            .ok()?;
+        find()
+    };
+    find().or_else(|| local.others().into_iter().find_map(fetch))
+}
+
+/// Deletes what the state no longer refers to. This host's clock can only delay that. Blocks.
+fn remove_expired(local: &Member, state: &AppliedState) {
+    // A member that has lost its log does not know what is still needed.
+    if state.applied.is_none() {
+        return;
+    }
+    if let Err(error) = local.machine.audit.remove_expired(&state.audit) {
+        tracing::warn!(
+            "cannot remove expired files from {}: {error}",
+            local.layout.audit().display()
+        );
+    }
+    let store = &local.machine.store;
+    let limit = unix_now().saturating_sub_unsigned(RETENTION_DAYS * 24 * 60 * 60);
+    for removed in
+        RemovedRepository::all(store.dir()).into_iter().filter(|removed| removed.since < limit)
+    {
+        let name = removed.name.as_str();
+        let may_be_needed =
+            local.machine.state.current().deleted.get(name).is_some_and(|deleted| {
+                RemovedRepository::find(store, name, &deleted.ref_list())
+                    .is_none_or(|needed| needed == removed)
+            });
+        if !may_be_needed && let Err(error) = removed.delete() {
+            tracing::warn!(
+                "cannot remove the expired repository {}: {error}",
+                removed.path.display()
+            );
+        }
+    }
 }
 
 pub(crate) async fn check_loop(local: Arc<Member>) {
@@ -38,12 +119,7 @@ pub(crate) async fn check_loop(local: Arc<Member>) {
         let member = local.clone();
         let check = move || {
             let state = member.machine.state.current();
-            if let Err(error) = member.machine.audit.remove_expired(&state.audit) {
-                tracing::warn!(
-                    "cannot remove expired files from {}: {error}",
-                    member.layout.audit().display()
-                );
-            }
+            remove_expired(&member, &state);
             fetch_missing(&member, &state)
         };
         let missing = task::spawn_blocking(check).await.unwrap_or_default();

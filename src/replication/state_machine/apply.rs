@@ -77,6 +77,9 @@ impl StateMachine {
         let _hold = (changed.len() > 1).then(|| SnapshotHold::new(&self.store, changed));
         let (mut applied, mut abandoned) = (Vec::new(), None);
         for effect in effects {
+            if let Effect::RemoveRepository(_) = effect {
+                self.store.set_deleted(&next);
+            }
             match self.perform_effect(effect, proposal, attempt).await {
                 Ok(done) => applied.extend(done),
                 Err(result) if attempt.may_abort => return result,

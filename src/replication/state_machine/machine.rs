@@ -80,6 +80,7 @@ impl StateMachine {
         state: Arc<StateStore>,
         peers: Arc<Peers>,
     ) -> Self {
+        store.set_deleted(&state.current());
         Self {
             store,
             audit: AuditFiles::new(layout.audit()).into(),
@@ -151,6 +152,7 @@ impl StateMachine {
             restored.map_err(io::Error::other)?;
         }
         drop(hold);
+        self.store.set_deleted(&state);
         // Remove the subclusters that were deleted while this server was behind.
         for name in
             self.state.current().subcluster_names().filter(|name| !state.has_subcluster(name))
@@ -206,6 +208,7 @@ impl RaftStateMachine<Types> for StateMachine {
             }
             // An abandoned command must not take effect when the log is replayed.
             let has_failed = result == CommandResult::Failed;
+            self.store.set_deleted(&state);
             let changes_credentials = self.state.advance(state).map_err(write_error)?;
             self.committed.note_applied(log_id.index);
             let is_due = changes_credentials || has_failed || is_deletion;

@@ -138,7 +138,9 @@ pub(crate) fn differences(store: &Store, state: &State) -> Vec<Command> {
     let existing = store.names();
     let is_missing = |name: &&String| existing.iter().all(|other| other.as_str() != name.as_str());
     let missing = state.subcluster_names().filter(is_missing).cloned();
-    commands.extend(missing.map(|subcluster| Command::DeleteSubcluster { subcluster }));
+    commands.extend(
+        missing.map(|subcluster| Command::DeleteSubcluster { subcluster, is_retained: false }),
+    );
     commands
 }
 
@@ -148,7 +150,7 @@ fn log_adopted(command: &Command) {
             subcluster,
             "repository of subcluster {subcluster} was changed manually; adopting its current state",
         ),
-        Command::DeleteSubcluster { subcluster } => {
+        Command::DeleteSubcluster { subcluster, .. } => {
             tracing::info!(subcluster, "repository of subcluster {subcluster} was removed manually",)
         }
         _ => {}

@@ -1,6 +1,6 @@
 //! Subclusters that were deleted while a member was behind.
 
-use ecconfigd_repository::SubclusterName;
+use ecconfigd_repository::{RemovedRepository, SubclusterName};
 use ecconfigd_state::{Command, Operation, RefTransaction};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;
@@ -28,7 +28,7 @@ async fn snapshot_removes_subclusters_that_it_does_not_contain() {
     machine.install_snapshot(&meta, snapshot).await.unwrap();
     let names: Vec<String> = machine.store.names().iter().map(ToString::to_string).collect();
     assert_eq!(names, ["east", "own"]);
-    assert!(machine.store.open_removed(&SubclusterName::new("west").unwrap()).is_ok());
+    assert!(RemovedRepository::find(&machine.store, "west", &[]).is_some());
 }
 
 /// Simulates a server that was killed before the creation was checkpointed.

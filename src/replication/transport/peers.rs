@@ -178,8 +178,10 @@ impl Peers {
         }
         let missing = MissingObjects { subcluster: wanted.name.clone(), wants, haves };
         let (store, name) = (store.clone(), wanted.name.clone());
-        self.get_objects(member, &missing, move |input| repair::import_pack(&store, &name, input))
-            .await
+        self.get_objects(member, OBJECTS, &missing, move |input| {
+            repair::import_pack(&store, &name, input)
+        })
+        .await
     }
 
     /// Fetches from a member all objects reachable from these references.
@@ -194,22 +196,24 @@ impl Peers {
         let wants = wants.into_iter().collect();
         let missing = MissingObjects { subcluster: name.to_owned(), wants, haves: Vec::new() };
         let (store, name) = (store.clone(), name.to_owned());
-        self.get_objects(member, &missing, move |input| {
+        self.get_objects(member, OBJECTS, &missing, move |input| {
             repair::import_pack_offline(&store, &name, input)
         })
         .await
     }
 
-    async fn get_objects(
+    /// Requests a pack, and passes it to `import` on a thread that may block.
+    pub async fn get_objects(
         &self,
         member: &MemberInfo,
-        missing: &MissingObjects,
+        path: &str,
+        missing: &impl serde::Serialize,
         import: impl FnOnce(&mut dyn BufRead) -> Result<(), Error> + Send + 'static,
     ) -> io::Result<()> {
         let request = serde_json::to_vec(missing)?;
         let link = self.link(member, LinkPurpose::Bulk);
         let fetched = async {
-            let response = link.send(Method::POST, OBJECTS, body::bytes(request)).await;
+            let response = link.send(Method::POST, path, body::bytes(request)).await;
             let body = response.map_err(io::Error::other)?.into_body();
             body::spool_and_read(body, &self.spool_dir, import).await
         };

@@ -19,9 +19,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::authorize::AuthorizedRequest;
 use super::wire::{
-    ANNOUNCE, APPEND, AUDIT_FILE, COMPARE, FORWARD, HOST, LEAD, LOG_POSITION, MemberBody,
-    NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE, Propose, READ, REMOVE_NODE, ROLLOUTS, ReadIndex,
-    SNAPSHOT, STATUS, SnapshotRequest, TRANSFER_LEADERSHIP, VOTE,
+    ANNOUNCE, APPEND, AUDIT_FILE, COMPARE, DELETED_OBJECTS, FORWARD, HOST, LEAD, LOG_POSITION,
+    MemberBody, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE, Propose, READ, REMOVE_NODE, ROLLOUTS,
+    ReadIndex, SNAPSHOT, STATUS, SnapshotRequest, TRANSFER_LEADERSHIP, VOTE,
 };
 use super::wire::{FETCH_SECRET_KEYS, STORE_SECRET_KEY};
 use super::{body, transfer};
@@ -180,6 +180,10 @@ async fn respond(
             announce::accept_announcement(local, key.to_string(), id).await.map_err(unavailable)?;
             let members = local.members().into_values().map(|(member, _)| member);
             json(&members.collect::<Vec<_>>())
+        }
+        (Method::POST, DELETED_OBJECTS) => {
+            let (name, refs) = authorized.json(request).await?;
+            transfer::send_deleted(store.clone(), &peers.spool_dir, name, refs).await
         }
         (Method::POST, OBJECTS) => {
             let wanted = authorized.json(request).await?;

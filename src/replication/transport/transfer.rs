@@ -4,8 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ecconfigd_changes::ConfigStore;
 use ecconfigd_git::protocol::FetchRequest;
-use ecconfigd_repository::{Error, FetchResponse, Inbox, PushedPack, Spool, Store};
+use ecconfigd_repository::{
+    Error, FetchResponse, Inbox, PushedPack, Ref, RemovedRepository, Spool, Store, Subcluster,
+};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
 use tokio::task;
@@ -61,6 +64,34 @@ pub async fn send_objects(
 ) -> Result<Response<MemberBody>, ErrorResponse> {
     let subcluster = store.get(&subcluster).map_err(unavailable)?;
     let request = FetchRequest { wants, haves, done: true, ..FetchRequest::default() };
+    send_fetch(subcluster, spool_dir, request).await
+}
+
+/// Sends the objects of a deleted subcluster, if this member retains it with these references.
+pub async fn send_deleted(
+    store: Arc<ConfigStore>,
+    spool_dir: &Path,
+    name: String,
+    refs: Vec<Ref>,
+) -> Result<Response<MemberBody>, ErrorResponse> {
+    let wants = refs.iter().map(|(_, id)| *id).collect();
+    let open = move || RemovedRepository::find(&store, &name, &refs)?.open(&store).ok();
+    let found = task::spawn_blocking(open).await.map_err(unavailable)?;
+    let found =
+        found.ok_or_else(|| unavailable("this member has no copy of the deleted subcluster"))?;
+    send_fetch(
+        found.into(),
+        spool_dir,
+        FetchRequest { wants, done: true, ..FetchRequest::default() },
+    )
+    .await
+}
+
+async fn send_fetch(
+    subcluster: Arc<Subcluster>,
+    spool_dir: &Path,
+    request: FetchRequest,
+) -> Result<Response<MemberBody>, ErrorResponse> {
     let request = Arc::new(request);
     loop {
         let (subcluster, request) = (subcluster.clone(), request.clone());

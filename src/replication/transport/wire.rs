@@ -55,6 +55,8 @@ pub const STORE_SECRET_KEY: &str = "/store-secret-key";
 pub const FETCH_SECRET_KEYS: &str = "/secret-keys";
 /// The beginning of a file of the audit log, given as its name and a length in bytes.
 pub const AUDIT_FILE: &str = "/audit-file";
+/// A pack with all objects of a deleted subcluster, given as its name and its references.
+pub const DELETED_OBJECTS: &str = "/deleted-objects";
 /// A pack, to be stored (`PUT`) or fetched (`GET`): `/packs/NAME`.
 pub const PACKS: &str = "/packs/";
 /// The objects described by a [`MissingObjects`].

@@ -67,7 +67,7 @@ impl Store {
 }
 
 /// Durably creates a bare repository with these refs in the empty directory `path`.
-fn create_repository(
+pub(super) fn create_repository(
     path: &Path,
     name: &SubclusterName,
     updates: &[RefUpdate],

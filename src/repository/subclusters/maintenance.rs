@@ -19,9 +19,6 @@ const MAX_NEW_PACKS: usize = 16;
 /// A repository is quiet once it has been unchanged for this long.
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
-/// How often to delete expired repositories when there is no other work.
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-
 /// The subclusters with pending work.
 #[derive(Default)]
 pub(crate) struct MaintenanceQueue {
@@ -59,10 +56,9 @@ impl MaintenanceQueue {
         self.due.lock().entry(name).or_insert(due);
     }
 
-    /// Waits for the next subcluster that is due, and returns whether it is quiet. Returns `None` after an idle day.
-    fn next(&self) -> Option<(SubclusterName, bool)> {
+    /// Waits for the next subcluster that is due, and returns whether it is quiet.
+    fn next(&self) -> (SubclusterName, bool) {
         let mut all = self.due.lock();
-        let mut waited = false;
         loop {
             let first = all.iter().min_by_key(|(_, due)| due.at);
             let wait = match first.map(|(name, due)| (name.clone(), *due)) {
@@ -71,14 +67,14 @@ impl MaintenanceQueue {
                     Some(wait) if !wait.is_zero() => Some(wait),
                     _ => {
                         all.remove(&name);
-                        return Some((name, due.is_quiet));
+                        return (name, due.is_quiet);
                     }
                 },
             };
-            if wait.is_none() && std::mem::replace(&mut waited, true) {
-                return None;
+            match wait {
+                Some(wait) => _ = self.wakeup.wait_for(&mut all, wait),
+                None => self.wakeup.wait(&mut all),
             }
-            self.wakeup.wait_for(&mut all, wait.unwrap_or(DAY));
         }
     }
 }
@@ -95,8 +91,7 @@ impl Store {
             "maintenance",
             move || {
                 loop {
-                    store.delete_expired();
-                    let Some((name, is_quiet)) = store.maintenance.next() else { continue };
+                    let (name, is_quiet) = store.maintenance.next();
                     if let Some(Ok(subcluster)) = store.get_if_open(name.as_str()) {
                         run_maintenance(&store, &subcluster, is_quiet, &spool_dir);
                     }

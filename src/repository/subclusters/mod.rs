@@ -12,7 +12,7 @@ pub(super) mod store;
 mod subcluster;
 mod subcluster_name;
 
-pub use removed::{RETENTION_DAYS, newest_removal, removed_names};
+pub use removed::RemovedRepository;
 pub use snapshot_hold::SnapshotHold;
 pub use store::Store;
 pub use subcluster::Subcluster;

@@ -1,18 +1,21 @@
 //! Deleted subclusters, whose repositories are retained for a while so that they can be restored.
 
+use std::cmp::Reverse;
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use ecconfigd_base::files::sync_dir;
 use ecconfigd_base::time::{format_utc, unix_now};
+use ecconfigd_git::protocol::Id;
 
-use crate::{Error, Store, Subcluster, SubclusterName};
-
-/// How many days the repository of a deleted subcluster is retained.
-pub const RETENTION_DAYS: u64 = 30;
+use super::create::create_repository;
+use super::store::TEMP_PREFIX;
+use crate::{
+    Error, Quarantine, Ref, RefUpdate, Store, StoredOverrides, Subcluster, SubclusterName,
+    server_author,
+};
 
 /// The directory for deleted repositories ([`ecconfigd_base::layout::Layout::removed`]), a sibling of the repositories
 /// directory. Each deletion gets a subdirectory named with its timestamp.
@@ -21,7 +24,7 @@ const DIR: &str = "removed";
 const SAME_DISK_DIR: &str = ".removed";
 
 impl Store {
-    /// Stops serving a subcluster, if it exists, and retains its repository for [`RETENTION_DAYS`] days.
+    /// Stops serving a subcluster, if it exists, and retains its repository until [`RemovedRepository::delete`].
     ///
     /// # Errors
     /// If the repository cannot be moved.
@@ -36,54 +39,105 @@ impl Store {
         // Wait for a write in progress.
         let _writer = known.as_ref().map(|known| known.writer());
         if self.path(&name).symlink_metadata().is_ok() {
-            move_aside(self, &name)?;
+            move_aside(self, &name, &self.path(&name))?;
         }
         self.slots_mut().remove(&name);
         Ok(())
     }
+}
 
-    /// Opens the most recently deleted repository with this name.
-    ///
-    /// # Errors
-    /// [`Error::NotFound`] if none is retained, [`Error::Unreadable`] if it cannot be read.
-    pub fn open_removed(&self, name: &SubclusterName) -> Result<Subcluster, Error> {
-        let newest = newest_removal(self, name).ok_or_else(|| {
-            Error::NotFound(format!("this server has no copy of a deleted subcluster \"{name}\""))
-        })?;
-        self.open_at(name, newest.join(name.as_str()))
-    }
+/// A retained repository. It may be outdated, because a member can miss the last commits before a deletion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RemovedRepository {
+    /// The name that its subcluster had.
+    pub name: SubclusterName,
+    /// Its directory.
+    pub path: PathBuf,
+    /// When it was put there, in Unix seconds by this host's clock.
+    pub since: i64,
+}
 
-    /// Deletes the repositories whose retention period has expired.
-    pub(super) fn delete_expired(&self) {
-        const LIMIT: Duration = Duration::from_secs(RETENTION_DAYS * 24 * 60 * 60);
-        let is_expired = |removal: &PathBuf| {
-            let removed = removal.metadata().and_then(|metadata| metadata.modified());
-            removed.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > LIMIT))
-        };
-        for removal in removals(self).into_iter().filter(is_expired) {
-            if let Err(error) = fs::remove_dir_all(&removal) {
-                tracing::warn!(
-                    "cannot remove {}, which contains a subcluster deleted over {RETENTION_DAYS} days ago: {error}",
-                    removal.display(),
-                );
+impl RemovedRepository {
+    /// All retained repositories that belong to this directory of live ones, newest first.
+    pub fn all(repositories: &Path) -> Vec<Self> {
+        let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
+        let mut all = Vec::new();
+        for removal in retention_dirs(repositories).into_iter().flat_map(entries) {
+            let Ok(metadata) = removal.metadata() else { continue };
+            for entry in entries(removal.path()) {
+                let name = entry.file_name().to_str().and_then(SubclusterName::new);
+                all.extend(name.map(|name| Self {
+                    name,
+                    path: entry.path(),
+                    since: metadata.mtime(),
+                }));
             }
         }
+        all.sort_by_key(|removed| Reverse((removed.since, removed.path.clone())));
+        all
+    }
+
+    /// The repository of this name that has exactly these refs, which must be sorted by name.
+    pub fn find(store: &Store, name: &str, refs: &[Ref]) -> Option<Self> {
+        let has_refs = |opened: Subcluster| {
+            let snapshot = opened.snapshot();
+            snapshot
+                .refs()
+                .iter()
+                .map(|value| (value.name.clone(), value.target))
+                .eq(refs.iter().cloned())
+        };
+        let mut all = Self::all(store.dir()).into_iter();
+        all.find(|removed| removed.name.as_str() == name && removed.open(store).is_ok_and(has_refs))
+    }
+
+    /// Retains a repository with these refs, whose objects another member has sent.
+    ///
+    /// # Errors
+    /// If the name is invalid, an object is missing, or the repository cannot be written.
+    pub fn create(
+        store: &Store,
+        name: &str,
+        refs: &[Ref],
+        overrides: &StoredOverrides,
+        objects: &Quarantine,
+    ) -> Result<(), Error> {
+        let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
+        let creation = |(name, id): &Ref| RefUpdate { name: name.clone(), old: Id::ZERO, new: *id };
+        let updates = Vec::from_iter(refs.iter().map(creation));
+        let temporary = tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir_in(store.dir())?;
+        let path = temporary.path().join(name.as_str());
+        create_repository(&path, &name, &updates, overrides, &server_author(), Some(objects))?;
+        Ok(move_aside(store, &name, &path)?)
+    }
+
+    /// Opens it for reading.
+    ///
+    /// # Errors
+    /// If it is damaged.
+    pub fn open(&self, store: &Store) -> Result<Subcluster, Error> {
+        store.open_at(&self.name, self.path.clone())
+    }
+
+    /// Deletes it for good.
+    ///
+    /// # Errors
+    /// If a file cannot be removed.
+    pub fn delete(&self) -> io::Result<()> {
+        fs::remove_dir_all(&self.path)?;
+        // This fails harmlessly if the directory has other repositories.
+        let _ = self.path.parent().map(fs::remove_dir);
+        Ok(())
     }
 }
 
-/// The directory with the most recently deleted repository of this name, if one is retained.
-pub fn newest_removal(store: &Store, name: &SubclusterName) -> Option<PathBuf> {
-    let mut candidates = removals(store);
-    candidates.retain(|removal| removal.join(name.as_str()).is_dir());
-    candidates.into_iter().max_by_key(|removal| removal.file_name().map(ToOwned::to_owned))
-}
-
-fn move_aside(store: &Store, name: &SubclusterName) -> io::Result<()> {
+fn move_aside(store: &Store, name: &SubclusterName, path: &Path) -> io::Result<()> {
     let time = format_utc("%F-%H%M%S", unix_now());
-    let [sibling, same_disk] = retention_dirs(store).map(|parent| new_directory(&parent, &time));
-    match move_into(&store.path(name), &sibling) {
+    let [sibling, same_disk] =
+        retention_dirs(store.dir()).map(|parent| new_directory(&parent, &time));
+    match move_into(path, &sibling) {
         Err(error) if error.kind() == ErrorKind::CrossesDevices => {
-            move_into(&store.path(name), &same_disk)?;
+            move_into(path, &same_disk)?;
         }
         // Do not fail, or later changes would be blocked until the repository is unmounted.
         Err(error) if error.kind() == ErrorKind::ResourceBusy => {
@@ -98,14 +152,8 @@ fn move_aside(store: &Store, name: &SubclusterName) -> io::Result<()> {
     sync_dir(store.dir())
 }
 
-/// The directories of deleted repositories, one per deletion.
-fn removals(store: &Store) -> Vec<PathBuf> {
-    let entries = retention_dirs(store).into_iter().filter_map(|parent| fs::read_dir(parent).ok());
-    entries.flatten().flatten().map(|entry| entry.path()).collect()
-}
-
-fn retention_dirs(store: &Store) -> [PathBuf; 2] {
-    [store.dir().with_file_name(DIR), store.dir().join(SAME_DISK_DIR)]
+fn retention_dirs(repositories: &Path) -> [PathBuf; 2] {
+    [repositories.with_file_name(DIR), repositories.join(SAME_DISK_DIR)]
 }
 
 /// Returns an unused path in this directory. Several subclusters may be deleted within one second.
@@ -133,16 +181,9 @@ fn move_into(repository: &Path, removal: &Path) -> io::Result<()> {
     removal.parent().map_or(Ok(()), sync_dir)
 }
 
-/// The names of the deleted subclusters that can still be restored.
-pub fn removed_names(store: &Store) -> impl Iterator<Item = String> {
-    let entries = removals(store).into_iter().flat_map(fs::read_dir).flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().into_string().ok())
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs::File;
-    use std::time::SystemTime;
 
     use super::*;
 
@@ -154,12 +195,12 @@ mod tests {
             git2::Repository::init_bare(repositories.join("west")).unwrap();
             let store = Store::open(repositories.clone(), |_| Ok(Default::default())).unwrap();
             store.remove("west").unwrap();
-            assert_eq!(removals(&store).len(), count);
+            assert_eq!(RemovedRepository::all(&repositories).len(), count);
         }
     }
 
     #[test]
-    fn deleted_repository_is_retained_for_30_days() {
+    fn deleted_repository_is_found_only_with_its_refs() {
         let dir = tempfile::tempdir().unwrap();
         let repositories = dir.path().join("repo");
         for name in ["west", "east"] {
@@ -174,13 +215,9 @@ mod tests {
         let names: Vec<String> = store.names().iter().map(ToString::to_string).collect();
         assert_eq!(names, ["east"]);
         assert!(!repositories.join("west").exists());
-        let west = SubclusterName::new("west").unwrap();
-        store.delete_expired();
-        assert!(store.open_removed(&west).is_ok());
-        let removal = &removals(&store)[0];
-        let long_ago = SystemTime::now() - Duration::from_secs((RETENTION_DAYS * 24 + 1) * 60 * 60);
-        File::open(removal).unwrap().set_modified(long_ago).unwrap();
-        store.delete_expired();
-        assert!(matches!(store.open_removed(&west), Err(Error::NotFound(_))));
+        let newer = [(crate::BOOT.to_owned(), Id::from_bytes([1; 20]))];
+        assert_eq!(RemovedRepository::find(&store, "west", &newer), None);
+        RemovedRepository::find(&store, "west", &[]).unwrap().delete().unwrap();
+        assert_eq!(RemovedRepository::all(&repositories), []);
     }
 }

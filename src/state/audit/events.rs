@@ -62,7 +62,7 @@ pub fn describe(state: &State, command: &Command, intent: Vec<AuditEvent>) -> Ve
 
 fn of_command(state: &State, command: &Command) -> Option<AuditEvent> {
     Some(match command {
-        Command::DeleteSubcluster { subcluster } => AuditEvent::in_subcluster(
+        Command::DeleteSubcluster { subcluster, .. } => AuditEvent::in_subcluster(
             AuditAction::Subcluster,
             subcluster,
             format!("deleted subcluster {subcluster}"),
@@ -121,6 +121,7 @@ fn of_subcluster(change: &SubclusterChange, explains_refs: bool) -> Vec<AuditEve
                 .collect();
         }
         Operation::Create(transaction) => match &transaction.origin {
+            Some(Origin::Undeleted) => format!("undeleted subcluster {name}"),
             Some(Origin::CopiedFrom(source)) => {
                 format!("created subcluster {name} with the history of {source}")
             }

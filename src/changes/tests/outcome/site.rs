@@ -24,7 +24,9 @@ use ecconfigd_policy::approval::ChangeProposal;
 use ecconfigd_policy::proposal::{PatchDigest, Reviewed};
 use ecconfigd_policy::roles::PushRights;
 use ecconfigd_policy::{ChangeSource, authorize_deletion};
-use ecconfigd_repository::{Author, BOOT, Head, Quarantine, RefUpdate, SubclusterName, browse};
+use ecconfigd_repository::{
+    Author, BOOT, Head, Quarantine, RefUpdate, RemovedRepository, SubclusterName, browse,
+};
 use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
 use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Signature, Time, TreeWalkMode, TreeWalkResult};
@@ -169,7 +171,10 @@ impl TestSite {
                 prepare::from_templates(store, &name_of(name), attacker).ok()
             })?,
             Request::Undelete(name) => self.create(name, |store| {
-                prepare::restore(store, &store.open_removed(&name_of(name)).ok()?, spool).ok()
+                let removed = RemovedRepository::all(store.dir())
+                    .into_iter()
+                    .find(|removed| removed.name == name_of(name))?;
+                prepare::restore(store, &removed.open(store).ok()?, spool).ok()
             })?,
             Request::Delete(name) => {
                 self.store.get(name).ok()?;

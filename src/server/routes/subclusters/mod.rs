@@ -21,8 +21,8 @@ use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
-use ecconfigd_repository::RETENTION_DAYS;
 use ecconfigd_state::Operation;
+use ecconfigd_state::RETENTION_DAYS;
 use hyper::{Method, Request, Response, StatusCode};
 
 use crate::request::json;
