@@ -7,10 +7,11 @@ use std::thread;
 use std::time::Duration;
 
 use ecconfigd_accounts as accounts;
+use ecconfigd_replication::read_state_file;
 use ecconfigd_repository::{self as repository, RepositoryFiles, RepositoryState, SubclusterName};
 use tar::Archive;
 
-use super::manifest::{ArchiveFormat, SubclusterSummary};
+use super::manifest::{ArchiveFormat, Manifest, SubclusterSummary};
 use super::reader::Reader;
 use super::{Error, file_rules};
 
@@ -42,7 +43,7 @@ pub fn check_archive(from: impl Read) -> Result<CheckReport, Error> {
     let reader = Reader::new(&mut archive)?;
     let format = reader.format.clone();
     let manifest = reader.extract(dir.path())?;
-    let intact = check_extracted(dir.path(), &manifest.subclusters)?;
+    let intact = check_extracted(dir.path(), &manifest)?;
     Ok(CheckReport { format: Some(format), intact, problems: Vec::new() })
 }
 
@@ -50,12 +51,21 @@ pub fn check_archive(from: impl Read) -> Result<CheckReport, Error> {
 /// each repository.
 pub(super) fn check_extracted(
     dir: &Path,
-    summaries: &BTreeMap<String, SubclusterSummary>,
+    manifest: &Manifest,
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
     let state = dir.join(file_rules::STATE);
     let accounts = accounts::AccountsFile::at(state.join("accounts"));
     accounts.read().map_err(|error| Error::Corrupt(error.to_string()))?;
-    let repositories = state.join("repo");
+    read_state_file(&state.join(file_rules::INITIAL_STATE))
+        .map_err(|error| Error::Corrupt(error.to_string()))?;
+    check_repositories(state.join(file_rules::DELETED), &manifest.deleted)?;
+    check_repositories(state.join(file_rules::LIVE), &manifest.subclusters)
+}
+
+fn check_repositories(
+    repositories: PathBuf,
+    summaries: &BTreeMap<String, SubclusterSummary>,
+) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
     let names = match repositories.is_dir() {
         true => RepositoryFiles::names(&repositories).map_err(Error::file(&repositories))?,
         false => Vec::new(),

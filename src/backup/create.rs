@@ -1,6 +1,7 @@
 //! Creates an archive of a server's data, even while the server runs.
 
 use std::collections::{BTreeMap, HashSet};
+use std::fs;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::Path;
@@ -13,23 +14,18 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::state_format;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_replication as replication;
+use ecconfigd_replication::Cut;
 use ecconfigd_repository::{
-    self as repository, RepositoryFiles, RepositoryState, SubclusterName, pack_ids,
+    self as repository, RemovedRepository, RepositoryFiles, RepositoryState, SubclusterName,
+    pack_ids,
 };
+use ecconfigd_state::{State, SubclusterState};
 
 use super::Error;
-use super::file_rules::{self, INTRODUCTION, PLAIN, PRIVATE, STATE, in_repository};
+use super::file_rules::{self, DELETED, INTRODUCTION, LIVE, PLAIN, PRIVATE, STATE};
 use super::manifest::{ArchiveFormat, ArchivedMember, SubclusterSummary};
+use super::repository::PlannedRepository;
 use super::writer::Writer;
-
-/// Maximum number of passes over the objects of a repository. If it is repacked during a pass, the next pass finds the
-/// new pack.
-const MAX_PASSES: u32 = 20;
-/// The delay between passes.
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// Directories that every repository has, even if they are empty.
-pub(super) const DIRECTORIES: [&str; 7] =
-    ["", "objects", "objects/info", "objects/pack", "refs", "refs/heads", "refs/tags"];
 
 /// The result of a backup.
 #[derive(Debug)]
@@ -40,11 +36,16 @@ pub struct BackupReport {
     pub skipped: Vec<String>,
 }
 
-/// Writes an archive of the server at `layout` without disturbing it.
+/// Writes an archive of the server at `layout` as of `cut`, without disturbing it.
 ///
 /// # Errors
 /// If a repository is corrupt, or a file cannot be read or written.
-pub fn create(layout: &Layout, to: impl Write) -> Result<BackupReport, Error> {
+pub fn create(layout: &Layout, cut: &Cut, to: impl Write) -> Result<BackupReport, Error> {
+    require_accounts(layout, cut)?;
+    let dir = layout.repositories();
+    let mut skipped = cut.warnings.clone();
+    let live = plan_live(&dir, cut, &mut skipped)?;
+    let deleted = plan_deleted(&dir, cut, &mut skipped);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut writer = Writer::new(to, &layout.state(), now.as_secs() as i64)?;
     let format = ArchiveFormat {
@@ -57,24 +58,18 @@ pub fn create(layout: &Layout, to: impl Write) -> Result<BackupReport, Error> {
     for (directory, mode) in [("", 0o755), ("/apache", 0o755), ("/repo", 0o750)] {
         writer.directory(&format!("{STATE}{directory}"), mode)?;
     }
-    server_files(layout, &mut writer)?;
-    let mut report = BackupReport { subclusters: BTreeMap::new(), skipped: Vec::new() };
-    let dir = layout.repositories();
-    for name in RepositoryFiles::names(&dir).map_err(Error::file(&dir))? {
-        match repository(&mut writer, &dir, &name, &mut report.skipped)? {
-            Some(summary) => _ = report.subclusters.insert(name.to_string(), summary),
-            None => report.skipped.push(format!(
-                "skipped {name}, which is one of the original's Subversion repositories"
-            )),
-        }
-    }
-    // The keys come last, so that the archive has the key of every secret in its repositories.
-    let path = layout.secret_keys();
-    if let Some(keys) = if_present(File::open(&path)).map_err(Error::file(&path))? {
-        writer.file(&format!("{STATE}/{}", file_rules::SECRET_KEYS), &keys)?;
-    }
-    writer.finish(report.subclusters.clone())?;
-    Ok(report)
+    add_server_files(layout, cut, &mut writer)?;
+    add_audit_log(layout, cut, &mut writer, &mut skipped)?;
+    let mut add_all = |planned: Vec<PlannedRepository>, parent| {
+        let add = |repository: PlannedRepository| {
+            Ok((repository.name.clone(), repository.add(&mut writer, parent, &dir)?))
+        };
+        planned.into_iter().map(add).collect::<Result<BTreeMap<_, _>, Error>>()
+    };
+    let subclusters = add_all(live, LIVE)?;
+    let deleted = add_all(deleted, DELETED)?;
+    writer.finish(subclusters.clone(), deleted)?;
+    Ok(BackupReport { subclusters, skipped })
 }
 
 fn member(layout: &Layout) -> Result<Option<ArchivedMember>, Error> {
@@ -83,169 +78,122 @@ fn member(layout: &Layout) -> Result<Option<ArchivedMember>, Error> {
     Ok(known.map(|(name, members)| ArchivedMember { name, members }))
 }
 
-fn server_files(layout: &Layout, writer: &mut Writer<impl Write>) -> Result<(), Error> {
-    let accounts = accounts::AccountsFile::of(layout);
-    // A running server still has its accounts in memory, but a restored one would have none.
-    let known = accounts.read().map_err(|error| Error::Accounts(error.to_string()))?;
-    if known.is_empty() {
-        let path = accounts.path().display();
-        return Err(Error::Accounts(format!("{path} contains no accounts")));
+/// The live repositories. They are all read before anything is written, which may be slow.
+fn plan_live(
+    dir: &Path,
+    cut: &Cut,
+    skipped: &mut Vec<String>,
+) -> Result<Vec<PlannedRepository>, Error> {
+    let state = cut.state.as_ref().filter(|_| !cut.adopts_repositories);
+    let mut planned = Vec::new();
+    for SubclusterState { name, refs, overrides } in
+        state.into_iter().flat_map(State::subcluster_states)
+    {
+        planned.push(PlannedRepository::recorded(dir, &name, refs, &overrides)?);
     }
+    for name in RepositoryFiles::names(dir).map_err(Error::file(dir))? {
+        let path = dir.join(name.as_str());
+        match (RepositoryFiles::open(&path), state) {
+            (Err(repository::Error::Subversion), _) => {
+                skipped.push(format!(
+                    "skipped {name}, which is one of the original's Subversion repositories"
+                ));
+            }
+            (_, None) => planned.push(PlannedRepository::on_disk(&path, name.as_str(), skipped)?),
+            (_, Some(state)) if state.has_subcluster(name.as_str()) => {}
+            (_, Some(_)) => skipped
+                .push(format!("skipped {name}, which was not a subcluster when the backup began")),
+        }
+    }
+    Ok(planned)
+}
+
+/// A deleted subcluster that is lost must not prevent every backup until it expires.
+fn plan_deleted(dir: &Path, cut: &Cut, skipped: &mut Vec<String>) -> Vec<PlannedRepository> {
+    let mut found = BTreeMap::new();
+    if let Some(state) = &cut.state {
+        for (name, deleted) in state.deleted.iter() {
+            found.insert(
+                name.clone(),
+                PlannedRepository::recorded(dir, name, deleted.ref_list(), &deleted.overrides),
+            );
+        }
+    } else {
+        for RemovedRepository { name, path, .. } in RemovedRepository::all(dir) {
+            found
+                .entry(name.to_string())
+                .or_insert_with(|| PlannedRepository::on_disk(&path, name.as_str(), skipped));
+        }
+    }
+    let mut planned = Vec::new();
+    for (name, result) in found {
+        match result.ok().filter(PlannedRepository::is_intact) {
+            Some(repository) => planned.push(repository),
+            None => skipped.push(format!(
+                "skipped deleted subcluster {name}, whose repository is missing or damaged"
+            )),
+        }
+    }
+    planned
+}
+
+/// The content of a file in the state directory; `None` if it does not exist.
+fn read(layout: &Layout, cut: &Cut, file: &str) -> Result<Option<Vec<u8>>, Error> {
+    if let Some(content) = cut.files.get(file) {
+        return Ok(Some(content.clone().into()));
+    }
+    let path = layout.state().join(file);
+    if_present(fs::read(&path)).map_err(Error::file(&path))
+}
+
+/// A restored server without accounts would be unusable.
+fn require_accounts(layout: &Layout, cut: &Cut) -> Result<(), Error> {
+    let file = accounts::AccountsFile::of(layout);
+    match &cut.state {
+        Some(state) if state.accounts.is_empty() => Err(Error::Rejected(
+            "this server has no accounts, or has not received the cluster's data yet".into(),
+        )),
+        None if file.read().map_err(|error| Error::Accounts(error.to_string()))?.is_empty() => {
+            Err(Error::Accounts(format!("{} contains no accounts", file.path().display())))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn add_server_files(
+    layout: &Layout,
+    cut: &Cut,
+    writer: &mut Writer<impl Write>,
+) -> Result<(), Error> {
     for file in PRIVATE.iter().chain(&PLAIN) {
-        let path = layout.state().join(file);
-        if let Some(content) = if_present(File::open(&path)).map_err(Error::file(&path))? {
+        if let Some(content) = read(layout, cut, file)? {
             if *file == INTRODUCTION {
                 writer.directory(&format!("{STATE}/cluster"), 0o750)?;
             }
-            writer.file(&format!("{STATE}/{file}"), &content)?;
+            writer.bytes(&format!("{STATE}/{file}"), &content)?;
         }
     }
     Ok(())
 }
 
-/// Adds a repository. Returns `None` if it is a Subversion repository.
-fn repository(
+fn add_audit_log(
+    layout: &Layout,
+    cut: &Cut,
     writer: &mut Writer<impl Write>,
-    dir: &Path,
-    name: &SubclusterName,
     skipped: &mut Vec<String>,
-) -> Result<Option<SubclusterSummary>, Error> {
-    let corrupt = |source| Error::CorruptRepository { subcluster: name.to_string(), source };
-    let on_disk = match RepositoryFiles::open(&dir.join(name.as_str())) {
-        Err(repository::Error::Subversion) => return Ok(None),
-        opened => opened.map_err(corrupt)?,
-    };
-    let RepositoryState { refs, intent_record, dangling } =
-        on_disk.read_state().map_err(corrupt)?;
-    skipped.extend(dangling.iter().map(|(reference, id)| {
-        format!("skipped {reference} in subcluster {name}, which points to missing object {id}")
-    }));
-    for directory in DIRECTORIES {
-        let path = in_repository(name, directory);
-        writer.directory(path.trim_end_matches('/'), 0o750)?;
-    }
-    for (file, content) in on_disk.plain_files().map_err(Error::file(on_disk.path()))? {
-        writer.bytes(&in_repository(name, &file), &content)?;
-    }
-    let lines: String = refs.iter().map(|(name, id)| format!("{id} {name}\n")).collect();
-    writer.bytes(&in_repository(name, "packed-refs"), lines.as_bytes())?;
-    if let Some((file, content)) = intent_record {
-        writer.bytes(&in_repository(name, file), &content)?;
-    }
-    let mut objects =
-        Objects { name, on_disk: &on_disk, done: HashSet::new(), ids: HashSet::new() };
-    let count = objects.add_all(writer, &refs)?;
-    let ids = objects.ids;
-    for (file, content) in
-        on_disk.logs(|id| ids.contains(&id)).map_err(Error::file(on_disk.path()))?
-    {
-        let path = in_repository(name, &file);
-        // If a branch name is too long for the archive, only its reflog is omitted.
-        if writer.accepts(&path) {
-            writer.bytes(&path, &content)?;
+) -> Result<(), Error> {
+    writer.directory(&format!("{STATE}/audit"), 0o700)?;
+    for (name, expected) in cut.audit_index(layout).map_err(Error::file(&layout.audit()))?.files() {
+        let file = format!("audit/{name}");
+        let mut content = read(layout, cut, &file)?.unwrap_or_default();
+        content.truncate(expected.length as usize);
+        if !expected.matches(&content) {
+            skipped.push(format!(
+                "keep your earlier backups: {} is damaged or was edited",
+                layout.audit().join(name).display()
+            ));
         }
+        writer.bytes(&format!("{STATE}/{file}"), &content)?;
     }
-    let head = on_disk.head(&refs).map_err(corrupt)?;
-    Ok(Some(SubclusterSummary {
-        revision: head.map(|head| head.revision),
-        commit: head.map(|head| head.commit),
-        references: refs.len(),
-        objects: count,
-    }))
-}
-
-/// Adds the objects of a repository to an archive.
-struct Objects<'a> {
-    name: &'a SubclusterName,
-    on_disk: &'a RepositoryFiles,
-    /// The files already archived, by their paths in the repository.
-    done: HashSet<String>,
-    /// The objects already archived.
-    ids: HashSet<Id>,
-}
-
-impl Objects<'_> {
-    /// Adds files until every object reachable from `refs` is archived, and returns the object count. If a repack
-    /// removes a pack before it is read, the next pass finds its objects in the new pack.
-    fn add_all(
-        &mut self,
-        writer: &mut Writer<impl Write>,
-        refs: &[repository::Ref],
-    ) -> Result<usize, Error> {
-        let mut attempts = 0;
-        loop {
-            self.add_new_files(writer)?;
-            let ids = &self.ids;
-            let checked = self.on_disk.check(refs, |id| ids.contains(&id));
-            attempts += 1;
-            match checked {
-                Ok(count) => return Ok(count),
-                Err(_) if attempts < MAX_PASSES => thread::sleep(RETRY_INTERVAL),
-                Err(source) => {
-                    return Err(Error::CorruptRepository {
-                        subcluster: self.name.to_string(),
-                        source,
-                    });
-                }
-            }
-        }
-    }
-
-    /// Adds every object file that is not archived yet.
-    fn add_new_files(&mut self, writer: &mut Writer<impl Write>) -> Result<(), Error> {
-        let files = self.on_disk.object_files();
-        for file in files.map_err(Error::file(self.on_disk.path()))? {
-            if self.done.contains(&file) {
-                continue;
-            }
-            let added = match file.strip_suffix(".pack") {
-                Some(stem) => self.add_pack(writer, stem)?,
-                None if file.ends_with(".idx") => false,
-                None => self.add_object(writer, &file)?,
-            };
-            if added {
-                self.done.insert(file);
-            }
-        }
-        Ok(())
-    }
-
-    /// Adds a pack with its index, if both still exist.
-    fn add_pack(&mut self, writer: &mut Writer<impl Write>, stem: &str) -> Result<bool, Error> {
-        let (index, pack) = (format!("{stem}.idx"), format!("{stem}.pack"));
-        let (Some(mut opened_index), Some(opened_pack)) = (self.open(&index)?, self.open(&pack)?)
-        else {
-            return Ok(false);
-        };
-        let mut content = Vec::new();
-        opened_index.read_to_end(&mut content).map_err(Error::file(Path::new(&index)))?;
-        let corrupt = |file: &str| Error::CorruptRepository {
-            subcluster: self.name.to_string(),
-            source: repository::Error::Corrupt(format!("{file} is corrupt")),
-        };
-        let ids = pack_ids(&content).ok_or_else(|| corrupt(&index))?;
-        let hash = writer.file(&in_repository(self.name, &pack), &opened_pack)?;
-        if hash.is_none() || hash.as_deref() != content.get(content.len() - 40..content.len() - 20)
-        {
-            return Err(corrupt(&pack));
-        }
-        writer.bytes(&in_repository(self.name, &index), &content)?;
-        self.ids.extend(ids);
-        Ok(true)
-    }
-
-    /// Adds a loose object, or a file that belongs to a pack.
-    fn add_object(&mut self, writer: &mut Writer<impl Write>, file: &str) -> Result<bool, Error> {
-        let Some(opened) = self.open(file)? else { return Ok(false) };
-        writer.file(&in_repository(self.name, file), &opened)?;
-        let digits: String = file.trim_start_matches("objects/").split('/').collect();
-        self.ids.extend(Id::from_hex(digits.as_bytes()));
-        Ok(true)
-    }
-
-    /// Opens a file. `None` if it has been removed in the meantime.
-    fn open(&self, file: &str) -> Result<Option<File>, Error> {
-        let path = self.on_disk.path().join(file);
-        if_present(File::open(&path)).map_err(Error::file(&path))
-    }
+    Ok(())
 }

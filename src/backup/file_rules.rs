@@ -1,6 +1,7 @@
 //! The allowlist of files in an archive, with their limits. No other file is archived or extracted.
 
 use ecconfigd_repository::{FileKind, SubclusterName, file_kind};
+use ecconfigd_state::AuditIndex;
 
 /// The archive directory that holds the server's files.
 pub(super) const STATE: &str = "ecconfigd";
@@ -8,7 +9,11 @@ pub(super) const FORMAT: &str = "ecconfigd-backup/format.json";
 pub(super) const MANIFEST: &str = "ecconfigd-backup/manifest.json";
 
 /// Files below [`STATE`] that only the server may read.
-pub(super) const PRIVATE: [&str; 6] = [
+pub(super) const PRIVATE: [&str; 10] = [
+    INITIAL_STATE,
+    "secret-keys",
+    "logins",
+    "audit-notes",
     "accounts",
     "node-keys",
     "initial-passwords",
@@ -16,8 +21,12 @@ pub(super) const PRIVATE: [&str; 6] = [
     "apache/server.key",
     INTRODUCTION,
 ];
-/// The private keys for secrets, below [`STATE`].
-pub(super) const SECRET_KEYS: &str = "secret-keys";
+/// The replicated state, below [`STATE`].
+pub(super) const INITIAL_STATE: &str = "initial-state";
+/// The directory below [`STATE`] with the repositories of live subclusters.
+pub(super) const LIVE: &str = "repo";
+/// The directory below [`STATE`] with the repositories of deleted subclusters.
+pub(super) const DELETED: &str = "removed/from-backup";
 /// World-readable files below [`STATE`].
 pub(super) const PLAIN: [&str; 3] = ["format", "nodes", "apache/server.crt"];
 /// The cluster's member list.
@@ -41,24 +50,22 @@ pub(super) fn rule_for(path: &str) -> Option<FileRule> {
         return Some(FileRule { mode: 0o600, max_length: MAX_MANIFEST });
     }
     let within = path.strip_prefix(STATE)?.strip_prefix('/')?;
-    if PRIVATE.contains(&within) || within == SECRET_KEYS {
+    if PRIVATE.contains(&within)
+        || within.strip_prefix("audit/").is_some_and(AuditIndex::is_file_name)
+    {
         return small(0o600);
     }
     if PLAIN.contains(&within) {
         return small(0o644);
     }
-    let (name, file) = within.strip_prefix("repo/")?.split_once('/')?;
+    let below = within.strip_prefix(LIVE).or(within.strip_prefix(DELETED))?;
+    let (name, file) = below.strip_prefix('/')?.split_once('/')?;
     SubclusterName::new(name)?;
     match file_kind(file)? {
         FileKind::Pack => Some(FileRule { mode: 0o440, max_length: MAX_PACK }),
         FileKind::Object => small(0o440),
         FileKind::Other => small(0o640),
     }
-}
-
-/// The archive path of a file in a repository.
-pub(super) fn in_repository(name: &SubclusterName, file: &str) -> String {
-    format!("{STATE}/repo/{name}/{file}")
 }
 
 /// Maximum number of files and directories.

@@ -1,12 +1,12 @@
 //! Backups: all of a server's data in one tar archive, which administrators can also extract manually.
 //!
-//! `ecconfigd/…` in the archive mirrors `/var/ecconfigd`: usable repositories, accounts, key, certificate and the
-//! cluster's member list, but not the replicated log. The first file, `ecconfigd-backup/format.json`, identifies the
+//! `ecconfigd/…` in the archive mirrors `/var/ecconfigd`: usable repositories, the audit log, the keys, and the
+//! replicated state, but not its log. The first file, `ecconfigd-backup/format.json`, identifies the
 //! format version. The last, `ecconfigd-backup/manifest.json`, holds each file's checksum and each subcluster's state.
 //! An archive without a manifest is incomplete.
 //!
-//! The server may change its files during a backup, so `create` reads the references first, and then adds packs until
-//! every reachable object is archived.
+//! The server keeps changing its files, so the references come from one [`Cut`](ecconfigd_replication::Cut) of its
+//! state, and `repository` adds packs until every reachable object is archived.
 //!
 //! Invariant: an archive is untrusted input (`reader`, `file_rules`). Only allowlisted files are extracted, and nothing
 //! is moved into place until the entire archive has been verified.
@@ -20,6 +20,7 @@ mod error;
 mod file_rules;
 mod manifest;
 mod reader;
+mod repository;
 mod restore;
 mod writer;
 

@@ -33,6 +33,7 @@ pub struct ArchivedMember {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Manifest {
     pub(super) subclusters: BTreeMap<String, SubclusterSummary>,
+    pub(super) deleted: BTreeMap<String, SubclusterSummary>,
     /// All files except the manifest, by their names in the archive.
     pub(super) files: BTreeMap<String, Checksum>,
 }

@@ -14,9 +14,9 @@ use tar::{Archive, Entries, EntryType};
 
 use super::Error;
 use super::checksum::{Checksum, ChecksumReader};
-use super::create::DIRECTORIES;
-use super::file_rules::{self, MAX_ENTRIES, in_repository, rule_for};
+use super::file_rules::{self, DELETED, LIVE, MAX_ENTRIES, STATE, rule_for};
 use super::manifest::{ArchiveFormat, Manifest};
+use super::repository::DIRECTORIES;
 
 const NOT_TAR: &str = "the file is not a tar archive\n\
      hint: if it is compressed, decompress it first, as in `zcat FILE | ecconfigd verify -`";
@@ -69,12 +69,13 @@ impl<'a, R: Read> Reader<'a, R> {
     /// Extracts all files below `dir`, which must be empty, and compares them with the manifest.
     pub(super) fn extract(self, dir: &Path) -> Result<Manifest, Error> {
         let manifest = self.read(dir)?;
-        for name in manifest.subclusters.keys() {
+        let live = manifest.subclusters.keys().map(|name| (LIVE, name));
+        for (parent, name) in live.chain(manifest.deleted.keys().map(|name| (DELETED, name))) {
             let bad =
                 || Error::Corrupt(format!("invalid subcluster name \"{}\"", name.escape_debug()));
             let name = SubclusterName::new(name).ok_or_else(bad)?;
             for directory in DIRECTORIES {
-                create_dir_with_parents(&dir.join(in_repository(&name, directory)))?;
+                create_dir_with_parents(&dir.join(format!("{STATE}/{parent}/{name}/{directory}")))?;
             }
         }
         Ok(manifest)

@@ -18,7 +18,7 @@ use tar::Archive;
 
 use super::Error;
 use super::check::check_extracted;
-use super::file_rules::STATE;
+use super::file_rules::{INITIAL_STATE, STATE};
 use super::manifest::{ArchiveFormat, SubclusterSummary};
 use super::reader::Reader;
 
@@ -81,15 +81,16 @@ fn extract_checked(
     mode: RestoreMode,
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
     let manifest = reader.extract(dir)?;
-    let summaries = check_extracted(dir, &manifest.subclusters)?;
-    // A member gets its repositories from the others, and a new cluster has no other members yet.
-    let superfluous = match mode {
-        RestoreMode::Member => "repo",
-        RestoreMode::Standalone | RestoreMode::NewCluster => "cluster",
+    let summaries = check_extracted(dir, &manifest)?;
+    // A member gets its data from the others, and a new cluster has no other members yet.
+    let superfluous: &[&str] = match mode {
+        RestoreMode::Member => &["repo", "removed", "audit", "audit-notes", INITIAL_STATE],
+        RestoreMode::Standalone | RestoreMode::NewCluster => &["cluster"],
     };
-    let superfluous = dir.join(STATE).join(superfluous);
-    if superfluous.is_dir() {
-        fs::remove_dir_all(&superfluous).map_err(Error::file(&superfluous))?;
+    for path in superfluous.iter().map(|name| dir.join(STATE).join(name)) {
+        let removed =
+            if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
+        if_present(removed).map_err(Error::file(&path))?;
     }
     sync_tree(dir).map_err(Error::file(dir))?;
     Ok(summaries)

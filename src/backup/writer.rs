@@ -109,9 +109,10 @@ impl<W: Write> Writer<W> {
     pub(super) fn finish(
         mut self,
         subclusters: BTreeMap<String, super::SubclusterSummary>,
+        deleted: BTreeMap<String, super::SubclusterSummary>,
     ) -> Result<W, Error> {
         let files = std::mem::take(&mut self.files);
-        self.json(file_rules::MANIFEST, &Manifest { subclusters, files })?;
+        self.json(file_rules::MANIFEST, &Manifest { subclusters, deleted, files })?;
         let mut to = self.tar.into_inner().map_err(Error::Write)?;
         to.flush().map_err(Error::Write)?;
         Ok(to)

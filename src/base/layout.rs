@@ -125,6 +125,11 @@ impl Layout {
         self.state().join("audit")
     }
 
+    /// The state that `restore` and `recover` leave for the next start's new log: `/var/ecconfigd/initial-state`.
+    pub fn initial_state(&self) -> PathBuf {
+        self.state().join("initial-state")
+    }
+
     /// Audit records from local commands that the server has yet to import: `/var/ecconfigd/audit-notes`.
     pub fn audit_notes(&self) -> PathBuf {
         self.state().join("audit-notes")

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::Impairment;
-use ecconfigd_base::supervisor;
+use ecconfigd_base::{files, supervisor};
 use ecconfigd_repository::{Applied, Quarantine, RemovedRepository, repair};
 use ecconfigd_state::{
     ClusterTime, Command, DeletedSubcluster, OutboxChange, RequestId, State, SubclusterChange,
@@ -80,6 +80,10 @@ impl Log {
         } else {
             runtime.block_on(member.repairer.repair_before_serving());
             member.spawn_loops();
+        }
+        // The log has it now, and a later log must not inherit an outdated state.
+        if config.layout.initial_state().exists() {
+            files::remove_durably(&config.layout.initial_state())?;
         }
         // A new log has already read the copy, so it is safe to overwrite.
         runtime.spawn(supervisor::task("account copy", accounts::copy_loop(member.clone())));

@@ -63,7 +63,7 @@ pub use ecconfigd_state::{
     OutboxChange, PUSHER_BYTES, token_id,
 };
 pub use facade::Log;
-pub use host::{HostClient, HostError};
+pub use host::{Cut, HostClient, HostError};
 pub use leadership::channel::{LeaderCallError, LeaderChannel, LeaderHandler, LeaderTerm};
 pub use log::newer::{NewerLog, check_log_is_readable};
 pub use membership::{ClusterMembers, Introduction};
@@ -77,6 +77,7 @@ pub use start::{
 };
 pub use status::LogStatus;
 pub use sync::api_tokens::ApiTokenLog;
+pub use sync::initial_state::read_state_file;
 pub use sync::key_file::{check_key_file, stored_secret_keys};
 pub use sync::secret_keys::Keyring;
 pub use transport::MAX_RESPONSE_BYTES;

@@ -1,16 +1,14 @@
 //! Recovery from a permanent loss of quorum: a surviving member becomes a standalone server.
 
-use std::os::unix::fs::DirBuilderExt;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::{fs, io};
 
 use ecconfigd_accounts as accounts;
-use ecconfigd_base::files::{remove_durably, rename_aside, sync_dir};
+use ecconfigd_base::files::{remove_durably, rename_aside, replace_private, sync_dir};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_changes::ConfigStore;
 use ecconfigd_repository::{Inbox, Snapshot, SubclusterName, repair};
-use ecconfigd_state::State;
 use ecconfigd_tls::{Pair, ServerTls};
 use openraft::storage::RaftStateMachine;
 use openraft::{Entry, EntryPayload};
@@ -19,7 +17,6 @@ use tokio::runtime;
 use super::log::{Database, LOST, LogStore, wal};
 use super::raft::{LogId, Types};
 use super::state_machine::{AppliedState, ApplyObstacle, StateMachine, StateStore};
-use super::sync::node_keys;
 use super::transport::Peers;
 
 /// Why [`recover`] failed. The server is still a member, and its log has every entry.
@@ -63,7 +60,6 @@ pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
     if !has_log && !known.iter().any(|path| path.exists()) {
         return Ok(None);
     }
-    let mut new_log = None;
     let mut missing = Vec::new();
     let not_applied = match has_log.then(|| Database::open(&log)) {
         None => None,
@@ -74,14 +70,15 @@ pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
             let not_applied = apply_remaining(layout, database, state.clone())?;
             let is_missing = |name: &&String| !layout.repositories().join(name).is_dir();
             missing.extend(state.current().subcluster_names().filter(is_missing).cloned());
-            // A log that has applied nothing, as after an earlier `recover`, has not loaded the keys from the file yet.
+            // A member that has applied nothing has only the copies in its files.
             if state.current().applied.is_some() {
                 let accounts = state.current().accounts.clone().into();
                 accounts::AccountsFile::of(layout).write(&accounts).map_err(io::Error::other)?;
-                let copy = node_keys::CredentialsCopy::of(&state.current());
-                node_keys::write_copy(&layout.node_keys(), &copy)?;
+                replace_private(
+                    &layout.initial_state(),
+                    &serde_json::to_vec(&state.current().state).map_err(io::Error::other)?,
+                )?;
             }
-            new_log = Some(prepare_new_log(layout, state.current().for_new_log())?);
             is_complete.then_some(not_applied)
         }
         Some(Err(error)) if error.kind() == io::ErrorKind::InvalidData => None,
@@ -90,24 +87,8 @@ pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
     // If this file remained, the next start would treat the server as a member that has lost its log.
     remove_durably(&layout.cluster_members())?;
     let old_log = rename_aside(&layout.cluster(), "before-recovery")?;
-    if let Some(new_log) = new_log {
-        fs::rename(new_log, layout.cluster())?;
-    }
     sync_dir(&layout.state())?;
     Ok(Some(Recovered { not_applied, missing, old_log }))
-}
-
-/// Creates a directory with an empty log and this state, for the next start.
-fn prepare_new_log(layout: &Layout, state: State) -> io::Result<PathBuf> {
-    let directory = layout.cluster().with_added_extension("new");
-    if directory.exists() {
-        fs::remove_dir_all(&directory)?;
-    }
-    // The log will hold password hashes.
-    fs::DirBuilder::new().mode(0o700).create(&directory)?;
-    let log = directory.join(layout.cluster_log().file_name().unwrap_or_default());
-    StateStore::open(Arc::new(Database::open(&log)?), 0, Vec::new())?.put(state.into())?;
-    Ok(directory)
 }
 
 /// Applies the log entries that are missing from the repositories, because any of them may have been acknowledged.

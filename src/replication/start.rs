@@ -244,5 +244,6 @@ pub fn is_clustered(layout: &Layout) -> bool {
 pub fn is_new_installation(layout: &Layout) -> bool {
     let log = layout.cluster_log();
     let has_log = log.exists() || wal::paths(&log).iter().any(|path| path.exists());
-    !has_log && !is_clustered(layout)
+    let had_log = layout.initial_state().exists() || layout.audit().exists();
+    !has_log && !had_log && !is_clustered(layout)
 }

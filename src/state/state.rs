@@ -53,18 +53,14 @@ pub struct State {
     /// Node keys and join tokens.
     pub node_keys: NodeKeys,
     /// The hashes and limits of the API tokens.
-    #[serde(default, skip_serializing_if = "ApiTokens::is_empty")]
     pub api_tokens: ApiTokens,
     /// The public keys for secrets.
-    #[serde(default, skip_serializing_if = "SecretKeyTable::is_empty")]
     pub secret_keys: SecretKeyTable,
     /// The notifications.
     pub outbox: Outbox,
     /// The time series of rollouts. No decision depends on them.
-    #[serde(default, skip_serializing_if = "TrafficTable::is_empty")]
     pub traffic: TrafficTable,
     /// Facts about the log itself. They are set when it is created.
-    #[serde(default, skip_serializing_if = "StateTable::is_empty")]
     origin: StateTable<u64>,
 }
 
@@ -149,13 +145,14 @@ impl State {
         }
     }
 
-    /// The state that a new log inherits: audit records, notifications and the keys for secrets. A new log reads
-    /// everything else from files.
+    /// The state that a new log inherits: everything except what belongs to the old log and its members.
     pub fn for_new_log(&self) -> Self {
-        let audit = self.audit.clone();
-        let mut outbox = self.outbox.clone();
-        outbox.notifications = outbox.notifications.renumbered();
-        Self { audit, outbox, secret_keys: self.secret_keys.clone(), ..Self::default() }
+        let mut state = self.clone();
+        state.admissions = Admissions::default();
+        state.outcomes = Outcomes::default();
+        state.origin = StateTable::default();
+        state.outbox.notifications = state.outbox.notifications.renumbered();
+        state
     }
 
     /// Identifies the log that this state belongs to. See [`ecconfigd_api::Assignment::epoch`].

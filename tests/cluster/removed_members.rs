@@ -9,8 +9,8 @@ use crate::member_client::MemberClient;
 /// The paths of member requests, each with a plausible body.
 const MEMBER_REQUESTS: [(&str, &str); 12] = [
     ("/standing", "null"),
-    ("/members", "null"),
-    ("/admitted", "null"),
+    ("/audit-file", r#"["1.jsonl",1]"#),
+    ("/deleted-objects", r#"["west",[]]"#),
     ("/promise", "null"),
     ("/read", "null"),
     ("/v4/propose", INTRUDER),
@@ -19,10 +19,13 @@ const MEMBER_REQUESTS: [(&str, &str); 12] = [
     ("/v4/snapshot/0", "null"),
     ("/hand-over", "\"m2\""),
     ("/objects", r#"{"subcluster":"default","wants":[],"haves":[]}"#),
-    ("/revoke", "\"m0\""),
+    (
+        "/host",
+        r#"[{"who":"root","from":"m2","credential":"Host","relies_on":[]},{"Remove":{"name":"m0"}}]"#,
+    ),
 ];
 
-const INTRUDER: &str = r#"{"proposal":{"packs":{},"ticket":0,"command":{"ChangeAccount":{"name":"intruder","from":null,"account":{"role":"administrator","hash":"$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA"}}}}}"#;
+const INTRUDER: &str = r#"{"proposal":{"packs":{},"time":0,"request":{"id":{"after":0,"nonce":7},"authority":{"who":"root","from":"m2","credential":"Host","relies_on":[]},"events":[],"command":{"ChangeAccount":{"name":"intruder","from":null,"account":{"role":"administrator","hash":"$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA"}}}}}}"#;
 
 fn root(machines: &Machines, number: usize) -> PathBuf {
     machines.all[number].root().to_owned()

@@ -14,7 +14,8 @@ use ecconfigd_replication::check_key_file;
 use ecconfigd_repository::RepositoryFiles;
 use nix::unistd::geteuid;
 
-use super::audit;
+use super::{audit, local_server};
+use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 use crate::daemon::start::cluster_name;
 use crate::daemon::start::{lock, system_limits, user};
@@ -26,7 +27,8 @@ const BUFFER: usize = 1 << 20;
 ///
 /// # Errors
 /// If there is nothing to back up, the archive cannot be written, or it lacks a key for secrets and would replace a file.
-pub(crate) fn backup(layout: &Layout, file: &Path) -> Result<(), Failure> {
+pub(crate) fn backup(args: &Args, file: &Path) -> Result<(), Failure> {
+    let layout = &args.layout();
     system_limits::set_umask();
     if file == Path::new(STREAM) && json::is_requested() {
         return Err(Failure::usage(
@@ -59,8 +61,9 @@ pub(crate) fn backup(layout: &Layout, file: &Path) -> Result<(), Failure> {
             }
             Err(problem) => print::warning(format!("keep your earlier backups: {problem}")),
         }
+        let cut = local_server::cut(args)?;
         let mut buffered = BufWriter::with_capacity(BUFFER, &mut target);
-        let report = backup::create(layout, &mut buffered).map_err(cannot_back_up)?;
+        let report = backup::create(layout, &cut, &mut buffered).map_err(cannot_back_up)?;
         buffered.flush().map_err(Error::Write).map_err(cannot_back_up)?;
         report
     };

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use ecconfigd_replication::{HostClient, is_clustered};
+use ecconfigd_replication::{Cut, HostClient, is_clustered};
 
 use crate::daemon::args::{Args, PORT};
 use crate::daemon::failure::Failure;
@@ -66,6 +66,26 @@ pub(crate) fn lock_if_stopped(args: &Args) -> Result<Option<ServerLock>, Failure
         }
     }
     Ok(None)
+}
+
+/// The state for a backup. This neither starts the server nor keeps it from starting.
+///
+/// # Errors
+/// If the server is running but does not respond, or its files are unreadable.
+pub(crate) fn cut(args: &Args) -> Result<Cut, Failure> {
+    let layout = args.layout();
+    let started = Instant::now();
+    while lock::server_address(&layout).is_none() && started.elapsed() < START_TIME {
+        if !lock::is_held(&layout) {
+            let cut = Cut::of_stopped(&layout);
+            // A server that has started meanwhile may have changed what was read.
+            if !lock::is_held(&layout) {
+                return cut.map_err(Failure::data);
+            }
+        }
+        sleep(POLL_INTERVAL);
+    }
+    Ok(client(args).cut()?)
 }
 
 /// The client for the running server.

@@ -68,7 +68,7 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
         HostCommand::Members { format, .. } => return members::members(args, *format),
         HostCommand::Check { name, format } => return check::check(layout, name, *format),
         HostCommand::Recover { .. } => members::recover(layout),
-        HostCommand::Backup { file } => backup::backup(layout, file),
+        HostCommand::Backup { file } => backup::backup(args, file),
         HostCommand::Verify { target } => backup::verify(layout, target.as_deref()),
         HostCommand::Restore { member, force_new_cluster, file } => {
             backup::restore(layout, file, *member, *force_new_cluster)

@@ -34,6 +34,11 @@ pub(crate) fn server_address(layout: &Layout) -> Option<SocketAddr> {
     io::read_to_string(File::open(&path).ok()?).ok()?.lines().nth(1)?.parse().ok()
 }
 
+/// Whether a server or a command holds the lock.
+pub(crate) fn is_held(layout: &Layout) -> bool {
+    File::open(layout.lock()).is_ok_and(|file| matches!(holder(&file), Ok(Some(_))))
+}
+
 /// Acquires the lock.
 ///
 /// # Errors

@@ -17,6 +17,7 @@ use hyper::Method;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
+use super::Cut;
 use super::request::{HostError, HostRequest, execute};
 use crate::Log;
 use crate::raft::MemberInfo;
@@ -26,8 +27,8 @@ use crate::transport::{PeerError, PeerLink, body};
 /// Includes the time that the server needs to query the other members.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
-/// An import indexes an entire history and sends it to the other members.
-const IMPORT_TIMEOUT: Duration = Duration::from_secs(3600);
+/// For requests that may transfer entire repositories between members.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The way to this host's log. All methods block, and a change is committed when its method succeeds.
 pub enum HostClient {
@@ -83,6 +84,14 @@ impl HostClient {
         self.call(HostRequest::Time, REQUEST_TIMEOUT)
     }
 
+    /// The state for a backup. This needs no quorum.
+    ///
+    /// # Errors
+    /// If the server does not respond.
+    pub fn cut(&self) -> Result<Cut, HostError> {
+        self.call(HostRequest::Cut, TRANSFER_TIMEOUT)
+    }
+
     /// Appends a command that needs no pack.
     ///
     /// # Errors
@@ -96,7 +105,7 @@ impl HostClient {
     /// # Errors
     /// If the server does not respond, has no quorum, or rejects the change.
     pub fn import(&self, history: ImportedHistory) -> Result<(), HostError> {
-        self.call(HostRequest::Import(history), IMPORT_TIMEOUT)
+        self.call(HostRequest::Import(history), TRANSFER_TIMEOUT)
     }
 
     /// Allows the server with this host name and key to join.

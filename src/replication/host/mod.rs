@@ -1,8 +1,10 @@
 //! Requests from `ecconfigd` subcommands to the log on the same host.
 
 mod client;
+mod cut;
 mod request;
 
 pub use client::HostClient;
+pub use cut::Cut;
 pub use request::HostError;
 pub(crate) use request::{HostRequest, execute};

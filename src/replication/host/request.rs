@@ -9,6 +9,7 @@ use ecconfigd_state::{Authority, Command, Rejection};
 use serde::{Deserialize, Serialize};
 use tokio::task;
 
+use super::Cut;
 use crate::member::Member;
 use crate::membership::admit;
 use crate::proposal::submit;
@@ -23,6 +24,7 @@ pub(crate) enum HostRequest {
     Audit(AuditQuery),
     State,
     Time,
+    Cut,
     Submit(Box<Command>),
     Import(ImportedHistory),
     Admit { name: String, key: String },
@@ -77,6 +79,9 @@ pub(crate) async fn execute(
             task::spawn_blocking(move || encode(Ok(AuditLog::of(&log).query(&query)))).await?
         }
         HostRequest::Time => encode(Ok(local.now())),
+        HostRequest::Cut => {
+            task::spawn_blocking(move || encode(Ok(Cut::of_running(&local)?))).await?
+        }
         HostRequest::State => {
             let confirmed = require_quorum(&local).await;
             task::spawn_blocking(move || encode(confirmed.map(|()| log.state().clone()))).await?

@@ -27,6 +27,6 @@ pub(super) use file_identity::FileIdentity;
 pub(super) use last_entry::{APPLIED, LOST};
 pub(super) use leader_append::LeaderAppend;
 pub(super) use open::{IfDamaged, discard, open_or};
-pub(super) use read_only::read_intact;
+pub(super) use read_only::{read_checkpoint, read_intact};
 pub(super) use store::{LogStore, last_log_id, packs};
 pub(super) use tables::Row;

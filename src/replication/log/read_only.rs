@@ -27,6 +27,22 @@ pub(crate) fn read_intact(path: &Path, mut on_entry: impl FnMut(&[u8])) -> Vec<R
     rows
 }
 
+/// Like [`read_intact`], but returns exactly the rows of the last checkpoint. An entry in the WAL comes after one with
+/// the same index in the database. Blocks.
+///
+/// # Errors
+/// If the database is missing or damaged.
+pub(crate) fn read_checkpoint(
+    path: &Path,
+    mut on_entry: impl FnMut(&[u8]),
+) -> io::Result<Vec<Row>> {
+    let rows = read_database(path, &mut on_entry).map_err(io::Error::other)?;
+    for record in WalContent::read(path)?.records {
+        record.parts().0.entries.iter().for_each(|(_, entry)| on_entry(entry));
+    }
+    Ok(rows)
+}
+
 fn read_database(path: &Path, on_entry: &mut impl FnMut(&[u8])) -> Result<Vec<Row>, Error> {
     let database = open(path)?;
     tables::for_each_entry(&database, |entry| {

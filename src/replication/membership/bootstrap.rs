@@ -4,11 +4,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use ecconfigd_accounts::AccountsFile;
 use ecconfigd_momentum::DEFAULT_PORT;
-use ecconfigd_repository::Store;
-use ecconfigd_repository::browse;
-use ecconfigd_state::{Command, MAX_PUSHERS, Pushers};
+use ecconfigd_state::Command;
 use openraft::ChangeMembers;
 use tokio::task;
 
@@ -17,30 +14,16 @@ use super::listed::{address_of, listed_peers};
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
-use crate::sync::{node_keys, standalone};
+use crate::sync::{initial_state, standalone};
 use crate::{Error, Submission};
 
 /// Timeout for the first member to elect itself.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Initializes the log from the local repositories, accounts, node keys and keys for secrets.
+/// Creates the log of a standalone server.
 pub async fn initialize(local: &Member) -> io::Result<()> {
-    // `recover` leaves the audit records, notifications and keys for secrets of the previous log here.
-    let mut state = local.machine.state.current().for_new_log();
-    for command in standalone::differences(&local.machine.store, &state) {
-        state = ecconfigd_state::apply_command(&state, 0, &command).0;
-    }
-    state.accounts = AccountsFile::of(&local.layout).read().map_err(io::Error::other)?.into();
-    if state.audit.files().next().is_none() {
-        state.audit = local.machine.audit.scan()?;
-    }
-    state.pushers = logged_pushers(&local.machine.store);
-    let copy = node_keys::read_copy(&local.layout.node_keys());
-    (state.node_keys, state.api_tokens) = (copy.node_keys, copy.api_tokens);
-    if state.secret_keys.is_empty() {
-        state.secret_keys = local.key_file.public();
-    }
-    state.begin_epoch(getrandom::u64().map_err(io::Error::other)?);
+    let state = initial_state::load(local)?;
+    local.machine.store.set_deleted(&state);
     local.machine.state.put(state.into())?;
     let members = BTreeMap::from([(local.id, own_info(local).await)]);
     local.raft.initialize(members).await.map_err(io::Error::other)?;
@@ -93,17 +76,4 @@ async fn own_address(local: &Member) -> String {
     let own = move || address_of(&listed_peers(&store).unwrap_or_default(), &name);
     let found = task::spawn_blocking(own).await.ok().flatten();
     found.unwrap_or_else(|| format!("{}:{DEFAULT_PORT}", local.name))
-}
-
-/// The pushers recorded in the repositories, which may come from a backup or from a lost cluster.
-fn logged_pushers(store: &Store) -> Pushers {
-    let names = store.names().into_iter().map(|name| name.to_string());
-    let found = names.flat_map(|name| {
-        let logged = store
-            .get(&name)
-            .and_then(|subcluster| browse::logged_pushers(&subcluster, MAX_PUSHERS));
-        let logged = logged.unwrap_or_default().into_iter();
-        logged.map(move |(commit, who)| (name.clone(), commit, who))
-    });
-    found.collect()
 }

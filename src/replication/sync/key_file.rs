@@ -8,7 +8,7 @@ use std::{fs, io};
 
 use ecconfigd_base::files;
 use ecconfigd_secrets::SecretKey;
-use ecconfigd_state::SecretKeyTable;
+use ecconfigd_state::{SecretKeyTable, State};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -115,6 +115,22 @@ impl KeyFile {
 
     pub(crate) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// A state, with the content that the file has in that state. `state` is called under the lock, so that no key is
+    /// erased in between.
+    pub(crate) fn export(&self, state: impl FnOnce() -> State) -> io::Result<(State, String)> {
+        let keys = self.keys.lock();
+        let state = state();
+        let mut private = keys.private.clone();
+        for (recipient, _) in state.secret_keys.all().filter(|(_, record)| record.is_destroyed) {
+            private.remove(recipient);
+        }
+        let content = serde_json::to_string_pretty(&StoredKeys {
+            public: state.secret_keys.clone(),
+            private,
+        })?;
+        Ok((state, content))
     }
 
     /// The copy of the replicated table.

@@ -3,6 +3,7 @@
 
 pub(crate) mod accounts;
 pub(crate) mod api_tokens;
+pub(crate) mod initial_state;
 pub(crate) mod key_file;
 pub(crate) mod node_keys;
 pub(crate) mod secret_keys;

@@ -1,4 +1,4 @@
-//! Keeps a copy of the node keys and API tokens in a file, which seeds any new log, for example after a restore.
+//! Keeps a copy of the node keys and API tokens in a file, which seeds a new log if this one is lost.
 
 use std::io;
 use std::path::Path;
@@ -41,7 +41,7 @@ pub(crate) async fn copy_loop(local: Arc<Member>) {
             let copied = task::spawn_blocking(move || write_copy(&path, &keys)).await;
             if let Err(error) = copied.map_err(io::Error::other).flatten() {
                 tracing::warn!(
-                    "cannot write {}, so backups will lack the newest node keys and API tokens: {error}",
+                    "cannot update the copy of the node keys and API tokens in {}, will retry: {error}",
                     local.layout.node_keys().display(),
                 );
                 sleep(RETRY_INTERVAL).await;

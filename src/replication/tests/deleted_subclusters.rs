@@ -1,6 +1,6 @@
 //! Subclusters that were deleted while a member was behind.
 
-use ecconfigd_repository::{RemovedRepository, SubclusterName};
+use ecconfigd_repository::RemovedRepository;
 use ecconfigd_state::{Command, Operation, RefTransaction};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;

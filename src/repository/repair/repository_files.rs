@@ -93,6 +93,9 @@ pub struct RepositoryState {
 }
 
 impl RepositoryFiles {
+    /// The plain file with the overrides, as JSON.
+    pub const OVERRIDES: &str = overrides::FILE;
+
     /// The names of the directories that may be repositories.
     ///
     /// # Errors
@@ -146,6 +149,12 @@ impl RepositoryFiles {
     /// The path of the repository.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Whether the repository has all of these objects.
+    pub fn contains(&self, mut ids: impl Iterator<Item = Id>) -> bool {
+        let Ok(repository) = self.handle() else { return false };
+        repository.odb().is_ok_and(|odb| ids.all(|id| odb.exists(id.into())))
     }
 
     /// Opens a new handle, so that its list of packs is up to date.
@@ -274,7 +283,7 @@ impl RepositoryFiles {
     ///
     /// # Errors
     /// [`Error::Corrupt`] at the first object that is missing or corrupt.
-    pub fn check(&self, refs: &[Ref], exists: impl Fn(Id) -> bool) -> Result<usize, Error> {
+    pub fn check(&self, refs: &[Ref], mut exists: impl FnMut(Id) -> bool) -> Result<usize, Error> {
         let mut count = 0;
         let tips = refs.iter().map(|(_, id)| Oid::from(*id));
         reachable::walk(&self.handle()?, tips, BlobCheck::Read, |id| {

@@ -27,7 +27,7 @@ use ecconfigd_policy::{ChangeSource, authorize_deletion};
 use ecconfigd_repository::{
     Author, BOOT, Head, Quarantine, RefUpdate, RemovedRepository, SubclusterName, browse,
 };
-use ecconfigd_state::{Operation, RefTransaction, SubclusterChange};
+use ecconfigd_state::{DeletedSubcluster, Operation, RefTransaction, State, SubclusterChange};
 use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Signature, Time, TreeWalkMode, TreeWalkResult};
 use tempfile::TempDir;
@@ -180,6 +180,16 @@ impl TestSite {
                 self.store.get(name).ok()?;
                 authorize_deletion(&active_settings(&self.store).unwrap(), name, ATTACKER).ok()?;
                 self.store.remove(name).unwrap();
+                let deleted = DeletedSubcluster {
+                    when: 0,
+                    refs: Default::default(),
+                    overrides: Default::default(),
+                };
+                let removed = RemovedRepository::all(self.store.dir()).into_iter();
+                let mut state = State::default();
+                state.deleted =
+                    removed.map(|removed| (removed.name.to_string(), deleted.clone())).collect();
+                self.store.set_deleted(&state);
                 self.states.remove(name);
                 self.commits.remove(name);
             }

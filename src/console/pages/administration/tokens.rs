@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 
 use crate::html::{
     ButtonRow, ButtonStyle, Card, FactList, HtmlForm, HtmlTable, Notice, Page, Paragraph, Phrase,
-    Tone, see_other,
+    Tone,
 };
 use crate::pages::phrases::ago;
 use crate::parameters::url;

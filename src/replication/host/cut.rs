@@ -1,0 +1,154 @@
+//! The replicated state at one log index, for a backup.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use ecconfigd_accounts::AccountsFile;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_repository::RepositoryFiles;
+use ecconfigd_state::{AuditAppend, AuditIndex, Effect, State, apply};
+use openraft::{Entry, EntryPayload};
+use serde::{Deserialize, Serialize};
+
+use crate::audit::AuditFiles;
+use crate::log::{APPLIED, read_checkpoint};
+use crate::member::Member;
+use crate::raft::{LogId, Types};
+use crate::repair::retained;
+use crate::sync::node_keys::CredentialsCopy;
+use crate::{is_clustered, read_state_file};
+
+/// Everything in a backup that can change while it is written. Git objects and audit records are only ever added, so the
+/// backup reads them later. It has no `Debug`, because it contains private keys.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Cut {
+    /// `None` if the server has no usable log, so that its files are all there is.
+    pub state: Option<State>,
+    /// Whether the repositories count as they are on disk, because a standalone server would adopt them at its next start.
+    pub adopts_repositories: bool,
+    /// The content that files have in this state, by their paths in the state directory. It replaces what is on disk.
+    pub files: BTreeMap<String, String>,
+    /// Reasons why acknowledged changes may be missing.
+    pub warnings: Vec<String>,
+}
+
+impl Cut {
+    /// Blocks.
+    pub(super) fn of_running(local: &Member) -> io::Result<Self> {
+        let mut cut = Self::default();
+        if local.runtime.block_on(local.catch_up()).is_err() {
+            cut.warnings.push(
+                "the newest changes may be missing, because this server is behind or has no quorum"
+                    .into(),
+            );
+        }
+        let (state, keys) =
+            local.key_file.export(|| local.machine.state.current().state.clone())?;
+        if !state.secret_keys.is_empty() {
+            cut.files.insert("secret-keys".into(), keys);
+        }
+        // The backup reports what is still missing.
+        retained::fetch_missing(local, &state);
+        cut.with_state(state)
+    }
+
+    /// Reads the log of a stopped server. Writes nothing, so it also works on a full or read-only disk. Blocks.
+    ///
+    /// # Errors
+    /// If the state that a restore has left is unreadable.
+    pub fn of_stopped(layout: &Layout) -> io::Result<Self> {
+        let mut cut = Self { adopts_repositories: true, ..Self::default() };
+        let log = layout.cluster_log();
+        let state = match log.exists().then(|| cut.replay(layout)) {
+            None => read_state_file(&layout.initial_state())?,
+            Some(Ok(state)) => Some(state),
+            Some(Err(error)) => {
+                cut.warnings.push(format!(
+                    "backed up only the files, because {} is unusable: {error}",
+                    log.display()
+                ));
+                None
+            }
+        };
+        match state {
+            Some(state) => cut.with_state(state),
+            None => Ok(cut),
+        }
+    }
+
+    /// The audit files that belong to the cut. Blocks.
+    ///
+    /// # Errors
+    /// If there is no state, and the files cannot be read.
+    pub fn audit_index(&self, layout: &Layout) -> io::Result<AuditIndex> {
+        match &self.state {
+            Some(state) => Ok(state.audit.clone()),
+            None => AuditFiles::new(layout.audit()).scan(),
+        }
+    }
+
+    fn with_state(mut self, state: State) -> io::Result<Self> {
+        self.files.insert("accounts".into(), AccountsFile::text(&state.accounts.clone().into()));
+        self.files.insert("node-keys".into(), serde_json::to_string(&CredentialsCopy::of(&state))?);
+        self.files.insert("initial-state".into(), serde_json::to_string(&state)?);
+        Ok(Self { state: Some(state), ..self })
+    }
+
+    /// Applies in memory the entries since the last checkpoint, which a killed server leaves.
+    fn replay(&mut self, layout: &Layout) -> io::Result<State> {
+        let mut entries = BTreeMap::new();
+        let rows = read_checkpoint(&layout.cluster_log(), |entry| {
+            let parsed = serde_json::from_slice::<Entry<Types>>(entry).ok();
+            entries.extend(parsed.map(|entry| (entry.log_id.index, entry)));
+        })?;
+        let rows_of = |table: &str| {
+            let rows = rows.iter().filter(|row| row.table == table);
+            Vec::from_iter(rows.filter_map(|row| Some((row.key.clone(), row.value.clone()?))))
+        };
+        let mut state = State::from_rows(rows_of)?;
+        let applied = rows_of(APPLIED.0).into_iter().find(|(key, _)| key == APPLIED.1);
+        let (_, applied) = applied.ok_or_else(|| io::Error::other("it has no state yet"))?;
+        let mut last: Option<LogId> = serde_json::from_slice(&applied)?;
+        self.adopts_repositories = !is_clustered(layout);
+        // An entry of an earlier term has been replaced, and only the WAL still has it.
+        while let Some(entry) = entries.get(&last.map_or(0, |id| id.index + 1))
+            && Some(entry.log_id) > last
+        {
+            last = Some(entry.log_id);
+            let EntryPayload::Normal(proposal) = &entry.payload else { continue };
+            // The repositories may have only a part of this entry.
+            self.adopts_repositories = false;
+            let (next, _, effects) =
+                apply(&state, entry.log_id.index, proposal.time, &proposal.request);
+            if !effects.iter().all(|effect| has_objects(layout, effect)) {
+                self.warnings.push(
+                    "skipped the last changes, which are only in the replication log\n\
+                     hint: run `systemctl start ecconfigd`, then create another backup"
+                        .into(),
+                );
+                break;
+            }
+            for effect in effects {
+                if let Effect::AppendAudit(AuditAppend { file, offset, text }) = effect {
+                    let read = || {
+                        String::from_utf8_lossy(
+                            &AuditFiles::new(layout.audit()).read(&file, offset),
+                        )
+                        .into_owned()
+                    };
+                    self.files.entry(format!("audit/{file}")).or_insert_with(read).push_str(&text);
+                }
+            }
+            state = next;
+        }
+        Ok(state)
+    }
+}
+
+fn has_objects(layout: &Layout, effect: &Effect) -> bool {
+    let Effect::ChangeRepository(change) = effect else { return true };
+    let updates = change.transaction().into_iter().flat_map(|transaction| &transaction.updates);
+    let targets = updates.map(|update| update.new).filter(|id| !id.is_zero());
+    RepositoryFiles::open(&layout.repositories().join(&change.subcluster))
+        .is_ok_and(|files| files.contains(targets))
+}

@@ -1,0 +1,88 @@
+//! The state that a new log begins with.
+
+use std::path::Path;
+use std::{fs, io};
+
+use ecconfigd_accounts::AccountsFile;
+use ecconfigd_base::files;
+use ecconfigd_changes::SnapshotOverrides;
+use ecconfigd_repository::{RemovedRepository, Store, browse};
+use ecconfigd_state::{DeletedSubcluster, MAX_PUSHERS, Pushers, State, StateTable, apply_command};
+
+use super::{node_keys, standalone};
+use crate::member::Member;
+
+/// Reads the state in a backup, or the one that `restore` or `recover` has left. `None` if there is no file. Blocks.
+///
+/// # Errors
+/// If the file is unreadable or damaged.
+pub fn read_state_file(path: &Path) -> io::Result<Option<State>> {
+    let read = fs::read(path).and_then(|content| Ok(serde_json::from_slice(&content)?));
+    files::if_present(read)
+        .map_err(|error| io::Error::other(format!("cannot read {}: {error}", path.display())))
+}
+
+/// The inherited state, or else whatever the server's files have. Either way, the repositories are adopted as they are.
+/// Blocks.
+pub(crate) fn load(local: &Member) -> io::Result<State> {
+    let mut state = match read_state_file(&local.layout.initial_state())? {
+        Some(inherited) => inherited.for_new_log(),
+        None => from_copies(local)?,
+    };
+    for command in standalone::differences(&local.machine.store, &state) {
+        state = apply_command(&state, 0, &command).0;
+    }
+    state.begin_epoch(getrandom::u64().map_err(io::Error::other)?);
+    Ok(state)
+}
+
+/// For a new installation, and for a server that has lost its log.
+fn from_copies(local: &Member) -> io::Result<State> {
+    let mut state = State::default();
+    let accounts = AccountsFile::of(&local.layout);
+    state.accounts = accounts.read().map_err(io::Error::other)?.into();
+    if state.accounts.is_empty() {
+        tracing::error!(
+            "{} has no accounts; to create one, run `ecconfigd users add --role administrator NAME`",
+            accounts.path().display()
+        );
+    }
+    let credentials = node_keys::read_copy(&local.layout.node_keys());
+    state.node_keys = credentials.node_keys;
+    state.api_tokens = credentials.api_tokens;
+    state.secret_keys = local.key_file.public();
+    state.audit = local.machine.audit.scan()?;
+    state.pushers = logged_pushers(&local.machine.store);
+    state.deleted = retained_subclusters(&local.machine.store);
+    Ok(state)
+}
+
+fn retained_subclusters(store: &Store) -> StateTable<DeletedSubcluster> {
+    let live = store.names();
+    let describe = |removed: RemovedRepository| {
+        let snapshot = removed.open(store).ok()?.snapshot();
+        let refs = snapshot.refs().iter().map(|value| (value.name.clone(), value.target)).collect();
+        let deleted = DeletedSubcluster {
+            when: removed.since,
+            refs,
+            overrides: snapshot.overrides().clone(),
+        };
+        Some((removed.name.to_string(), deleted))
+    };
+    // The newest repository of each name comes last, and replaces the others.
+    let oldest_first = RemovedRepository::all(store.dir()).into_iter().rev();
+    oldest_first.filter(|removed| !live.contains(&removed.name)).filter_map(describe).collect()
+}
+
+/// The pushers in the reference logs.
+fn logged_pushers(store: &Store) -> Pushers {
+    let names = store.names().into_iter().map(|name| name.to_string());
+    let found = names.flat_map(|name| {
+        let logged = store
+            .get(&name)
+            .and_then(|subcluster| browse::logged_pushers(&subcluster, MAX_PUSHERS));
+        let logged = logged.unwrap_or_default().into_iter();
+        logged.map(move |(commit, who)| (name.clone(), commit, who))
+    });
+    found.collect()
+}
