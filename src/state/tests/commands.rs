@@ -1,4 +1,4 @@
-//! Properties of [`apply`] for random logs. Few names and values are used, so that commands often collide.
+//! Properties of [`apply_command`] for random logs. Few names and values are used, so that commands often collide.
 
 use std::collections::BTreeMap;
 
@@ -149,12 +149,12 @@ fn command() -> impl Strategy<Value = Command> {
         2 => (one_of(SUBCLUSTERS), 0..3_u64, 0..3_u64)
             .prop_map(|(name, started, end)| traffic::tests::record(&name, started, end)),
         3 => member,
+        1 => select(&[0_i64, 10_000, 20_000_000][..]).prop_map(|now| Command::Expire { now, audit_days: 30 }),
     ]
 }
 
-/// Generates commands at odd indexes, leaving a free index after each for a retry.
 fn log() -> impl Strategy<Value = Vec<(u64, Command)>> {
-    vec(command(), 1..40).prop_map(|commands| (1..).step_by(2).zip(commands).collect())
+    vec(command(), 1..40).prop_map(|commands| (1..).zip(commands).collect())
 }
 
 fn replay(state: State, log: &[(u64, Command)]) -> State {
@@ -166,14 +166,6 @@ fn round_trip<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T
 }
 
 proptest! {
-    #[test]
-    fn commands_are_idempotent(log in log()) {
-        let mut state = State::default();
-        for (index, command) in &log {
-            state = apply_command(&state, *index, command).0;
-            prop_assert_eq!(&apply_command(&state, index + 1, command).0, &state, "{:?}", command);
-        }
-    }
 
     #[test]
     fn snapshot_plus_remaining_entries_equals_full_replay(log in log(), at: Index) {

@@ -1,0 +1,4 @@
+//! Properties of random logs.
+
+mod commands;
+mod requests;

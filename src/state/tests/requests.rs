@@ -1,0 +1,412 @@
+//! Members with outdated states send requests, which reach the log late, repeatedly and in any order. The oracle is a
+//! map of facts that changes only as the outcomes claim.
+
+use std::collections::BTreeMap;
+
+use ecconfigd_accounts::{AccountChange, Role, StoredAccount};
+use ecconfigd_api::AuditRecord;
+use ecconfigd_git::protocol::Id;
+use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+
+use crate::*;
+
+const ACCOUNTS: &[&str] = &["admin", "postmaster"];
+const MEMBERS: usize = 3;
+const TOKEN_LIFETIME: i64 = 1_000;
+
+/// What users can observe, such as `role/admin` or `boot/west`.
+type Facts = BTreeMap<String, String>;
+
+#[derive(Clone, Copy, Debug)]
+enum Wish {
+    Commit,
+    ChangeRules,
+    SetPassword,
+    SetRole(Role),
+    DeleteAccount,
+    CreateToken,
+    RevokeToken,
+    RegisterNode,
+    RevokeNode,
+    RotateKey,
+    DestroyKey,
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    Send {
+        member: usize,
+        sender: Index,
+        approver: Option<Index>,
+        wish: Wish,
+        account: &'static str,
+    },
+    DeliverNewest,
+    DeliverAny(Index),
+    CatchUp(usize),
+    Wait(i64),
+}
+
+/// A credential, with the facts and the time that it depends on.
+#[derive(Clone)]
+struct Login {
+    credential: Credential,
+    needs: Vec<String>,
+    expires: i64,
+}
+
+struct Sent {
+    request: Request,
+    /// The facts that authorized the request.
+    needs: Facts,
+    expires: i64,
+    /// The facts that it is meant to set or remove.
+    sets: Vec<(String, Option<String>)>,
+    first_outcome: Option<Outcome>,
+}
+
+#[derive(Clone, Default)]
+struct View {
+    index: u64,
+    state: State,
+}
+
+#[derive(Default)]
+struct Cluster {
+    log: View,
+    members: [View; MEMBERS],
+    now: i64,
+    sent: Vec<Sent>,
+    expected: Facts,
+    records: u64,
+}
+
+fn facts(state: &State) -> Facts {
+    let mut facts = Facts::new();
+    for name in state.subcluster_names() {
+        facts.insert(format!("boot/{name}"), state.value_of(name, BOOT).to_string());
+    }
+    for (name, account) in state.accounts.iter() {
+        facts.insert(format!("role/{name}"), account.role.to_string());
+        facts.insert(format!("password/{name}"), account.hash.clone());
+    }
+    facts.extend(
+        state.api_tokens.iter().map(|(id, token)| (format!("token/{id}"), token.salt.clone())),
+    );
+    facts.extend(state.node_keys.valid().map(|(id, _)| ("node".to_owned(), id.clone())));
+    facts.extend(
+        state
+            .secret_keys
+            .of("west")
+            .into_iter()
+            .map(|(key, _)| (format!("key/{key}"), String::new())),
+    );
+    facts
+}
+
+fn hash(salt: &str) -> String {
+    format!("$argon2id${salt}$output")
+}
+
+/// Everybody whom a member with this state lets in.
+fn logins(state: &State) -> Vec<Login> {
+    let mut logins =
+        vec![Login { credential: Credential::Host, needs: Vec::new(), expires: i64::MAX }];
+    for (name, account) in state.accounts.iter() {
+        let needs = vec![format!("role/{name}"), format!("password/{name}")];
+        for (id, token) in
+            state.api_tokens.iter().filter(|(_, token)| hash(&token.salt) == account.hash)
+        {
+            let credential =
+                Credential::ApiToken { id: id.clone(), account: name.clone(), role: account.role };
+            let needs = [needs.clone(), vec![format!("token/{id}")]].concat();
+            logins.push(Login { credential, needs, expires: token.expires });
+        }
+        let credential =
+            Credential::Password { account: name.clone(), generation: account.generation() };
+        logins.push(Login { credential, needs, expires: i64::MAX });
+    }
+    for (id, _) in state.node_keys.valid() {
+        logins.push(Login {
+            credential: Credential::NodeKey(id.clone()),
+            needs: vec!["node".into()],
+            expires: i64::MAX,
+        });
+    }
+    logins
+}
+
+type Plan = (Command, Vec<(String, Option<String>)>);
+
+/// The command for a wish, and what it is meant to do. `number` is unique.
+fn plan(state: &State, wish: Wish, name: &str, number: u8, now: i64) -> Option<Plan> {
+    let unique = number.to_string();
+    let author = Author { who: "admin".into(), from: "here".into(), when: now };
+    let from = state.accounts.get(name).cloned();
+    let keys = state.secret_keys.of("west");
+    let commit = |subcluster: &str| {
+        let new = Id::from_bytes([number; 20]);
+        let updates =
+            vec![RefUpdate { name: BOOT.into(), old: state.value_of(subcluster, BOOT), new }];
+        let change = Operation::Move(RefTransaction { updates, ..RefTransaction::default() });
+        let changes = vec![SubclusterChange {
+            subcluster: subcluster.into(),
+            change,
+            author: author.clone(),
+        }];
+        let command = Command::ChangeSubclusters {
+            changes,
+            member: "m0".into(),
+            changes_rules: subcluster == "global",
+        };
+        (command, vec![(format!("boot/{subcluster}"), Some(new.to_string()))])
+    };
+    let set_account = |account: Option<StoredAccount>| {
+        let (role, hash) =
+            account.clone().map(|account| (account.role.to_string(), account.hash)).unzip();
+        let command = Command::ChangeAccount(AccountChange {
+            name: name.into(),
+            from: from.clone(),
+            account,
+        });
+        (command, vec![(format!("role/{name}"), role), (format!("password/{name}"), hash)])
+    };
+    let set_key = |recipient: String, operation, fact| {
+        let sets = vec![(format!("key/{recipient}"), fact)];
+        (
+            Command::ChangeSecretKeys(SecretKeyChange {
+                subcluster: "west".into(),
+                recipient,
+                operation,
+                author: author.clone(),
+            }),
+            sets,
+        )
+    };
+    Some(match wish {
+        Wish::Commit => commit("west"),
+        Wish::ChangeRules => commit("global"),
+        Wish::SetPassword => {
+            set_account(Some(StoredAccount { role: Role::Administrator, hash: hash(&unique) }))
+        }
+        Wish::SetRole(role) => set_account(Some(StoredAccount { role, ..from.clone()? })),
+        Wish::DeleteAccount => set_account(None),
+        Wish::CreateToken => {
+            let salt = ecconfigd_accounts::salt_of(&from?.hash)?.to_owned();
+            let sets = vec![(format!("token/{unique}"), Some(salt.clone()))];
+            let token = ApiToken {
+                hash: unique.clone(),
+                account: name.into(),
+                salt,
+                name: unique.clone(),
+                role: Role::Administrator,
+                subclusters: Vec::new(),
+                created: now,
+                expires: now + TOKEN_LIFETIME,
+                last_used: None,
+            };
+            (Command::ChangeApiTokens(ApiTokenChange::Create { id: unique, token }), sets)
+        }
+        Wish::RevokeToken => {
+            let (id, _) = state.api_tokens.iter().next()?;
+            (
+                Command::ChangeApiTokens(ApiTokenChange::Revoke { id: id.clone() }),
+                vec![(format!("token/{id}"), None)],
+            )
+        }
+        Wish::RegisterNode => {
+            let registration = NodeKey {
+                node: "mta1".into(),
+                subcluster: None,
+                by: "admin".into(),
+                when: now,
+                revoked: None,
+            };
+            let change = NodeKeyChange::Register {
+                key: unique.clone(),
+                registration,
+                replaces: Some(ANY_KEY.into()),
+                token: None,
+            };
+            (Command::ChangeNodeKeys(change), vec![("node".into(), Some(unique))])
+        }
+        Wish::RevokeNode => (
+            Command::ChangeNodeKeys(NodeKeyChange::Revoke { node: "mta1".into(), when: now }),
+            vec![("node".into(), None)],
+        ),
+        Wish::RotateKey => {
+            let replaces = keys.first().map(|(recipient, _)| recipient.clone());
+            set_key(unique, SecretKeyOperation::Create { replaces }, Some(String::new()))
+        }
+        Wish::DestroyKey => set_key(
+            keys.get(1)?.0.clone(),
+            SecretKeyOperation::Destroy { unchanged: state.live_refs("west") },
+            None,
+        ),
+    })
+}
+
+impl Cluster {
+    fn new() -> Self {
+        let mut state = State::default();
+        for name in ["global", "west"] {
+            state.set_subcluster(name, &Refs::new(), Overrides::default());
+        }
+        for name in ACCOUNTS {
+            state.accounts.insert(
+                (*name).into(),
+                StoredAccount { role: Role::Administrator, hash: hash(name) },
+            );
+        }
+        let expected = facts(&state);
+        let log = View { index: 0, state };
+        Self { members: std::array::from_fn(|_| log.clone()), log, expected, ..Self::default() }
+    }
+
+    fn take(&mut self, step: Step) {
+        match step {
+            Step::Send { member, sender, approver, wish, account } => {
+                let logins = logins(&self.members[member].state);
+                let used =
+                    [sender].into_iter().chain(approver).map(|index| index.get(&logins).clone());
+                self.send(member, &Vec::from_iter(used), wish, account);
+            }
+            Step::DeliverNewest | Step::DeliverAny(_) if self.sent.is_empty() => {}
+            Step::DeliverNewest => self.deliver(self.sent.len() - 1),
+            Step::DeliverAny(which) => self.deliver(which.index(self.sent.len())),
+            Step::CatchUp(member) => self.members[member] = self.log.clone(),
+            Step::Wait(seconds) => self.now += seconds,
+        }
+    }
+
+    /// The first login is the sender's.
+    fn send(&mut self, member: usize, logins: &[Login], wish: Wish, account: &str) {
+        let View { index, state } = &self.members[member];
+        let number = self.sent.len() as u8 + 1;
+        let Some((command, sets)) = plan(state, wish, account, number, self.now) else { return };
+        let mut authority =
+            Authority::new(number.to_string(), "here", logins[0].credential.clone());
+        authority.relies_on = logins[1..].iter().map(|login| login.credential.clone()).collect();
+        authority.rules = Some(state.rules_generation());
+        let mut needs = facts(state);
+        needs.retain(|fact, _| {
+            fact == "boot/global" || logins.iter().any(|login| login.needs.contains(fact))
+        });
+        let id = RequestId { after: *index, nonce: number.into() };
+        let request =
+            Request { id, authority, events: describe(state, &command, Vec::new()), command };
+        let expires = logins.iter().map(|login| login.expires).min().unwrap();
+        self.sent.push(Sent { request, needs, expires, sets, first_outcome: None });
+    }
+
+    fn deliver(&mut self, which: usize) {
+        let sent = &mut self.sent[which];
+        let index = self.log.index + 1;
+        let (state, outcome, effects) = apply(&self.log.state, index, self.now, &sent.request);
+        let before = self.expected.clone();
+        let is_authorized = self.now < sent.expires
+            && sent.needs.iter().all(|(fact, value)| before.get(fact) == Some(value));
+        match (&sent.first_outcome, &outcome) {
+            (_, Outcome::Rejected(Rejection::Expired)) => {
+                assert!(self.now > 600, "expired too early")
+            }
+            (Some(Outcome::Applied), retry) => assert_eq!(*retry, Outcome::AlreadyApplied),
+            (Some(first), retry) => assert_eq!(retry, first),
+            (None, Outcome::Applied) => {
+                assert!(is_authorized, "took effect after its authority had ended");
+                sent.sets
+                    .iter()
+                    .for_each(|(fact, value)| set_fact(&mut self.expected, fact, value.clone()));
+            }
+            (None, Outcome::AlreadyApplied) => panic!("the first attempt was taken for a retry"),
+            (None, Outcome::Rejected(reason)) => {
+                let is_denial = matches!(
+                    reason,
+                    Rejection::CredentialEnded
+                        | Rejection::SupportingCredentialEnded
+                        | Rejection::StaleRules
+                );
+                assert_eq!(is_denial, !is_authorized, "{reason}");
+            }
+        }
+        assert_eq!(facts(&state), self.expected, "{outcome:?} is not true");
+        assert!(self.expected.values().any(|value| value == "administrator"));
+
+        let records = audit_records(&effects);
+        assert_eq!(records.len(), usize::from(self.expected != before), "{records:?}");
+        for record in records {
+            self.records += 1;
+            assert_eq!(
+                (record.serial, record.when, &record.who),
+                (self.records, self.now, &sent.request.authority.who)
+            );
+        }
+        sent.first_outcome.get_or_insert(outcome);
+        self.log = View { index, state };
+    }
+}
+
+fn set_fact(facts: &mut Facts, fact: &str, value: Option<String>) {
+    let old = facts.remove(fact);
+    // Tokens end with their password.
+    if fact.starts_with("password/") && old != value {
+        facts.retain(|other, salt| !other.starts_with("token/") || Some(hash(salt)) != old);
+    }
+    facts.extend(value.map(|value| (fact.to_owned(), value)));
+}
+
+fn audit_records(effects: &[Effect]) -> Vec<AuditRecord> {
+    let lines = effects.iter().flat_map(|effect| match effect {
+        Effect::AppendAudit(append) => append.text.lines(),
+        _ => "".lines(),
+    });
+    lines.map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    use Wish::*;
+    let wishes = vec![
+        Commit,
+        Commit,
+        ChangeRules,
+        SetPassword,
+        SetRole(Role::Reader),
+        SetRole(Role::Administrator),
+        DeleteAccount,
+        CreateToken,
+        CreateToken,
+        RevokeToken,
+        RegisterNode,
+        RevokeNode,
+        RotateKey,
+        RotateKey,
+        DestroyKey,
+    ];
+    let send =
+        (0..MEMBERS, any::<Index>(), any::<Option<Index>>(), select(wishes), select(ACCOUNTS));
+    let send = send.prop_map(|(member, sender, approver, wish, account)| Step::Send {
+        member,
+        sender,
+        approver,
+        wish,
+        account,
+    });
+    prop_oneof![
+        8 => send,
+        8 => Just(Step::DeliverNewest),
+        5 => any::<Index>().prop_map(Step::DeliverAny),
+        6 => (0..MEMBERS).prop_map(Step::CatchUp),
+        1 => (0..700_i64).prop_map(Step::Wait),
+    ]
+}
+
+proptest! {
+    #[test]
+    fn requests_take_effect_at_most_once_while_authorized_with_one_record(steps in vec(step(), 50..200)) {
+        let mut cluster = Cluster::new();
+        steps.into_iter().for_each(|step| cluster.take(step));
+    }
+}
