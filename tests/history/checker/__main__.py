@@ -14,6 +14,7 @@ import plan
 import remote_sites
 import scenario_nodes
 import scenario_waves
+from administration import Administrator
 from client import Client
 from cluster import Cluster
 from connection import NoResponse
@@ -84,7 +85,8 @@ def _run(args, history):
     clients = [
         Client(number, args.seed, args.members, REGISTERS, cluster.password, history) for number in range(CLIENTS)]
     pushers = [Pusher(CLIENTS + number, args.seed, cluster, REGISTERS[0]) for number in range(args.pushers)]
-    clients += pushers
+    administrator = Administrator(CLIENTS + args.pushers, args.seed, cluster, REGISTERS[1])
+    clients += [*pushers, administrator]
     started = time.monotonic()
 
     def report(text):
@@ -111,20 +113,25 @@ def _run(args, history):
         client.join(FINISH_TIMEOUT)
         if client.is_alive():
             problems.append(f"client {client.number} received no response for {FINISH_TIMEOUT} s")
+    records = []
     try:
         cluster.wait_for_members()
         problems += rollouts.finish(report) if rollouts else []
         problems += _caught_up(cluster)
+        records = administrator.audit_log(0)
+        problems += administrator.problems(records)
     except (RuntimeError, NoResponse) as error:
         problems.append(str(error))
     for member in cluster.members:
         member.stop()
     report(_summary(history, started))
+    report(f"{administrator.summary()}; {len(records)} audit records")
     if pushers:
         report(f"{sum(len(pusher.acknowledged) for pusher in pushers)} commits to {len(pushers)} other branches acknowledged")
     problems += [problem for pusher in pushers for problem in pusher.problems()]
     histories, broken = check.final_histories(cluster.members, [*REGISTERS, "global"])
     problems += broken + check.logs(cluster.members) + check.monotonic(history) + check.reads(history, histories)
+    problems += check.audited(records, histories, REGISTERS)
     problems += check.contents(history, cluster.members[0], REGISTERS)
     problems += check.commits(history, histories) + check.linearizable(history, histories)
     if problems:

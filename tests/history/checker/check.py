@@ -34,6 +34,16 @@ def logs(members):
     return problems
 
 
+def audited(records, histories, registers):
+    """The audit log has exactly the commits of the history, in order. The first comes with the subcluster."""
+    problems = []
+    for register in registers:
+        own = [record for record in records if (record["action"], record["subcluster"]) == ("commit", register)]
+        if [record["what"].split()[1] for record in own] != histories[register][1:]:
+            problems.append(f"{register}: the {len(own)} audited commits are not those of its history")
+    return problems
+
+
 def commits(history, histories):
     """Every acknowledged commit is in the history exactly once, and no rejected commit is."""
     problems = []

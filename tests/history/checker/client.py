@@ -60,7 +60,7 @@ class Client(threading.Thread):
                 op, "POST", f"/config/{register}/git-receive-pack", pack.push(parent, commit, packed),
                 {"Content-Type": "application/x-git-receive-pack-request"}, timeout)
             op.text = pack.reason(response) if status == 200 else f"{status} {response[:300]!r}"
-            op.outcome = _outcome(status, op.text)
+            op.outcome = push_outcome(status, op.text)
         except NoResponse as error:
             op.text, op.outcome = str(error), UNKNOWN if error.sent else REJECTED
         self._finish(op)
@@ -119,7 +119,7 @@ class Client(threading.Thread):
         self.history.add(op)
 
 
-def _outcome(status, text):
+def push_outcome(status, text):
     if status == 200 and text is None:
         return OK
     if OUTCOME_UNKNOWN in text or text.startswith("no report"):

@@ -199,6 +199,7 @@ class Member:
     def lose_disk(self):
         """Deletes everything except what an administrator would restore: certificate, accounts and introduction."""
         shutil.rmtree(self.state / "repo")
+        shutil.rmtree(self.state / "audit", ignore_errors=True)
         for name in ("log", "journal-1", "journal-2"):
             (self.state / "cluster" / name).unlink(missing_ok=True)
 
