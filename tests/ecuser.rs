@@ -121,7 +121,7 @@ mod server {
             secret /srv/accounts 'S3CRET:administrator:x'
             cp -p /srv/accounts /srv/before
             cd /var/ecconfigd
-            for name in lock accounts accounts.lock accounts.new; do
+            for name in lock accounts accounts.new; do
                 as_ecuser ln -s /srv/accounts "$name"
             done
             fails "$sbin/ecconfigd" users
@@ -166,7 +166,7 @@ mod server {
         assert_no_escalation(
             r#"
             "$sbin/ecconfigd" passwd auditor <<<'a long test password'
-            test "$(cd /var/ecconfigd && stat -c %U:%a accounts accounts.lock | xargs)" = 'ecuser:600 ecuser:640'
+            test "$(cd /var/ecconfigd && stat -c %U:%a accounts lock | xargs)" = 'ecuser:600 ecuser:640'
             "$sbin/ecconfigd" users | grep auditor"#,
         );
     }

@@ -1,24 +1,18 @@
 //! Creates an archive of a server's data, even while the server runs.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::fs;
-use std::fs::File;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::Path;
-use std::thread;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::files::if_present;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::state_format;
-use ecconfigd_git::protocol::Id;
 use ecconfigd_replication as replication;
 use ecconfigd_replication::Cut;
-use ecconfigd_repository::{
-    self as repository, RemovedRepository, RepositoryFiles, RepositoryState, SubclusterName,
-    pack_ids,
-};
+use ecconfigd_repository::{self as repository, RemovedRepository, RepositoryFiles};
 use ecconfigd_state::{State, SubclusterState};
 
 use super::Error;

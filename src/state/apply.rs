@@ -8,8 +8,8 @@ use ecconfigd_momentum::{GLOBAL, is_same_node};
 
 use crate::audit::rate;
 use crate::{
-    AuditAppend, Command, DeletedSubcluster, Notification, Operation, Origin, Outcome, Overrides,
-    RefTransaction, Refs, Rejection, Request, State, SubclusterChange,
+    AuditAppend, Command, DeletedSubcluster, LogRequest, Notification, Operation, Origin, Outcome,
+    Overrides, RefTransaction, Refs, Rejection, State, SubclusterChange,
 };
 
 const DAY: i64 = 24 * 60 * 60;
@@ -33,7 +33,7 @@ pub fn apply(
     state: &State,
     index: u64,
     time: i64,
-    request: &Request,
+    request: &LogRequest,
 ) -> (State, Outcome, Vec<Effect>) {
     if let Some(first) = state.outcomes.get(request.id) {
         let outcome = first.map_or_else(Outcome::Rejected, |()| Outcome::AlreadyApplied);
@@ -76,7 +76,7 @@ fn authorize_and_change(
     state: &mut State,
     index: u64,
     time: i64,
-    request: &Request,
+    request: &LogRequest,
 ) -> Result<Vec<Effect>, Rejection> {
     request.authority.check(state, time)?;
     let writes = state.count_writes();

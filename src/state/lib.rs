@@ -51,7 +51,7 @@ pub use node_keys::{
 };
 pub use outbox::{Notification, Observation, Outbox, OutboxChange};
 pub use pushers::{MAX_PUSHERS, PUSHER_BYTES, Pushers};
-pub use request::{Outcomes, Request, RequestId};
+pub use request::{LogRequest, Outcomes, RequestId};
 pub use secret_keys::{SecretKeyChange, SecretKeyOperation, SecretKeyRecord, SecretKeyTable};
 pub use state::{Refs, State, SubclusterState};
 pub use subcluster_change::{Operation, Origin, Overrides, RefTransaction, SubclusterChange};

@@ -29,7 +29,7 @@ impl RequestId {
 
 /// A command with its sender. It is resubmitted if the response is lost, so it can be in the log more than once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Request {
+pub struct LogRequest {
     /// The same in every attempt.
     pub id: RequestId,
     /// Who sent the request, and what authorized it.

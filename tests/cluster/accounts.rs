@@ -1,9 +1,8 @@
 //! Accounts and passwords are the same on all members.
 
-use nix::sys::signal::Signal;
 use serde_json::json;
 
-use crate::fixture::{eventually, run_with_input, succeeds};
+use crate::fixture::{eventually, fails, succeeds};
 use crate::machines::Machines;
 
 #[test]
@@ -26,20 +25,17 @@ fn password_set_on_one_member_works_on_all() {
 }
 
 #[test]
-fn password_set_on_a_stopped_member_is_replicated_when_it_starts() {
-    let mut machines = Machines::cluster(3);
-    machines.stop(2);
-    let mut command = crate::fixture::ecconfigd();
-    command
-        .arg("--root")
-        .arg(machines.all[2].root())
-        .args(["passwd", "--create", "--force", "editor"]);
-    succeeds(run_with_input(&mut command, "secret\n"));
-    machines.start(2);
-    let server = machines.all[0].running();
-    eventually("the password is replicated", || {
-        server.curl_anonymous("/config/").args(["--user", "editor:secret"]).send().status == 200
-    });
+fn root_changes_nothing_on_a_member_that_is_stopped_or_has_no_quorum() {
+    let mut machines = Machines::cluster(2);
+    let stopped = machines.follower();
+    machines.kill(stopped);
+    for number in 0..2 {
+        let printed = fails(machines.ecconfigd(number, &["users", "delete", "ecuser"]));
+        assert!(printed.contains("nothing was changed"), "{printed}");
+    }
+    machines.start(stopped);
+    machines.catch_up(stopped);
+    assert!(machines.curl(stopped, "/accounts").send().text().contains("ecuser"));
 }
 
 #[test]
@@ -74,21 +70,6 @@ fn account_deleted_on_one_member_is_deleted_on_all() {
     (0..3).for_each(|number| eventually("the account is deleted", || !accepts_login(number)));
 }
 
-/// The member sees both of the files that `passwd` writes in a single batch, so it is notified only once.
-#[test]
-fn first_account_change_on_the_founding_member_is_replicated() {
-    let machines = Machines::cluster(2);
-    let (founder, other) = (machines.all[0].running(), machines.all[1].running());
-    let old = format!("ecuser:{}", founder.password("ecuser"));
-    let status = |user: &str| other.curl_anonymous("/config/").args(["--user", user]).send().status;
-    assert_eq!(status(&old), 200);
-    founder.signal(Signal::SIGSTOP);
-    succeeds(founder.ecconfigd(&["passwd", "--force", "ecuser"], "another\n"));
-    founder.signal(Signal::SIGCONT);
-    eventually("the old password is rejected", || status(&old) == 401);
-    assert_eq!(status("ecuser:another"), 200);
-}
-
 #[test]
 fn two_members_cannot_remove_the_last_two_administrators_at_once() {
     const PASSWORD: &str = "correct horse battery";
@@ -101,9 +82,8 @@ fn two_members_cannot_remove_the_last_two_administrators_at_once() {
     };
     let settled = |count: usize| {
         eventually("the members agree", || {
-            let is_pending = servers.iter().any(|server| server.state("accounts.changes").exists());
             let names = administrators(0);
-            !is_pending && names.len() == count && names == administrators(1)
+            names.len() == count && names == administrators(1)
         });
     };
     let curl = |number: usize, account: &str, path: &str| {
@@ -125,17 +105,4 @@ fn two_members_cannot_remove_the_last_two_administrators_at_once() {
     });
     assert!(matches!(statuses, [200, 409] | [409, 200]), "{statuses:?}");
     settled(1);
-
-    // Each member accepts root's command, because it has not heard of the other.
-    let last = administrators(0).remove(0);
-    assert_eq!(curl(0, &last, "/accounts").json("POST", new("third")).status, 201);
-    settled(2);
-    servers.iter().for_each(|server| server.signal(Signal::SIGSTOP));
-    succeeds(servers[0].ecconfigd(&["users", "delete", &last], ""));
-    succeeds(servers[1].ecconfigd(&["users", "set-role", "third", "reader"], ""));
-    servers.iter().for_each(|server| server.signal(Signal::SIGCONT));
-    settled(1);
-    assert!(
-        servers.iter().any(|server| server.log().contains("has become the only administrator"))
-    );
 }

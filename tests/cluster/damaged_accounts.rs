@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::fixture::{Options, eventually, run_with_input, succeeds};
+use crate::fixture::{Options, eventually, succeeds};
 use crate::machines::Machines;
 
 fn file(machines: &Machines, number: usize) -> PathBuf {
@@ -49,9 +49,9 @@ fn file_damaged_while_the_member_is_down_is_rewritten() {
         assert_all_accept_login(&machines, what);
         eventually(what, || fs::read(file(&machines, 1)).is_ok_and(|now| now == good));
     }
-    machines.all[1].running().wait_for_log_times("with the cluster's accounts", DAMAGE.len());
+    machines.all[1].running().wait_for_log_times("which was damaged, edited", DAMAGE.len());
     let log = machines.all[1].log();
-    assert_eq!(log.matches("with the cluster's accounts").count(), DAMAGE.len(), "{log}");
+    assert_eq!(log.matches("which was damaged, edited").count(), DAMAGE.len(), "{log}");
     // This file would differ if the damage had been replicated.
     assert_eq!(fs::read(file(&machines, 0)).unwrap(), good);
     assert_all_accept_login(&machines, "at the end");
@@ -83,13 +83,13 @@ fn old_copy_of_the_file_does_not_restore_old_passwords() {
     };
     passwd(&machines, "first");
     eventually("the first password works", || accepts_login(&machines, 1, "first"));
-    let old = fs::read(file(&machines, 1)).unwrap();
+    let old = fs::read(file(&machines, 0)).unwrap();
     passwd(&machines, "second");
     eventually("the second password works", || accepts_login(&machines, 1, "second"));
     machines.stop(1);
     fs::write(file(&machines, 1), &old).unwrap();
     machines.start(1);
-    machines.all[1].running().wait_for_log("an old copy; rewriting it");
+    machines.all[1].running().wait_for_log("replaced by an old copy");
     for number in 0..2 {
         assert!(
             !accepts_login(&machines, number, "first")
@@ -113,52 +113,6 @@ fn member_does_not_create_initial_accounts() {
 }
 
 #[test]
-fn passwd_on_a_stopped_member_with_a_damaged_file_fails_with_advice() {
-    let mut machines = Machines::cluster_with(2, Options::real_accounts);
-    machines.stop(1);
-    fs::write(file(&machines, 1), "").unwrap();
-    let mut command = crate::fixture::ecconfigd();
-    command
-        .arg("--root")
-        .arg(machines.all[1].root())
-        .args(["passwd", "--create", "--force", "editor"]);
-    let rejected = run_with_input(&mut command, "secret\n");
-    assert_eq!(rejected.status.code(), Some(78), "{rejected:?}");
-    let output = String::from_utf8_lossy(&rejected.stderr).into_owned();
-    assert!(output.contains("is missing or empty"), "{output}");
-    assert!(output.contains("nothing was changed"), "{output}");
-    assert!(output.contains("run `systemctl start ecconfigd`"), "{output}");
-    machines.start(1);
-    assert_all_accept_login(&machines, "after the restart");
-}
-
-#[test]
-fn first_committed_password_wins() {
-    let mut machines = Machines::cluster_with(3, Options::real_accounts);
-    machines.stop(2);
-    let mut command = crate::fixture::ecconfigd();
-    command
-        .arg("--root")
-        .arg(machines.all[2].root())
-        .args(["passwd", "--create", "--force", "editor"]);
-    succeeds(run_with_input(&mut command, "late\n"));
-    succeeds(
-        machines.all[0]
-            .running()
-            .ecconfigd(&["passwd", "--create", "--force", "editor"], "first\n"),
-    );
-    let accepts_login = |machines: &Machines, number: usize| {
-        let server = machines.all[number].running();
-        server.curl_anonymous("/config/").args(["--user", "editor:first"]).send().status == 200
-    };
-    eventually("the password works on member 1", || accepts_login(&machines, 1));
-    machines.start(2);
-    machines.all[2].running().wait_for_log("because another member changed it first");
-    eventually("the password works on member 2", || accepts_login(&machines, 2));
-    assert!(accepts_login(&machines, 0));
-}
-
-#[test]
 fn recovered_server_keeps_the_cluster_accounts() {
     let mut machines = Machines::cluster_with(2, Options::real_accounts);
     machines.stop(0);
@@ -167,57 +121,4 @@ fn recovered_server_keeps_the_cluster_accounts() {
     succeeds(machines.ecconfigd(1, &["recover", "--force-new-cluster"]));
     machines.start(1);
     assert_eq!(machines.curl(1, "/config/").send().status, 200);
-}
-
-/// `MD5(USER:ecconfigd repo:PASSWORD)`, as htdigest(1) writes it.
-fn htdigest_line(name: &str, password: &str) -> String {
-    use md5::{Digest, Md5};
-    let digest = Md5::digest(format!("{name}:ecconfigd repo:{password}"));
-    let digest: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("{name}:ecconfigd repo:{digest}\n")
-}
-
-fn accepts_login(machines: &Machines, number: usize, user: &str) -> bool {
-    let server = machines.all[number].running();
-    server.curl_anonymous("/config/").args(["--user", user]).send().status == 200
-}
-
-#[test]
-fn htdigest_accounts_are_accepted_only_if_they_predate_the_cluster() {
-    let mut machines = Machines::standalone(2);
-    let htdigest = |machines: &Machines, number: usize| {
-        machines.all[number].root().join("var/ecconfigd/repo/svn-auth.htdigest")
-    };
-    fs::write(
-        htdigest(&machines, 0),
-        htdigest_line("editor", "old") + &htdigest_line("auditor", "old"),
-    )
-    .unwrap();
-    machines.list(&[0, 1]);
-    machines.join(1);
-    machines.wait_for_members(0..2);
-    assert!(accepts_login(&machines, 0, "editor:old"), "an existing htdigest account can log in");
-    eventually("the account is replicated", || accepts_login(&machines, 1, "editor:old"));
-
-    // A deleted account does not return, and names added to the file later are ignored.
-    succeeds(machines.all[1].running().ecconfigd(&["users", "delete", "editor"], ""));
-    eventually("the account is deleted", || !accepts_login(&machines, 0, "editor:old"));
-    fs::write(
-        htdigest(&machines, 1),
-        htdigest_line("intruder", "new") + &htdigest_line("admin", "new"),
-    )
-    .unwrap();
-    let lines = htdigest_line("intruder", "new")
-        + &htdigest_line("editor", "old")
-        + &htdigest_line("auditor", "old");
-    fs::write(htdigest(&machines, 0), lines).unwrap();
-    for number in 0..2 {
-        machines.stop(number);
-        machines.start(number);
-        for user in ["intruder:new", "editor:old", "admin:new"] {
-            assert!(!accepts_login(&machines, number, user), "{user} at {number}");
-        }
-    }
-    assert!(accepts_login(&machines, 0, "auditor:old"));
-    assert_all_accept_login(&machines, "at the end");
 }

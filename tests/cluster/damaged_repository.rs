@@ -142,7 +142,7 @@ fn change_is_applied_to_a_repository_damaged_at_runtime() {
         });
         // A reload finds damage that did not block the change.
         let (member, reloaded) =
-            (machines.all[follower].running(), "reloaded accounts, certificate and repositories");
+            (machines.all[follower].running(), "reloaded the certificate and the repositories");
         let before = member.log().matches(reloaded).count();
         member.signal(Signal::SIGHUP);
         member.wait_for_log_times(reloaded, before + 1);

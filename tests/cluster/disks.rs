@@ -23,7 +23,7 @@ fn member_with_a_locked_repository_serves_the_previous_revision_until_it_is_unlo
     assert_eq!(shown().text(), "previous\n");
     // The reload compares the repository with the log, and must not take it for damaged.
     member.signal(Signal::SIGHUP);
-    member.wait_for_log("reloaded accounts, certificate and repositories");
+    member.wait_for_log("reloaded the certificate and the repositories");
     assert_eq!(shown().text(), "previous\n");
 
     fs::remove_file(lock).unwrap();

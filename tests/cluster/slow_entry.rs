@@ -118,7 +118,7 @@ fn repository_check_does_not_revert_a_slow_entry() {
     let slow = SlowPush::begin(&machines, follower, "west");
     commit(&machines, machines.leader(), "default", "# one\n");
     server.signal(Signal::SIGHUP);
-    server.wait_for_log("reloaded accounts, certificate and repositories");
+    server.wait_for_log("reloaded the certificate and the repositories");
     assert!(slow.end());
     ["default", "west"].iter().for_each(|name| machines.assert_same(name));
     assert_eq!(served(&machines, follower, "default").unwrap(), "# one\n");
@@ -140,6 +140,6 @@ fn applied_commit_survives_a_restart_and_reload_without_a_quorum() {
     machines.start(follower);
     let server = machines.all[follower].running();
     server.signal(Signal::SIGHUP);
-    server.wait_for_log("reloaded accounts, certificate and repositories");
+    server.wait_for_log("reloaded the certificate and the repositories");
     assert_eq!(served(&machines, follower, "west").as_deref(), Some("# one\n"), "{}", server.log());
 }

@@ -62,7 +62,7 @@ fn stuck_member_completes_a_reload() {
     let (stuck, lock) = stuck_follower(&machines);
     let server = machines.all[stuck].running();
     server.signal(Signal::SIGHUP);
-    server.wait_for_log("reloaded accounts, certificate and repositories");
+    server.wait_for_log("reloaded the certificate and the repositories");
     fs::remove_file(lock).unwrap();
     assert_eq!(machines.read(stuck, "default/boot/some.conf"), "committed\n");
     machines.assert_same("default");

@@ -137,7 +137,9 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
         assert_eq!(server.bare(subcluster, &["show", "boot:joint.txt"]), "scheduled\n");
     }
     server.wait_for_log("admin skipped the waves");
-    server.wait_for_log(&format!("admin deployed change {joint} to default and global"));
+    for subcluster in ["default", "global"] {
+        server.wait_for_log(&format!("admin deployed change {joint} to {subcluster}"));
+    }
     server.wait_for_log(&format!("cancelled scheduled change {missed} for default"));
     eventually("the notification is queued", || {
         server.curl("/console/notifications").send().text().contains("conflict.txt has changed")

@@ -41,7 +41,7 @@ root 0 mta1 token list
 root 0 mta1 token revoke mta1
 root 0 '' members
 root 64 'key' members admit cm2 invalid
-root 69 'has not been admitted' members remove cm2
+root 69 'has no members to remove' members remove cm2
 # The server imports the audit records of local commands once a second.
 timeout 30 sh -c 'until ecconfigd audit | grep -q auditor; do sleep 0.1; done' || true
 root 0 auditor audit

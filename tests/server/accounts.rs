@@ -12,7 +12,8 @@ use headers::authorization::Credentials;
 use serde_json::json;
 
 use crate::fixture::{
-    BINARY, Raw, Reply, Server, eventually, fails, on_terminal, respond_to_prompts, succeeds, text,
+    BINARY, Options, Raw, Reply, Server, eventually, fails, on_terminal, respond_to_prompts,
+    succeeds, text,
 };
 
 #[test]
@@ -193,10 +194,10 @@ fn users_lists_names_roles_and_last_logins() {
     let words: Vec<Vec<&str>> =
         listed.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(words[0][..4], ["NAME", "ROLE", "LAST", "LOGIN"]);
-    assert_eq!(words[1], ["admin", "administrator", "never", "-", "argon2id"]);
-    assert_eq!(words[2], ["ecuser", "service", "never", "-", "argon2id"]);
+    assert_eq!(words[1], ["admin", "administrator", "never", "-"]);
+    assert_eq!(words[2], ["ecuser", "service", "never", "-"]);
     assert_eq!(words[3][..2], ["editor", "reader"]);
-    assert_eq!(words[3][4..], ["127.0.0.1", "argon2id"]);
+    assert_eq!(words[3][4..], ["127.0.0.1"]);
     assert!(listed.lines().all(|line| line.len() <= 80), "{listed}");
     assert_eq!(words[4][..2], ["postmaster", "administrator"]);
 }
@@ -251,15 +252,15 @@ fn last_administrator_cannot_be_deleted() {
 }
 
 #[test]
-fn account_listed_in_htdigest_cannot_be_deleted() {
-    let server = Server::start_with_real_accounts();
-    succeeds(passwd(&server, &["editor"], "secret"));
-    let old = server.root.join("var/ecconfigd/repo/svn-auth.htdigest");
-    fs::write(&old, format!("editor:ecconfigd repo:{}\n", "0".repeat(32))).unwrap();
-    let rejected = server.ecconfigd(&["users", "delete", "editor"], "");
-    assert!(text(&rejected).contains("remove its line from that file first"), "{rejected:?}");
-    fs::remove_file(&old).unwrap();
-    succeeds(server.ecconfigd(&["users", "delete", "editor"], ""));
+fn account_deleted_on_a_stopped_server_stays_deleted_and_is_audited() {
+    let mut server = Server::start();
+    server.kill();
+    succeeds(server.ecconfigd(&["users", "delete", "ecuser"], ""));
+    let server = server.start_again(Options::default());
+    assert_eq!(server.curl_as("ecuser", "/config/").send().status, 401);
+    let page = server.curl("/audit?action=account").send().json();
+    let [record] = &page["records"].as_array().unwrap()[..] else { panic!("{page}") };
+    assert_eq!([&record["what"], &record["credential"]], ["deleted account ecuser", "host"]);
 }
 
 #[test]
@@ -374,18 +375,15 @@ fn password_cache_does_not_admit_wrong_credentials() {
 }
 
 #[test]
-fn malformed_line_is_logged_and_previous_accounts_stay_in_use() {
-    let server = Server::start_with_real_accounts();
+fn edit_of_the_accounts_file_is_reported_and_overwritten() {
+    let server = Server::start();
     let good = fs::read_to_string(server.state("accounts")).unwrap();
-    fs::write(server.state("accounts"), format!("{good}editor:king:x\n")).unwrap();
-    server.wait_for_log("accounts line 4: expected NAME:ROLE:HASH");
-    assert_eq!(server.curl("/config/").send().status, 200);
-    let printed = fails(passwd(&server, &["editor"], "secret"));
-    assert!(printed.contains("line 4"), "{printed}");
-
-    fs::write(server.state("accounts"), good).unwrap();
-    succeeds(passwd(&server, &["editor"], "secret"));
-    assert_eq!(login(&server, "editor", "secret").status, 200);
+    fs::write(server.state("accounts"), good.replace("\nadmin:", "\nintruder:")).unwrap();
+    assert_eq!(login(&server, "intruder", &server.password("admin")).status, 401);
+    server.wait_for_log("which was damaged, edited");
+    eventually("the file is rewritten", || {
+        fs::read_to_string(server.state("accounts")).unwrap() == good
+    });
 }
 
 #[test]
@@ -405,8 +403,9 @@ fn concurrent_changes_are_not_lost() {
 
 #[test]
 fn passwd_does_not_follow_links_planted_by_the_service_user() {
-    let server = Server::start_with_real_accounts();
-    for name in ["accounts.lock", "accounts.new"] {
+    let mut server = Server::start_with_real_accounts();
+    server.stop();
+    for name in ["lock", "accounts.new"] {
         let (link, target) = (server.state(name), server.root.join("precious"));
         fs::write(&target, "precious").unwrap();
         let _ = fs::remove_file(&link);

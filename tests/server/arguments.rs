@@ -267,7 +267,6 @@ fn read_errors_exit_with_ex_config_and_write_errors_with_ex_cantcreat() {
         (EX_CONFIG, "accounts/x", "cannot read {}/accounts: Is a directory"),
         (EX_CONFIG, "apache/server.key/x", "cannot read {}/apache/server.key"),
         (EX_CANTCREAT, "accounts.new/x", "cannot write {}/accounts: Is a directory"),
-        (EX_CANTCREAT, "accounts.lock/x", "cannot lock {}/accounts.lock: Is a directory"),
         (EX_CANTCREAT, "apache/server.key.new/x", "cannot write {}/apache/server.key"),
         (EX_CANTCREAT, "lock/x", "cannot write {}/lock: Is a directory"),
         (EX_CANTCREAT, "initial-passwords.new/x", "cannot write {}/initial-passwords: "),

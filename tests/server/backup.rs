@@ -371,10 +371,11 @@ fn restore_requires_a_stopped_server_and_an_empty_directory() {
     succeeds(verify(&server.state("")));
 }
 
-/// The running server keeps using the accounts in its memory, so the problem would otherwise go unnoticed.
 #[test]
-fn backup_fails_without_valid_accounts() {
-    let server = Server::start();
+fn backup_fails_with_neither_a_log_nor_valid_accounts() {
+    let mut server = Server::start();
+    server.stop();
+    fs::remove_dir_all(server.state("cluster")).unwrap();
     let accounts = server.root.join("var/ecconfigd/accounts");
     let file = server.root.join("backup");
     for content in ["admin:king:$argon2id$\n", "# nobody\n"] {
@@ -472,12 +473,12 @@ fn files_restored_by_root_belong_to_the_directory_owner() {
         }
     }
     // A backup run by root must not read files that only root may read.
-    let accounts = dir.path().join("var/ecconfigd/accounts");
+    let key = dir.path().join("var/ecconfigd/apache/server.key");
     let secret = dir.path().join("secret");
     fs::write(&secret, "").unwrap();
     fs::set_permissions(&secret, Permissions::from_mode(0o600)).unwrap();
-    fs::remove_file(&accounts).unwrap();
-    std::os::unix::fs::symlink(&secret, &accounts).unwrap();
+    fs::remove_file(&key).unwrap();
+    std::os::unix::fs::symlink(&secret, &key).unwrap();
     let again = server.root.join("again.tar");
     let printed = fails(run_at(dir.path(), &["backup", again.to_str().unwrap()]));
     assert!(printed.contains("Permission denied"), "{printed}");

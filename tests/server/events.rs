@@ -82,14 +82,7 @@ fn stream_ends_when_its_account_is_deleted() {
     let mut events = Events::of(editor.args(["--user", "editor:secret"]));
     events.next();
     server.wait_for_log("waiting for a change");
-    let accounts = std::fs::read_to_string(server.state("accounts")).unwrap();
-    let others: String = accounts
-        .lines()
-        .filter(|line| !line.contains("editor"))
-        .map(|line| format!("{line}\n"))
-        .collect();
-    std::fs::write(server.state("accounts"), others).unwrap();
-    server.wait_for_log_times("reloaded the accounts", 2);
+    succeeds(server.ecconfigd(&["users", "delete", "editor"], ""));
     server.git().clone_of("default").push_file("a.conf", "secret\n");
     assert!(events.try_next().is_none(), "a deleted account gets no events");
 }

@@ -21,8 +21,8 @@ use crate::fixture::{
 
 const STATE: [&str; 9] = [
     "accounts",
-    "accounts.lock",
     "apache",
+    "audit",
     "cluster",
     "format",
     "initial-passwords",
@@ -125,9 +125,9 @@ fn start_recreates_only_missing_files() {
         assert!(path.exists(), "{missing}");
         for changed in changed(&before, &snapshot(&server.root)) {
             let is_recreated = changed.starts_with(&path) || path.parent() == Some(&changed);
-            // Only the lock file has changed.
-            let is_lock = missing == "accounts" && changed.ends_with("accounts.lock");
-            assert!(is_recreated || is_lock, "{missing}: {}", changed.display());
+            let is_audited =
+                missing.starts_with("repo/") && changed.starts_with(server.state("audit"));
+            assert!(is_recreated || is_audited, "{missing}: {}", changed.display());
         }
         assert_eq!(fs::read(server.state("initial-passwords")).unwrap(), passwords);
         assert_is_complete(&server);

@@ -1,4 +1,4 @@
-//! Passwords in the original's htdigest file are valid, and the first login migrates them.
+//! Passwords in the original's htdigest file are imported at the first start.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -6,7 +6,7 @@ use std::path::Path;
 
 use md5::{Digest, Md5};
 
-use crate::fixture::{Git, Options, Reply, Server, eventually, fails, succeeds};
+use crate::fixture::{Git, Options, Reply, Server, fails, succeeds};
 
 const REALM: &str = "ecconfigd repo";
 
@@ -22,7 +22,7 @@ fn htdigest_passwords_work_and_no_initial_passwords_are_generated() {
 }
 
 #[test]
-fn set_role_imports_an_htdigest_account_with_its_password() {
+fn imported_account_does_not_depend_on_the_file() {
     let server = migrated();
     succeeds(server.ecconfigd(&["users", "set-role", "viewer", "administrator"], ""));
     fs::remove_file(server.state("repo/svn-auth.htdigest")).unwrap();
@@ -47,37 +47,6 @@ fn htdigest_accounts_get_their_default_roles() {
 }
 
 #[test]
-fn first_successful_login_upgrades_the_password_to_argon2id() {
-    let mut server = migrated();
-    let accounts =
-        |server: &Server| fs::read_to_string(server.state("accounts")).unwrap_or_default();
-    assert_eq!(login(&server, "admin", "wrong").status, 401);
-    assert_eq!(accounts(&server), "");
-    assert_eq!(login(&server, "admin", "secret").status, 200);
-    let text = accounts(&server);
-    assert!(text.contains("\nadmin:administrator:$argon2id$"), "{text}");
-    assert!(!text.contains("ecuser"), "{text}");
-
-    // The password no longer depends on the old file.
-    fs::remove_file(server.state("repo/svn-auth.htdigest")).unwrap();
-    server = server.restart();
-    assert_eq!(login(&server, "admin", "secret").status, 200);
-}
-
-#[test]
-fn users_shows_which_passwords_are_still_in_htdigest() {
-    let server = migrated();
-    assert_eq!(login(&server, "admin", "secret").status, 200);
-    let listed = succeeds(server.ecconfigd(&["users"], ""));
-    let old: Vec<&str> = listed.lines().filter(|line| line.ends_with(" htdigest")).collect();
-    assert!(
-        old.len() == 2 && old[0].starts_with("ecuser") && old[1].starts_with("viewer"),
-        "{listed}"
-    );
-    assert!(old[0].contains("service") && old[1].contains("reader"), "{listed}");
-}
-
-#[test]
 fn local_password_overrides_htdigest() {
     let server = migrated();
     succeeds(server.ecconfigd(&["passwd", "--create", "--force", "admin"], "new"));
@@ -85,7 +54,7 @@ fn local_password_overrides_htdigest() {
     assert_eq!(login(&server, "admin", "secret").status, 401);
     let listed = succeeds(server.ecconfigd(&["users"], ""));
     let admin = listed.lines().find(|line| line.starts_with("admin")).unwrap();
-    assert!(admin.contains("administrator") && admin.ends_with("argon2id"), "{listed}");
+    assert!(admin.contains("administrator"), "{listed}");
 }
 
 #[test]
@@ -126,17 +95,6 @@ fn htdigest_file_is_never_written() {
 }
 
 #[test]
-fn htdigest_change_for_a_migrated_account_is_logged_as_ignored() {
-    let server = migrated();
-    assert_eq!(login(&server, "admin", "secret").status, 200);
-    let lines = [line("admin", REALM, "newer"), line("viewer", REALM, "newer")];
-    fs::write(server.state("repo/svn-auth.htdigest"), lines.concat()).unwrap();
-    server.wait_for_log("ignoring the new password of account admin in ");
-    assert_eq!(login(&server, "viewer", "newer").status, 200);
-    assert!(!server.log().contains("the new password of account viewer"), "{}", server.log());
-}
-
-#[test]
 fn start_warns_about_reduced_access_and_restricts_the_htdigest_file() {
     let prepare: fn(&Path) = |root| {
         write(root, &(line("outsider", "another realm", "x") + &line("viewer", REALM, "secret")));
@@ -159,23 +117,16 @@ fn start_warns_about_reduced_access_and_restricts_the_htdigest_file() {
 }
 
 #[test]
-fn htdigest_changes_are_picked_up() {
+fn file_neither_adds_nor_revives_accounts_after_the_first_start() {
     let server = migrated();
-    let path = server.state("repo/svn-auth.htdigest");
-    fs::write(&path, line("auditor", REALM, "other")).unwrap();
-    assert_eq!(login(&server, "auditor", "other").status, 200);
-    eventually("the removed account is rejected", || {
-        login(&server, "viewer", "secret").status == 401
-    });
-}
-
-#[test]
-fn password_upgrade_does_not_log_the_password() {
-    let server = migrated();
-    assert_eq!(login(&server, "admin", "secret").status, 200);
-    let log = server.log();
-    assert!(log.contains("migrated the password of account admin to argon2id"), "{log}");
-    assert!(!log.contains("secret"), "{log}");
+    succeeds(server.ecconfigd(&["users", "delete", "viewer"], ""));
+    write(&server.root, &(line("viewer", REALM, "secret") + &line("auditor", REALM, "secret")));
+    server.wait_for_log("which is imported only at the first start");
+    let server = server.restart();
+    assert_eq!(
+        ["viewer", "auditor", "admin"].map(|name| login(&server, name, "secret").status),
+        [401, 401, 200]
+    );
 }
 
 /// A server with an htdigest file that gives three users the password `secret`.

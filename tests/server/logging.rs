@@ -22,7 +22,7 @@ const NOTICES: [&str; 9] = [
     "admin committed revision 2 of default from 127.0.0.1",
     "failed login for admin from 127.0.0.1",
     "received SIGHUP, reloading",
-    "reloaded accounts, certificate and repositories",
+    "reloaded the certificate and the repositories",
     "received SIGTERM, stopping",
     "stopped",
 ];

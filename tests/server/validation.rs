@@ -150,7 +150,7 @@ fn force_invalid_requires_and_records_a_reason() {
     });
     let audit = succeeds(server.ecconfigd(&["audit", "--listen", &server.address.to_string()], ""));
     let expected = format!(
-        "admin forced invalid commit {commit:.7} of subcluster default (the new module needs it)"
+        "admin forced invalid commit {commit} of subcluster default (the new module needs it)"
     );
     assert!(audit.contains(&expected), "{audit}");
 

@@ -4,7 +4,7 @@ use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_changes as changes;
-use ecconfigd_changes::{Findings, PreparedChange, SnapshotOverrides, active_settings, prepare};
+use ecconfigd_changes::{Findings, PreparedChange, active_settings, prepare};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::{approval, authorize_deletion};

@@ -20,7 +20,7 @@ pub(crate) struct Signals {
 pub(crate) enum SignalRequest {
     /// Finish the requests in flight and exit. Holds the signal's name.
     Stop(&'static str),
-    /// Reload accounts, certificate and repositories.
+    /// Reload the certificate and the repositories.
     Reload,
 }
 

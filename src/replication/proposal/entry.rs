@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, InlinePack};
-use ecconfigd_state::{AuditEvent, Authority, Rejection, Request, RequestId, SubclusterChange};
+use ecconfigd_state::{AuditEvent, Authority, LogRequest, Rejection, RequestId, SubclusterChange};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
@@ -42,7 +42,7 @@ impl Submission {
 /// A request, with the data that members need to apply it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Proposal {
-    pub(crate) request: Request,
+    pub(crate) request: LogRequest,
     /// The command's small packs, by name. A large pack is sent to the members ahead of the entry.
     pub(crate) packs: BTreeMap<String, InlinePack>,
     /// When the leader appended the entry, in Unix seconds; 0 until then.
@@ -50,7 +50,7 @@ pub(crate) struct Proposal {
 }
 
 impl Proposal {
-    pub(crate) fn new(request: Request) -> Self {
+    pub(crate) fn new(request: LogRequest) -> Self {
         Self { request, packs: BTreeMap::new(), time: 0 }
     }
 

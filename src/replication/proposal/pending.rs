@@ -83,7 +83,7 @@ mod tests {
     async fn request_receives_only_its_own_outcome() {
         let all = Arc::new(PendingProposals::default());
         let one = all.register(1);
-        let other = all.register(1);
+        let other = all.register(2);
         all.resolve(0, Ok(CommandResult::Failed));
         all.resolve(one.ticket, Ok(CommandResult::Failed));
         assert_eq!(one.outcome(std::future::pending()).await.unwrap(), CommandResult::Failed);
@@ -93,7 +93,7 @@ mod tests {
     #[tokio::test]
     async fn cause_of_a_failure_is_kept_if_it_arrives_with_the_response() {
         let all = Arc::new(PendingProposals::default());
-        let pending = all.register(1);
+        let pending = all.register(3);
         let ticket = pending.ticket;
         let committed = async {
             all.resolve(ticket, Err(DiskFull.into()));
@@ -106,7 +106,7 @@ mod tests {
     #[tokio::test]
     async fn failure_that_the_log_has_not_recorded_is_an_unknown_outcome() {
         let all = Arc::new(PendingProposals::default());
-        let pending = all.register(1);
+        let pending = all.register(4);
         all.resolve(pending.ticket, Err(DiskFull.into()));
         let outcome = pending.outcome(async { Err(Error::OutcomeUnknown(String::new())) }).await;
         assert!(matches!(outcome, Err(Error::OutcomeUnknown(_))), "{outcome:?}");
@@ -115,7 +115,7 @@ mod tests {
     #[test]
     fn dropped_request_is_unregistered() {
         let all = Arc::new(PendingProposals::default());
-        let pending = all.register(1);
+        let pending = all.register(5);
         let ticket = pending.ticket;
         drop(pending);
         assert!(all.0.lock().is_empty());

@@ -14,7 +14,7 @@ use ecconfigd_momentum::is_same_node;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, InlinePack, Quarantine};
 use ecconfigd_state::{
-    AuditEvent, Authority, Command, Operation, Request, RequestId, SubclusterChange, describe,
+    AuditEvent, Authority, Command, LogRequest, Operation, RequestId, SubclusterChange, describe,
 };
 use openraft::error::ClientWriteError;
 use tokio::task::JoinSet;
@@ -50,7 +50,7 @@ pub(crate) fn new_proposal(
     let Submission { authority, intent, id } = submission;
     let id = id.map_or_else(|| new_request_id(local), Ok)?;
     let events = describe(&local.machine.state.current(), &command, intent);
-    Ok(Proposal::new(Request { id, authority, events, command }))
+    Ok(Proposal::new(LogRequest { id, authority, events, command }))
 }
 
 /// Logs the events of a successful request, on the member that submitted it.
@@ -139,7 +139,7 @@ async fn forward(
     let link = local.machine.peers.link(master, LinkPurpose::Control);
     let response = link.call(FORWARD, request, COMMIT_TIMEOUT + REQUEST_TIMEOUT).await;
     let Ok(response) = response.inspect_err(log_failure) else {
-        // Only the response may be lost. The log returns that outcome, or else rejects the request for good.
+        // Only the response may be lost. The log returns that outcome, or else rejects the request permanently.
         return submit_and_wait(local, proposal).await.map_err(|error| match error {
             Error::Unreplicated(_) => no_quorum(true),
             other => other,

@@ -7,7 +7,7 @@ use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{Applied, Author, Head, RefUpdate, Store};
 use ecconfigd_state::{
-    Authority, Command, Overrides, RefTransaction, Rejection, Request, RequestId,
+    Authority, Command, LogRequest, Overrides, RefTransaction, Rejection, RequestId,
 };
 use git2::{Repository, Signature, Time};
 use openraft::storage::RaftStateMachine;
@@ -41,7 +41,7 @@ pub(crate) fn command(subcluster: &str, change: ecconfigd_state::Operation) -> C
 pub(crate) fn proposal(command: Command) -> Proposal {
     let nonce = BuildHasherDefault::<DefaultHasher>::default().hash_one(format!("{command:?}"));
     let id = RequestId { after: 0, nonce };
-    Proposal::new(Request { id, authority: Authority::server(), events: Vec::new(), command })
+    Proposal::new(LogRequest { id, authority: Authority::server(), events: Vec::new(), command })
 }
 
 fn stale() -> CommandResult {

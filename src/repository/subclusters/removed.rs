@@ -119,7 +119,7 @@ impl RemovedRepository {
         store.open_at(&self.name, self.path.clone())
     }
 
-    /// Deletes it for good.
+    /// Deletes it permanently.
     ///
     /// # Errors
     /// If a file cannot be removed.

@@ -9,7 +9,7 @@ use ecconfigd_base::time::format_utc;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::{Request, StateTable};
+use crate::{LogRequest, StateTable};
 
 /// A new file begins each day, and when the last one has this many bytes.
 const FULL_LENGTH: u64 = 1 << 20;
@@ -111,7 +111,7 @@ impl AuditIndex {
     }
 
     /// Adds a record for each event of a request that has taken effect at this Unix time.
-    pub(crate) fn append(&mut self, request: &Request, time: i64) -> AuditAppend {
+    pub(crate) fn append(&mut self, request: &LogRequest, time: i64) -> AuditAppend {
         let last = self.files().next_back();
         let next_serial = last.map_or(0, |(_, file)| file.last_serial) + 1;
         let suffix = format_utc("-%F.jsonl", time);
@@ -166,7 +166,7 @@ mod tests {
 
     fn append(index: &mut AuditIndex, time: i64, what: &str) -> AuditAppend {
         let events = vec![AuditEvent::new(AuditAction::Host, what.into())];
-        let request = Request {
+        let request = LogRequest {
             id: RequestId::default(),
             authority: Authority::server(),
             events,

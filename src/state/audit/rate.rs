@@ -3,7 +3,7 @@
 use ecconfigd_accounts::Role;
 use serde::{Deserialize, Serialize};
 
-use crate::{ApiTokenChange, Command, NodeKeyChange, Rejection, Request, State, StateTable};
+use crate::{ApiTokenChange, Command, LogRequest, NodeKeyChange, Rejection, State, StateTable};
 
 /// A token bucket.
 struct Rate {
@@ -37,7 +37,7 @@ impl Bucket {
 }
 
 /// Counts a request at this Unix time.
-pub(crate) fn charge(state: &mut State, request: &Request, now: i64) -> Result<(), Rejection> {
+pub(crate) fn charge(state: &mut State, request: &LogRequest, now: i64) -> Result<(), Rejection> {
     let Some(rate) = rate_of(state, request) else { return Ok(()) };
     let who = &request.authority.who;
     let buckets = &mut state.audit_rates.0;
@@ -51,7 +51,7 @@ pub(crate) fn charge(state: &mut State, request: &Request, now: i64) -> Result<(
 }
 
 /// `None` for whatever may be needed in an emergency: commits, rollout commands, revocations, and root's commands.
-fn rate_of(state: &State, request: &Request) -> Option<Rate> {
+fn rate_of(state: &State, request: &LogRequest) -> Option<Rate> {
     let account = request.authority.credential.account()?;
     let is_limited = match &request.command {
         Command::ChangeAccount(change) => change.name == account && change.sets_password(),
@@ -73,10 +73,10 @@ mod tests {
     use super::*;
     use crate::{Authority, Credential, RequestId};
 
-    fn request(account: &str, command: Command) -> Request {
+    fn request(account: &str, command: Command) -> LogRequest {
         let credential = Credential::Password { account: account.into(), generation: 0 };
         let authority = Authority::new(account, "192.0.2.1", credential);
-        Request { id: RequestId::default(), authority, events: Vec::new(), command }
+        LogRequest { id: RequestId::default(), authority, events: Vec::new(), command }
     }
 
     #[test]

@@ -59,7 +59,7 @@ struct Login {
 }
 
 struct Sent {
-    request: Request,
+    request: LogRequest,
     /// The facts that authorized the request.
     needs: Facts,
     expires: i64,
@@ -297,7 +297,7 @@ impl Cluster {
         });
         let id = RequestId { after: *index, nonce: number.into() };
         let request =
-            Request { id, authority, events: describe(state, &command, Vec::new()), command };
+            LogRequest { id, authority, events: describe(state, &command, Vec::new()), command };
         let expires = logins.iter().map(|login| login.expires).min().unwrap();
         self.sent.push(Sent { request, needs, expires, sets, first_outcome: None });
     }

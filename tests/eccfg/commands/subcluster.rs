@@ -113,7 +113,7 @@ fn deletion_needs_the_name_typed_and_can_be_undone() {
         assert!(printed.contains(reason), "{printed}");
     }
     assert!(
-        machine.fails(1, "subcluster undelete nowhere").contains("no copy of a deleted subcluster")
+        machine.fails(1, "subcluster undelete nowhere").contains("was deleted in the last 30 days")
     );
 }
 

@@ -250,8 +250,8 @@ impl TestSite {
         prepare: impl FnOnce(&ConfigStore) -> Option<PreparedChange>,
     ) -> Option<()> {
         self.store.get(name).err()?;
-        let mut prepared = prepare(&self.store)?;
-        match authorize_creation(&self.store, &name_of(name), ATTACKER, &mut prepared).unwrap() {
+        let prepared = prepare(&self.store)?;
+        match authorize_creation(&self.store, &name_of(name), ATTACKER, &prepared).unwrap() {
             Some(_) => None,
             None => {
                 self.apply(name, Operation::Create(prepared.change), Some(&prepared.quarantine))
