@@ -229,7 +229,7 @@ pub fn approve_now(
         match try_approve(administrator, review, request, &options) {
             Ok(Some(accepted)) => return Ok(accepted),
             Ok(None) => {}
-            Err(error) if error.problem().code == ErrorCode::Stale => {}
+            Err(error) if error.has_lost_race() => {}
             Err(error) => return Err(error),
         }
     }

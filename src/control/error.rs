@@ -178,6 +178,12 @@ impl Error {
         }
     }
 
+    /// Whether the same caller can succeed by computing its change again. After new rules, it needs a new request.
+    pub(crate) fn has_lost_race(&self) -> bool {
+        self.code() == ErrorCode::Stale
+            && !matches!(self, Self::RejectedCommand(Rejection::StaleRules))
+    }
+
     /// The HTTP status, which follows from the error code.
     pub fn status(&self) -> StatusCode {
         StatusCode::from_u16(self.code().status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)

@@ -113,7 +113,7 @@ pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<NodeR
     if !caller.is_unrestricted(app).await {
         authorize_eviction(app, caller, node).await?;
     }
-    let Some(revocation) = revoke_if_any(app, node, caller).await? else {
+    let Some(revocation) = revoke_if_any(app, node, caller, None).await? else {
         let node = node.escape_debug();
         let missing = format!(
             "node {node} has no key\nhint: to list the registered keys, run `eccfg nodes keys`"
@@ -135,20 +135,29 @@ pub async fn remove_node(
     if !caller.is_unrestricted(app).await {
         authorize_eviction(app, caller, node).await?;
     }
-    revoke_if_any(app, node, caller).await?;
+    let event = AuditEvent::new(AuditAction::Node, format!("removed node {}", node.escape_debug()));
+    // Reports are not in the log, so an entry must authorize and record their removal even if there is no key.
+    if revoke_if_any(app, node, caller, Some(event.clone())).await?.is_none() {
+        caller.submit_with(app, Some(event), Command::RecordAudit).await?;
+    }
+    let known = app.nodes.local.remove_node(node).await;
+    let missed = app.log.remove_node_reports(node).await;
     let worker = app.clone();
     let name = node.to_owned();
     let submission = caller.submission();
     // Release any hold, or a new machine with this name would start on the old revision.
-    app.pools
+    let released = app
+        .pools
         .pushes
-        .run(caller.client, move || rollouts::unhold(&worker, submission, &name))
-        .await??;
-    // Reports are not in the log, so their removal is authorized and recorded first.
-    let event = AuditEvent::new(AuditAction::Node, format!("removed node {}", node.escape_debug()));
-    caller.submit_with(app, Some(event), Command::RecordAudit).await?;
-    let known = app.nodes.local.remove_node(node).await;
-    let missed = app.log.remove_node_reports(node).await;
+        .run_for(caller, move || rollouts::unhold(&worker, submission, &name))
+        .await;
+    if !matches!(released, Ok(Ok(()))) {
+        let node = node.escape_debug();
+        return Err(Error::OutcomeUnknown(format!(
+            "removed node {node}, but its hold may or may not have been released\n\
+             hint: to release it, run `eccfg nodes unhold {node}`"
+        )));
+    }
     Ok(NodeRemoval { known, missed })
 }
 
@@ -183,6 +192,7 @@ async fn revoke_if_any(
     app: &Arc<App>,
     node: &str,
     caller: &Caller,
+    intent: Option<AuditEvent>,
 ) -> Result<Option<NodeRevocation>, Error> {
     let (node, when, state) = (node.to_ascii_lowercase(), app.now(), app.log.state());
     let tokens = state.node_keys.unused_tokens(when).filter(|token| token.node == node);
@@ -196,6 +206,8 @@ async fn revoke_if_any(
             caller.authorize(app, Action::EvictNode(subcluster)).await?;
         }
     }
-    caller.submit(app, Command::ChangeNodeKeys(NodeKeyChange::Revoke { node, when })).await?;
+    caller
+        .submit_with(app, intent, Command::ChangeNodeKeys(NodeKeyChange::Revoke { node, when }))
+        .await?;
     Ok(Some(NodeRevocation { only_tokens }))
 }

@@ -266,7 +266,7 @@ fn process_due(app: &Arc<App>) -> BTreeSet<String> {
 fn retry_if_stale(attempt: impl Fn() -> Result<(), Error>) -> Result<(), Error> {
     for _ in 0..MAX_ATTEMPTS {
         match attempt() {
-            Err(error) if error.problem().code == ErrorCode::Stale => {}
+            Err(error) if error.has_lost_race() => {}
             result => return result,
         }
     }

@@ -120,6 +120,12 @@ pub enum NodeKeyRejection {
     /// The join token is unknown, used or expired.
     #[error("the node token has expired or was already used")]
     InvalidToken,
+    /// The tokens of this node were used or revoked while their revocation was on its way.
+    #[error(
+        "node {0} has no unused token\n\
+         hint: if someone else has used a token, run `eccfg nodes revoke {0}` to revoke the key"
+    )]
+    NoUnusedToken(String),
     /// The join token was created for another node.
     #[error("the node token is for node {owner}, not {node}")]
     TokenOfOtherNode {
@@ -209,7 +215,6 @@ impl NodeKeys {
         })
     }
 
-    /// Applies a change. Idempotent.
     pub(crate) fn apply(&mut self, change: &NodeKeyChange) -> Result<(), NodeKeyRejection> {
         match change {
             NodeKeyChange::Register { key, registration, replaces, token } => match token {
@@ -220,7 +225,13 @@ impl NodeKeys {
                 self.revoke(*when, |_, key| key.node == *node);
                 self.remove_unused_tokens(node);
             }
-            NodeKeyChange::RevokeTokens { node } => self.remove_unused_tokens(node),
+            NodeKeyChange::RevokeTokens { node } => {
+                let before = self.tokens.len();
+                self.remove_unused_tokens(node);
+                if self.tokens.len() == before {
+                    return Err(NodeKeyRejection::NoUnusedToken(node.clone()));
+                }
+            }
             NodeKeyChange::AddToken { hash, node, by, until } => {
                 if self.tokens.len() >= MAX_TOKENS {
                     return Err(NodeKeyRejection::TooManyTokens);
@@ -421,7 +432,7 @@ mod tests {
         for node in ["mta1", "mta2"] {
             let change = NodeKeyChange::RevokeTokens { node: node.into() };
             keys.apply(&change).unwrap();
-            keys.apply(&change).unwrap();
+            assert_eq!(keys.apply(&change), Err(NodeKeyRejection::NoUnusedToken(node.into())));
         }
         for (hash, node) in [("s", "mta1"), ("t", "mta1"), ("u", "mta2")] {
             keys.apply(&register("b", node, NOW, Some(hash))).unwrap_err();

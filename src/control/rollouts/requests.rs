@@ -117,6 +117,8 @@ impl PlannerLink {
             match response {
                 Ok(PlannerResponse::Declined) | Err(LeaderCallError::NotHandled) => {}
                 Err(LeaderCallError::NoResponse) => error = LeaderCallError::NoResponse,
+                // The planner's rejections are not in the log, so an earlier attempt can still be committed.
+                Ok(PlannerResponse::Rejected(_)) if error == LeaderCallError::NoResponse => break,
                 response => return response,
             }
             sleep(RETRY_INTERVAL).await;

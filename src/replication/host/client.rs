@@ -144,11 +144,15 @@ impl HostClient {
         limit: Duration,
     ) -> Result<T, HostError> {
         let operator = Authority::new(operator_name(), host_name(), Credential::Host);
+        let is_change = request.is_change();
         let response = match self {
             Self::Server { layout, address } => send(layout, *address, &(operator, request), limit)
-                .map_err(|error| HostError::Unreachable {
-                    address: address.to_string(),
-                    cause: error.to_string(),
+                .map_err(|error| {
+                    let mut cause = error.to_string();
+                    if is_change && error.kind() != io::ErrorKind::ConnectionRefused {
+                        cause.push_str("\nnote: the change may or may not have been committed");
+                    }
+                    HostError::Unreachable { address: address.to_string(), cause }
                 })?,
             Self::InProcess(log) => {
                 let response = log.member.runtime.block_on(execute(log, operator, request));

@@ -14,7 +14,7 @@ use crate::member::Member;
 use crate::membership::admit;
 use crate::proposal::submit;
 use crate::sync::accounts;
-use crate::{AuditLog, Error, Log, Submission};
+use crate::{AuditLog, Error, Log, Submission, is_clustered};
 
 /// Each variant belongs to a method of [`super::HostClient`].
 #[derive(Serialize, Deserialize)]
@@ -30,6 +30,12 @@ pub(crate) enum HostRequest {
     Admit { name: String, key: String },
     Remove { name: String },
     TryAddress { name: String, address: String },
+}
+
+impl HostRequest {
+    pub(super) fn is_change(&self) -> bool {
+        matches!(self, Self::Submit(_) | Self::Import(_) | Self::Admit { .. } | Self::Remove { .. })
+    }
 }
 
 /// Why a subcommand's request failed.
@@ -73,6 +79,15 @@ pub(crate) async fn execute(
     let submission = Submission::from(operator);
     let local = log.member.clone();
     match request {
+        // `eccfg join` has replaced the log that this process still has open.
+        HostRequest::Submit(_) | HostRequest::Import(_)
+            if local.is_standalone() && is_clustered(&local.layout) =>
+        {
+            let text = "this server has not been restarted since it was admitted to a cluster\n\
+                        note: nothing was changed\n\
+                        hint: run `systemctl restart ecconfigd`";
+            encode(Err::<(), _>(Error::Unreplicated(text.into())))
+        }
         HostRequest::Members => encode(Ok(local.member_statuses().await)),
         HostRequest::Admitted => encode(Ok(admit::waiting(&local))),
         HostRequest::Audit(query) => {
