@@ -30,14 +30,20 @@ pub struct Caller {
     pub node: Option<AuthenticatedNode>,
     /// The API token, if the account authenticated with one. The role in `account` is then the token's.
     pub token: Option<AuthenticatedToken>,
-    /// The generation of the rules before anything was authorized for this request.
-    rules: u64,
+    /// The generation of the rules before anything was authorized for this request; `None` if no rule applies.
+    pub(crate) rules: Option<u64>,
 }
 
 impl Caller {
     /// A caller who has just authenticated.
     pub(crate) fn new(app: &App, account: Account, client: IpAddr) -> Self {
-        Self { account, client, node: None, token: None, rules: app.log.state().rules_generation() }
+        Self {
+            account,
+            client,
+            node: None,
+            token: None,
+            rules: Some(app.log.state().rules_generation()),
+        }
     }
 
     /// Waits for every change that any member has acknowledged. A request that decides what to change by reading the state
@@ -47,7 +53,7 @@ impl Caller {
     /// If there is no quorum, or the credential has ended.
     pub async fn catch_up(&mut self, app: &App) -> Result<(), Error> {
         app.log.require_quorum().await?;
-        self.rules = app.log.state().rules_generation();
+        self.rules = Some(app.log.state().rules_generation());
         self.check_revocation(app)
     }
 
@@ -143,9 +149,7 @@ impl Caller {
     /// Names the caller in a log entry, which is rejected if the credential or the rules have changed by then.
     pub fn submission(&self) -> Submission {
         let authority = Authority::new(self.label(), self.client.to_string(), self.credential());
-        // A node saves its files right after a change to the rules has reached it, and no rule is about those files.
-        let rules = self.node.is_none().then_some(self.rules);
-        Authority { rules, ..authority }.into()
+        Authority { rules: self.rules, ..authority }.into()
     }
 
     /// Appends a command that needs no pack, and returns when this member has applied it.

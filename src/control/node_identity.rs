@@ -40,6 +40,10 @@ impl AuthenticatedNode {
         // Account names cannot contain spaces, so this is never mistaken for an account in the log or the history.
         let account = Account { name: format!("node {name}"), role: Role::Service, generation: 0 };
         let mut caller = Caller::new(app, account, client);
+        // No rule can take its own subcluster away from a node.
+        if !app.settings.borrow().settings.cluster.keys_access_all_subclusters {
+            caller.rules = None;
+        }
         caller.node = Some(Self { name, subcluster, key: key.clone() });
         Ok(caller)
     }

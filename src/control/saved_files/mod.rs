@@ -191,8 +191,10 @@ impl CommitTask {
 
     /// The server submits a batch on behalf of all its senders.
     fn submission(&self, files: &[QueuedFile]) -> Submission {
-        if let [only] = files {
-            return only.authority.clone().into();
+        if let [first, others @ ..] = files
+            && others.iter().all(|other| other.authority == first.authority)
+        {
+            return first.authority.clone().into();
         }
         let senders = files.iter().map(|queued| &queued.authority);
         let authority = Authority {

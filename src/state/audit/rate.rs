@@ -3,7 +3,9 @@
 use ecconfigd_accounts::Role;
 use serde::{Deserialize, Serialize};
 
-use crate::{ApiTokenChange, Command, LogRequest, NodeKeyChange, Rejection, State, StateTable};
+use crate::{
+    ApiTokenChange, Command, Credential, LogRequest, NodeKeyChange, Rejection, State, StateTable,
+};
 
 /// A token bucket.
 struct Rate {
@@ -12,9 +14,9 @@ struct Rate {
     interval: i64,
 }
 
-/// Enough to register a whole fleet at once.
-const OF_ADMINISTRATORS: Rate = Rate { burst: 10_000, interval: 1 };
-const OF_OTHERS: Rate = Rate { burst: 200, interval: 60 };
+/// Enough to register a whole fleet at once, or for one that shares a password to save its files.
+const HIGH: Rate = Rate { burst: 10_000, interval: 1 };
+const LOW: Rate = Rate { burst: 200, interval: 60 };
 
 /// The buckets of recent senders, by [`crate::Authority::who`]. A token does not share its account's, so it cannot lock
 /// its owner out.
@@ -52,8 +54,13 @@ pub(crate) fn charge(state: &mut State, request: &LogRequest, now: i64) -> Resul
 
 /// `None` for whatever may be needed in an emergency: commits, rollout commands, revocations, and root's commands.
 fn rate_of(state: &State, request: &LogRequest) -> Option<Rate> {
-    let account = request.authority.credential.account()?;
+    let account = match &request.authority.credential {
+        Credential::NodeKey(_) => return Some(HIGH),
+        other => other.account()?,
+    };
+    let role = state.accounts.get(account)?.role;
     let is_limited = match &request.command {
+        Command::ChangeSubclusters { .. } => role != Role::Administrator,
         Command::ChangeAccount(change) => change.name == account && change.sets_password(),
         Command::ChangeApiTokens(ApiTokenChange::Create { .. })
         | Command::ChangeNodeKeys(
@@ -62,8 +69,7 @@ fn rate_of(state: &State, request: &LogRequest) -> Option<Rate> {
         | Command::RecordAudit => true,
         _ => false,
     };
-    let is_administrator = state.accounts.get(account)?.role == Role::Administrator;
-    is_limited.then_some(if is_administrator { OF_ADMINISTRATORS } else { OF_OTHERS })
+    is_limited.then_some(if role == Role::Reader { LOW } else { HIGH })
 }
 
 #[cfg(test)]
@@ -71,7 +77,7 @@ mod tests {
     use ecconfigd_accounts::StoredAccount;
 
     use super::*;
-    use crate::{Authority, Credential, RequestId};
+    use crate::{Authority, RequestId};
 
     fn request(account: &str, command: Command) -> LogRequest {
         let credential = Credential::Password { account: account.into(), generation: 0 };
@@ -88,7 +94,7 @@ mod tests {
                 .insert(name.into(), StoredAccount { role: Role::Reader, hash: String::new() });
         }
         let flood = request("guest", Command::RecordAudit);
-        for _ in 0..OF_OTHERS.burst {
+        for _ in 0..LOW.burst {
             charge(&mut state, &flood, 0).unwrap();
         }
         charge(&mut state, &flood, 59).unwrap_err();
