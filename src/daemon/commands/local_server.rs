@@ -2,6 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
+use std::sync::Once;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -9,12 +10,15 @@ use ecconfigd_replication::{Cut, HostClient, is_clustered};
 
 use crate::daemon::args::{Args, PORT};
 use crate::daemon::failure::Failure;
+use crate::daemon::logging;
 use crate::daemon::start::lock::ServerLock;
 use crate::daemon::start::{OpenedState, lock};
 use crate::daemon::systemd::socket_unit;
 
 /// How long a server may take to start, or another command to release the lock.
 const START_TIME: Duration = Duration::from_secs(60);
+/// The syslog level.
+const WARNINGS: u8 = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// This host's log, in the running server or opened by this process.
@@ -37,6 +41,9 @@ impl LocalLog {
                  hint: run `systemctl start ecconfigd`, or repeat the command on another member",
             ));
         }
+        // Opening the log can repair it, and only this process can report that.
+        static LOGGING: Once = Once::new();
+        LOGGING.call_once(|| _ = logging::start(WARNINGS));
         let opened = OpenedState::with_lock(args, lock)?;
         Ok(Self { client: HostClient::InProcess(opened.log.clone()), opened: Some(opened) })
     }

@@ -5,8 +5,10 @@ use std::io::{ErrorKind, IsTerminal, stderr, stdin};
 use std::path::Path;
 
 use ecconfigd_accounts::{
-    self as accounts, AccountChange, AccountEdit, AccountsFile, Role, StoredAccount, StoredAccounts,
+    self as accounts, ADMIN, AccountChange, AccountEdit, AccountsFile, Role, SERVICE,
+    StoredAccount, StoredAccounts,
 };
+use ecconfigd_base::files::{ActingAsOwner, act_as_owner_of};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_base::{json, print};
@@ -33,9 +35,7 @@ enum AccountHome {
 
 impl AccountHome {
     fn open(args: &Args) -> Result<Self, Failure> {
-        system_limits::set_umask();
         let layout = args.layout();
-        check_state(&layout.state())?;
         Ok(match local_server::lock_if_stopped(args)? {
             Some(lock) if is_new_installation(&layout) => Self::File { layout, _lock: lock },
             lock => Self::Log(LocalLog::open(args, lock)?.into()),
@@ -50,8 +50,17 @@ impl AccountHome {
     }
 }
 
+/// The server must be able to change whatever file the command creates.
+fn act_as_owner(args: &Args) -> Result<Option<ActingAsOwner>, Failure> {
+    system_limits::set_umask();
+    let state = args.layout().state();
+    check_state(&state)?;
+    act_as_owner_of(&state).map_err(|error| Failure::cannot_write(&state, &error))
+}
+
 /// Edits an account. The returned change is committed.
 fn commit(args: &Args, name: &str, edit: AccountEdit) -> Result<AccountChange, Failure> {
+    let _owner = act_as_owner(args)?;
     let home = AccountHome::open(args)?;
     let mut accounts = home.read()?;
     let change = edit.plan(name, accounts.get(name))?;
@@ -63,6 +72,12 @@ fn commit(args: &Args, name: &str, edit: AccountEdit) -> Result<AccountChange, F
         AccountHome::File { layout, .. } => {
             if change.removes_last_administrator(&accounts) {
                 return Err(accounts::Error::LastAdministrator(change.name).into());
+            }
+            if change.account.is_none() && [ADMIN, SERVICE].contains(&name) {
+                return Err(Failure::usage(format!(
+                    "cannot delete account {name} before the first start, which would create it again\n\
+                     hint: first run `systemctl start ecconfigd`"
+                )));
             }
             match &change.account {
                 Some(account) => accounts.insert(name.to_owned(), account.clone()),
@@ -174,7 +189,9 @@ pub(crate) fn set_role(args: &Args, name: &str, role: Role) -> Result<(), Failur
 /// server must be able to start while a password is typed.
 fn load_for(args: &Args, name: &str) -> Result<StoredAccounts, Failure> {
     accounts::check_name(name)?;
-    AccountHome::open(args)?.read()
+    let _owner = act_as_owner(args)?;
+    let home = AccountHome::open(args)?;
+    home.read()
 }
 
 fn set_password(args: &Args, account: &AccountOptions, is_new: bool) -> Result<(), Failure> {
