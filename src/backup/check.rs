@@ -1,6 +1,7 @@
 //! Checks archives and directories for corruption.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -44,7 +45,22 @@ pub fn check_archive(from: impl Read) -> Result<CheckReport, Error> {
     let format = reader.format.clone();
     let manifest = reader.extract(dir.path())?;
     let intact = check_extracted(dir.path(), &manifest)?;
-    Ok(CheckReport { format: Some(format), intact, problems: Vec::new() })
+    Ok(CheckReport {
+        format: Some(format),
+        intact,
+        problems: damaged_audit_files(&dir.path().join(file_rules::STATE)),
+    })
+}
+
+/// The files that were already damaged on the server. They do not prevent a restore.
+fn damaged_audit_files(dir: &Path) -> Vec<String> {
+    let Ok(Some(state)) = read_state_file(&dir.join(file_rules::INITIAL_STATE)) else {
+        return Vec::new();
+    };
+    let damaged = state.audit.files().filter(|(name, file)| {
+        !fs::read(dir.join("audit").join(name)).is_ok_and(|content| file.matches(&content))
+    });
+    damaged.map(|(name, _)| format!("audit file {name} is damaged or was edited")).collect()
 }
 
 /// Checks the accounts and repositories that have been extracted below `dir`, and replaces the git configuration of

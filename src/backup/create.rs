@@ -28,6 +28,8 @@ pub struct BackupReport {
     pub subclusters: BTreeMap<String, SubclusterSummary>,
     /// One warning for each item that the archive omits, with the reason.
     pub skipped: Vec<String>,
+    /// Whether the server has lost something that an earlier backup may still have.
+    pub has_losses: bool,
 }
 
 /// Writes an archive of the server at `layout` as of `cut`, without disturbing it.
@@ -39,7 +41,8 @@ pub fn create(layout: &Layout, cut: &Cut, to: impl Write) -> Result<BackupReport
     let dir = layout.repositories();
     let mut skipped = cut.warnings.clone();
     let live = plan_live(&dir, cut, &mut skipped)?;
-    let deleted = plan_deleted(&dir, cut, &mut skipped);
+    let mut losses = Vec::new();
+    let deleted = plan_deleted(&dir, cut, &mut losses);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut writer = Writer::new(to, &layout.state(), now.as_secs() as i64)?;
     let format = ArchiveFormat {
@@ -53,7 +56,7 @@ pub fn create(layout: &Layout, cut: &Cut, to: impl Write) -> Result<BackupReport
         writer.directory(&format!("{STATE}{directory}"), mode)?;
     }
     add_server_files(layout, cut, &mut writer)?;
-    add_audit_log(layout, cut, &mut writer, &mut skipped)?;
+    add_audit_log(layout, cut, &mut writer, &mut losses)?;
     let mut add_all = |planned: Vec<PlannedRepository>, parent| {
         let add = |repository: PlannedRepository| {
             Ok((repository.name.clone(), repository.add(&mut writer, parent, &dir)?))
@@ -63,7 +66,9 @@ pub fn create(layout: &Layout, cut: &Cut, to: impl Write) -> Result<BackupReport
     let subclusters = add_all(live, LIVE)?;
     let deleted = add_all(deleted, DELETED)?;
     writer.finish(subclusters.clone(), deleted)?;
-    Ok(BackupReport { subclusters, skipped })
+    let has_losses = cut.is_damaged || !losses.is_empty();
+    skipped.extend(losses);
+    Ok(BackupReport { subclusters, skipped, has_losses })
 }
 
 fn member(layout: &Layout) -> Result<Option<ArchivedMember>, Error> {

@@ -50,6 +50,7 @@ pub(crate) fn backup(args: &Args, file: &Path) -> Result<(), Failure> {
     let replaces = file != Path::new(STREAM) && file.exists();
     let report = {
         let _owner = files::act_as_owner_of(&state).map_err(no_state)?;
+        let cut = local_server::cut(args)?;
         match check_key_file(&layout.secret_keys()) {
             Ok(()) => {}
             Err(problem) if replaces => {
@@ -61,12 +62,16 @@ pub(crate) fn backup(args: &Args, file: &Path) -> Result<(), Failure> {
             }
             Err(problem) => print::warning(format!("keep your earlier backups: {problem}")),
         }
-        let cut = local_server::cut(args)?;
         let mut buffered = BufWriter::with_capacity(BUFFER, &mut target);
         let report = backup::create(layout, &cut, &mut buffered).map_err(cannot_back_up)?;
         buffered.flush().map_err(Error::Write).map_err(cannot_back_up)?;
         report
     };
+    let kept = file.with_added_extension("before-damage");
+    if replaces && report.has_losses && !kept.exists() {
+        fs::rename(file, &kept).map_err(|error| Failure::cannot_write(&kept, &error))?;
+        print::warning(format_args!("kept the previous backup as {}", kept.display()));
+    }
     target.finish()?;
     json::changed(true);
     json::set("file", file.to_string_lossy());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 
 use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::layout::Layout;
@@ -16,6 +17,7 @@ use crate::member::Member;
 use crate::raft::{LogId, Types};
 use crate::repair::retained;
 use crate::sync::node_keys::CredentialsCopy;
+use crate::sync::secret_keys;
 use crate::{is_clustered, read_state_file};
 
 /// Everything in a backup that can change while it is written. Git objects and audit records are only ever added, so the
@@ -30,11 +32,13 @@ pub struct Cut {
     pub files: BTreeMap<String, String>,
     /// Reasons why acknowledged changes may be missing.
     pub warnings: Vec<String>,
+    /// Whether the log exists but cannot be used.
+    pub is_damaged: bool,
 }
 
 impl Cut {
     /// Blocks.
-    pub(super) fn of_running(local: &Member) -> io::Result<Self> {
+    pub(super) fn of_running(local: &Arc<Member>) -> io::Result<Self> {
         let mut cut = Self::default();
         if local.runtime.block_on(local.catch_up()).is_err() {
             cut.warnings.push(
@@ -42,6 +46,8 @@ impl Cut {
                     .into(),
             );
         }
+        // The command checks the file of keys afterwards.
+        let _ = local.runtime.block_on(secret_keys::complete(local));
         let (state, keys) =
             local.key_file.export(|| local.machine.state.current().state.clone())?;
         if !state.secret_keys.is_empty() {
@@ -58,11 +64,18 @@ impl Cut {
     /// If the state that a restore has left is unreadable.
     pub fn of_stopped(layout: &Layout) -> io::Result<Self> {
         let mut cut = Self { adopts_repositories: true, ..Self::default() };
+        if is_clustered(layout) {
+            cut.warnings.push(
+                "the newest changes may be missing, because this cluster member is not running"
+                    .into(),
+            );
+        }
         let log = layout.cluster_log();
         let state = match log.exists().then(|| cut.replay(layout)) {
             None => read_state_file(&layout.initial_state())?,
             Some(Ok(state)) => Some(state),
             Some(Err(error)) => {
+                cut.is_damaged = true;
                 cut.warnings.push(format!(
                     "backed up only the files, because {} is unusable: {error}",
                     log.display()

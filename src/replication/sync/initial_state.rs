@@ -6,8 +6,10 @@ use std::{fs, io};
 use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::files;
 use ecconfigd_changes::SnapshotOverrides;
-use ecconfigd_repository::{RemovedRepository, Store, browse};
-use ecconfigd_state::{DeletedSubcluster, MAX_PUSHERS, Pushers, State, StateTable, apply_command};
+use ecconfigd_repository::{RemovedRepository, Store, SubclusterName, browse};
+use ecconfigd_state::{
+    AuditIndex, DeletedSubcluster, MAX_PUSHERS, Pushers, State, StateTable, apply_command,
+};
 
 use super::{node_keys, standalone};
 use crate::member::Member;
@@ -17,9 +19,19 @@ use crate::member::Member;
 /// # Errors
 /// If the file is unreadable or damaged.
 pub fn read_state_file(path: &Path) -> io::Result<Option<State>> {
-    let read = fs::read(path).and_then(|content| Ok(serde_json::from_slice(&content)?));
+    let read = fs::read(path).and_then(|content| parse(&content));
     files::if_present(read)
         .map_err(|error| io::Error::other(format!("cannot read {}: {error}", path.display())))
+}
+
+/// A backup is untrusted, and these names become paths.
+fn parse(content: &[u8]) -> io::Result<State> {
+    let state: State = serde_json::from_slice(content)?;
+    let is_valid = state.audit.files().all(|(name, _)| AuditIndex::is_file_name(name))
+        && state.deleted.iter().all(|(name, _)| SubclusterName::new(name).is_some());
+    is_valid
+        .then_some(state)
+        .ok_or_else(|| io::Error::other("invalid name of an audit file or a subcluster"))
 }
 
 /// The inherited state, or else whatever the server's files have. Either way, the repositories are adopted as they are.

@@ -276,6 +276,13 @@ async fn fetch(local: &Arc<Member>, mut missing: Vec<String>) -> io::Result<()> 
     store(local, found).await
 }
 
+/// Brings this member's file up to date, with the keys that it lacks as far as other members have them.
+pub(crate) async fn complete(local: &Arc<Member>) -> io::Result<()> {
+    let written = store(local, Vec::new()).await;
+    let lacking = missing(local).await;
+    if lacking.is_empty() { written } else { fetch(local, lacking).await }
+}
+
 /// The recipients of existing keys whose private halves this member lacks.
 async fn missing(local: &Arc<Member>) -> Vec<String> {
     let local = local.clone();
@@ -293,12 +300,8 @@ pub(crate) async fn sync_loop(local: Arc<Member>) {
     let mut changed = local.machine.state.watch_secret_keys();
     let (path, mut failures) = (local.key_file.path().display().to_string(), 0);
     loop {
-        let mut written = store(&local, Vec::new()).await;
-        let mut lacking = missing(&local).await;
-        if !lacking.is_empty() {
-            written = fetch(&local, lacking).await;
-            lacking = missing(&local).await;
-        }
+        let written = complete(&local).await;
+        let lacking = missing(&local).await;
         let problem = match (written, lacking.first()) {
             (Err(error), _) => Some(format!(
                 "cannot write {path}, so it may lack new keys for secrets or contain destroyed ones; retrying: {error}"

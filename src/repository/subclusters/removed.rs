@@ -13,7 +13,7 @@ use ecconfigd_git::protocol::Id;
 use super::create::create_repository;
 use super::store::TEMP_PREFIX;
 use crate::{
-    Error, Quarantine, Ref, RefUpdate, Store, StoredOverrides, Subcluster, SubclusterName,
+    Error, Quarantine, Ref, RefUpdate, Store, StoredOverrides, Subcluster, SubclusterName, repair,
     server_author,
 };
 
@@ -77,7 +77,7 @@ impl RemovedRepository {
         all
     }
 
-    /// The repository of this name that has exactly these refs, which must be sorted by name.
+    /// The intact repository of this name that has exactly these refs, which must be sorted by name. Reads all of it.
     pub fn find(store: &Store, name: &str, refs: &[Ref]) -> Option<Self> {
         let has_refs = |opened: Subcluster| {
             let snapshot = opened.snapshot();
@@ -86,6 +86,7 @@ impl RemovedRepository {
                 .iter()
                 .map(|value| (value.name.clone(), value.target))
                 .eq(refs.iter().cloned())
+                && repair::check(&opened).is_ok()
         };
         let mut all = Self::all(store.dir()).into_iter();
         all.find(|removed| removed.name.as_str() == name && removed.open(store).is_ok_and(has_refs))
