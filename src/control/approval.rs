@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ecconfigd_accounts::Role;
 use ecconfigd_api::{
-    ApprovalRequest, AuditAction, ErrorCode, LapsedApproval, PatchWarning, PreviewedSubcluster,
+    ApprovalRequest, AuditAction, LapsedApproval, PatchWarning, PreviewedSubcluster,
     ProposalStatus, ScheduleStatus,
 };
 use ecconfigd_base::time::utc;

@@ -36,3 +36,24 @@ fn delete_and_undelete_take_effect_on_every_member() {
     machines.assert_same("west");
     succeeds(machines.push(other, "west", "large.conf", "small\n"));
 }
+
+#[test]
+fn new_member_receives_the_deleted_subclusters_and_the_audit_log() {
+    let mut machines = Machines::standalone(2);
+    assert_eq!(machines.curl(0, "/subclusters/west").method("PUT").status, 201);
+    succeeds(machines.push(0, "west", "notes.txt", "last\n"));
+    assert_eq!(machines.curl(0, "/subclusters/west").method("DELETE").status, 200);
+    machines.list(&[0, 1]);
+    machines.join(1);
+    machines.wait_for_members(0..2);
+    for dir in ["removed", "audit"] {
+        std::fs::remove_dir_all(machines.all[0].running().state(dir)).unwrap();
+    }
+
+    assert_eq!(machines.curl(0, "/subclusters/west/undelete").method("PUT").status, 201);
+    assert_eq!(machines.read(1, "west/boot/notes.txt"), "last\n");
+    machines.catch_up(1);
+    let page = machines.curl(0, "/audit?subcluster=west").send().json();
+    assert_eq!(page["records"].as_array().unwrap().len(), 4, "{page}");
+    assert_eq!(page["warnings"], serde_json::json!([]));
+}

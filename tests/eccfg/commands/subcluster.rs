@@ -108,6 +108,10 @@ fn deletion_needs_the_name_typed_and_can_be_undone() {
     machine.ok("subcluster delete --yes west");
     machine.ok("subcluster create west");
     assert_eq!(server.revision("west"), 1);
+    let audit =
+        machine.ok("audit --subcluster west --action subcluster --since yesterday --count 3");
+    let verbs = audit.lines().map(|line| line.split_whitespace().nth(4).unwrap());
+    assert_eq!(Vec::from_iter(verbs), ["undeleted", "deleted", "created"], "{audit}");
     for (name, reason) in [("default", "every cluster requires it"), ("nowhere", "nowhere")] {
         let printed = machine.fails(1, &format!("subcluster delete --yes {name}"));
         assert!(printed.contains(reason), "{printed}");

@@ -98,6 +98,12 @@ fn rows_round_trip() {
     });
     let lines: String = rows.collect();
     assert_matches_sample("rows.txt", &lines);
+    for (name, table) in serde_json::json!(final_state()).as_object().unwrap() {
+        assert!(
+            name == "origin" || *table != serde_json::json!(State::default())[name],
+            "no entry fills {name}"
+        );
+    }
     let tables: BTreeSet<_> = lines.lines().map(|line| line.split(' ').next()).collect();
     assert_eq!(tables.len(), 20, "every table but `origin` has a row");
     let rows_of = |table: &str| {
