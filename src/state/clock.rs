@@ -14,6 +14,10 @@ pub struct ClockReadings {
     pub leader: Option<i64>,
     /// One element for each voter, including the leader and this member; `None` if its clock is unknown.
     pub voters: Vec<Option<i64>>,
+    /// The last confirmed time, advanced with the monotonic clock; `None` if there has been none since the start.
+    pub remembered: Option<i64>,
+    /// The time of the newest audit record. A clock that is behind it is wrong.
+    pub recorded: i64,
 }
 
 /// The time on which the members agree.
@@ -33,7 +37,8 @@ impl ClusterTime {
 }
 
 impl ClockReadings {
-    /// The leader's time, unless a majority agrees on another.
+    /// The leader's time, unless a majority agrees on another. Without a majority, no clock may move the time
+    /// backward, or further ahead than another one.
     pub fn decide(&self) -> ClusterTime {
         let known = || self.voters.iter().flatten().copied();
         let has_majority = |time: &i64| {
@@ -41,7 +46,8 @@ impl ClockReadings {
                 > self.voters.len()
         };
         let confirmed = self.leader.into_iter().chain(known()).find(has_majority);
-        let chosen = confirmed.or(self.leader).unwrap_or(self.own);
+        let cautious = known().filter(|time| *time >= self.recorded).min();
+        let chosen = confirmed.or(self.remembered).or(cautious).or(self.leader).unwrap_or(self.own);
         let now = if chosen.abs_diff(self.own) <= PRECISION { self.own } else { chosen };
         ClusterTime { now, is_confirmed: confirmed.is_some() }
     }
@@ -53,7 +59,13 @@ mod tests {
 
     /// The first voter leads.
     fn decide(own: i64, voters: &[Option<i64>]) -> (i64, bool) {
-        let time = ClockReadings { own, leader: voters[0], voters: voters.to_vec() }.decide();
+        let time = ClockReadings {
+            own,
+            leader: voters[0],
+            voters: voters.to_vec(),
+            ..ClockReadings::default()
+        }
+        .decide();
         (time.now, time.is_confirmed)
     }
 
@@ -69,8 +81,26 @@ mod tests {
     }
 
     #[test]
+    fn wrong_leader_does_not_prevail_when_a_follower_is_down() {
+        for wrong in [1_000, 9_000] {
+            let voters = vec![Some(wrong), Some(5_000), None];
+            let readings = ClockReadings {
+                own: wrong,
+                leader: Some(wrong),
+                voters,
+                ..ClockReadings::default()
+            };
+            assert_eq!(
+                ClockReadings { remembered: Some(5_000), ..readings.clone() }.decide().now,
+                5_000
+            );
+            assert_eq!(ClockReadings { recorded: 4_000, ..readings }.decide().now, 5_000);
+        }
+    }
+
+    #[test]
     fn time_is_unconfirmed_without_a_majority() {
-        assert_eq!(decide(100, &[Some(131), Some(100)]), (131, false));
+        assert_eq!(decide(100, &[Some(131), Some(100)]), (100, false));
         assert_eq!(decide(100, &[Some(100), None, None]), (100, false));
         assert_eq!(decide(100, &[Some(100)]), (100, true));
     }

@@ -22,28 +22,40 @@ const MAX_READING_AGE: Duration = Duration::from_secs(20);
 /// The last reading of each other voter, by log ID. It advances with the monotonic clock, so a step of this host's
 /// system clock is noticed at once.
 #[derive(Default)]
-pub(crate) struct PeerClocks(Mutex<BTreeMap<u64, Reading>>);
+pub(crate) struct PeerClocks {
+    readings: Mutex<BTreeMap<u64, Reading>>,
+    last_confirmed: Mutex<Option<Reading>>,
+}
 
 struct Reading {
     time: i64,
     taken: Instant,
 }
 
+impl Reading {
+    fn now(&self) -> i64 {
+        self.time.saturating_add_unsigned(self.taken.elapsed().as_secs())
+    }
+}
+
 pub(crate) fn cluster_time(local: &Member) -> ClusterTime {
     let own = unix_now();
     let metrics = local.raft.server_metrics().borrow().clone();
-    let readings = local.peer_clocks.0.lock();
+    let readings = local.peer_clocks.readings.lock();
     let clock_of = |id: u64| {
         if id == local.id {
             return Some(own);
         }
         let reading =
             readings.get(&id).filter(|reading| reading.taken.elapsed() < MAX_READING_AGE)?;
-        Some(reading.time.saturating_add_unsigned(reading.taken.elapsed().as_secs()))
+        Some(reading.now())
     };
     let leader = metrics.current_leader.and_then(clock_of);
     let voters = metrics.membership_config.membership().voter_ids().map(clock_of).collect();
-    ClockReadings { own, leader, voters }.decide()
+    let remembered = local.peer_clocks.last_confirmed.lock().as_ref().map(Reading::now);
+    let recorded =
+        local.machine.state.current().audit.files().next_back().map_or(0, |(_, file)| file.latest);
+    ClockReadings { own, leader, voters, remembered, recorded }.decide()
 }
 
 pub(crate) async fn poll_loop(local: Arc<Member>) {
@@ -51,7 +63,11 @@ pub(crate) async fn poll_loop(local: Arc<Member>) {
     let mut was_wrong = false;
     loop {
         poll(&local).await;
-        let agreed = cluster_time(&local).now;
+        let ClusterTime { now: agreed, is_confirmed } = cluster_time(&local);
+        if is_confirmed {
+            *local.peer_clocks.last_confirmed.lock() =
+                Some(Reading { time: agreed, taken: Instant::now() });
+        }
         let is_wrong = agreed.abs_diff(unix_now()) > MAX_CLOCK_SKEW;
         if is_wrong && !was_wrong {
             tracing::warn!(
@@ -83,6 +99,6 @@ async fn poll(local: &Member) {
         });
     }
     while let Some(reading) = requests.join_next().await {
-        local.peer_clocks.0.lock().extend(reading.ok().flatten());
+        local.peer_clocks.readings.lock().extend(reading.ok().flatten());
     }
 }
