@@ -131,7 +131,12 @@ impl ApiTokens {
         if own.iter().any(|(_, token)| is_valid(token) && token.name == new.name) {
             return Err(ApiTokenRejection::NameInUse(new.name.clone()));
         }
-        if own.len() >= MAX_TOKENS_PER_ACCOUNT || self.0.len() >= MAX_TOKENS {
+        if own.len() >= MAX_TOKENS_PER_ACCOUNT {
+            let expired =
+                own.into_iter().find(|(_, token)| !is_valid(token)).map(|(id, _)| id.clone());
+            self.0.remove(&expired.ok_or(ApiTokenRejection::TooMany)?);
+        }
+        if self.0.len() >= MAX_TOKENS {
             return Err(ApiTokenRejection::TooMany);
         }
         self.0.insert(id.to_owned(), new.clone());

@@ -12,8 +12,6 @@ use crate::{
     Overrides, RefTransaction, Refs, Rejection, State, SubclusterChange,
 };
 
-const DAY: i64 = 24 * 60 * 60;
-
 /// A side effect that a member must perform after applying a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
@@ -112,11 +110,10 @@ fn change(
         }
         Command::DeleteSubcluster { subcluster, is_retained } => {
             if let Some(refs) = state.refs_of(subcluster).filter(|_| *is_retained) {
-                let deleted = DeletedSubcluster {
-                    when: time,
-                    refs,
-                    overrides: state.overrides_of(subcluster),
-                };
+                // A clock that is behind must not shorten the retention.
+                let when = time.max(state.expired_until());
+                let deleted =
+                    DeletedSubcluster { when, refs, overrides: state.overrides_of(subcluster) };
                 state.deleted.insert(subcluster.clone(), deleted);
             }
             // The pushers of the subcluster's revisions are retained, because it may be undeleted.
@@ -156,7 +153,10 @@ fn change(
             remove_expired_subclusters(state, *now);
             state.api_tokens.remove_expired(*now);
             state.node_keys.remove_expired(*now);
-            state.audit.remove_older_than(now - i64::from(*audit_days) * DAY);
+            if let Some(days) = audit_days {
+                state.audit.remove_expired(*now, *days);
+            }
+            state.advance_expiry(*now);
         }
         Command::ChangeNotifications(change) => {
             let dropped = state.outbox.apply(index, change.clone());
@@ -280,6 +280,8 @@ mod tests {
 
     use super::*;
 
+    const DAY: i64 = 24 * 60 * 60;
+
     fn id(byte: u8) -> Id {
         Id::from_bytes([byte; 20])
     }
@@ -367,7 +369,7 @@ mod tests {
         let deletion = Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true };
         let deleted = apply_command(&two_subclusters(), 2, &deletion).0;
         let undelete = |now, boot| {
-            let state = apply_command(&deleted, 3, &Command::Expire { now, audit_days: 400 }).0;
+            let state = apply_command(&deleted, 3, &Command::Expire { now, audit_days: None }).0;
             let transaction =
                 RefTransaction { origin: Some(Origin::Undeleted), ..update(BOOT, 0, boot) };
             apply_command(&state, 4, &command([("west", Operation::Create(transaction))])).1

@@ -36,6 +36,21 @@ impl ClusterTime {
     }
 }
 
+/// The time by which data expires. It follows the cluster's time at no more than twice the speed of the monotonic clock,
+/// so a clock that is years ahead for a minute deletes nothing more than a minute early.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ExpiryClock(i64);
+
+impl ExpiryClock {
+    /// The time for [`crate::Command::Expire`], `elapsed` monotonic seconds after the last call. `stored` is
+    /// [`crate::State::expired_until`], and `now` a confirmed time.
+    pub fn advance(&mut self, stored: i64, elapsed: i64, now: i64) -> i64 {
+        let reached = self.0.max(stored);
+        self.0 = now.clamp(reached, reached + 2 * elapsed);
+        self.0.min(now)
+    }
+}
+
 impl ClockReadings {
     /// The leader's time, unless a majority agrees on another. Without a majority, no clock may move the time
     /// backward, or further ahead than another one.
@@ -96,6 +111,14 @@ mod tests {
             );
             assert_eq!(ClockReadings { recorded: 4_000, ..readings }.decide().now, 5_000);
         }
+    }
+
+    #[test]
+    fn expiry_catches_up_gradually_and_does_not_follow_a_jump() {
+        let mut clock = ExpiryClock::default();
+        let times =
+            [1_000, 1_060, 9_000_000, 1_180, 5, 1_300].map(|now| clock.advance(820, 60, now));
+        assert_eq!(times, [940, 1_060, 1_180, 1_180, 5, 1_300]);
     }
 
     #[test]

@@ -53,10 +53,10 @@ pub enum Command {
     RecordTraffic(Arc<TrafficSeries>),
     /// Removes whatever has expired. Nothing else deletes because of a clock.
     Expire {
-        /// A [confirmed](crate::ClusterTime::is_confirmed) time, in Unix seconds.
+        /// The time of the [`ExpiryClock`](crate::ExpiryClock), in Unix seconds.
         now: i64,
-        /// How many days audit records are kept.
-        audit_days: u32,
+        /// How many days audit records are kept; `None` if the settings are unusable.
+        audit_days: Option<u32>,
     },
     /// Allows a server to become a member.
     AdmitMember {

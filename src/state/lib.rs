@@ -43,7 +43,7 @@ pub use api_tokens::{ApiToken, ApiTokenChange, ApiTokenRejection, ApiTokens};
 pub use apply::{Effect, apply, apply_command, has_effect};
 pub use audit::{AuditAppend, AuditEvent, AuditFile, AuditIndex, describe};
 pub use authority::{Authority, Credential};
-pub use clock::{ClockReadings, ClusterTime};
+pub use clock::{ClockReadings, ClusterTime, ExpiryClock};
 pub use command::{Command, Outcome, Rejection};
 pub use deleted::{DeletedSubcluster, RETENTION_DAYS};
 pub use node_keys::{

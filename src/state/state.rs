@@ -19,6 +19,8 @@ use crate::{
 
 const EPOCH: &str = "epoch";
 const RULES: &str = "rules";
+const EXPIRED_HOUR: &str = "expired_hour";
+const HOUR: i64 = 60 * 60;
 
 /// The references of one subcluster, by their full names.
 pub type Refs = BTreeMap<String, Id>;
@@ -48,7 +50,7 @@ pub struct State {
     pub pushers: Pushers,
     /// The revisions that were forced despite validation errors.
     pub forced: Pushers,
-    /// Counters that entries refer to.
+    /// Counters that only increase.
     generations: StateTable<u64>,
     /// Node keys and join tokens.
     pub node_keys: NodeKeys,
@@ -173,6 +175,20 @@ impl State {
 
     pub(crate) fn begin_rules_generation(&mut self) {
         self.generations.insert(RULES.to_owned(), self.rules_generation() + 1);
+    }
+
+    /// The Unix time up to which data has expired; 0 before the first log. It is rounded down to the hour, so that
+    /// recording it takes few entries.
+    pub fn expired_until(&self) -> i64 {
+        self.generations.get(EXPIRED_HOUR).map_or(0, |hour| hour.cast_signed().saturating_mul(HOUR))
+    }
+
+    /// Raises [`Self::expired_until`], and removes nothing.
+    pub fn advance_expiry(&mut self, time: i64) {
+        self.generations.insert(
+            EXPIRED_HOUR.to_owned(),
+            (time.max(self.expired_until()) / HOUR).cast_unsigned(),
+        );
     }
 
     /// Increases with every change to a row.

@@ -92,7 +92,9 @@ fn remove_expired(local: &Member, state: &AppliedState) {
         );
     }
     let store = &local.machine.store;
-    let limit = unix_now().saturating_sub_unsigned(RETENTION_DAYS * 24 * 60 * 60);
+    let limit = unix_now()
+        .min(state.expired_until())
+        .saturating_sub_unsigned(RETENTION_DAYS * 24 * 60 * 60);
     for removed in
         RemovedRepository::all(store.dir()).into_iter().filter(|removed| removed.since < limit)
     {

@@ -5,6 +5,7 @@ use std::{fs, io};
 
 use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::files;
+use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_repository::{RemovedRepository, Store, SubclusterName, browse};
 use ecconfigd_state::{
@@ -64,6 +65,9 @@ fn from_copies(local: &Member) -> io::Result<State> {
     state.api_tokens = credentials.api_tokens;
     state.secret_keys = local.key_file.public();
     state.audit = local.machine.audit.scan()?;
+    // The clock may be ahead right now.
+    let newest = state.audit.files().next_back().map_or(i64::MAX, |(_, file)| file.latest);
+    state.advance_expiry(unix_now().min(newest));
     state.pushers = logged_pushers(&local.machine.store);
     state.deleted = retained_subclusters(&local.machine.store);
     Ok(state)

@@ -13,6 +13,7 @@ use crate::{LogRequest, StateTable};
 
 /// A new file begins each day, and when the last one has this many bytes.
 const FULL_LENGTH: u64 = 1 << 20;
+const DAY: i64 = 24 * 60 * 60;
 
 /// The files by name: `SERIAL-DATE.jsonl`, with the serial number and the UTC date of the first record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +33,8 @@ pub struct AuditFile {
     pub earliest: i64,
     /// The latest time of a record, in Unix seconds.
     pub latest: i64,
+    /// The longest retention in days that has been set since the file was created.
+    days: u32,
 }
 
 /// The lines that an entry adds to a file.
@@ -99,11 +102,16 @@ impl AuditIndex {
         self.0.iter()
     }
 
-    /// Removes the oldest files, as long as they have no record from this Unix time on. The last file stays, because the
+    /// Removes the oldest files whose records have all expired at this Unix time. A shorter retention applies only to later
+    /// files, because whoever can change the setting could otherwise erase evidence. The last file stays, because the
     /// serial numbers continue from it.
-    pub(crate) fn remove_older_than(&mut self, time: i64) {
+    pub(crate) fn remove_expired(&mut self, now: i64, days: u32) {
+        for (name, file) in self.0.clone().iter().filter(|(_, file)| file.days < days) {
+            self.0.insert(name.clone(), AuditFile { days, ..file.clone() });
+        }
+        let has_expired = |file: &AuditFile| file.latest < now - i64::from(file.days) * DAY;
         while let Some((name, file)) = self.0.first()
-            && file.latest < time
+            && has_expired(file)
             && self.0.len() > 1
         {
             self.0.remove(&name.clone());
@@ -162,8 +170,6 @@ mod tests {
     use super::*;
     use crate::{AuditEvent, Authority, Command, RequestId};
 
-    const DAY: i64 = 24 * 60 * 60;
-
     fn append(index: &mut AuditIndex, time: i64, what: &str) -> AuditAppend {
         let events = vec![AuditEvent::new(AuditAction::Host, what.into())];
         let request = LogRequest {
@@ -194,9 +200,14 @@ mod tests {
         append(&mut index, 0, &"x".repeat(FULL_LENGTH as usize));
         assert_eq!(append(&mut index, 1, "").file, "000000000002-1970-01-01.jsonl");
         assert_eq!(append(&mut index, DAY, "").file, "000000000003-1970-01-02.jsonl");
-        index.remove_older_than(1);
+        index.remove_expired(5 * DAY + 1, 5);
+        // Neither a shorter nor a longer setting removes more.
+        index.remove_expired(5 * DAY + 1, 1);
+        index.remove_expired(9 * DAY, 10);
         assert_eq!(index.files().count(), 2);
-        index.remove_older_than(9 * DAY);
+        index.remove_expired(9 * DAY, 5);
+        assert_eq!(index.files().count(), 2);
+        index.remove_expired(20 * DAY, 5);
         assert_eq!(append(&mut index, 9 * DAY, "").file, "000000000004-1970-01-10.jsonl");
     }
 }

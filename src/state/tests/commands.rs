@@ -149,7 +149,7 @@ fn command() -> impl Strategy<Value = Command> {
         2 => (one_of(SUBCLUSTERS), 0..3_u64, 0..3_u64)
             .prop_map(|(name, started, end)| traffic::tests::record(&name, started, end)),
         3 => member,
-        1 => select(&[0_i64, 10_000, 20_000_000][..]).prop_map(|now| Command::Expire { now, audit_days: 30 }),
+        1 => select(&[0_i64, 10_000, 20_000_000][..]).prop_map(|now| Command::Expire { now, audit_days: Some(30) }),
     ]
 }
 
