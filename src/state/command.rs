@@ -129,7 +129,7 @@ pub enum Rejection {
     TooFrequent {
         /// The account or token.
         who: String,
-        /// When the next request will be accepted, at the latest.
+        /// How long the sender has to wait.
         seconds: i64,
     },
     /// The subcluster does not exist.

@@ -1,16 +1,19 @@
 //! Limits how fast one sender can grow the audit log. Records are never evicted, so this is what protects the disk.
 
 use ecconfigd_accounts::Role;
+use ecconfigd_api::AuditAction;
 use serde::{Deserialize, Serialize};
 
+use crate::secret_keys::PROPOSALS;
 use crate::{
     ApiTokenChange, Command, Credential, LogRequest, NodeKeyChange, Rejection, State, StateTable,
+    SubclusterChange,
 };
 
 /// A token bucket.
 struct Rate {
     burst: i64,
-    /// The seconds between requests once the burst is used up.
+    /// The seconds between records once the burst is used up.
     interval: i64,
 }
 
@@ -38,21 +41,24 @@ impl Bucket {
     }
 }
 
-/// Counts a request at this Unix time.
+/// Counts a request's records at this Unix time.
 pub(crate) fn charge(state: &mut State, request: &LogRequest, now: i64) -> Result<(), Rejection> {
     let Some(rate) = rate_of(state, request) else { return Ok(()) };
     let who = &request.authority.who;
     let buckets = &mut state.audit_rates.0;
     buckets.retain(|bucket| bucket.debt_at(now) > 0);
-    let debt = buckets.get(who).map_or(0, |bucket| bucket.debt_at(now)) + rate.interval;
-    if debt > rate.burst * rate.interval {
-        return Err(Rejection::TooFrequent { who: who.clone(), seconds: rate.interval });
+    let debt = buckets.get(who).map_or(0, |bucket| bucket.debt_at(now));
+    let excess = debt - (rate.burst - 1) * rate.interval;
+    if excess > 0 {
+        return Err(Rejection::TooFrequent { who: who.clone(), seconds: excess });
     }
+    let debt = debt + request.events.len() as i64 * rate.interval;
     buckets.insert(who.clone(), Bucket { updated: now, debt });
     Ok(())
 }
 
-/// `None` for whatever may be needed in an emergency: commits, rollout commands, revocations, and root's commands.
+/// `None` for whatever may be needed in an emergency: commits, approvals, cancellations, rollout commands, revocations,
+/// and root's commands.
 fn rate_of(state: &State, request: &LogRequest) -> Option<Rate> {
     let account = match &request.authority.credential {
         Credential::NodeKey(_) => return Some(HIGH),
@@ -60,7 +66,15 @@ fn rate_of(state: &State, request: &LogRequest) -> Option<Rate> {
     };
     let role = state.accounts.get(account)?.role;
     let is_limited = match &request.command {
-        Command::ChangeSubclusters { .. } => role != Role::Administrator,
+        Command::ChangeSubclusters { changes, .. } => {
+            let mut updates = changes
+                .iter()
+                .filter_map(SubclusterChange::transaction)
+                .flat_map(|moved| &moved.updates);
+            let proposes =
+                updates.any(|update| update.name.starts_with(PROPOSALS) && !update.new.is_zero());
+            proposes || request.events.iter().any(|event| event.action == AuditAction::Push)
+        }
         Command::ChangeAccount(change) => change.name == account && change.sets_password(),
         Command::ChangeApiTokens(ApiTokenChange::Create { .. })
         | Command::ChangeNodeKeys(
@@ -77,12 +91,37 @@ mod tests {
     use ecconfigd_accounts::StoredAccount;
 
     use super::*;
-    use crate::{Authority, RequestId};
+    use crate::{AuditEvent, Authority, RequestId};
 
     fn request(account: &str, command: Command) -> LogRequest {
         let credential = Credential::Password { account: account.into(), generation: 0 };
         let authority = Authority::new(account, "192.0.2.1", credential);
-        LogRequest { id: RequestId::default(), authority, events: Vec::new(), command }
+        LogRequest {
+            id: RequestId::default(),
+            authority,
+            events: vec![AuditEvent::new(AuditAction::Push, String::new())],
+            command,
+        }
+    }
+
+    #[test]
+    fn every_pushed_tag_counts_but_a_commit_is_never_rejected() {
+        let mut state = State::default();
+        state.accounts.insert(
+            "admin".into(),
+            StoredAccount { role: Role::Administrator, hash: String::new() },
+        );
+        let command = Command::ChangeSubclusters {
+            changes: Vec::new(),
+            member: "m0".into(),
+            changes_rules: false,
+        };
+        let mut push = request("admin", command);
+        let events = vec![push.events[0].clone(); HIGH.burst as usize];
+        charge(&mut state, &LogRequest { events, ..push.clone() }, 0).unwrap();
+        charge(&mut state, &push, 0).unwrap_err();
+        push.events[0].action = AuditAction::Commit;
+        charge(&mut state, &push, 0).unwrap();
     }
 
     #[test]
