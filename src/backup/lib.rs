@@ -24,7 +24,9 @@ mod repository;
 mod restore;
 mod writer;
 
-pub use check::{CheckReport, check_archive, check_directory};
+pub use check::{
+    CheckReport, check_archive, check_directory, damaged_audit_files, damaged_audit_files_of_backup,
+};
 pub use create::create;
 pub use error::Error;
 pub use manifest::SubclusterSummary;

@@ -39,6 +39,7 @@ fn edited_file_is_reported_and_does_not_displace_the_intact_backup() {
             "{output:?}"
         );
     }
+    fails(server.ecconfigd(&["verify"], ""));
     fails(server.ecconfigd(&["verify", &archive], ""));
     succeeds(server.ecconfigd(&["verify", &format!("{archive}.before-damage")], ""));
 }

@@ -122,6 +122,7 @@ pub(crate) fn restore(
     json::set("subclusters", &summaries);
     summaries.iter().for_each(|(name, summary)| print::line(line(name, summary)));
     print::line("Restored the backup. Next, run `systemctl start ecconfigd`.");
+    backup::damaged_audit_files_of_backup(&state).iter().for_each(print::warning);
     summaries.keys().for_each(|name| warn_of_pending_changes(layout, name));
     if mode == RestoreMode::NewCluster {
         print::line(
@@ -152,16 +153,29 @@ fn warn_of_pending_changes(layout: &Layout, subcluster: &str) {
 ///
 /// # Errors
 /// If anything is corrupt or unreadable.
-pub(crate) fn verify(layout: &Layout, target: Option<&Path>) -> Result<(), Failure> {
+pub(crate) fn verify(args: &Args, target: Option<&Path>) -> Result<(), Failure> {
     system_limits::set_umask();
-    let state = layout.state();
+    let state = args.layout().state();
     let target = target.unwrap_or(&state);
     let checked = match target.is_dir() {
         true => {
             let no_access = |e| Failure::config(format!("cannot read {}: {e}", target.display()));
             let _owner = files::act_as_owner_of(target).map_err(no_access)?;
             let mut report = backup::check_directory(target)?;
+            if target == state {
+                let cut = local_server::cut(args)?;
+                let index = cut.audit_index(&args.layout()).map_err(no_access)?;
+                // The replay of the log still has to complete the others.
+                let on_disk = index
+                    .files()
+                    .filter(|(name, _)| !cut.files.contains_key(&format!("audit/{name}")));
+                let on_disk = on_disk.map(|(name, file)| (name.clone(), file.clone())).collect();
+                report.problems.extend(backup::damaged_audit_files(target, &on_disk));
+            }
             // An unpacked backup has the files one level down.
+            report
+                .problems
+                .extend(backup::damaged_audit_files_of_backup(&target.join("ecconfigd")));
             for file in ["secret-keys", "ecconfigd/secret-keys"] {
                 let problem = check_key_file(&target.join(file)).err();
                 report.problems.extend(problem.map(|problem| problem.to_string()));

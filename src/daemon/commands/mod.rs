@@ -69,7 +69,7 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
         HostCommand::Check { name, format } => return check::check(layout, name, *format),
         HostCommand::Recover { .. } => members::recover(layout),
         HostCommand::Backup { file } => backup::backup(args, file),
-        HostCommand::Verify { target } => backup::verify(layout, target.as_deref()),
+        HostCommand::Verify { target } => backup::verify(args, target.as_deref()),
         HostCommand::Restore { member, force_new_cluster, file } => {
             backup::restore(layout, file, *member, *force_new_cluster)
         }

@@ -75,7 +75,9 @@ impl AuditOptions {
         } else if all.records.is_empty() {
             print::stderr_line("No records match.");
         } else {
-            all.records.iter().for_each(print::line);
+            for record in &all.records {
+                print::line(printable(record.to_string().as_bytes()));
+            }
         }
         if self.count.is_none() && all.records.len() == wanted {
             print::stderr_line(format_args!(
