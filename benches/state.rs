@@ -1,4 +1,5 @@
-//! Measures a commit in a single-member cluster as the number of unrelated branches and accounts grows.
+//! Measures a commit in a single-member cluster as the number of unrelated branches and accounts grows, and a commit
+//! and a start as the audit log grows.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -97,5 +98,53 @@ fn state(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, state);
+/// Writes `days` files of 1,000 records, which the first start adopts.
+fn write_audit_log(layout: &Layout, days: u64) -> std::io::Result<()> {
+    std::fs::create_dir_all(layout.audit())?;
+    let line = |serial| {
+        let record = serde_json::json!({
+                    "serial": serial, "when": 0, "who": "root", "credential": "host", "from": "m0", "action": "host", "what": "",
+        });
+        format!("{record}\n")
+    };
+    for first in (1..days * 1_000).step_by(1_000) {
+        std::fs::write(
+            layout.audit().join(format!("{first:012}.jsonl")),
+            String::from_iter((first..first + 1_000).map(line)),
+        )?;
+    }
+    Ok(())
+}
+
+fn audit(c: &mut Criterion) {
+    let mut group = c.benchmark_group("audit");
+    group.sample_size(20);
+    for days in [0, 400] {
+        let dir = tempfile::tempdir().expect("create a temporary directory");
+        let layout = Layout::new(dir.path());
+        let [mut now, mut next] = create_repository(&layout.repositories().join("default"), 0)
+            .expect("create the repository");
+        write_audit_log(&layout, days).expect("write the audit log");
+        let with_log = |work: &mut dyn FnMut(&Log)| {
+            let runtime = Runtime::new().expect("start the runtime");
+            let log = start(&layout, &runtime);
+            work(&log);
+            runtime.block_on(log.stop());
+        };
+        with_log(&mut |_| {});
+        group.bench_function(BenchmarkId::new("start", days), |b| b.iter(|| with_log(&mut |_| {})));
+        with_log(&mut |log| {
+            group.bench_function(BenchmarkId::new("commit", days), |b| {
+                b.iter(|| {
+                    log.propose(Submission::by_server(), &move_boot(now, next), None)
+                        .expect("commit the change");
+                    std::mem::swap(&mut now, &mut next);
+                });
+            });
+        });
+    }
+    group.finish();
+}
+
+criterion_group!(benches, state, audit);
 criterion_main!(benches);
