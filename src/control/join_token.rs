@@ -217,7 +217,7 @@ pub async fn register(
         );
         authority.rules = (!parents.is_empty()).then(|| state.rules_generation());
         authority.relies_on = parents;
-        let is_valid = authority.credential.is_valid(&state, app.now());
+        let is_valid = authority.credential.is_valid(&state, app.log.time().latest);
         is_valid.then(|| (id.to_owned(), subcluster.to_owned(), authority))
     };
     // Another member may have created the token a moment ago.

@@ -10,6 +10,7 @@ use openraft::RaftMetrics;
 use tokio::time::{sleep, timeout};
 
 use super::member::Member;
+use super::membership::clocks;
 use super::raft::MemberInfo;
 use super::transport::{LinkPurpose, STATUS};
 use crate::Error;
@@ -33,7 +34,7 @@ impl Member {
     /// The status of all members. A member that does not respond within two seconds counts as unreachable.
     pub(super) async fn member_statuses(&self) -> Vec<MemberStatus> {
         let leader = self.leader().map(|(id, _)| id);
-        let now = self.now();
+        let time = clocks::cluster_time(self);
         let mut own_status = Some(self.own_status());
         let mut requests = Vec::new();
         let mut known = self.members();
@@ -62,7 +63,11 @@ impl Member {
             };
             let listed = self.machine.peers.addresses.listed(&key);
             let listed = listed.filter(|listed| *listed != address);
-            let clock_skew = own.as_ref().map(|own| own.time.saturating_sub(now));
+            // While it is unknown which clock is right, each differs from the other.
+            let skews = own
+                .iter()
+                .flat_map(|own| [time.now, time.latest].map(|time| own.time.saturating_sub(time)));
+            let clock_skew = skews.max_by_key(|skew| skew.unsigned_abs());
             members.push(MemberStatus {
                 name,
                 address,

@@ -25,6 +25,8 @@ pub struct ClockReadings {
 pub struct ClusterTime {
     /// Unix seconds.
     pub now: i64,
+    /// The time by which credentials expire. It is later than `now` only while nothing shows which clock is right.
+    pub latest: i64,
     /// Whether a majority of the voters has this time. Otherwise nothing may be deleted or deployed because of it.
     pub is_confirmed: bool,
 }
@@ -64,7 +66,10 @@ impl ClockReadings {
         let cautious = known().filter(|time| *time >= self.recorded).min();
         let chosen = confirmed.or(self.remembered).or(cautious).or(self.leader).unwrap_or(self.own);
         let now = if chosen.abs_diff(self.own) <= PRECISION { self.own } else { chosen };
-        ClusterTime { now, is_confirmed: confirmed.is_some() }
+        let disputed = known().filter(|time| {
+            confirmed.or(self.remembered).is_none() && time.abs_diff(now) > MAX_CLOCK_SKEW
+        });
+        ClusterTime { now, latest: disputed.fold(now, i64::max), is_confirmed: confirmed.is_some() }
     }
 }
 
@@ -119,6 +124,17 @@ mod tests {
         let times =
             [1_000, 1_060, 9_000_000, 1_180, 5, 1_300].map(|now| clock.advance(820, 60, now));
         assert_eq!(times, [940, 1_060, 1_180, 1_180, 5, 1_300]);
+    }
+
+    #[test]
+    fn credentials_expire_by_the_latest_clock_only_while_it_may_be_right() {
+        let readings = ClockReadings {
+            own: 100,
+            voters: vec![Some(9_000), Some(100), None],
+            ..ClockReadings::default()
+        };
+        assert_eq!(readings.decide().latest, 9_000);
+        assert_eq!(ClockReadings { remembered: Some(100), ..readings }.decide().latest, 100);
     }
 
     #[test]

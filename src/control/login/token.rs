@@ -67,7 +67,7 @@ impl AuthenticatedToken {
     /// [`Error::InvalidToken`].
     pub fn check(&self, app: &App) -> Result<(), Error> {
         self.credential()
-            .is_valid(&app.log.state(), app.now())
+            .is_valid(&app.log.state(), app.log.time().latest)
             .then_some(())
             .ok_or(Error::InvalidToken)
     }
@@ -88,7 +88,7 @@ pub(crate) fn valid(app: &App, id: &str) -> Option<(ApiToken, Role)> {
     let state = app.log.state();
     let token = state.api_tokens.get(id)?;
     let account = state.accounts.get(&token.account)?;
-    token.is_valid(&account.hash, app.now()).then(|| (token.clone(), account.role))
+    token.is_valid(&account.hash, app.log.time().latest).then(|| (token.clone(), account.role))
 }
 
 /// The caller that the token with this ID stands for now. This does not count as a use.

@@ -63,7 +63,7 @@ pub(crate) async fn poll_loop(local: Arc<Member>) {
     let mut was_wrong = false;
     loop {
         poll(&local).await;
-        let ClusterTime { now: agreed, is_confirmed } = cluster_time(&local);
+        let ClusterTime { now: agreed, is_confirmed, .. } = cluster_time(&local);
         if is_confirmed {
             *local.peer_clocks.last_confirmed.lock() =
                 Some(Reading { time: agreed, taken: Instant::now() });
