@@ -134,7 +134,7 @@ async fn change(
 }
 
 async fn require_quorum(local: &Member) -> Result<(), Error> {
-    local.catch_up().await.map_err(|_| submit::no_quorum(false))
+    local.catch_up().await.map_err(|_| submit::no_quorum(local, false))
 }
 
 fn encode(result: Result<impl Serialize, Error>) -> io::Result<Vec<u8>> {

@@ -7,7 +7,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ecconfigd_api::AuditAction;
+use ecconfigd_api::{AuditAction, Impairment};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_changes::{ImportedHistory, SnapshotOverrides, may_change_rules, prepare};
 use ecconfigd_momentum::is_same_node;
@@ -141,7 +141,7 @@ async fn forward(
     let Ok(response) = response.inspect_err(log_failure) else {
         // Only the response may be lost. The log returns that outcome, or else rejects the request permanently.
         return submit_and_wait(local, proposal).await.map_err(|error| match error {
-            Error::Unreplicated(_) => no_quorum(true),
+            Error::Unreplicated(_) => no_quorum(local, true),
             other => other,
         });
     };
@@ -209,7 +209,7 @@ async fn commit(local: &Member, proposal: Proposal) -> Result<(CommandResult, u6
     };
     let (outcome, index) = committed.ok_or_else(|| {
         METRICS.proposals_failed.inc();
-        no_quorum(is_sent)
+        no_quorum(local, is_sent)
     })?;
     wait_applied_within(local, index, APPLY_TIMEOUT).await;
     Ok((outcome, index))
@@ -319,7 +319,7 @@ async fn send_pack(local: &Member, pack: &str) -> Result<(), Error> {
     let mut have = 0;
     while 2 * have <= voters {
         match storing.join_next().await {
-            None => return Err(no_quorum(false)),
+            None => return Err(no_quorum(local, false)),
             Some(Ok((is_voter, Ok(())))) => have += is_voter as usize,
             Some(Ok((_, Err(error)))) => log_failure(&error),
             Some(Err(_)) => {}
@@ -335,7 +335,7 @@ fn log_failure(error: &PeerError) {
 }
 
 /// `is_sent` indicates whether the change may have reached another member. Scripts match the words "may or may not".
-pub(crate) fn no_quorum(is_sent: bool) -> Error {
+pub(crate) fn no_quorum(local: &Member, is_sent: bool) -> Error {
     let (error, outcome): (fn(String) -> Error, _) = match is_sent {
         true => (
             Error::OutcomeUnknown,
@@ -343,6 +343,10 @@ pub(crate) fn no_quorum(is_sent: bool) -> Error {
         ),
         false => (Error::Unreplicated, "nothing was changed"),
     };
+    // This server's own log stalls in the same way as one without a quorum.
+    if let Some(impairment @ (Impairment::DiskFull | Impairment::Stuck)) = local.impairment() {
+        return error(format!("this server is impaired, so {outcome}\n{impairment}"));
+    }
     error(format!(
         "no quorum: cannot reach a majority of the cluster's servers, so {outcome}; to see which are down, \
          run `ecconfigd members` on a server"
