@@ -214,7 +214,8 @@ impl Objects<'_> {
 
     /// Adds a pack with its index, if both still exist.
     fn add_pack(&mut self, writer: &mut Writer<impl Write>, stem: &str) -> Result<bool, Error> {
-        let (index, pack) = (format!("{stem}.idx"), format!("{stem}.pack"));
+        let index = format!("{stem}.idx");
+        let pack = format!("{stem}.pack");
         let (Some(mut opened_index), Some(opened_pack)) = (self.open(&index)?, self.open(&pack)?)
         else {
             return Ok(false);

@@ -166,7 +166,8 @@ fn status_with_patch(
     review: &Review,
     is_masked: bool,
 ) -> Result<ProposalStatus, Error> {
-    let (status, mut patch) = (status_of(app, &app.log.state(), review)?, review.patch(is_masked)?);
+    let status = status_of(app, &app.log.state(), review)?;
+    let mut patch = review.patch(is_masked)?;
     // The approval covers the time, so the reviewer has to see it with the patch.
     if let Some(ScheduleStatus { at, options, cancelled: None }) = &status.schedule {
         let options: String = options.iter().map(|option| format!(", {option}")).collect();

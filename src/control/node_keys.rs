@@ -194,7 +194,9 @@ async fn revoke_if_any(
     caller: &Caller,
     intent: Option<AuditEvent>,
 ) -> Result<Option<NodeRevocation>, Error> {
-    let (node, when, state) = (node.to_ascii_lowercase(), app.now(), app.log.state());
+    let node = node.to_ascii_lowercase();
+    let when = app.now();
+    let state = app.log.state();
     let tokens = state.node_keys.unused_tokens(when).filter(|token| token.node == node);
     let subclusters = Vec::from_iter(tokens.map(|token| token.subcluster));
     let only_tokens = !state.node_keys.is_registered(&node);

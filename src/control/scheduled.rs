@@ -283,12 +283,10 @@ fn process(app: &Arc<App>, subcluster: &str, name: &str) -> Result<(), Error> {
     let Some(entry) = snapshot.schedule(name) else { return Ok(()) };
     if snapshot.proposal(name).is_none() {
         let is_kept = entry.cancelled.is_some_and(|it| app.now() - it.time < CANCELLED_RETENTION);
-        return match is_kept {
-            true => Ok(()),
-            false => {
-                propose(app, vec![(subcluster, snapshot.expiry(name))], Submission::by_server())
-            }
-        };
+        if is_kept {
+            return Ok(());
+        }
+        return propose(app, vec![(subcluster, snapshot.expiry(name))], Submission::by_server());
     }
     let review = match OpenProposal::find(&app.store, subcluster, name) {
         Err(repository::Error::NotFound(_)) => return Ok(()),

@@ -37,7 +37,8 @@ pub(crate) async fn copy_loop(local: Arc<Member>) {
     loop {
         let current = CredentialsCopy::of(&local.machine.state.current());
         if current != written {
-            let (path, keys) = (local.layout.node_keys(), current.clone());
+            let path = local.layout.node_keys();
+            let keys = current.clone();
             let copied = task::spawn_blocking(move || write_copy(&path, &keys)).await;
             if let Err(error) = copied.map_err(io::Error::other).flatten() {
                 tracing::warn!(

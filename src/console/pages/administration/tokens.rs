@@ -94,10 +94,11 @@ pub(crate) fn revoke(visit: &Visit) -> Result<Response<Body>, Error> {
     let warning = format!(
         "These servers did not respond, and accept the token for reading until they reconnect: {missed}."
     );
-    page.add(match missed.is_empty() {
-        true => Notice::new(Tone::Good, "No server accepts it any longer."),
-        false => Notice::new(Tone::Warning, warning),
-    });
+    if missed.is_empty() {
+        page.add(Notice::new(Tone::Good, "No server accepts it any longer."));
+    } else {
+        page.add(Notice::new(Tone::Warning, warning));
+    }
     page.action(Phrase::button(ButtonStyle::Plain, "Done", url(list_of(visit, token), &[])));
     Ok(visit.respond(&page))
 }
