@@ -185,13 +185,7 @@ async fn submit_and_wait(local: &Member, proposal: Proposal) -> Result<Vec<Appli
 
 /// Sends an entry to the leader. Returns its result and index once it is committed and applied on this member.
 async fn commit(local: &Member, proposal: Proposal) -> Result<(CommandResult, u64), Error> {
-    let LogRequest { id, authority, .. } = &proposal.request;
-    tracing::trace!(
-        after = id.after,
-        nonce = id.nonce,
-        "submitting a request by {}",
-        authority.who
-    );
+    tracing::trace!("submitting a request by {}", proposal.request.authority.who);
     let _pending = METRICS.pending_proposal();
     let mut is_sent = false;
     let committed = async {
