@@ -9,10 +9,8 @@ fn import_on_one_member_reaches_all() {
     let mut machines = Machines::cluster(3);
     let svn = Svn::new("default", "head -c 100k /dev/urandom >boot/big; ci");
     machines.stop(2);
-    assert!(
-        fails(machines.ecconfigd(2, &["import-svn", svn.path(), "west"]))
-            .contains("must be running")
-    );
+    let printed = fails(machines.ecconfigd(2, &["import-svn", svn.path(), "west"]));
+    assert!(printed.contains("this cluster member is not running"), "{printed}");
     for member in [0, 1] {
         machines.catch_up(member);
         svn.run(&format!("echo {member} >boot/new; ci"));
