@@ -69,6 +69,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/changelog.gz
 -rw-r--r-- /usr/share/doc/ecconfigd/approvals.md
 -rw-r--r-- /usr/share/doc/ecconfigd/architecture.md
+-rw-r--r-- /usr/share/doc/ecconfigd/audit.md
 -rw-r--r-- /usr/share/doc/ecconfigd/automation.md
 -rw-r--r-- /usr/share/doc/ecconfigd/backup.md
 -rw-r--r-- /usr/share/doc/ecconfigd/canary-analysis.md
