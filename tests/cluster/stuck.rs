@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
-use crate::fixture::{eventually, succeeds};
+use crate::fixture::{eventually, fails, succeeds};
 use crate::machines::Machines;
 
 #[test]
@@ -54,6 +54,16 @@ fn stuck_member_stops_promptly_during_a_reload() {
     machines.start(stuck);
     assert_eq!(machines.read(stuck, "default/boot/some.conf"), "committed\n");
     machines.assert_same("default");
+}
+
+#[test]
+#[ignore = "slow: run by .ci/run"]
+fn stuck_member_names_its_own_problem_and_not_the_quorum() {
+    let machines = Machines::cluster(3);
+    let (stuck, _lock) = stuck_follower(&machines);
+    let printed = fails(machines.ecconfigd(stuck, &["users", "delete", "ecuser"]));
+    assert!(printed.contains("this server is impaired, so nothing was changed"), "{printed}");
+    assert!(!printed.contains("quorum"), "{printed}");
 }
 
 #[test]
