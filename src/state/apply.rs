@@ -8,8 +8,8 @@ use ecconfigd_momentum::{GLOBAL, is_same_node};
 
 use crate::audit::rate;
 use crate::{
-    AuditAppend, Command, DeletedSubcluster, LogRequest, Notification, Operation, Origin, Outcome,
-    Overrides, RefTransaction, Refs, Rejection, State, SubclusterChange,
+    AuditAppend, ClusterTime, Command, DeletedSubcluster, LogRequest, Notification, Operation,
+    Origin, Outcome, Overrides, RefTransaction, Refs, Rejection, State, SubclusterChange,
 };
 
 /// A side effect that a member must perform after applying a command.
@@ -25,12 +25,12 @@ pub enum Effect {
     AppendAudit(AuditAppend),
 }
 
-/// Applies the entry at this log index. `time` is the leader's, in Unix seconds. Unless the outcome is
+/// Applies the entry at this log index. `time` is the leader's when it appended the entry. Unless the outcome is
 /// [`Outcome::Applied`], there are no effects, and nothing changes but the stored outcomes.
 pub fn apply(
     state: &State,
     index: u64,
-    time: i64,
+    time: ClusterTime,
     request: &LogRequest,
 ) -> (State, Outcome, Vec<Effect>) {
     if let Some(first) = state.outcomes.get(request.id) {
@@ -40,12 +40,12 @@ pub fn apply(
     let mut next = state.clone();
     match authorize_and_change(&mut next, index, time, request) {
         Ok(effects) => {
-            next.outcomes.record(request.id, time, None);
+            next.outcomes.record(request.id, time.now, None);
             (next, Outcome::Applied, effects)
         }
         Err(rejection) => {
             let mut next = state.clone();
-            next.outcomes.record(request.id, time, Some(rejection.clone()));
+            next.outcomes.record(request.id, time.now, Some(rejection.clone()));
             (next, Outcome::Rejected(rejection), Vec::new())
         }
     }
@@ -73,16 +73,16 @@ pub fn has_effect(state: &State, command: &Command) -> bool {
 fn authorize_and_change(
     state: &mut State,
     index: u64,
-    time: i64,
+    time: ClusterTime,
     request: &LogRequest,
 ) -> Result<Vec<Effect>, Rejection> {
-    request.authority.check(state, time)?;
+    request.authority.check(state, time.latest)?;
     let writes = state.count_writes();
-    let mut effects = change(state, index, time, &request.command)?;
+    let mut effects = change(state, index, time.now, &request.command)?;
     let has_effect = state.count_writes() != writes || request.command == Command::RecordAudit;
     if has_effect && !request.events.is_empty() {
-        rate::charge(state, request, time)?;
-        effects.push(Effect::AppendAudit(state.audit.append(request, time)));
+        rate::charge(state, request, time.now)?;
+        effects.push(Effect::AppendAudit(state.audit.append(request, time.now)));
     }
     Ok(effects)
 }

@@ -1,6 +1,7 @@
 //! Which clock a cluster believes. Expiry and schedules depend on it.
 
 use ecconfigd_api::MAX_CLOCK_SKEW;
+use serde::{Deserialize, Serialize};
 
 /// A reading of another member's clock is only accurate to this many seconds.
 const PRECISION: u64 = 2;
@@ -21,7 +22,7 @@ pub struct ClockReadings {
 }
 
 /// The time on which the members agree.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterTime {
     /// Unix seconds.
     pub now: i64,
@@ -54,6 +55,11 @@ impl ExpiryClock {
 }
 
 impl ClockReadings {
+    /// Whether a wrong clock on this member would show. Until then, it must not date a log entry.
+    pub fn are_sufficient(&self) -> bool {
+        self.remembered.is_some() || 2 * self.voters.iter().flatten().count() > self.voters.len()
+    }
+
     /// The leader's time, unless a majority agrees on another. Without a majority, no clock may move the time
     /// backward, or further ahead than another one.
     pub fn decide(&self) -> ClusterTime {
@@ -135,6 +141,14 @@ mod tests {
         };
         assert_eq!(readings.decide().latest, 9_000);
         assert_eq!(ClockReadings { remembered: Some(100), ..readings }.decide().latest, 100);
+    }
+
+    #[test]
+    fn own_clock_is_sufficient_only_for_the_only_voter() {
+        let readings = |voters| ClockReadings { voters, ..ClockReadings::default() };
+        assert!(readings(vec![Some(100)]).are_sufficient());
+        assert!(!readings(vec![Some(100), None]).are_sufficient());
+        assert!(readings(vec![Some(100), Some(9_000), None]).are_sufficient());
     }
 
     #[test]

@@ -243,12 +243,23 @@ impl Machines {
     }
 
     pub fn start(&mut self, number: usize) {
-        self.all[number].start(&[]);
+        self.all[number].start(&[], &[]);
     }
 
     /// Starts a stopped server with additional arguments.
     pub fn start_with(&mut self, number: usize, arguments: &[&str]) {
-        self.all[number].start(arguments);
+        self.all[number].start(arguments, &[]);
+    }
+
+    /// Starts a stopped server whose system clock is ahead by this many seconds. Requires libfaketime.
+    pub fn start_ahead(&mut self, number: usize, seconds: u64) {
+        // The dynamic linker expands $LIB.
+        let environment = [
+            ("LD_PRELOAD".into(), "/usr/$LIB/faketime/libfaketimeMT.so.1".into()),
+            ("FAKETIME".into(), format!("+{seconds}")),
+            ("DONT_FAKE_MONOTONIC".into(), "1".into()),
+        ];
+        self.all[number].start(&[], &environment);
     }
 
     /// Asserts that every member has the same valid history of a subcluster.
@@ -297,10 +308,11 @@ impl Machine {
         self.stopped = self.server.take();
     }
 
-    fn start(&mut self, arguments: &[&str]) {
+    fn start(&mut self, arguments: &[&str], environment: &[(String, String)]) {
         let server = self.stopped.take().expect("the member is stopped");
         let mut options = options(self.port, self.base);
         options.arguments.extend(arguments.iter().map(|&argument| argument.to_owned()));
+        options.environment.extend_from_slice(environment);
         self.server = Some(server.start_again(options));
     }
 

@@ -7,6 +7,7 @@ mod fixture;
 mod accounts;
 mod addresses;
 mod all_nodes;
+mod clocks;
 mod damaged_accounts;
 mod damaged_log;
 mod damaged_repository;

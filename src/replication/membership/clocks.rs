@@ -39,6 +39,20 @@ impl Reading {
 }
 
 pub(crate) fn cluster_time(local: &Member) -> ClusterTime {
+    readings(local).decide()
+}
+
+/// The time of a new log entry. A leader that has just started reads the other clocks first, and gets `None` if too few
+/// voters respond.
+pub(crate) async fn time_for_entry(local: &Member) -> Option<ClusterTime> {
+    if !readings(local).are_sufficient() {
+        poll(local).await;
+    }
+    let readings = readings(local);
+    readings.are_sufficient().then(|| readings.decide())
+}
+
+fn readings(local: &Member) -> ClockReadings {
     let own = unix_now();
     let metrics = local.raft.server_metrics().borrow().clone();
     let readings = local.peer_clocks.readings.lock();
@@ -55,7 +69,7 @@ pub(crate) fn cluster_time(local: &Member) -> ClusterTime {
     let remembered = local.peer_clocks.last_confirmed.lock().as_ref().map(Reading::now);
     let recorded =
         local.machine.state.current().audit.files().next_back().map_or(0, |(_, file)| file.latest);
-    ClockReadings { own, leader, voters, remembered, recorded }.decide()
+    ClockReadings { own, leader, voters, remembered, recorded }
 }
 
 pub(crate) async fn poll_loop(local: Arc<Member>) {

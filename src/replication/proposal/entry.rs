@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, InlinePack};
-use ecconfigd_state::{AuditEvent, Authority, LogRequest, Rejection, RequestId, SubclusterChange};
+use ecconfigd_state::{
+    AuditEvent, Authority, ClusterTime, LogRequest, Rejection, RequestId, SubclusterChange,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
@@ -45,13 +47,13 @@ pub(crate) struct Proposal {
     pub(crate) request: LogRequest,
     /// The command's small packs, by name. A large pack is sent to the members ahead of the entry.
     pub(crate) packs: BTreeMap<String, InlinePack>,
-    /// When the leader appended the entry, in Unix seconds; 0 until then.
-    pub(crate) time: i64,
+    /// When the leader appended the entry; the default until then.
+    pub(crate) time: ClusterTime,
 }
 
 impl Proposal {
     pub(crate) fn new(request: LogRequest) -> Self {
-        Self { request, packs: BTreeMap::new(), time: 0 }
+        Self { request, packs: BTreeMap::new(), time: ClusterTime::default() }
     }
 
     /// The inline pack for one of the command's changes, if any.

@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::entry::{CommandResult, Proposal, Submission};
 use crate::Error;
 use crate::member::Member;
+use crate::membership::clocks;
 use crate::raft::MemberInfo;
 use crate::sync::standalone::{adopt_blocking, check_for_manual_changes};
 use crate::transport::{FORWARD, LinkPurpose, PROPOSE, PeerError, Propose, Proposed};
@@ -240,7 +241,11 @@ pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Pro
     let closed = |error: &dyn Display| Error::Unreplicated(error.to_string());
     let applied_index = || local.machine.state.current().applied.map_or(0, |id| id.index);
     local.machine.committed.wait_for_backlog(applied_index()).await;
-    proposal.time = local.now();
+    // A leader that cannot read the clocks of a majority could not commit the entry either.
+    let Some(time) = clocks::time_for_entry(local).await else {
+        return Ok(Proposed::NotLeader(None));
+    };
+    proposal.time = time;
     let gate = local.leadership.append_gate.read().await;
     let appended = local.raft.client_write_ff(proposal).await.map_err(|e| closed(&e))?;
     drop(gate);

@@ -14,7 +14,7 @@ use tokio::task;
 use tokio::time::timeout;
 
 use crate::member::Member;
-use crate::membership::bootstrap;
+use crate::membership::{bootstrap, clocks};
 use crate::proposal::entry::Proposal;
 use crate::proposal::submit::{new_proposal, wait_applied_to};
 use crate::{Error, Submission};
@@ -97,7 +97,8 @@ async fn adopt_differences(local: &Member) {
 /// Appends a command while the gate is closed to all others.
 async fn append(local: &Member, command: Command) -> io::Result<()> {
     let proposal = new_proposal(local, Submission::by_server(), command)?;
-    let written = local.raft.client_write(Proposal { time: local.now(), ..proposal }).await;
+    let time = clocks::cluster_time(local);
+    let written = local.raft.client_write(Proposal { time, ..proposal }).await;
     written.map(drop).map_err(io::Error::other)
 }
 

@@ -48,6 +48,8 @@ enum Step {
     DeliverAny(Index),
     CatchUp(usize),
     Wait(i64),
+    /// From now on, one clock is ahead by this many seconds, and it may be the right one.
+    Dispute(i64),
 }
 
 /// A credential, with the facts and the time that it depends on.
@@ -79,6 +81,7 @@ struct Cluster {
     log: View,
     members: [View; MEMBERS],
     now: i64,
+    disputed: i64,
     sent: Vec<Sent>,
     expected: Facts,
     records: u64,
@@ -279,6 +282,7 @@ impl Cluster {
             Step::DeliverAny(which) => self.deliver(which.index(self.sent.len())),
             Step::CatchUp(member) => self.members[member] = self.log.clone(),
             Step::Wait(seconds) => self.now += seconds,
+            Step::Dispute(seconds) => self.disputed = seconds,
         }
     }
 
@@ -305,9 +309,14 @@ impl Cluster {
     fn deliver(&mut self, which: usize) {
         let sent = &mut self.sent[which];
         let index = self.log.index + 1;
-        let (state, outcome, effects) = apply(&self.log.state, index, self.now, &sent.request);
+        let time = ClusterTime {
+            now: self.now,
+            latest: self.now + self.disputed,
+            is_confirmed: self.disputed == 0,
+        };
+        let (state, outcome, effects) = apply(&self.log.state, index, time, &sent.request);
         let before = self.expected.clone();
-        let is_authorized = self.now < sent.expires
+        let is_authorized = time.latest < sent.expires
             && sent.needs.iter().all(|(fact, value)| before.get(fact) == Some(value));
         match (&sent.first_outcome, &outcome) {
             (_, Outcome::Rejected(Rejection::Expired)) => {
@@ -395,12 +404,13 @@ fn step() -> impl Strategy<Value = Step> {
         account,
     });
     prop_oneof![
-        8 => send,
-        8 => Just(Step::DeliverNewest),
-        5 => any::<Index>().prop_map(Step::DeliverAny),
-        6 => (0..MEMBERS).prop_map(Step::CatchUp),
-        1 => (0..700_i64).prop_map(Step::Wait),
-    ]
+            8 => send,
+            8 => Just(Step::DeliverNewest),
+            5 => any::<Index>().prop_map(Step::DeliverAny),
+            6 => (0..MEMBERS).prop_map(Step::CatchUp),
+            1 => (0..700_i64).prop_map(Step::Wait),
+    1 => select(vec![0, 0, TOKEN_LIFETIME]).prop_map(Step::Dispute),
+        ]
 }
 
 proptest! {
