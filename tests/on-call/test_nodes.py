@@ -108,7 +108,7 @@ class Nodes(TestCase):
         self.assertEqual([post("account", it).getheader("cache-control") for it in forms], ["no-store"] * 2)
         ids = {it["account"]: it["id"] for it in server.get("/tokens")}
         self.assertNotIn(ids["netops"], server.request("/console/account", "postmaster").text)
-        self.assertEqual([post("revoke-token", id=ids[it]).status for it in ("netops", "postmaster")], [404, 303])
+        self.assertEqual([post("revoke-token", id=ids[it]).status for it in ("netops", "postmaster")], [404, 200])
         self.assertIn("has already been created", post("account").text)
         self.assertIn("Revoked token netops/job", self.browser.open("/console/accounts").press("Revoke").press("Revoke token").text)
         self.assertEqual(server.get("/tokens"), [])
