@@ -23,7 +23,7 @@ pub enum AccountEdit {
     Delete,
 }
 
-/// A change that applies only while the account has its old value. It displays as in the audit log.
+/// A change that applies only while the account has its old role. It displays as in the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccountChange {
     /// The account name.
@@ -81,6 +81,25 @@ impl fmt::Display for AccountChange {
 }
 
 impl AccountChange {
+    /// The same edit of an account whose value is now `current`; `None` if it was created or deleted, or has another role.
+    /// A new password does not count, or an intruder could fend off the account's deletion by changing it constantly.
+    pub fn rebase(&self, current: Option<&StoredAccount>) -> Option<Self> {
+        if current == self.from.as_ref() {
+            return Some(self.clone());
+        }
+        if current?.role != self.from.as_ref()?.role {
+            return None;
+        }
+        let edit = match self.account.clone() {
+            None => AccountEdit::Delete,
+            Some(StoredAccount { role, hash }) if self.sets_password() => {
+                AccountEdit::SetPassword { hash, role: Some(role) }
+            }
+            Some(StoredAccount { role, .. }) => AccountEdit::SetRole(role),
+        };
+        edit.plan(&self.name, current).ok()
+    }
+
     /// Whether the change has no effect.
     pub fn is_empty(&self) -> bool {
         self.from == self.account

@@ -6,6 +6,7 @@ use argon2::Argon2;
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use sha2::{Digest, Sha256};
 use zxcvbn::{Score, zxcvbn};
 
 use super::{Error, MAX_PASSWORD, htdigest};
@@ -51,20 +52,19 @@ fn split_digest(hash: &str) -> Option<(String, &str)> {
 }
 
 /// Returns a different hash of the same password. The optional parameter `keyid` is not an input of argon2, so it can
-/// be set without knowing the password.
+/// be set without knowing the password. Every member computes the same result.
 ///
 /// # Errors
-/// [`Error::Hash`] if `hash` is malformed or random numbers are unavailable.
+/// [`Error::Hash`] if `hash` is malformed.
 pub(super) fn restamp(hash: &str) -> Result<String, Error> {
-    let mut random = [0; 6];
-    getrandom::fill(&mut random).map_err(|e| Error::Hash(e.to_string()))?;
+    let stamp = &Sha256::digest(hash)[..6];
     let mut fields = hash.rsplitn(3, '$');
     let (Some(output), Some(salt), Some(head)) = (fields.next(), fields.next(), fields.next())
     else {
         return Err(Error::Hash("the stored hash is malformed".into()));
     };
     let head = head.split_once(",keyid=").map_or(head, |(head, _)| head);
-    Ok(format!("{head},keyid={}${salt}${output}", BASE64_STANDARD.encode(random)))
+    Ok(format!("{head},keyid={}${salt}${output}", BASE64_STANDARD.encode(stamp)))
 }
 
 /// The salt of a hash. It is new whenever a password is set, and unlike the whole hash it survives a demotion.

@@ -128,16 +128,16 @@ fn change(
             }
             state.set_subcluster(subcluster, refs, overrides.clone());
         }
-        Command::ChangeAccount(change @ AccountChange { name, from, account }) => {
-            if state.accounts.get(name) != from.as_ref() {
+        Command::ChangeAccount(planned @ AccountChange { name, .. }) => {
+            let Some(change) = planned.rebase(state.accounts.get(name)) else {
                 return Err(Rejection::StaleAccount(name.clone()));
-            }
+            };
             if change.removes_last_administrator(state.accounts.iter()) {
                 return Err(Rejection::LastAdministrator(name.clone()));
             }
-            state.api_tokens.account_changed(change);
-            match account {
-                Some(account) => state.accounts.insert(name.clone(), account.clone()),
+            state.api_tokens.account_changed(&change);
+            match change.account {
+                Some(account) => state.accounts.insert(name.clone(), account),
                 None => state.accounts.remove(name),
             }
         }

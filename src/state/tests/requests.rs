@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use ecconfigd_accounts::{AccountChange, Role, StoredAccount};
+use ecconfigd_accounts::{AccountChange, Role, StoredAccount, salt_of};
 use ecconfigd_api::AuditRecord;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
@@ -94,7 +94,8 @@ fn facts(state: &State) -> Facts {
     }
     for (name, account) in state.accounts.iter() {
         facts.insert(format!("role/{name}"), account.role.to_string());
-        facts.insert(format!("password/{name}"), account.hash.clone());
+        facts.insert(format!("password/{name}"), hash(salt_of(&account.hash).unwrap()));
+        facts.insert(format!("hash/{name}"), account.hash.clone());
     }
     facts.extend(
         state.api_tokens.iter().map(|(id, token)| (format!("token/{id}"), token.salt.clone())),
@@ -119,13 +120,15 @@ fn logins(state: &State) -> Vec<Login> {
     let mut logins =
         vec![Login { credential: Credential::Host, needs: Vec::new(), expires: i64::MAX }];
     for (name, account) in state.accounts.iter() {
-        let needs = vec![format!("role/{name}"), format!("password/{name}")];
-        for (id, token) in
-            state.api_tokens.iter().filter(|(_, token)| hash(&token.salt) == account.hash)
+        let needs = vec![format!("role/{name}"), format!("hash/{name}")];
+        for (id, token) in state
+            .api_tokens
+            .iter()
+            .filter(|(_, token)| Some(&*token.salt) == salt_of(&account.hash))
         {
             let credential =
                 Credential::ApiToken { id: id.clone(), account: name.clone(), role: account.role };
-            let needs = [needs.clone(), vec![format!("token/{id}")]].concat();
+            let needs = vec![format!("role/{name}"), format!("token/{id}")];
             logins.push(Login { credential, needs, expires: token.expires });
         }
         let credential =
@@ -195,10 +198,14 @@ fn plan(state: &State, wish: Wish, name: &str, number: u8, now: i64) -> Option<P
         Wish::SetPassword => {
             set_account(Some(StoredAccount { role: Role::Administrator, hash: hash(&unique) }))
         }
-        Wish::SetRole(role) => set_account(Some(StoredAccount { role, ..from.clone()? })),
+        Wish::SetRole(role) => {
+            let (command, mut sets) = set_account(Some(StoredAccount { role, ..from.clone()? }));
+            sets.retain(|(fact, _)| fact.starts_with("role/"));
+            (command, sets)
+        }
         Wish::DeleteAccount => set_account(None),
         Wish::CreateToken => {
-            let salt = ecconfigd_accounts::salt_of(&from?.hash)?.to_owned();
+            let salt = salt_of(&from?.hash)?.to_owned();
             let sets = vec![(format!("token/{unique}"), Some(salt.clone()))];
             let token = ApiToken {
                 hash: unique.clone(),
@@ -329,6 +336,11 @@ impl Cluster {
                 sent.sets
                     .iter()
                     .for_each(|(fact, value)| set_fact(&mut self.expected, fact, value.clone()));
+                // A demotion may store another hash of the same password.
+                if let Command::ChangeAccount(AccountChange { name, .. }) = &sent.request.command {
+                    let stored = state.accounts.get(name).map(|account| account.hash.clone());
+                    set_fact(&mut self.expected, &format!("hash/{name}"), stored);
+                }
             }
             (None, Outcome::AlreadyApplied) => panic!("the first attempt was taken for a retry"),
             (None, Outcome::Rejected(reason)) => {
@@ -339,6 +351,16 @@ impl Cluster {
                         | Rejection::StaleRules
                 );
                 assert_eq!(is_denial, !is_authorized, "{reason}");
+                if let (Rejection::StaleAccount(name), Command::ChangeAccount(change)) =
+                    (reason, &sent.request.command)
+                {
+                    let planned = change.from.as_ref().map(|from| from.role.to_string());
+                    assert_ne!(
+                        before.get(&format!("role/{name}")),
+                        planned.as_ref(),
+                        "a new password blocked it"
+                    );
+                }
             }
         }
         assert_eq!(facts(&state), self.expected, "{outcome:?} is not true");
