@@ -23,8 +23,8 @@ use crate::raft::{LogId, StorageError, Types};
 
 /// The metadata key for the ID of the last purged entry.
 pub(super) const PURGED: &str = "purged";
-/// The maximum total size of the inline packs in one append request.
-const MAX_SENT_PACK_BYTES: usize = 64 << 10;
+/// The maximum total size of the entries in one append request.
+const MAX_SENT_BYTES: usize = 64 << 10;
 
 /// The entries, the vote, and the commit index.
 #[derive(Clone)]
@@ -100,8 +100,8 @@ impl RaftLogReader<Types> for LogStore {
         let mut entries = self.try_get_log_entries(start..end).await?;
         let mut bytes = 0;
         let is_within_limit = |entry: &&Entry<Types>| {
-            bytes += inline_pack_bytes(entry);
-            bytes <= MAX_SENT_PACK_BYTES
+            bytes += payload_bytes(entry);
+            bytes <= MAX_SENT_BYTES
         };
         let sent = entries.iter().take_while(is_within_limit).count();
         entries.truncate(sent.max(1));
@@ -217,12 +217,11 @@ pub(crate) fn last_log_id(database: &Database) -> io::Result<Option<LogId>> {
     }
 }
 
-/// The total size of an entry's inline packs.
-fn inline_pack_bytes(entry: &Entry<Types>) -> usize {
-    match &entry.payload {
-        EntryPayload::Normal(proposal) => proposal.packs.values().map(InlinePack::bytes).sum(),
-        _ => 0,
-    }
+/// The size of an entry's request and inline packs.
+fn payload_bytes(entry: &Entry<Types>) -> usize {
+    let EntryPayload::Normal(proposal) = &entry.payload else { return 0 };
+    let request = serde_json::to_vec(&proposal.request).map_or(0, |json| json.len());
+    request + proposal.packs.values().map(InlinePack::bytes).sum::<usize>()
 }
 
 fn encode(entries: &[Entry<Types>]) -> io::Result<Vec<EncodedEntry>> {
@@ -369,7 +368,8 @@ mod tests {
         let large = |index| {
             let mut entry = push_entry(index);
             if let EntryPayload::Normal(proposal) = &mut entry.payload {
-                proposal.packs.insert(PACK.into(), InlinePack::of_bytes(MAX_SENT_PACK_BYTES / 2));
+                proposal.packs.insert(PACK.into(), InlinePack::of_bytes(MAX_SENT_BYTES / 5));
+                proposal.request.authority.from = "x".repeat(MAX_SENT_BYTES / 5);
             }
             entry
         };
