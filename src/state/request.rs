@@ -40,6 +40,13 @@ pub struct LogRequest {
     pub command: Command,
 }
 
+impl LogRequest {
+    /// Each event with the sender whom its record names.
+    pub(crate) fn attributed_events(&self) -> impl Iterator<Item = (&Authority, &AuditEvent)> {
+        self.events.iter().map(|event| (event.sender.as_ref().unwrap_or(&self.authority), event))
+    }
+}
+
 /// The outcomes of recent requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcomes {

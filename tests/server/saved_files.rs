@@ -1,5 +1,6 @@
 //! Nodes save their files with `PUT /config/NAME/running/NODE/FILE`, and the server commits them.
 
+use std::collections::BTreeSet;
 use std::thread;
 
 use crate::fixture::{Reply, Server, succeeds};
@@ -36,9 +37,16 @@ fn concurrent_saves_all_succeed_without_retrying() {
     thread::scope(|scope| {
         for number in 0..NODES {
             let server = &server;
+            if number % 10 == 9 {
+                scope.spawn(|| put(server, "ecuser", "running/first/running.conf", "first\n"));
+            }
             scope.spawn(move || {
-                let path = format!("running/mta{number}/running.conf");
-                let reply = put(server, "ecuser", &path, &format!("node {number}\n"));
+                let path = format!("/config/default/running/mta{number}/running.conf");
+                let reply = server
+                    .curl_as("ecuser", &path)
+                    .args(["--interface", &format!("127.0.1.{}", number + 1)])
+                    .args(["--request", "PUT", "--data-binary", &format!("node {number}\n")])
+                    .send();
                 assert_eq!(reply.status, 200, "{}", reply.text());
             });
         }
@@ -50,6 +58,17 @@ fn concurrent_saves_all_succeed_without_retrying() {
         server.bare("default", &["rev-list", "--count", "running"]).trim().parse().unwrap();
     assert!(commits <= NODES + 1, "{commits}");
     server.fsck("default");
+
+    let page = server.curl("/audit?account=ecuser&action=push").send().json();
+    let records = page["records"].as_array().unwrap();
+    let senders = records.iter().flat_map(|record| record["from"].as_str().unwrap().split(", "));
+    assert_eq!(BTreeSet::from_iter(senders).len(), NODES + 1, "{page}");
+    assert_eq!(records.len(), commits, "{page}");
+    assert_eq!(
+        page.to_string().matches("first").count(),
+        1,
+        "an unchanged file has a record: {page}"
+    );
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub use self::merge::merge;
 pub use self::overlay::{OverlaidSecrets, overlay};
 pub use self::pick::{MergedFile, MergedRevision, PickedSecrets, cherry_pick, revert_revision};
 pub use self::rebase::rebase;
-pub use self::saved_files::{SavedFile, saved_files};
+pub use self::saved_files::{PreparedSave, SavedFile, saved_files};
 use ecconfigd_repository::{Quarantine, RefUpdate};
 use ecconfigd_state::RefTransaction;
 

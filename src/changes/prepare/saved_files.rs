@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{Author, Error, RUNNING, RefUpdate, Subcluster, new_objects, signature};
 use git2::build::TreeUpdateBuilder;
-use git2::{FileMode, ObjectType, Oid, Repository, Tree};
+use git2::{FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::PreparedChange;
 
@@ -20,6 +20,16 @@ pub struct SavedFile {
     pub content: Vec<u8>,
 }
 
+/// A commit of saved files.
+pub struct PreparedSave {
+    /// The update of the `running` branch.
+    pub change: PreparedChange,
+    /// The new commit.
+    pub commit: Id,
+    /// The indexes of the files that the commit changes. Nodes also send unchanged ones.
+    pub changed: Vec<usize>,
+}
+
 /// Prepares a commit that adds these files to the `running` branch. Returns `None` if they are unchanged. A large pack
 /// is spooled to `spool_dir`.
 ///
@@ -31,31 +41,42 @@ pub fn saved_files(
     files: &[Arc<SavedFile>],
     author: &Author,
     spool_dir: &Path,
-) -> Result<Option<PreparedChange>, Error> {
+) -> Result<Option<PreparedSave>, Error> {
     subcluster.check_not_in_conflict()?;
     let parent = subcluster.snapshot().branch("running").map(|branch| Oid::from(branch.target));
     let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
-    let Some(commit) = write_commit(&repository, parent, files, author)? else { return Ok(None) };
+    let Some((commit, changed)) = write_commit(&repository, parent, files, author)? else {
+        return Ok(None);
+    };
     let quarantine = new_objects::quarantine(subcluster, &repository, commit, parent, spool_dir)?;
     let old = parent.map_or(Id::ZERO, Id::from);
     let running = RefUpdate { name: RUNNING.into(), old, new: commit.into() };
-    Ok(Some(PreparedChange::new(vec![running], quarantine)))
+    let change = PreparedChange::new(vec![running], quarantine);
+    Ok(Some(PreparedSave { change, commit: commit.into(), changed }))
 }
 
+/// Returns the commit and [`PreparedSave::changed`].
 fn write_commit(
     repository: &Repository,
     parent: Option<Oid>,
     files: &[Arc<SavedFile>],
     author: &Author,
-) -> Result<Option<Oid>, Error> {
+) -> Result<Option<(Oid, Vec<usize>)>, Error> {
     let parent = parent.map(|id| repository.find_commit(id)).transpose()?;
     let before = match &parent {
         Some(parent) => parent.tree()?,
         None => repository.find_tree(repository.treebuilder(None)?.write()?)?,
     };
     let mut update = TreeUpdateBuilder::new();
-    for file in files {
-        update.upsert(&*file.path, repository.blob(&file.content)?, FileMode::Blob);
+    let mut changed = Vec::new();
+    for (index, file) in files.iter().enumerate() {
+        let blob = repository.blob(&file.content)?;
+        update.upsert(&*file.path, blob, FileMode::Blob);
+        let is_same =
+            |old: TreeEntry<'_>| old.id() == blob && old.filemode() == i32::from(FileMode::Blob);
+        if !before.get_path(Path::new(&file.path)).is_ok_and(is_same) {
+            changed.push(index);
+        }
     }
     let base = without_node_files(repository, &before, files)?;
     let tree = update.create_updated(repository, &base).map_err(|error| {
@@ -66,7 +87,8 @@ fn write_commit(
     }
     let (who, tree) = (signature(author)?, repository.find_tree(tree)?);
     let parents = Vec::from_iter(&parent);
-    Ok(Some(repository.commit(None, &who, &who, &message(files), &tree, &parents)?))
+    let commit = repository.commit(None, &who, &who, &message(files), &tree, &parents)?;
+    Ok(Some((commit, changed)))
 }
 
 /// Removes files that conflict with these nodes' directories. An imported history may store a running configuration in

@@ -2,7 +2,7 @@
 
 mod rate_limiter;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::slice;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -29,6 +29,8 @@ use crate::push::Push;
 
 /// How many times a commit is attempted when it races with commits through other members.
 const MAX_ATTEMPTS: usize = 50;
+/// Waiting files use up the request body quota, and each can add an audit event to the log entry.
+const MAX_BATCH_FILES: usize = 100;
 
 /// The files waiting to be committed, grouped into batches.
 #[derive(Default)]
@@ -122,7 +124,7 @@ impl SaveQueue {
             return None;
         }
         let mut bytes = 0;
-        let batch = waiting.iter().take_while(|queued| {
+        let batch = waiting.iter().take(MAX_BATCH_FILES).take_while(|queued| {
             let has_space = bytes < MAX_SAVED_BATCH;
             bytes += queued.file.content.len();
             has_space
@@ -132,10 +134,9 @@ impl SaveQueue {
     }
 }
 
-/// Whether to commit these files without delay. Waiting files use up the request body quota.
+/// Whether to commit these files without delay.
 fn is_full_batch(files: &[QueuedFile]) -> bool {
-    const MAX_FILES: usize = 100;
-    files.len() >= MAX_FILES
+    files.len() >= MAX_BATCH_FILES
         || files.iter().map(|queued| queued.file.content.len()).sum::<usize>()
             >= MAX_SAVED_BATCH / 4
 }
@@ -169,6 +170,13 @@ impl CommitTask {
         match self.commit(files).await {
             Ok(commit) => files.iter().map(|_| Ok(commit)).collect(),
             Err(error) if files.len() == 1 => vec![Err(error)],
+            // No file has caused these, and a new request could not report the outcome of this one.
+            Err(Error::OutcomeUnknown(reason)) => {
+                files.iter().map(|_| Err(Error::OutcomeUnknown(reason.clone()))).collect()
+            }
+            Err(Error::Unavailable(reason)) => {
+                files.iter().map(|_| Err(Error::Unavailable(reason.clone()))).collect()
+            }
             Err(_) => {
                 let mut results = Vec::new();
                 for file in files {
@@ -189,33 +197,10 @@ impl CommitTask {
         self.commit_once(files).await
     }
 
-    /// The server submits a batch on behalf of all its senders.
-    fn submission(&self, files: &[QueuedFile]) -> Submission {
-        if let [first, others @ ..] = files
-            && others.iter().all(|other| other.authority == first.authority)
-        {
-            return first.authority.clone().into();
-        }
-        let senders = files.iter().map(|queued| &queued.authority);
-        let authority = Authority {
-            relies_on: senders.clone().map(|sender| sender.credential.clone()).collect(),
-            rules: senders.clone().filter_map(|sender| sender.rules).min(),
-            ..Authority::server()
-        };
-        let names = Vec::from_iter(BTreeSet::from_iter(senders.map(|sender| sender.who.as_str())));
-        let subcluster = self.subcluster.name().as_str();
-        let what = format!("saved files in {subcluster} for {}", names.join(", "));
-        Submission::from(authority).with(AuditEvent::in_subcluster(
-            AuditAction::Push,
-            subcluster,
-            what,
-        ))
-    }
-
     async fn commit_once(&self, files: &[QueuedFile]) -> Result<Option<Id>, Error> {
         let (app, subcluster, caller) =
             (self.app.clone(), self.subcluster.clone(), self.caller.clone());
-        let submission = self.submission(files);
+        let senders = Vec::from_iter(files.iter().map(|queued| queued.authority.clone()));
         let files = Vec::from_iter(files.iter().map(|queued| queued.file.clone()));
         let commit = move || {
             let mut author = caller.author();
@@ -224,10 +209,52 @@ impl CommitTask {
             }
             let prepared = prepare::saved_files(&subcluster, &files, &author, &app.spool_dir)?;
             let Some(prepared) = prepared else { return Ok(None) };
+            let changed =
+                prepared.changed.iter().map(|&index| (&senders[index], files[index].node.as_str()));
+            let intent = describe(subcluster.name().as_str(), prepared.commit, changed);
+            let submission = Submission { authority: joint_authority(&senders), intent, id: None };
             Push { app: &app, subcluster: &subcluster, caller: &caller }
-                .commit(&prepared, submission)?;
-            Ok(prepared.change.updates.first().map(|update| update.new))
+                .commit(&prepared.change, submission)?;
+            Ok(Some(prepared.commit))
         };
         self.app.pools.pushes.run_for(&self.caller, commit).await?
     }
+}
+
+/// The server submits a batch on behalf of all its senders.
+fn joint_authority(senders: &[Authority]) -> Authority {
+    if let [only] = senders {
+        return only.clone();
+    }
+    Authority {
+        relies_on: senders.iter().map(|sender| sender.credential.clone()).collect(),
+        rules: senders.iter().filter_map(|sender| sender.rules).min(),
+        ..Authority::server()
+    }
+}
+
+/// One event for each credential, given the sender and the node of each changed file. A fleet that shares a password would
+/// exceed its audit rate with one for each file.
+fn describe<'a>(
+    subcluster: &str,
+    commit: Id,
+    changed: impl Iterator<Item = (&'a Authority, &'a str)>,
+) -> Vec<AuditEvent> {
+    let mut by_sender = BTreeMap::<_, Vec<_>>::new();
+    for (sender, node) in changed {
+        by_sender.entry(&sender.who).or_default().push((sender, node));
+    }
+    let list = |names: BTreeSet<&str>| Vec::from_iter(names).join(", ");
+    let mut events = Vec::new();
+    for saves in by_sender.values() {
+        let nodes = list(saves.iter().map(|(_, node)| *node).collect());
+        let from = list(saves.iter().map(|(sender, _)| sender.from.as_str()).collect());
+        let what = format!("saved files of {nodes} in {subcluster} (commit {commit})");
+        let sender = saves.first().map(|&(sender, _)| Authority { from, ..sender.clone() });
+        events.push(AuditEvent {
+            sender,
+            ..AuditEvent::in_subcluster(AuditAction::Push, subcluster, what)
+        });
+    }
+    events
 }

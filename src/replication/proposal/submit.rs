@@ -56,7 +56,8 @@ pub(crate) fn new_proposal(
 
 /// Logs the events of a successful request, on the member that submitted it.
 fn log_events(Authority { who, from, .. }: &Authority, events: &[AuditEvent]) {
-    for event in events {
+    // A line for each file that a node saves would flood the journal.
+    for event in events.iter().filter(|event| event.sender.is_none()) {
         let text = format!("{who} {} from {from}", event.what).replace(char::is_control, " ");
         tracing::info!(account = who, client = from, "{text}");
     }

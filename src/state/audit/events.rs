@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::secret_keys::PROPOSALS;
 use crate::{
-    ApiTokenChange, Command, NodeKeyChange, Operation, Origin, RefTransaction, SecretKeyChange,
-    SecretKeyOperation, State, SubclusterChange,
+    ApiTokenChange, Authority, Command, NodeKeyChange, Operation, Origin, RefTransaction,
+    SecretKeyChange, SecretKeyOperation, State, SubclusterChange,
 };
 
 /// The prefix of the references in which the server stores the approvals and the schedule of a proposal.
@@ -24,17 +24,20 @@ pub struct AuditEvent {
     pub subcluster: Option<String>,
     /// A sentence without a subject.
     pub what: String,
+    /// Who did it, if the server has batched the requests of several senders.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sender: Option<Authority>,
 }
 
 impl AuditEvent {
     /// An event that concerns no particular subcluster.
     pub fn new(action: AuditAction, what: String) -> Self {
-        Self { action, subcluster: None, what }
+        Self { action, subcluster: None, what, sender: None }
     }
 
     /// An event that a query for this subcluster finds.
     pub fn in_subcluster(action: AuditAction, subcluster: &str, what: String) -> Self {
-        Self { action, subcluster: Some(subcluster.to_owned()), what }
+        Self { action, subcluster: Some(subcluster.to_owned()), what, sender: None }
     }
 }
 

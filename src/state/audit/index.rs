@@ -131,8 +131,7 @@ impl AuditIndex {
         };
         let mut append =
             AuditAppend { file: name.clone(), offset: file.length, text: String::new() };
-        let authority = &request.authority;
-        for (serial, event) in (next_serial..).zip(&request.events) {
+        for (serial, (authority, event)) in (next_serial..).zip(request.attributed_events()) {
             let record = AuditRecord {
                 serial,
                 when: time,

@@ -1,5 +1,7 @@
 //! Limits how fast one sender can grow the audit log. Records are never evicted, so this is what protects the disk.
 
+use std::collections::BTreeMap;
+
 use ecconfigd_accounts::Role;
 use ecconfigd_api::AuditAction;
 use serde::{Deserialize, Serialize};
@@ -41,26 +43,36 @@ impl Bucket {
     }
 }
 
-/// Counts a request's records at this Unix time.
+/// Counts a request's records at this Unix time. A sender who may add one record may add all of them.
 pub(crate) fn charge(state: &mut State, request: &LogRequest, now: i64) -> Result<(), Rejection> {
-    let Some(rate) = rate_of(state, request) else { return Ok(()) };
-    let who = &request.authority.who;
+    let mut counts = BTreeMap::new();
+    for (sender, _) in request.attributed_events() {
+        let (_, count) = counts
+            .entry(&sender.who)
+            .or_insert_with(|| (rate_of(state, &sender.credential, request), 0));
+        *count += 1;
+    }
+    if counts.values().all(|(rate, _)| rate.is_none()) {
+        return Ok(());
+    }
     let buckets = &mut state.audit_rates.0;
     buckets.retain(|bucket| bucket.debt_at(now) > 0);
-    let debt = buckets.get(who).map_or(0, |bucket| bucket.debt_at(now));
-    let excess = debt - (rate.burst - 1) * rate.interval;
-    if excess > 0 {
-        return Err(Rejection::TooFrequent { who: who.clone(), seconds: excess });
+    for (who, (rate, count)) in counts {
+        let Some(rate) = rate else { continue };
+        let debt = buckets.get(who).map_or(0, |bucket| bucket.debt_at(now));
+        let excess = debt - (rate.burst - 1) * rate.interval;
+        if excess > 0 {
+            return Err(Rejection::TooFrequent { who: who.clone(), seconds: excess });
+        }
+        buckets.insert(who.clone(), Bucket { updated: now, debt: debt + count * rate.interval });
     }
-    let debt = debt + request.events.len() as i64 * rate.interval;
-    buckets.insert(who.clone(), Bucket { updated: now, debt });
     Ok(())
 }
 
 /// `None` for whatever may be needed in an emergency: commits, approvals, cancellations, rollout commands, revocations,
 /// and root's commands.
-fn rate_of(state: &State, request: &LogRequest) -> Option<Rate> {
-    let account = match &request.authority.credential {
+fn rate_of(state: &State, credential: &Credential, request: &LogRequest) -> Option<Rate> {
+    let account = match credential {
         Credential::NodeKey(_) => return Some(HIGH),
         other => other.account()?,
     };
@@ -137,6 +149,9 @@ mod tests {
             charge(&mut state, &flood, 0).unwrap();
         }
         charge(&mut state, &flood, 59).unwrap_err();
+        let mut batch = LogRequest { authority: Authority::server(), ..flood.clone() };
+        batch.events[0].sender = Some(flood.authority.clone());
+        charge(&mut state, &batch, 59).unwrap_err();
         charge(&mut state, &request("auditor", Command::RecordAudit), 59).unwrap();
         let revocation = Command::ChangeApiTokens(ApiTokenChange::Revoke { id: "a".into() });
         charge(&mut state, &request("guest", revocation), 59).unwrap();
