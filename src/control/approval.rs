@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ecconfigd_accounts::Role;
 use ecconfigd_api::{
-    ApprovalRequest, AuditAction, LapsedApproval, PatchWarning, PreviewedSubcluster,
+    ApprovalRequest, AuditAction, LapsedApproval, PatchWarning, PreviewedSubcluster, Problem,
     ProposalStatus, ScheduleStatus,
 };
 use ecconfigd_base::time::utc;
@@ -206,6 +206,8 @@ pub struct AcceptedApproval {
     status: ProposalStatus,
     notice: RolloutNotice,
     moves: Vec<BootMove>,
+    /// Whether another approval may have been recorded concurrently, so that there are enough now.
+    needs_recount: bool,
 }
 
 impl AcceptedApproval {
@@ -225,25 +227,45 @@ pub fn approve_now(
     request: &ApprovalRequest,
 ) -> Result<AcceptedApproval, Error> {
     let options = PushOptions::read(&request.options).map_err(Error::BadRequest)?;
-    for _ in 0..MAX_ATTEMPTS {
-        let review = OpenProposal::find(&administrator.app.store, subcluster, name)?.review()?;
-        match try_approve(administrator, review, request, &options) {
-            Ok(Some(accepted)) => return Ok(accepted),
-            Ok(None) => {}
-            Err(error) if error.has_lost_race() => {}
-            Err(error) => return Err(error),
+    let attempt = || {
+        for _ in 0..MAX_ATTEMPTS {
+            let review =
+                OpenProposal::find(&administrator.app.store, subcluster, name)?.review()?;
+            match try_approve(administrator, review, request, &options) {
+                Err(error) if error.has_lost_race() => {}
+                result => return result,
+            }
         }
+        Err(Error::Busy)
+    };
+    let first = attempt()?;
+    if !first.needs_recount {
+        return Ok(first);
     }
-    Err(Error::Busy)
+    match attempt() {
+        // Another administrator has committed or rejected the proposal since.
+        Err(Error::Repository(repository::Error::NotFound(_))) => Ok(first),
+        Err(error) => Err(after_approval(name, &error)),
+        recounted => recounted,
+    }
 }
 
-/// Returns `None` if the approvals must be recounted, because another approval may have been recorded concurrently.
+/// The error of a recount, which leaves the approval in place.
+fn after_approval(name: &str, error: &Error) -> Error {
+    if error.is_unexpected() {
+        tracing::error!("cannot commit proposal {name}: {}", error.chain());
+    }
+    let text =
+        format!("recorded your approval, but cannot commit proposal {name}\n{}", error.public());
+    Problem::new(error.problem().code, text).into()
+}
+
 fn try_approve(
     administrator: &Administrator,
     mut review: Review,
     request: &ApprovalRequest,
     options: &PushOptions,
-) -> Result<Option<AcceptedApproval>, Error> {
+) -> Result<AcceptedApproval, Error> {
     let Administrator { app, caller } = administrator;
     let account = &caller.account.name;
     let state = app.log.state();
@@ -293,7 +315,7 @@ fn try_approve(
         };
         app.log.propose(submission, &change, None)?;
     }
-    Ok((is_final || !is_new).then_some(AcceptedApproval { status, notice, moves }))
+    Ok(AcceptedApproval { status, notice, moves, needs_recount: is_new && !is_final })
 }
 
 /// A submission that is rejected if one of the approvals that were counted in `state` has lapsed.
