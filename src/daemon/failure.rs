@@ -40,12 +40,13 @@ pub(super) fn is_permanent(code: ExitCode) -> bool {
 #[derive(Debug)]
 pub(super) struct Failure {
     code: u8,
+    is_outcome_unknown: bool,
     pub(super) message: String,
 }
 
 impl Failure {
     fn new(code: u8, message: impl Display) -> Self {
-        Self { code, message: message.to_string() }
+        Self { code, is_outcome_unknown: false, message: message.to_string() }
     }
 
     /// Fails with the first failure's exit code if there are any failures. Prints every message except the last, which
@@ -55,7 +56,7 @@ impl Failure {
             if previous.message != next.message {
                 print::error(&previous.message);
             }
-            Self { code: previous.code, message: next.message }
+            Self { message: next.message, ..previous }
         });
         combined.map_or(Ok(()), Err)
     }
@@ -165,7 +166,7 @@ impl Failure {
 
     /// Reports the error and returns the exit code. Logs get a single line, and other outputs get the full message.
     pub(super) fn report(&self) -> ExitCode {
-        let Self { code, message } = self;
+        let Self { code, message, .. } = self;
         json::finish(Some(JsonError::new(self.json_code(), message, *code)));
         super::logging::flush();
         if libsystemd::logging::connected_to_journal() {
@@ -186,6 +187,7 @@ impl Failure {
             UNKNOWN | EX_CANTCREAT => "local-file",
             EX_USAGE => "usage",
             EX_DATAERR => "corrupt",
+            EX_UNAVAILABLE if self.is_outcome_unknown => "outcome-unknown",
             EX_UNAVAILABLE => "unavailable",
             EX_SOFTWARE => "internal",
             EX_TEMPFAIL => "busy",
@@ -251,6 +253,9 @@ impl From<replication::HostError> for Failure {
         match error {
             replication::HostError::Rejected(Rejection::LastAdministrator(name)) => {
                 accounts::Error::LastAdministrator(name).into()
+            }
+            replication::HostError::OutcomeUnknown(message) => {
+                Self { is_outcome_unknown: true, ..Self::unavailable(message) }
             }
             other => Self::unavailable(other),
         }

@@ -117,8 +117,9 @@ impl PlannerLink {
             match response {
                 Ok(PlannerResponse::Declined) | Err(LeaderCallError::NotHandled) => {}
                 Err(LeaderCallError::NoResponse) => error = LeaderCallError::NoResponse,
-                // The planner's rejections are not in the log, so an earlier attempt can still be committed.
-                Ok(PlannerResponse::Rejected(_)) if error == LeaderCallError::NoResponse => break,
+                Ok(PlannerResponse::Done) => return response,
+                // A failure may not be in the log, so an earlier attempt can still be committed.
+                _ if error == LeaderCallError::NoResponse => break,
                 response => return response,
             }
             sleep(RETRY_INTERVAL).await;

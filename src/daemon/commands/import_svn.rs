@@ -63,9 +63,12 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
     let conversion = convert(source, &settings, "--live-dir DIR")?;
     if let Some((target, history)) = target.as_ref().zip(history_of(name, &conversion)) {
         target.client.import(history).map_err(|reason| {
-            Failure::unavailable(format!(
-                "the import failed: {reason}\nhint: it is safe to run the same command again"
-            ))
+            let mut failure = Failure::from(reason);
+            failure.message = format!(
+                "the import failed: {}\nhint: it is safe to run the same command again",
+                failure.message
+            );
+            failure
         })?;
         json::changed(true);
     }

@@ -148,11 +148,17 @@ impl HostClient {
         let response = match self {
             Self::Server { layout, address } => send(layout, *address, &(operator, request), limit)
                 .map_err(|error| {
-                    let mut cause = error.to_string();
                     if is_change && error.kind() != io::ErrorKind::ConnectionRefused {
-                        cause.push_str("\nnote: the change may or may not have been committed");
+                        return HostError::OutcomeUnknown(format!(
+                            "no response from ecconfigd at {address}: {error}\n\
+                             note: the change may or may not have been committed\n\
+                             hint: to check whether it is running, run `systemctl status ecconfigd`"
+                        ));
                     }
-                    HostError::Unreachable { address: address.to_string(), cause }
+                    HostError::Unreachable {
+                        address: address.to_string(),
+                        cause: error.to_string(),
+                    }
                 })?,
             Self::InProcess(log) => {
                 let response = log.member.runtime.block_on(execute(log, operator, request));

@@ -55,6 +55,9 @@ pub enum HostError {
     /// The replicated state rejected the command.
     #[error(transparent)]
     Rejected(Rejection),
+    /// The change may or may not have been committed, as the message explains.
+    #[error("{0}")]
+    OutcomeUnknown(String),
     /// Any other failure, such as a lost quorum, with its message.
     #[error("{0}")]
     Failed(String),
@@ -64,6 +67,7 @@ impl From<Error> for HostError {
     fn from(error: Error) -> Self {
         match error {
             Error::RejectedCommand(rejection) => Self::Rejected(rejection),
+            Error::OutcomeUnknown(message) => Self::OutcomeUnknown(message),
             other => Self::Failed(other.to_string()),
         }
     }

@@ -365,6 +365,8 @@ pub(crate) fn import(
     let what = format!("imported {} from Subversion", change.subcluster);
     submission.intent.push(AuditEvent::in_subcluster(AuditAction::Push, &change.subcluster, what));
     propose(local, submission, &[(&change, Some(&quarantine))])?;
-    // The next command reads the repository on disk, which is written after the acknowledgment.
-    local.runtime.block_on(local.until_stopped(local.catch_up()))
+    // The next command reads the repository on disk, which is written after the acknowledgment. The import is
+    // committed even if this fails.
+    let _ = local.runtime.block_on(local.until_stopped(local.catch_up()));
+    Ok(())
 }
