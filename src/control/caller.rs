@@ -96,12 +96,12 @@ impl Caller {
             (_, Some(token)) => token.check(app),
             _ => {
                 app.accounts.unchanged(&self.account)?;
-                login::check_shared_password(app, &self.account)
+                login::check_shared_password(&app.settings(), &self.account)
             }
         }
     }
 
-    /// Authorizes an action. This waits only if the `writers` rules decide, because the copy of the settings in memory
+    /// Authorizes an action. This waits only if the settings decide on a change, because the copy of the settings in memory
     /// may not have the latest commit yet.
     ///
     /// # Errors
@@ -109,10 +109,16 @@ impl Caller {
     pub async fn authorize(&self, app: &App, action: Action<'_>) -> Result<(), Error> {
         // This member may have learned of a revocation since the request began.
         self.token.iter().try_for_each(|token| token.check(app))?;
-        if !(self.is_administrator() && action.depends_on_rules()) {
+        let needs_latest = match self.role() {
+            Role::Administrator => action.depends_on_rules(),
+            _ => matches!(action, Action::Push(_)),
+        };
+        if !needs_latest {
             return app.authorize(self.actor(), action);
         }
-        Ok(access::authorize(self.actor(), action, &*self.settings(app).await?)?)
+        let settings = self.settings(app).await?;
+        login::check_shared_password(&settings, &self.account)?;
+        Ok(access::authorize(self.actor(), action, &settings)?)
     }
 
     /// The settings in the newest revision of `global`.

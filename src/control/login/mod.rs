@@ -18,6 +18,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_policy::{PolicyRejection, roles};
 use ecconfigd_replication::Log;
+use ecconfigd_settings::ActiveSettings;
 use parking_lot::Mutex;
 use tracing::Instrument;
 
@@ -170,14 +171,17 @@ pub fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Erro
 }
 
 fn caller_of(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
-    check_shared_password(app, &account)?;
+    check_shared_password(&app.settings(), &account)?;
     Ok(Caller::new(app, account, client))
 }
 
 /// Fails for the account that nodes share, if the settings require node keys.
-pub(crate) fn check_shared_password(app: &App, account: &Account) -> Result<(), Error> {
+pub(crate) fn check_shared_password(
+    settings: &ActiveSettings,
+    account: &Account,
+) -> Result<(), Error> {
     if account.name == SERVICE && account.role == Role::Service {
-        roles::check_shared_password(&app.settings())?;
+        roles::check_shared_password(settings)?;
     }
     Ok(())
 }
