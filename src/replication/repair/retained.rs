@@ -116,6 +116,7 @@ fn remove_expired(local: &Member, state: &AppliedState) {
 pub(crate) async fn check_loop(local: Arc<Member>) {
     let mut delay = FIRST_DELAY;
     let mut failures = 0;
+    let mut reported = Vec::new();
     loop {
         let _ = timeout(delay, local.snapshot_installed.notified()).await;
         let member = local.clone();
@@ -125,13 +126,15 @@ pub(crate) async fn check_loop(local: Arc<Member>) {
             fetch_missing(&member, &state)
         };
         let missing = task::spawn_blocking(check).await.unwrap_or_default();
+        reported.retain(|item| missing.contains(item));
         failures = if missing.is_empty() { 0 } else { failures + 1 };
-        if failures == QUIET_ATTEMPTS {
-            for item in missing {
+        if failures >= QUIET_ATTEMPTS {
+            for item in missing.iter().filter(|item| !reported.contains(*item)) {
                 tracing::error!(
                     "{item} is missing or damaged, and no reachable member has a copy; extract it from a backup"
                 );
             }
+            reported = missing;
         }
         delay = failures.checked_sub(1).map_or(CHECK_INTERVAL, |count| BACKOFF.delay(count));
     }
