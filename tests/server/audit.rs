@@ -22,11 +22,15 @@ fn commit_is_recorded_with_its_credential_and_survives_the_loss_of_the_log() {
 
     server.stop();
     fs::remove_dir_all(server.state("cluster")).unwrap();
-    assert_eq!(server.start_again(Options::default()).curl(query).send().json(), page);
+    let server = server.start_again(Options::default());
+    assert_eq!(server.curl(query).send().json(), page);
+    eventually("the new checksums are on record", || {
+        server.curl("/audit?action=host").send().text().contains("recomputed the checksums")
+    });
 }
 
 #[test]
-fn edited_file_is_reported_and_does_not_displace_the_intact_backup() {
+fn edited_file_is_reported_and_can_be_repaired_as_documented() {
     let server = Server::start();
     let archive = server.root.join("backup.tar").display().to_string();
     succeeds(server.ecconfigd(&["backup", &archive], ""));

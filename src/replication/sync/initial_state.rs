@@ -4,6 +4,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use ecconfigd_accounts::AccountsFile;
+use ecconfigd_base::audit::AuditNotes;
 use ecconfigd_base::files;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::SnapshotOverrides;
@@ -65,6 +66,12 @@ fn from_copies(local: &Member) -> io::Result<State> {
     state.api_tokens = credentials.api_tokens;
     state.secret_keys = local.key_file.public();
     state.audit = local.machine.audit.scan()?;
+    if state.audit.files().next().is_some() {
+        // Otherwise, removing the log would hide an edit.
+        AuditNotes::of(&local.layout).add(
+            "recomputed the checksums of all earlier audit records for a new replication log",
+        )?;
+    }
     // The clock may be ahead right now.
     let newest = state.audit.files().next_back().map_or(i64::MAX, |(_, file)| file.latest);
     state.advance_expiry(unix_now().min(newest));
