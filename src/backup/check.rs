@@ -10,7 +10,6 @@ use std::time::Duration;
 use ecconfigd_accounts as accounts;
 use ecconfigd_replication::read_state_file;
 use ecconfigd_repository::{self as repository, RepositoryFiles, RepositoryState, SubclusterName};
-use ecconfigd_state::AuditIndex;
 use tar::Archive;
 
 use super::manifest::{ArchiveFormat, Manifest, SubclusterSummary};
@@ -49,19 +48,17 @@ pub fn check_archive(from: impl Read) -> Result<CheckReport, Error> {
     Ok(CheckReport {
         format: Some(format),
         intact,
-        problems: damaged_audit_files_of_backup(&dir.path().join(file_rules::STATE)),
+        problems: damaged_audit_files(&dir.path().join(file_rules::STATE)),
     })
 }
 
-/// Like [`damaged_audit_files`], for an extracted or restored backup. Such damage does not prevent a restore.
-pub fn damaged_audit_files_of_backup(dir: &Path) -> Vec<String> {
-    let state = read_state_file(&dir.join(file_rules::INITIAL_STATE)).ok().flatten();
-    state.map(|state| damaged_audit_files(dir, &state.audit)).unwrap_or_default()
-}
-
-/// A message for each audit file in the state directory `dir` that differs from the index.
-pub fn damaged_audit_files(dir: &Path, index: &AuditIndex) -> Vec<String> {
-    let damaged = index.files().filter(|(name, file)| {
+/// A message for each audit file of an extracted or restored backup that differs from its checksum. Such damage does not
+/// prevent a restore.
+pub fn damaged_audit_files(dir: &Path) -> Vec<String> {
+    let Ok(Some(state)) = read_state_file(&dir.join(file_rules::INITIAL_STATE)) else {
+        return Vec::new();
+    };
+    let damaged = state.audit.files().filter(|(name, file)| {
         let mut content = fs::read(dir.join("audit").join(name)).unwrap_or_default();
         content.truncate(file.length as usize);
         !file.matches(&content)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -13,11 +13,13 @@ use ecconfigd_base::state_format;
 use ecconfigd_replication as replication;
 use ecconfigd_replication::Cut;
 use ecconfigd_repository::{self as repository, RemovedRepository, RepositoryFiles};
-use ecconfigd_state::{State, SubclusterState};
+use ecconfigd_state::{AuditFile, State, SubclusterState};
+use tar::Archive;
 
 use super::Error;
 use super::file_rules::{self, DELETED, INTRODUCTION, LIVE, PLAIN, PRIVATE, STATE};
 use super::manifest::{ArchiveFormat, ArchivedMember, SubclusterSummary};
+use super::reader::Reader;
 use super::repository::PlannedRepository;
 use super::writer::Writer;
 
@@ -28,8 +30,18 @@ pub struct BackupReport {
     pub subclusters: BTreeMap<String, SubclusterSummary>,
     /// One warning for each item that the archive omits, with the reason.
     pub skipped: Vec<String>,
-    /// Whether the server has lost something that an earlier backup may still have.
-    pub has_losses: bool,
+    /// What the server has lost, and an earlier backup may still have.
+    pub losses: Vec<String>,
+}
+
+impl BackupReport {
+    /// Whether an earlier archive is known to lack everything that this one lacks.
+    pub fn supersedes(&self, earlier: impl Read) -> bool {
+        let mut archive = Archive::new(earlier);
+        let known =
+            Reader::new(&mut archive).map(|reader| reader.format.losses).unwrap_or_default();
+        self.losses.iter().all(|loss| known.contains(loss))
+    }
 }
 
 /// Writes an archive of the server at `layout` as of `cut`, without disturbing it.
@@ -40,8 +52,8 @@ pub fn create(layout: &Layout, cut: &Cut, to: impl Write) -> Result<BackupReport
     require_accounts(layout, cut)?;
     let dir = layout.repositories();
     let mut skipped = cut.warnings.clone();
-    let live = plan_live(&dir, cut, &mut skipped)?;
-    let mut losses = Vec::new();
+    let mut losses = lost_files(layout, cut)?;
+    let live = plan_live(&dir, cut, &mut skipped, &mut losses)?;
     let deleted = plan_deleted(&dir, cut, &mut losses);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut writer = Writer::new(to, &layout.state(), now.as_secs() as i64)?;
@@ -50,13 +62,14 @@ pub fn create(layout: &Layout, cut: &Cut, to: impl Write) -> Result<BackupReport
         program: env!("CARGO_PKG_VERSION").into(),
         made: now.as_secs() as i64,
         member: member(layout)?,
+        losses: losses.clone(),
     };
     writer.json(file_rules::FORMAT, &format)?;
     for (directory, mode) in [("", 0o755), ("/apache", 0o755), ("/repo", 0o750)] {
         writer.directory(&format!("{STATE}{directory}"), mode)?;
     }
     add_server_files(layout, cut, &mut writer)?;
-    add_audit_log(layout, cut, &mut writer, &mut losses)?;
+    add_audit_log(layout, cut, &mut writer)?;
     let mut add_all = |planned: Vec<PlannedRepository>, parent| {
         let add = |repository: PlannedRepository| {
             Ok((repository.name.clone(), repository.add(&mut writer, parent, &dir)?))
@@ -66,9 +79,39 @@ pub fn create(layout: &Layout, cut: &Cut, to: impl Write) -> Result<BackupReport
     let subclusters = add_all(live, LIVE)?;
     let deleted = add_all(deleted, DELETED)?;
     writer.finish(subclusters.clone(), deleted)?;
-    let has_losses = cut.is_damaged || !losses.is_empty();
-    skipped.extend(losses);
-    Ok(BackupReport { subclusters, skipped, has_losses })
+    Ok(BackupReport { subclusters, skipped, losses })
+}
+
+/// Describes each item that `cut` refers to and the server at `layout` has lost.
+///
+/// # Errors
+/// If the audit log cannot be read.
+pub fn find_losses(layout: &Layout, cut: &Cut) -> Result<Vec<String>, Error> {
+    let mut losses = lost_files(layout, cut)?;
+    plan_deleted(&layout.repositories(), cut, &mut losses);
+    Ok(losses)
+}
+
+/// The losses other than deleted subclusters.
+fn lost_files(layout: &Layout, cut: &Cut) -> Result<Vec<String>, Error> {
+    let mut losses = Vec::from_iter(cut.lost_log.clone());
+    let Some(state) = &cut.state else { return Ok(losses) };
+    let dir = layout.repositories();
+    for SubclusterState { name, refs, overrides } in state.subcluster_states() {
+        let was_just_deleted = || {
+            !cut.adopts_repositories
+                && PlannedRepository::recorded(&dir, &name, refs, &overrides).is_ok()
+        };
+        if !dir.join(&name).exists() && !was_just_deleted() {
+            losses.push(format!("the repository of subcluster {name} is missing"));
+        }
+    }
+    for (name, file) in state.audit.files() {
+        if !file.matches(&read_audit_file(layout, cut, name, file)?) {
+            losses.push(format!("audit file {name} is damaged or was edited"));
+        }
+    }
+    Ok(losses)
 }
 
 fn member(layout: &Layout) -> Result<Option<ArchivedMember>, Error> {
@@ -82,6 +125,7 @@ fn plan_live(
     dir: &Path,
     cut: &Cut,
     skipped: &mut Vec<String>,
+    losses: &mut Vec<String>,
 ) -> Result<Vec<PlannedRepository>, Error> {
     let state = cut.state.as_ref().filter(|_| !cut.adopts_repositories);
     let mut planned = Vec::new();
@@ -98,7 +142,7 @@ fn plan_live(
                     "skipped {name}, which is one of the original's Subversion repositories"
                 ));
             }
-            (_, None) => planned.push(PlannedRepository::on_disk(&path, name.as_str(), skipped)?),
+            (_, None) => planned.push(PlannedRepository::on_disk(&path, name.as_str(), losses)?),
             (_, Some(state)) if state.has_subcluster(name.as_str()) => {}
             (_, Some(_)) => skipped
                 .push(format!("skipped {name}, which was not a subcluster when the backup began")),
@@ -108,7 +152,7 @@ fn plan_live(
 }
 
 /// A deleted subcluster that is lost must not prevent every backup until it expires.
-fn plan_deleted(dir: &Path, cut: &Cut, skipped: &mut Vec<String>) -> Vec<PlannedRepository> {
+fn plan_deleted(dir: &Path, cut: &Cut, losses: &mut Vec<String>) -> Vec<PlannedRepository> {
     let mut found = BTreeMap::new();
     if let Some(state) = &cut.state {
         for (name, deleted) in state.deleted.iter() {
@@ -121,16 +165,15 @@ fn plan_deleted(dir: &Path, cut: &Cut, skipped: &mut Vec<String>) -> Vec<Planned
         for RemovedRepository { name, path, .. } in RemovedRepository::all(dir) {
             found
                 .entry(name.to_string())
-                .or_insert_with(|| PlannedRepository::on_disk(&path, name.as_str(), skipped));
+                .or_insert_with(|| PlannedRepository::on_disk(&path, name.as_str(), losses));
         }
     }
     let mut planned = Vec::new();
     for (name, result) in found {
         match result.ok().filter(PlannedRepository::is_intact) {
             Some(repository) => planned.push(repository),
-            None => skipped.push(format!(
-                "skipped deleted subcluster {name}, whose repository is missing or damaged"
-            )),
+            None => losses
+                .push(format!("the repository of deleted subcluster {name} is missing or damaged")),
         }
     }
     planned
@@ -175,24 +218,23 @@ fn add_server_files(
     Ok(())
 }
 
-fn add_audit_log(
-    layout: &Layout,
-    cut: &Cut,
-    writer: &mut Writer<impl Write>,
-    skipped: &mut Vec<String>,
-) -> Result<(), Error> {
+fn add_audit_log(layout: &Layout, cut: &Cut, writer: &mut Writer<impl Write>) -> Result<(), Error> {
     writer.directory(&format!("{STATE}/audit"), 0o700)?;
-    for (name, expected) in cut.audit_index(layout).map_err(Error::file(&layout.audit()))?.files() {
-        let file = format!("audit/{name}");
-        let mut content = read(layout, cut, &file)?.unwrap_or_default();
-        content.truncate(expected.length as usize);
-        if !expected.matches(&content) {
-            skipped.push(format!(
-                "keep your earlier backups: {} is damaged or was edited",
-                layout.audit().join(name).display()
-            ));
-        }
-        writer.bytes(&format!("{STATE}/{file}"), &content)?;
+    for (name, file) in cut.audit_index(layout).map_err(Error::file(&layout.audit()))?.files() {
+        let content = read_audit_file(layout, cut, name, file)?;
+        writer.bytes(&format!("{STATE}/audit/{name}"), &content)?;
     }
     Ok(())
+}
+
+/// The part of the file that belongs to the cut.
+fn read_audit_file(
+    layout: &Layout,
+    cut: &Cut,
+    name: &str,
+    file: &AuditFile,
+) -> Result<Vec<u8>, Error> {
+    let mut content = read(layout, cut, &format!("audit/{name}"))?.unwrap_or_default();
+    content.truncate(file.length as usize);
+    Ok(content)
 }

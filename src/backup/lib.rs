@@ -24,10 +24,8 @@ mod repository;
 mod restore;
 mod writer;
 
-pub use check::{
-    CheckReport, check_archive, check_directory, damaged_audit_files, damaged_audit_files_of_backup,
-};
-pub use create::create;
+pub use check::{CheckReport, check_archive, check_directory, damaged_audit_files};
+pub use create::{create, find_losses};
 pub use error::Error;
 pub use manifest::SubclusterSummary;
 pub use restore::{RestoreMode, complete_restore, restore};

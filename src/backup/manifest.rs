@@ -18,6 +18,8 @@ pub struct ArchiveFormat {
     pub made: i64,
     /// Set if the server was a cluster member.
     pub member: Option<ArchivedMember>,
+    /// What the server had lost by then, as the backup reported it.
+    pub losses: Vec<String>,
 }
 
 /// A server's cluster membership at the time of the backup.

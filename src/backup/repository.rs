@@ -59,12 +59,12 @@ impl PlannedRepository {
     pub(super) fn on_disk(
         path: &Path,
         name: &str,
-        skipped: &mut Vec<String>,
+        losses: &mut Vec<String>,
     ) -> Result<Self, Error> {
         let source = RepositoryFiles::open(path).map_err(corrupt(name))?;
         let RepositoryState { refs, intent_record, dangling } =
             source.read_state().map_err(corrupt(name))?;
-        skipped.extend(dangling.iter().map(|(reference, id)| {
+        losses.extend(dangling.iter().map(|(reference, id)| {
             format!("skipped {reference} in subcluster {name}, which points to missing object {id}")
         }));
         let mut planned = Self::new(name, refs, source)?;

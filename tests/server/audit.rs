@@ -1,6 +1,7 @@
 //! The audit log of a standalone server.
 
 use std::fs;
+use std::process::Command;
 
 use serde_json::json;
 
@@ -45,7 +46,15 @@ fn edited_file_is_reported_and_can_be_repaired_as_documented() {
     }
     fails(server.ecconfigd(&["verify"], ""));
     fails(server.ecconfigd(&["verify", &archive], ""));
-    succeeds(server.ecconfigd(&["verify", &format!("{archive}.before-damage")], ""));
+
+    let page = include_str!("../../docs/audit.md");
+    let command = page.lines().find_map(|line| line.strip_prefix("runuser -u ecuser -- ")).unwrap();
+    let command = command
+        .replace("/var", server.root.join("var").to_str().unwrap())
+        .replace("FILE", file.file_name().unwrap().to_str().unwrap())
+        .replace("ecconfigd.tar", &format!("{archive}.before-damage-1"));
+    succeeds(Command::new("sh").args(["-c", &command]).output().unwrap());
+    succeeds(server.ecconfigd(&["verify"], ""));
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod arguments;
 mod audit;
 mod automation_page;
 mod backup;
+mod backup_losses;
 mod backup_page;
 mod backup_state;
 mod banner;

@@ -67,19 +67,36 @@ pub(crate) fn backup(args: &Args, file: &Path) -> Result<(), Failure> {
         buffered.flush().map_err(Error::Write).map_err(cannot_back_up)?;
         report
     };
-    let kept = file.with_added_extension("before-damage");
-    if replaces && report.has_losses && !kept.exists() {
-        fs::rename(file, &kept).map_err(|error| Failure::cannot_write(&kept, &error))?;
-        print::warning(format_args!("kept the previous backup as {}", kept.display()));
+    if replaces && !report.losses.is_empty() {
+        let is_superseded = {
+            let previous = open(file)?;
+            // Root must not parse a file that another user may have crafted.
+            let _owner = files::act_as_owner_of(&state).map_err(no_state)?;
+            report.supersedes(previous)
+        };
+        if !is_superseded {
+            keep_previous(file)?;
+        }
     }
     target.finish()?;
     json::changed(true);
     json::set("file", file.to_string_lossy());
-    json::set("skipped", &report.skipped);
+    json::set("skipped", Vec::from_iter(report.skipped.iter().chain(&report.losses)));
     report.skipped.iter().for_each(print::warning);
+    for loss in &report.losses {
+        print::warning(format_args!("keep your earlier backups: {loss}"));
+    }
     // cron would mail any output.
     if stdout().is_terminal() {
         print::line(format_args!("Wrote a backup to {}.", file.display()));
+    }
+    Ok(())
+}
+
+fn keep_previous(file: &Path) -> Result<(), Failure> {
+    let renamed = files::rename_aside(file, "before-damage");
+    if let Some(kept) = renamed.map_err(|error| Failure::cannot_write(file, &error))? {
+        print::warning(format_args!("kept the previous backup as {}", kept.display()));
     }
     Ok(())
 }
@@ -122,7 +139,7 @@ pub(crate) fn restore(
     json::set("subclusters", &summaries);
     summaries.iter().for_each(|(name, summary)| print::line(line(name, summary)));
     print::line("Restored the backup. Next, run `systemctl start ecconfigd`.");
-    backup::damaged_audit_files_of_backup(&state).iter().for_each(print::warning);
+    backup::damaged_audit_files(&state).iter().for_each(print::warning);
     summaries.keys().for_each(|name| warn_of_pending_changes(layout, name));
     if mode == RestoreMode::NewCluster {
         print::line(
@@ -164,18 +181,10 @@ pub(crate) fn verify(args: &Args, target: Option<&Path>) -> Result<(), Failure> 
             let mut report = backup::check_directory(target)?;
             if target == state {
                 let cut = local_server::cut(args)?;
-                let index = cut.audit_index(&args.layout()).map_err(no_access)?;
-                // The replay of the log still has to complete the others.
-                let on_disk = index
-                    .files()
-                    .filter(|(name, _)| !cut.files.contains_key(&format!("audit/{name}")));
-                let on_disk = on_disk.map(|(name, file)| (name.clone(), file.clone())).collect();
-                report.problems.extend(backup::damaged_audit_files(target, &on_disk));
+                report.problems.extend(backup::find_losses(&args.layout(), &cut)?);
             }
             // An unpacked backup has the files one level down.
-            report
-                .problems
-                .extend(backup::damaged_audit_files_of_backup(&target.join("ecconfigd")));
+            report.problems.extend(backup::damaged_audit_files(&target.join("ecconfigd")));
             for file in ["secret-keys", "ecconfigd/secret-keys"] {
                 let problem = check_key_file(&target.join(file)).err();
                 report.problems.extend(problem.map(|problem| problem.to_string()));

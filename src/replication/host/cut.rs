@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_git::protocol::Id;
+use ecconfigd_git::refs::{BOOT, RefUpdate};
 use ecconfigd_repository::RepositoryFiles;
 use ecconfigd_state::{AuditAppend, AuditIndex, Effect, State, apply};
 use openraft::{Entry, EntryPayload};
@@ -18,7 +20,7 @@ use crate::raft::{LogId, Types};
 use crate::repair::retained;
 use crate::sync::node_keys::CredentialsCopy;
 use crate::sync::secret_keys;
-use crate::{is_clustered, read_state_file};
+use crate::{is_clustered, is_new_installation, read_state_file};
 
 /// Everything in a backup that can change while it is written. Git objects and audit records are only ever added, so the
 /// backup reads them later. It has no `Debug`, because it contains private keys.
@@ -32,8 +34,8 @@ pub struct Cut {
     pub files: BTreeMap<String, String>,
     /// Reasons why acknowledged changes may be missing.
     pub warnings: Vec<String>,
-    /// Whether the log exists but cannot be used.
-    pub is_damaged: bool,
+    /// Why there is no state, unless the server has never had any.
+    pub lost_log: Option<String>,
 }
 
 impl Cut {
@@ -52,6 +54,13 @@ impl Cut {
             local.key_file.export(|| local.machine.state.current().state.clone())?;
         if !state.secret_keys.is_empty() {
             cut.files.insert("secret-keys".into(), keys);
+        }
+        if local.is_standalone() {
+            for name in state.subcluster_names().filter(|name| has_manual_commit(local, name)) {
+                cut.warnings.push(format!(
+                    "skipped a manual change to subcluster {name}, which the server has not adopted\n\
+                     hint: run `systemctl reload ecconfigd`, then create another backup"));
+            }
         }
         // The backup reports what is still missing.
         retained::fetch_missing(local, &state);
@@ -72,14 +81,17 @@ impl Cut {
         }
         let log = layout.cluster_log();
         let state = match log.exists().then(|| cut.replay(layout)) {
-            None => read_state_file(&layout.initial_state())?,
+            None if layout.initial_state().exists() || is_new_installation(layout) => {
+                read_state_file(&layout.initial_state())?
+            }
+            None => {
+                cut.lost_log = Some(format!("the replication log {} is missing", log.display()));
+                None
+            }
             Some(Ok(state)) => Some(state),
             Some(Err(error)) => {
-                cut.is_damaged = true;
-                cut.warnings.push(format!(
-                    "backed up only the files, because {} is unusable: {error}",
-                    log.display()
-                ));
+                cut.lost_log =
+                    Some(format!("the replication log {} is unusable: {error}", log.display()));
                 None
             }
         };
@@ -156,6 +168,13 @@ impl Cut {
         }
         Ok(state)
     }
+}
+
+/// A backup must not adopt the commit, because that would deploy it.
+fn has_manual_commit(local: &Member, name: &str) -> bool {
+    let boot = [RefUpdate { name: BOOT.into(), old: Id::ZERO, new: Id::ZERO }];
+    let subcluster = local.machine.store.get(name);
+    subcluster.and_then(|subcluster| subcluster.is_changed_manually(&boot)).unwrap_or(false)
 }
 
 fn has_objects(layout: &Layout, effect: &Effect) -> bool {
