@@ -118,6 +118,7 @@ fn backup_of_a_killed_server_has_the_entries_since_its_last_checkpoint() {
     let mut server = Server::with(Options { environment, ..Options::default() });
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
     assert_eq!(server.curl("/tokens").json("POST", json!({ "name": "ci" })).status, 201);
+    server.git().clone_of("west").push_file("notes.txt", "a\n");
     let before = everything(&server);
     server.kill();
     let archive = server.ecconfigd(&["backup", "-"], "").stdout;

@@ -158,6 +158,21 @@ fn a_server_recovers_from_a_crash_on_a_full_disk() {
     });
 }
 
+/// If the disk filled up during such a replay, the server would keep serving an old revision.
+#[test]
+fn replay_does_not_rewind_a_new_subcluster() {
+    let environment = vec![("ECCONFIGD_TEST_CHECKPOINT_DELAY_MS".into(), "60000".into())];
+    let mut server = Server::with(Options { environment, ..Options::default() });
+    assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
+    server.git().clone_of("west").push_file("notes.txt", "a\n");
+    server.kill();
+    let boot = server.repository("west").join("refs/heads/boot");
+    let written = || fs::metadata(&boot).unwrap().modified().unwrap();
+    let before = written();
+    let _server = server.start_again(Options::default());
+    assert_eq!(written(), before);
+}
+
 #[test]
 fn start_on_a_full_or_read_only_disk_explains_the_fix() {
     const EX_CANTCREAT: i32 = 73;

@@ -273,7 +273,7 @@ impl StateMachine {
     }
 
     /// Replays the creation of a subcluster whose repository already exists. If the repository was damaged before the
-    /// creation was checkpointed, it is replaced, and later entries restore its content.
+    /// creation was checkpointed, it is replaced.
     fn recreate(
         &self,
         change: &SubclusterChange,

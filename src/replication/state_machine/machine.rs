@@ -15,7 +15,7 @@ use ecconfigd_base::tunable::Tunable;
 use ecconfigd_changes::{ConfigStore, stored_overrides};
 use ecconfigd_repository::repair;
 use ecconfigd_repository::{Inbox, SnapshotHold};
-use ecconfigd_state::{Command, State, SubclusterState};
+use ecconfigd_state::{Command, Operation, State, SubclusterState};
 use openraft::storage::RaftStateMachine;
 use openraft::{
     Entry, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder, Snapshot,
@@ -187,6 +187,8 @@ impl RaftStateMachine<Types> for StateMachine {
             // Earlier entries cannot be replayed without the repository, and a replayed deletion must not hit a later
             // subcluster of the same name. So a deletion gets a checkpoint before and after it.
             let mut is_deletion = false;
+            // A replayed creation resets the references, so readers would lose sight of later commits.
+            let mut is_creation = false;
             let mut result = CommandResult::Applied(Vec::new());
             match payload {
                 EntryPayload::Blank => {}
@@ -196,6 +198,9 @@ impl RaftStateMachine<Types> for StateMachine {
                 EntryPayload::Normal(proposal) => {
                     is_deletion =
                         matches!(proposal.request.command, Command::DeleteSubcluster { .. });
+                    let changes = proposal.request.command.subcluster_changes();
+                    is_creation =
+                        changes.iter().any(|change| matches!(change.change, Operation::Create(_)));
                     if is_deletion {
                         self.checkpoint().await.map_err(write_error)?;
                     }
@@ -211,7 +216,7 @@ impl RaftStateMachine<Types> for StateMachine {
             self.store.set_deleted(&state);
             let changes_credentials = self.state.advance(state).map_err(write_error)?;
             self.committed.note_applied(log_id.index);
-            let is_due = changes_credentials || has_failed || is_deletion;
+            let is_due = changes_credentials || has_failed || is_deletion || is_creation;
             if is_due || self.state.unsaved_entries() >= MAX_UNSAVED {
                 self.checkpoint().await.map_err(write_error)?;
             }
