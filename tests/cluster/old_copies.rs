@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::fixture::{eventually, fails, succeeds};
+use crate::fixture::{Options, eventually, fails, succeeds};
 use crate::machines::Machines;
 
 fn state(machines: &Machines, number: usize) -> PathBuf {
@@ -59,7 +59,10 @@ fn restored_copy_cannot_cause_the_loss_of_acknowledged_changes() {
 
 #[test]
 fn cluster_resumes_after_all_members_move_to_new_disks() {
-    let mut machines = Machines::cluster(3);
+    let mut machines = Machines::cluster_with(3, || Options {
+        environment: vec![("ECCONFIGD_TEST_CHECKPOINT_DELAY_MS".into(), "60000".into())],
+        ..Options::default()
+    });
     succeeds(machines.push(0, "default", "some.conf", "moved\n"));
     for number in 0..3 {
         machines.kill(number);
@@ -71,4 +74,5 @@ fn cluster_resumes_after_all_members_move_to_new_disks() {
         machines.push(1, "default", "other.conf", "after\n").status.success()
     });
     assert_eq!(machines.read(2, "default/boot/some.conf"), "moved\n");
+    assert!(machines.all.iter().all(|machine| !machine.log().contains("REMOVED")));
 }

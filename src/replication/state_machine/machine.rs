@@ -189,6 +189,8 @@ impl RaftStateMachine<Types> for StateMachine {
             let mut is_deletion = false;
             // A replayed creation resets the references, so readers would lose sight of later commits.
             let mut is_creation = false;
+            // After a restart, a new member that is missing from its saved membership would seem to be removed.
+            let is_membership = matches!(payload, EntryPayload::Membership(_));
             let mut result = CommandResult::Applied(Vec::new());
             match payload {
                 EntryPayload::Blank => {}
@@ -216,7 +218,8 @@ impl RaftStateMachine<Types> for StateMachine {
             self.store.set_deleted(&state);
             let changes_credentials = self.state.advance(state).map_err(write_error)?;
             self.committed.note_applied(log_id.index);
-            let is_due = changes_credentials || has_failed || is_deletion || is_creation;
+            let is_due =
+                changes_credentials || has_failed || is_deletion || is_creation || is_membership;
             if is_due || self.state.unsaved_entries() >= MAX_UNSAVED {
                 self.checkpoint().await.map_err(write_error)?;
             }
