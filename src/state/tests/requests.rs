@@ -426,13 +426,13 @@ fn step() -> impl Strategy<Value = Step> {
         account,
     });
     prop_oneof![
-            8 => send,
-            8 => Just(Step::DeliverNewest),
-            5 => any::<Index>().prop_map(Step::DeliverAny),
-            6 => (0..MEMBERS).prop_map(Step::CatchUp),
-            1 => (0..700_i64).prop_map(Step::Wait),
-    1 => select(vec![0, 0, TOKEN_LIFETIME]).prop_map(Step::Dispute),
-        ]
+        8 => send,
+        8 => Just(Step::DeliverNewest),
+        5 => any::<Index>().prop_map(Step::DeliverAny),
+        6 => (0..MEMBERS).prop_map(Step::CatchUp),
+        1 => (0..700_i64).prop_map(Step::Wait),
+        1 => select(vec![0, 0, TOKEN_LIFETIME]).prop_map(Step::Dispute),
+    ]
 }
 
 proptest! {
