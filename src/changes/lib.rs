@@ -23,6 +23,7 @@ mod overrides;
 pub mod prepare;
 pub mod proposals;
 mod push_rules;
+mod secret_copies;
 pub mod secrets;
 mod settings;
 mod store;
@@ -40,5 +41,6 @@ pub use push_rules::{
     entry_rejection_reason, is_ordinary_ref, is_signed_payload_stored, validate_joint_push,
     validate_push,
 };
+pub use secret_copies::PossibleCopies;
 pub use settings::{active_settings, may_change_rules, settings_on_disk};
 pub use store::ConfigStore;

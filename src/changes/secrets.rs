@@ -50,7 +50,7 @@ impl From<git2::Error> for Error {
 }
 
 /// Like [`Subcluster::read`], which must see the repository's errors to detect corruption.
-fn with_repository<T>(
+pub(crate) fn with_repository<T>(
     subcluster: &Subcluster,
     work: impl FnOnce(&Repository) -> Result<T, Error>,
 ) -> Result<T, Error> {
@@ -117,11 +117,11 @@ type Decrypted<'k> = Result<(&'k str, Vec<u8>), SecretError>;
 const ENCRYPT_HINT: &str = "to encrypt a file for this subcluster, run `eccfg secret add FILE`";
 const RENAME_HINT: &str = "rename or remove the file, then commit again";
 
-fn quoted(path: &str) -> String {
+pub(crate) fn quoted(path: &str) -> String {
     format!("\"{}\"", printable(path.as_bytes()))
 }
 
-fn rejection(code: ErrorCode, path: &str, reason: &str, hint: &str) -> Error {
+pub(crate) fn rejection(code: ErrorCode, path: &str, reason: &str, hint: &str) -> Error {
     Error::Invalid(Problem::new(code, format!("{} {reason}\nhint: {hint}", quoted(path))).into())
 }
 
@@ -141,7 +141,6 @@ pub fn check_push(
     keys: &SubclusterKeys,
 ) -> Result<BTreeSet<String>, Error> {
     let check = |repository: &Repository| {
-        let mut walk = ChangedFiles::new(repository);
         let (mut checked, mut needed) = (HashSet::new(), BTreeSet::new());
         let mut check_file = |file: &ChangedFile<'_>| {
             if keys.is_empty() {
@@ -160,31 +159,45 @@ pub fn check_push(
             needed.insert(key.to_owned());
             Ok(())
         };
-        for command in commands.iter().filter(|command| may_add_secrets(command)) {
-            let (old, tip) = (Oid::from(command.old), Oid::from(command.new));
-            if command.name != BOOT {
-                let base = base_of(subcluster, repository, &subcluster.snapshot(), tip)?;
-                walk.between(base, tip, &mut check_file)?;
-                continue;
-            }
-            // A merge can bring back the files of an older revision, so the net change is checked too.
-            walk.between(old, tip, &mut check_file)?;
-            let mut next = Some(tip).filter(|_| !keys.is_empty());
-            let is_new = |id: &Oid| *id != old && subcluster.revision_number(*id).is_none();
-            while let Some(commit) = next.filter(is_new) {
-                next = repository.find_commit(commit)?.parent_ids().next();
-                let parent = next.unwrap_or(Oid::ZERO_SHA1);
-                if (parent, commit) != (old, tip) {
-                    walk.between(parent, commit, &mut check_file)?;
-                }
-            }
-        }
+        visit_pushed(subcluster, repository, commands, !keys.is_empty(), &mut check_file)?;
         Ok(needed)
     };
     match quarantine {
         Some(quarantine) => check(&quarantine.repository(subcluster)?),
         None => with_repository(subcluster, check),
     }
+}
+
+/// Visits the files that a push changes on `boot` or in a proposal. With `each_revision`, that includes those which
+/// are only in an intermediate revision.
+pub(crate) fn visit_pushed(
+    subcluster: &Subcluster,
+    repository: &Repository,
+    commands: &[RefCommand],
+    each_revision: bool,
+    visit: &mut Visitor<'_>,
+) -> Result<(), Error> {
+    let mut walk = ChangedFiles::new(repository);
+    for command in commands.iter().filter(|command| may_add_secrets(command)) {
+        let (old, tip) = (Oid::from(command.old), Oid::from(command.new));
+        if command.name != BOOT {
+            let base = base_of(subcluster, repository, &subcluster.snapshot(), tip)?;
+            walk.between(base, tip, visit)?;
+            continue;
+        }
+        // A merge can bring back the files of an older revision, so the net change is checked too.
+        walk.between(old, tip, visit)?;
+        let mut next = Some(tip).filter(|_| each_revision);
+        let is_new = |id: &Oid| *id != old && subcluster.revision_number(*id).is_none();
+        while let Some(commit) = next.filter(is_new) {
+            next = repository.find_commit(commit)?.parent_ids().next();
+            let parent = next.unwrap_or(Oid::ZERO_SHA1);
+            if (parent, commit) != (old, tip) {
+                walk.between(parent, commit, visit)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Whether [`check_push`] examines this command.
@@ -458,9 +471,11 @@ fn not_a_revision(subcluster: &Subcluster, commit: Id) -> Error {
 }
 
 /// A file or directory that is new or has changed.
-struct ChangedFile<'a> {
-    path: &'a str,
-    entry: &'a TreeEntry<'a>,
+pub(crate) struct ChangedFile<'a> {
+    pub(crate) path: &'a str,
+    pub(crate) entry: &'a TreeEntry<'a>,
+    /// The tree of its commit.
+    pub(crate) root: &'a Tree<'a>,
     /// The directory that contains it.
     siblings: &'a Tree<'a>,
     /// Whether no file had this path before.
@@ -468,37 +483,43 @@ struct ChangedFile<'a> {
 }
 
 impl ChangedFile<'_> {
-    fn is_secret(&self) -> bool {
+    pub(crate) fn is_secret(&self) -> bool {
         !is_tree(self.entry) && secret_path::decrypted(self.entry.name_bytes()).is_some()
     }
 }
 
-fn is_tree(entry: &TreeEntry<'_>) -> bool {
+pub(crate) fn is_tree(entry: &TreeEntry<'_>) -> bool {
     entry.kind() == Some(ObjectType::Tree)
 }
 
 type Visitor<'v> = dyn FnMut(&ChangedFile<'_>) -> Result<(), Error> + 'v;
 
 /// Visits changed entries. Unlike `tree_walk`, it visits an object at each of its paths, because the name matters.
-struct ChangedFiles<'r> {
+pub(crate) struct ChangedFiles<'r> {
     repository: &'r Repository,
     visited: usize,
 }
 
 impl<'r> ChangedFiles<'r> {
-    fn new(repository: &'r Repository) -> Self {
+    pub(crate) fn new(repository: &'r Repository) -> Self {
         Self { repository, visited: 0 }
     }
 
     /// Compares two commits. A zero `old` means the empty tree.
-    fn between(&mut self, old: Oid, new: Oid, visit: &mut Visitor<'_>) -> Result<(), Error> {
+    pub(crate) fn between(
+        &mut self,
+        old: Oid,
+        new: Oid,
+        visit: &mut Visitor<'_>,
+    ) -> Result<(), Error> {
         let tree = |id: Oid| self.repository.find_commit(id).map(|commit| commit.tree_id());
         let (old, new) = ((!old.is_zero()).then(|| tree(old)).transpose()?, tree(new)?);
-        self.trees(old, new, "", visit)
+        self.trees(&self.repository.find_tree(new)?, old, new, "", visit)
     }
 
     fn trees(
         &mut self,
+        root: &Tree<'_>,
         old: Option<Oid>,
         new: Oid,
         dir: &str,
@@ -519,10 +540,16 @@ impl<'r> ChangedFiles<'r> {
             }
             let path = format!("{dir}{}", String::from_utf8_lossy(entry.name_bytes()));
             let is_added = before.as_ref().is_none_or(is_tree);
-            visit(&ChangedFile { path: &path, entry: &entry, siblings: &siblings, is_added })?;
+            visit(&ChangedFile {
+                path: &path,
+                entry: &entry,
+                root,
+                siblings: &siblings,
+                is_added,
+            })?;
             if is_tree(&entry) {
                 let before = before.filter(is_tree).map(|before| before.id());
-                self.trees(before, entry.id(), &format!("{path}/"), visit)?;
+                self.trees(root, before, entry.id(), &format!("{path}/"), visit)?;
             }
         }
         Ok(())

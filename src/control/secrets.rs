@@ -10,9 +10,10 @@ use ecconfigd_base::print::printable;
 use ecconfigd_changes::prepare::OverlaidSecrets;
 use ecconfigd_changes::secrets;
 use ecconfigd_changes::secrets::LiveSecret;
+use ecconfigd_changes::{PossibleCopies, active_settings};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_policy::access::Action;
+use ecconfigd_policy::access::{self, Action};
 use ecconfigd_replication::Keyring;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Quarantine, Subcluster};
@@ -20,6 +21,7 @@ use ecconfigd_state::{AuditEvent, Command, Rejection, SecretKeyRecord};
 use tokio::runtime::Handle;
 
 use crate::limits::MAX_SECRET_KEYS;
+use crate::push::Push;
 use crate::rollouts::state_of;
 use crate::subclusters::Administrator;
 use crate::{App, Caller, Error};
@@ -303,6 +305,43 @@ pub(crate) fn check_push(
         }
     }
     checked
+}
+
+/// Checks that a push gives no secret another name, unless the pusher may read it anyway. Blocks.
+///
+/// # Errors
+/// [`Error::Secret`] with the name of the file.
+pub(crate) fn check_copies(
+    &Push { app, subcluster, caller }: &Push<'_>,
+    quarantine: Option<&Quarantine>,
+    commands: &[RefCommand],
+) -> Result<(), Error> {
+    let name = subcluster.name().as_str();
+    if !shares_nodes_with_secrets(app, name) || may_read(app, caller, name)? {
+        return Ok(());
+    }
+    let copies = PossibleCopies::find(subcluster, quarantine, commands)?;
+    if copies.is_empty() {
+        return Ok(());
+    }
+    // The original may have been pushed through another member a moment ago.
+    Keyring::of(&app.log).catch_up_blocking()?;
+    Ok(copies.check(subcluster)?)
+}
+
+/// Whether a working copy with the files of this subcluster can have secrets, which a symbolic link could lead to.
+fn shares_nodes_with_secrets(app: &App, name: &str) -> bool {
+    let state = app.log.state();
+    if name == GLOBAL {
+        return !state.secret_keys.is_empty();
+    }
+    [name, GLOBAL].iter().any(|owner| !state.secret_keys.of(owner).is_empty())
+}
+
+/// Whether the newest settings let the caller read a subcluster's secrets. Blocks.
+fn may_read(app: &App, caller: &Caller, name: &str) -> Result<bool, Error> {
+    let settings = active_settings(&app.store)?;
+    Ok(access::authorize(caller.actor(), Action::ReadSecrets(name), &settings).is_ok())
 }
 
 /// The paths of the secrets that have the same plaintext in two revisions. The caller must be allowed to read both, or

@@ -119,6 +119,27 @@ impl SecretKey {
     }
 }
 
+/// Identifies one encryption of a secret, however the file is encoded.
+///
+/// It is the nonce from which age derives the payload's key, so nobody can change it without decrypting the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct CiphertextId([u8; 16]);
+
+impl CiphertextId {
+    /// Reads the ID of an untrusted file, binary or armored. This needs no key.
+    ///
+    /// # Errors
+    /// If the file is not an age file, or its header is damaged or too large.
+    pub fn of(ciphertext: &[u8]) -> Result<Self, SecretError> {
+        let binary = without_armor(ciphertext)?;
+        // The library's own parser finds the nonce, so that no encoding can make the two disagree. It reads no further.
+        let mut payload = &binary[..];
+        Decryptor::new_buffered(&mut payload).map_err(|_| SecretError::Damaged)?;
+        let consumed = &binary[..binary.len() - payload.len()];
+        consumed.last_chunk().copied().map(Self).ok_or(SecretError::Damaged)
+    }
+}
+
 /// The binary form of a file, provided that it begins like an age file and its header is small.
 fn without_armor(file: &[u8]) -> Result<Vec<u8>, SecretError> {
     const BINARY: &[u8] = b"age-encryption.org/";
@@ -169,6 +190,25 @@ mod tests {
             assert_eq!(stored.decrypt(&binary).unwrap(), plaintext);
         }
         assert!(!format!("{key:?}").contains("AGE-SECRET"));
+    }
+
+    #[test]
+    fn id_is_the_same_in_every_encoding_and_cannot_be_changed() {
+        let key = SecretKey::generate();
+        let armored = key.recipient().encrypt(b"password").unwrap();
+        let id = CiphertextId::of(armored.as_bytes()).unwrap();
+        let mut binary = without_armor(armored.as_bytes()).unwrap();
+        for encoding in [&binary[..], armored.replace('\n', "\r\n").as_bytes()] {
+            assert_eq!(CiphertextId::of(encoding), Ok(id));
+        }
+        let again = key.recipient().encrypt(b"password").unwrap();
+        assert_ne!(CiphertextId::of(again.as_bytes()), Ok(id));
+
+        // The payload is the plaintext and a tag of 16 bytes.
+        let nonce = binary.len() - b"password".len() - 16 - id.0.len();
+        assert!(binary[nonce..].starts_with(&id.0));
+        binary[nonce] ^= 1;
+        assert_eq!(key.decrypt(&binary), Err(SecretError::Damaged));
     }
 
     #[test]

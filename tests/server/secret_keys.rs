@@ -3,13 +3,14 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use ecconfigd_secrets::{MAX_PLAINTEXT_BYTES, SecretKey};
 use serde_json::json;
 
 use crate::fixture::secrets::{
     create_key, encrypt, files_containing, private_key, read_secret, request_secret,
 };
-use crate::fixture::{Clone, Options, Reply, Server, fails, succeeds};
+use crate::fixture::{Clone, Git, Options, Reply, Server, fails, succeeds};
 
 const KEYS: &str = "/subclusters/default/secret-keys";
 const SECRETS: &str = "/subclusters/default/secrets";
@@ -75,6 +76,76 @@ fn invalid_secrets_are_rejected_with_their_names() {
     let key = create_key(server.curl("/subclusters/global/secret-keys"), None);
     global.write("mbus.conf.age", encrypt(&key, "x"));
     assert_rejected(&global, "boot", r#""mbus.conf" must be readable by the servers"#);
+}
+
+/// A server with the administrator `lists`, who may write everything in `default` but one file, and so may not read its
+/// secrets. Returns that account's clone.
+fn with_partial_writer() -> (Server, Clone) {
+    let server = Server::start();
+    let create = ["passwd", "--create", "--force", "--role", "administrator", "lists"];
+    succeeds(server.ecconfigd(&create, "secret\n"));
+    let rule = r#"writers "reserved" { subcluster = "default"  accounts = ( admin ) }"#;
+    server.git().clone_of("global").push_file("ecconfigd.conf", rule);
+    let url = format!("https://lists:secret@{}", server.address);
+    let clone = Git::new(url, server.certificate()).clone_of("default");
+    (server, clone)
+}
+
+#[test]
+fn only_readers_of_secrets_give_one_another_name() {
+    let (server, lists) = with_partial_writer();
+    let key = create_key(server.curl(KEYS), None);
+    let admin = server.git().clone_of("default");
+    let [old, current, proposed, saved] =
+        ["old", "current", "proposed", "saved"].map(|plaintext| encrypt(&key, plaintext));
+    admin.push_file("dkim/a.key.age", &old);
+    admin.push_file("dkim/a.key.age", &current);
+    for (branch, ciphertext) in [("proposals/rejected", &proposed), ("topic", &saved)] {
+        admin.write("dkim/a.key.age", ciphertext);
+        admin.commit("Replace the key");
+        succeeds(admin.git(&["push", "origin", &format!("HEAD:refs/heads/{branch}")]));
+        succeeds(admin.git(&["reset", "--hard", "origin/boot"]));
+    }
+    succeeds(admin.git(&["push", "origin", ":proposals/rejected"]));
+    succeeds(lists.git(&["pull"]));
+
+    let copy = r#""footer.age" is a copy of the secret "dkim/a.key.age""#;
+    let base64: String = current.lines().filter(|line| !line.starts_with('-')).collect();
+    let binary = BASE64_STANDARD.decode(base64).unwrap();
+    for ciphertext in [old.as_bytes(), proposed.as_bytes(), saved.as_bytes(), &binary] {
+        lists.write("footer.age", ciphertext);
+        assert_rejected(&lists, "boot", copy);
+    }
+    succeeds(lists.git(&["mv", "dkim", "moved"]));
+    assert_rejected(&lists, "proposals/move", r#""moved/a.key.age" is a copy"#);
+    symlink("dkim/a.key", lists.path.join("footer")).unwrap();
+    assert_rejected(&lists, "boot", r#""footer" is a symbolic link that could lead to a secret"#);
+    // A branch is not checked, so it must not vouch for the copy.
+    lists.write("footer.age", &current);
+    lists.commit("Copy the key");
+    succeeds(lists.git(&["push", "origin", "HEAD:refs/heads/copy"]));
+    fs::remove_file(lists.path.join("footer.age")).unwrap();
+    assert_rejected(&lists, "boot", copy);
+    let as_lists = |path: &str| server.curl_anonymous(path).args(["--user", "lists:secret"]);
+    let change = json!({ "action": "write", "path": "footer.age", "content": current });
+    let request = json!({ "expected_revision": 3, "message": "Copy", "changes": [change] });
+    let reply = as_lists("/subclusters/default/commits").json("POST", request);
+    assert_problem(reply, "invalid-secret", "is a copy of the secret");
+
+    lists.push_file("footer.age", encrypt(&key, "own"));
+    lists.push_file("dkim/a.key.age", &saved);
+    lists.push_file("dkim/a.key.age", &current);
+
+    // The rights of a proposal's author count, not those of its approver.
+    succeeds(admin.git(&["pull"]));
+    succeeds(admin.git(&["mv", "dkim", "moved"]));
+    let commit = admin.commit("Rename the directory");
+    succeeds(admin.git(&["push", "origin", "HEAD:refs/heads/proposals/move"]));
+    let approval = json!({ "commit": commit });
+    as_lists("/subclusters/default/proposals/move").json("POST", approval).json();
+    succeeds(lists.git(&["pull"]));
+    succeeds(lists.git(&["revert", "--no-edit", "HEAD"]));
+    succeeds(lists.git(&["push"]));
 }
 
 #[test]

@@ -67,6 +67,7 @@ struct Pushed<'a> {
     rules: Option<u64>,
     /// Whether a file that is named like a secret may have changed.
     may_change_secrets: bool,
+    is_from_proposal: bool,
     options: &'a PushOptions,
     /// The other subcluster of a joint push.
     joint_with: Option<&'a str>,
@@ -92,6 +93,7 @@ impl<'a> Pushed<'a> {
             forced,
             rules: validation.rules,
             may_change_secrets,
+            is_from_proposal: validation.is_from_proposal,
             options,
             joint_with: None,
         }
@@ -432,13 +434,24 @@ impl Push<'_> {
         commands: &[RefCommand],
         pushed: Pushed<'_>,
     ) -> Result<BTreeSet<String>, Error> {
-        let has_keys =
-            !self.app.log.state().secret_keys.of(self.subcluster.name().as_str()).is_empty();
-        let is_needed = has_keys || pushed.may_change_secrets;
-        if !is_needed || !commands.iter().any(changes::secrets::may_add_secrets) {
+        if !commands.iter().any(changes::secrets::may_add_secrets) {
             return Ok(BTreeSet::new());
         }
-        let checked = secrets::check_push(self.app, self.subcluster, pushed.quarantine, commands);
+        let has_keys =
+            !self.app.log.state().secret_keys.of(self.subcluster.name().as_str()).is_empty();
+        let check = || {
+            let mut needed = BTreeSet::new();
+            if has_keys || pushed.may_change_secrets {
+                needed =
+                    secrets::check_push(self.app, self.subcluster, pushed.quarantine, commands)?;
+            }
+            // A proposal was checked with its author's rights. Those of the approver must not count.
+            if !pushed.is_from_proposal {
+                secrets::check_copies(self, pushed.quarantine, commands)?;
+            }
+            Ok(needed)
+        };
+        let checked = check();
         if let Err(Error::Secret(_)) = checked {
             METRICS.refusals.count("invalid");
         }

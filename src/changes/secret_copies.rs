@@ -1,0 +1,366 @@
+//! Keeps a pusher who may not read secrets from having nodes provide one under another name.
+//!
+//! Such a pusher may add what they have encrypted themselves, and put back what a revision had at the same path. An age
+//! file does not say who created it, so it counts as the pusher's own unless the repository has it at another path.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use ecconfigd_api::ErrorCode;
+use ecconfigd_base::secret_path;
+use ecconfigd_git::protocol::RefCommand;
+use ecconfigd_momentum::{MAX_DEPTH, path_obstacle};
+use ecconfigd_repository::tree_walk::differing_entries;
+use ecconfigd_repository::{Quarantine, Subcluster};
+use ecconfigd_secrets::{CiphertextId, MAX_CIPHERTEXT_BYTES};
+use git2::{ErrorClass, FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
+
+use crate::secrets::{
+    ChangedFile, ChangedFiles, Error, is_tree, quoted, rejection, visit_pushed, with_repository,
+};
+
+/// A blob at a path.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Placement {
+    path: String,
+    blob: Oid,
+    is_link: bool,
+}
+
+impl Placement {
+    fn of(path: &str, entry: &TreeEntry<'_>) -> Self {
+        Self { path: path.to_owned(), blob: entry.id(), is_link: is_link(entry) }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Exposure {
+    /// An encrypted file, which may be a copy.
+    Secret(CiphertextId),
+    /// A symbolic link that may lead to a plaintext.
+    Link,
+}
+
+/// The files of a push that could make a secret available under another name.
+#[derive(Debug)]
+pub struct PossibleCopies(BTreeMap<Placement, Exposure>);
+
+impl PossibleCopies {
+    /// Examines commands that [`check_push`](crate::secrets::check_push) has accepted. Blocks.
+    ///
+    /// # Errors
+    /// If the repository cannot be read.
+    pub fn find(
+        subcluster: &Subcluster,
+        quarantine: Option<&Quarantine>,
+        commands: &[RefCommand],
+    ) -> Result<Self, Error> {
+        let find = |repository: &Repository| {
+            let mut found = BTreeMap::new();
+            visit_pushed(subcluster, repository, commands, true, &mut |file| {
+                if let Some(exposure) = exposure_of(repository, file)? {
+                    found.insert(Placement::of(file.path, file.entry), exposure);
+                }
+                Ok(())
+            })?;
+            Ok(Self(found))
+        };
+        match quarantine {
+            Some(quarantine) => find(&quarantine.repository(subcluster)?),
+            None => with_repository(subcluster, find),
+        }
+    }
+
+    /// Whether there is nothing to check.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Checks the files against everything that the subcluster had before the push. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] with the name of a file that needs the right to read secrets.
+    pub fn check(mut self, subcluster: &Subcluster) -> Result<(), Error> {
+        let name = subcluster.name();
+        let denial = |path: &str, reason: String, hint: &str| {
+            let reason =
+                format!("{reason}\nnote: that requires the right to read the secrets of {name}");
+            rejection(ErrorCode::InvalidSecret, path, &reason, hint)
+        };
+        with_repository(subcluster, |repository| {
+            self.remove_restored(subcluster, repository)?;
+            let mut wanted: HashMap<CiphertextId, Vec<&str>> = HashMap::new();
+            for (Placement { path, .. }, exposure) in &self.0 {
+                let Exposure::Secret(id) = exposure else {
+                    let reason = "is a symbolic link that could lead to a secret".to_owned();
+                    let hint = "link directly to a file of this subcluster that is not a secret";
+                    return Err(denial(path, reason, hint));
+                };
+                wanted.entry(*id).or_default().push(path);
+            }
+            if wanted.is_empty() {
+                return Ok(());
+            }
+            match OriginalSearch::new(repository, wanted).run()? {
+                None => Ok(()),
+                Some(FoundCopy { path, original }) => Err(denial(
+                    &path,
+                    format!("is a copy of the secret {}", quoted(&original)),
+                    "if you have the contents, run `eccfg secret add --from SOURCE FILE`",
+                )),
+            }
+        })
+    }
+
+    /// Removes the files that a revision has had at the same path.
+    fn remove_restored(
+        &mut self,
+        subcluster: &Subcluster,
+        repository: &Repository,
+    ) -> Result<(), Error> {
+        let odb = repository.odb()?;
+        let mut remaining = self.0.keys().filter(|file| odb.exists(file.blob)).count();
+        let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
+        let revisions = (0..=newest).rev().filter_map(|number| subcluster.revision_commit(number));
+        let mut later = Oid::ZERO_SHA1;
+        for commit in revisions {
+            if remaining == 0 {
+                break;
+            }
+            ChangedFiles::new(repository).between(later, commit, &mut |file| {
+                if self.0.remove(&Placement::of(file.path, file.entry)).is_some() {
+                    remaining = remaining.saturating_sub(1);
+                }
+                Ok(())
+            })?;
+            later = commit;
+        }
+        Ok(())
+    }
+}
+
+fn exposure_of(repository: &Repository, file: &ChangedFile<'_>) -> Result<Option<Exposure>, Error> {
+    if is_link(file.entry) {
+        let target = repository.find_blob(file.entry.id())?;
+        let is_harmless = leads_to_ordinary_file(file.root, file.path, target.content());
+        return Ok((!is_harmless).then_some(Exposure::Link));
+    }
+    if !file.is_secret() {
+        return Ok(None);
+    }
+    Ok(ciphertext_id(repository, file.entry.id())?.map(Exposure::Secret))
+}
+
+/// Whether the link at `path` leads straight to a file in `root`. A plaintext is in no tree, a directory can get a
+/// secret later, and only the node knows where another link or a path outside the repository leads.
+fn leads_to_ordinary_file(root: &Tree<'_>, path: &str, target: &[u8]) -> bool {
+    let Ok(mut target) = str::from_utf8(target) else { return false };
+    let mut names: Vec<&str> = path.split('/').collect();
+    names.pop();
+    while let Some((first @ ("." | ".."), rest)) = target.split_once('/') {
+        if first == ".." && names.pop().is_none() {
+            return false;
+        }
+        target = rest;
+    }
+    names.push(target);
+    let resolved = names.join("/");
+    // This rules out an absolute target and any further `..`.
+    path_obstacle(resolved.as_bytes()).is_none()
+        && root.get_path(resolved.as_ref()).is_ok_and(|entry| !is_tree(&entry) && !is_link(&entry))
+}
+
+fn is_link(entry: &TreeEntry<'_>) -> bool {
+    entry.filemode() == i32::from(FileMode::Link)
+}
+
+/// `None` if no server would decrypt the blob.
+fn ciphertext_id(repository: &Repository, blob: Oid) -> Result<Option<CiphertextId>, git2::Error> {
+    let odb = repository.odb()?;
+    if odb.read_header(blob)?.0 > MAX_CIPHERTEXT_BYTES {
+        return Ok(None);
+    }
+    Ok(CiphertextId::of(odb.read(blob)?.data()).ok())
+}
+
+struct FoundCopy {
+    /// The path in the push.
+    path: String,
+    /// Another path at which the repository has the same ciphertext.
+    original: String,
+}
+
+/// Searches every stored commit for ciphertexts. That includes those without a ref, because any administrator can
+/// reject a proposal or delete a branch after fetching it.
+struct OriginalSearch<'a> {
+    repository: &'a Repository,
+    /// The paths of each ciphertext in the push.
+    wanted: HashMap<CiphertextId, Vec<&'a str>>,
+    ids: HashMap<Oid, Option<CiphertextId>>,
+    /// The changes from one tree to another that add no wanted ciphertext. One tree can occur at millions of paths.
+    irrelevant: HashSet<(Option<Oid>, Oid)>,
+    /// How often a wanted ciphertext was found at its own path.
+    matches: usize,
+}
+
+impl<'a> OriginalSearch<'a> {
+    fn new(repository: &'a Repository, wanted: HashMap<CiphertextId, Vec<&'a str>>) -> Self {
+        Self { repository, wanted, ids: HashMap::new(), irrelevant: HashSet::new(), matches: 0 }
+    }
+
+    fn run(mut self) -> Result<Option<FoundCopy>, git2::Error> {
+        let odb = self.repository.odb()?;
+        let mut objects = Vec::new();
+        odb.foreach(|id| {
+            objects.push(*id);
+            true
+        })?;
+        for id in objects {
+            let found = odb.read_header(id).and_then(|(_, kind)| match kind {
+                ObjectType::Commit => self.commit(id),
+                _ => Ok(None),
+            });
+            match found {
+                Ok(None) => {}
+                // An accepted pack can carry objects that no ref has ever led to, and that were never checked.
+                Err(error) if is_malformed(&error) => {}
+                found => return found,
+            }
+        }
+        Ok(None)
+    }
+
+    fn commit(&mut self, id: Oid) -> Result<Option<FoundCopy>, git2::Error> {
+        let commit = self.repository.find_commit(id)?;
+        let before = commit.parent(0).ok().map(|parent| parent.tree_id());
+        self.tree(before, commit.tree_id(), "")
+    }
+
+    fn tree(
+        &mut self,
+        old: Option<Oid>,
+        new: Oid,
+        dir: &str,
+    ) -> Result<Option<FoundCopy>, git2::Error> {
+        if old == Some(new) || self.irrelevant.contains(&(old, new)) {
+            return Ok(None);
+        }
+        if dir.matches('/').count() > MAX_DEPTH {
+            let code = git2::ErrorCode::Invalid;
+            return Err(git2::Error::new(code, ErrorClass::Tree, "nested too deeply"));
+        }
+        let earlier_matches = self.matches;
+        let old_tree = old.map(|id| self.repository.find_tree(id)).transpose()?;
+        let new_tree = self.repository.find_tree(new)?;
+        for entry in differing_entries(&new_tree, old_tree.as_ref()) {
+            let name = entry.name_bytes();
+            let path = || format!("{dir}{}", String::from_utf8_lossy(name));
+            let found = if is_tree(&entry) {
+                let before = old_tree.as_ref().and_then(|tree| tree.get_name_bytes(name));
+                let before = before.filter(is_tree).map(|before| before.id());
+                self.tree(before, entry.id(), &format!("{}/", path()))?
+            } else if secret_path::decrypted(name).is_some() {
+                self.secret(entry.id(), path())?
+            } else {
+                None
+            };
+            if found.is_some() {
+                return Ok(found);
+            }
+        }
+        if self.matches == earlier_matches {
+            self.irrelevant.insert((old, new));
+        }
+        Ok(None)
+    }
+
+    fn secret(&mut self, blob: Oid, original: String) -> Result<Option<FoundCopy>, git2::Error> {
+        let id = match self.ids.get(&blob) {
+            Some(id) => *id,
+            None => ciphertext_id(self.repository, blob)?,
+        };
+        self.ids.insert(blob, id);
+        let Some(paths) = id.and_then(|id| self.wanted.get(&id)) else { return Ok(None) };
+        self.matches += 1;
+        let copy = paths.iter().find(|path| **path != original);
+        Ok(copy.map(|path| FoundCopy { path: (*path).to_owned(), original }))
+    }
+}
+
+fn is_malformed(error: &git2::Error) -> bool {
+    error.code() == git2::ErrorCode::NotFound
+        || matches!(error.class(), ErrorClass::Invalid | ErrorClass::Object | ErrorClass::Tree)
+}
+
+#[cfg(test)]
+mod tests {
+    use ecconfigd_secrets::SecretKey;
+
+    use super::*;
+
+    fn tree(repository: &Repository, entries: &[(&str, Oid, FileMode)]) -> Oid {
+        let mut builder = repository.treebuilder(None).unwrap();
+        for &(name, id, mode) in entries {
+            builder.insert(name, id, mode.into()).unwrap();
+        }
+        builder.write().unwrap()
+    }
+
+    #[test]
+    fn only_a_direct_link_to_a_committed_file_is_harmless() {
+        let dir = tempfile::tempdir().unwrap();
+        let repository = Repository::init_bare(dir.path()).unwrap();
+        let blob = repository.blob(b"x").unwrap();
+        let files = [
+            ("a.conf", blob, FileMode::Blob),
+            ("key.age", blob, FileMode::Blob),
+            ("link", blob, FileMode::Link),
+        ];
+        let inner = tree(&repository, &files);
+        let directories = [("default", inner, FileMode::Tree), ("lists", inner, FileMode::Tree)];
+        let root = repository.find_tree(tree(&repository, &directories)).unwrap();
+        let is_harmless =
+            |target: &str| leads_to_ordinary_file(&root, "lists/footer", target.as_bytes());
+        for target in ["a.conf", "./a.conf", "../default/a.conf"] {
+            assert!(is_harmless(target), "{target}");
+        }
+        for target in [
+            "../default/key",
+            "../default",
+            "..",
+            "link",
+            "link/../a.conf",
+            "../global/key",
+            "../../default/a.conf",
+            "/a.conf",
+            "..//default/a.conf",
+        ] {
+            assert!(!is_harmless(target), "{target}");
+        }
+    }
+
+    #[test]
+    fn search_survives_malformed_commits_and_endless_trees() {
+        let dir = tempfile::tempdir().unwrap();
+        let repository = Repository::init_bare(dir.path()).unwrap();
+        let ciphertext = SecretKey::generate().recipient().encrypt(b"password").unwrap();
+        let blob = repository.blob(ciphertext.as_bytes()).unwrap();
+        let mut endless = tree(&repository, &[("file", blob, FileMode::Blob)]);
+        for _ in 0..40 {
+            let halves = [("a", endless, FileMode::Tree), ("b", endless, FileMode::Tree)];
+            endless = tree(&repository, &halves);
+        }
+        let root = [("dir", endless, FileMode::Tree), ("key.age", blob, FileMode::Blob)];
+        let root = repository.find_tree(tree(&repository, &root)).unwrap();
+        let author = git2::Signature::now("postmaster", "postmaster@example.com").unwrap();
+        repository.commit(None, &author, &author, "Add a key", &root, &[]).unwrap();
+        repository.odb().unwrap().write(ObjectType::Commit, b"malformed").unwrap();
+
+        let id = CiphertextId::of(ciphertext.as_bytes()).unwrap();
+        let original = |path| {
+            let search = OriginalSearch::new(&repository, HashMap::from([(id, vec![path])]));
+            search.run().unwrap().map(|copy| copy.original)
+        };
+        assert_eq!(original("key.age"), None);
+        assert_eq!(original("footer.age").as_deref(), Some("key.age"));
+    }
+}
