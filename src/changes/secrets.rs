@@ -12,6 +12,7 @@ use ecconfigd_momentum::{
     GLOBAL, MAX_DEPTH, checkout_obstacle, is_subversion_metadata, path_obstacle, peers,
 };
 use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_policy::proposal::PatchEntry;
 use ecconfigd_repository::tree_walk::differing_entries;
 use ecconfigd_repository::{BOOT, Error as RepositoryError, Quarantine, RefValue, Subcluster};
 use ecconfigd_secrets::{MAX_CIPHERTEXT_BYTES, Recipient, SecretError, SecretKey};
@@ -28,6 +29,8 @@ const MAX_ENTRIES: usize = 5_000_000;
 const MAX_READ_BYTES: usize = 2 << 20;
 /// Maximum size of the ciphertexts that [`reencrypt`] returns, in bytes.
 const MAX_REENCRYPTED_BYTES: usize = 64 << 20;
+/// Maximum size of the ciphertexts that a [`PlaintextComparer`] decrypts, in bytes.
+const MAX_COMPARED_BYTES: usize = 64 << 20;
 
 /// Why secrets cannot be accepted or read.
 #[derive(Debug, thiserror::Error)]
@@ -76,7 +79,7 @@ impl SubclusterKeys {
     }
 
     /// Decrypts a blob with the newest key that fits, and returns that key's recipient too.
-    fn decrypt(&self, repository: &Repository, blob: Oid) -> Result<Decrypted<'_>, Error> {
+    fn decrypt(&self, repository: &Repository, blob: Oid) -> Result<Decrypted<'_>, git2::Error> {
         let odb = repository.odb()?;
         if odb.read_header(blob)?.0 > MAX_CIPHERTEXT_BYTES {
             return Ok(Err(SecretError::TooLarge));
@@ -411,7 +414,7 @@ pub fn same(sides: [(&Subcluster, Id, &SubclusterKeys); 2]) -> Result<BTreeSet<S
     let (one, other) = (one?, other?);
     let plaintext = |side: usize, name: &str, blob: Oid| {
         let (subcluster, _, keys) = sides[side];
-        match with_repository(subcluster, |repository| keys.decrypt(repository, blob))? {
+        match with_repository(subcluster, |repository| Ok(keys.decrypt(repository, blob)?))? {
             Err(error @ SecretError::WrongRecipient) if !keys.missing.is_empty() => {
                 Err(keys.failure(subcluster, name, error))
             }
@@ -432,6 +435,51 @@ pub fn same(sides: [(&Subcluster, Id, &SubclusterKeys); 2]) -> Result<BTreeSet<S
         same.extend(is_same.then_some(name));
     }
     Ok(same)
+}
+
+/// What a new version of a secret changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SecretChange {
+    Plaintext,
+    OnlyEncryption,
+}
+
+/// Compares the versions of secrets in one proposal.
+pub(crate) struct PlaintextComparer {
+    keys: SubclusterKeys,
+    compared_bytes: usize,
+}
+
+impl PlaintextComparer {
+    pub(crate) fn new(keys: SubclusterKeys) -> Self {
+        Self { keys, compared_bytes: 0 }
+    }
+
+    /// `None` unless the entry replaces one secret with another, and both can be decrypted.
+    pub(crate) fn compare(
+        &mut self,
+        repository: &Repository,
+        entry: &PatchEntry,
+    ) -> Result<Option<SecretChange>, RepositoryError> {
+        let (Some((old, _)), Some((new, _))) = (entry.old, entry.new) else { return Ok(None) };
+        if old == new
+            || secret_path::decrypted(&entry.path).is_none()
+            || self.keys.available.is_empty()
+            || self.compared_bytes > MAX_COMPARED_BYTES
+        {
+            return Ok(None);
+        }
+        for blob in [old, new] {
+            self.compared_bytes += repository.odb()?.read_header(blob.into())?.0;
+        }
+        let old = self.keys.decrypt(repository, old.into())?;
+        let new = self.keys.decrypt(repository, new.into())?;
+        Ok(match (old, new) {
+            (Ok((_, old)), Ok((_, new))) if old == new => Some(SecretChange::OnlyEncryption),
+            (Ok(_), Ok(_)) => Some(SecretChange::Plaintext),
+            _ => None,
+        })
+    }
 }
 
 /// Encrypts secrets of a revision to another recipient. `paths` lack the suffix. Blocks.

@@ -28,7 +28,7 @@ use parking_lot::Mutex;
 use crate::error::Error;
 use crate::push::{BootMove, JointPush, Push, PushOptions, RolloutNotice};
 use crate::subclusters::Administrator;
-use crate::{App, Caller, scheduled};
+use crate::{App, Caller, scheduled, secrets};
 
 /// How many times an approval is attempted when it races with commits or other approvals.
 const MAX_ATTEMPTS: usize = 6;
@@ -167,7 +167,7 @@ fn status_with_patch(
     is_masked: bool,
 ) -> Result<ProposalStatus, Error> {
     let status = status_of(app, &app.log.state(), review)?;
-    let mut patch = review.patch(is_masked)?;
+    let mut patch = secrets::compared_patch(app, caller, review, is_masked)?;
     // The approval covers the time, so the reviewer has to see it with the patch.
     if let Some(ScheduleStatus { at, options, cancelled: None }) = &status.schedule {
         let options: String = options.iter().map(|option| format!(", {option}")).collect();

@@ -8,8 +8,9 @@ use ecconfigd_api::{
 };
 use ecconfigd_base::print::printable;
 use ecconfigd_changes::prepare::OverlaidSecrets;
+use ecconfigd_changes::proposals::{Review, ShownPatch};
 use ecconfigd_changes::secrets;
-use ecconfigd_changes::secrets::LiveSecret;
+use ecconfigd_changes::secrets::{LiveSecret, SubclusterKeys};
 use ecconfigd_changes::{PossibleCopies, active_settings};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
@@ -342,6 +343,27 @@ fn shares_nodes_with_secrets(app: &App, name: &str) -> bool {
 fn may_read(app: &App, caller: &Caller, name: &str) -> Result<bool, Error> {
     let settings = active_settings(&app.store)?;
     Ok(access::authorize(caller.actor(), Action::ReadSecrets(name), &settings).is_ok())
+}
+
+/// The patch of a proposal for this reviewer. It says whether the plaintext of a secret changes only to those who may
+/// read it, because others could test guesses by proposing them. Blocks.
+///
+/// # Errors
+/// If a repository cannot be read.
+pub fn compared_patch(
+    app: &App,
+    caller: &Caller,
+    review: &Review,
+    is_masked: bool,
+) -> Result<ShownPatch, Error> {
+    let keys_of = |name: &str| {
+        if caller.is_administrator() && may_read(app, caller, name).unwrap_or(false) {
+            Keyring::of(&app.log).private_keys(name)
+        } else {
+            SubclusterKeys::default()
+        }
+    };
+    Ok(review.patch(is_masked, keys_of)?)
 }
 
 /// The paths of the secrets that have the same plaintext in two revisions. The caller must be allowed to read both, or

@@ -149,6 +149,33 @@ fn only_readers_of_secrets_give_one_another_name() {
 }
 
 #[test]
+fn only_readers_of_secrets_see_whether_a_proposal_changes_a_plaintext() {
+    let (server, lists) = with_partial_writer();
+    let old = create_key(server.curl(KEYS), None);
+    lists.write("a.age", encrypt(&old, "kept"));
+    lists.push_file("b.age", encrypt(&old, "closed"));
+    let new = create_key(server.curl(KEYS), Some(&old));
+    lists.write("a.age", encrypt(&new, "kept"));
+    lists.write("b.age", encrypt(&new, "open"));
+    lists.commit("Re-encrypt the secrets");
+    succeeds(lists.git(&["push", "origin", "HEAD:refs/heads/proposals/rotate"]));
+
+    let url = "/subclusters/default/proposals/rotate";
+    let warnings = |reply: Reply| -> Vec<_> {
+        let warnings = reply.json()["warnings"].as_array().unwrap().clone();
+        warnings.iter().map(|warning| json!([warning["code"], warning["path"]])).collect()
+    };
+    assert_eq!(
+        warnings(server.curl(url).send()),
+        [json!(["secret-changed", "b.age"]), json!(["secret-reencrypted", null])]
+    );
+    assert_eq!(
+        warnings(server.curl_anonymous(url).args(["--user", "lists:secret"]).send()),
+        [json!(["secret", "a.age"]), json!(["secret", "b.age"])]
+    );
+}
+
+#[test]
 fn age_files_are_ordinary_until_the_first_key() {
     let server = Server::start();
     let clone = server.git().clone_of("default");

@@ -145,7 +145,7 @@ pub fn preview_commit(
     let repository = quarantine.repository(subcluster)?;
     let entries = entries_between(&repository, boot.old.into(), boot.new.into())?;
     let mut writer = PatchWriter::new(true);
-    entries.iter().try_for_each(|entry| writer.add(&repository, "", entry))?;
+    entries.iter().try_for_each(|entry| writer.add(&repository, "", entry, None))?;
     let ShownPatch { text, is_whole, warnings } = writer.finish();
     let changes = [RepositoryChange {
         subcluster,

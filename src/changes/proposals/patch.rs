@@ -11,6 +11,8 @@ use ecconfigd_policy::proposal::PatchEntry;
 use ecconfigd_repository::Error;
 use git2::{DiffOptions, Patch, Repository};
 
+use crate::secrets::SecretChange;
+
 /// Maximum size of a patch, and of a file that is shown in it, in bytes.
 const MAX_PATCH: usize = 1 << 20;
 /// Maximum total size of the files that are compared, in bytes.
@@ -44,21 +46,41 @@ pub(crate) struct PatchWriter {
     /// The number of files that did not fit.
     omitted_files: usize,
     omitted_warnings: usize,
+    /// The number of secrets whose plaintext stays the same.
+    reencrypted: usize,
 }
 
 impl PatchWriter {
     pub(crate) fn new(is_masked: bool) -> Self {
         let patch = ShownPatch { is_whole: true, ..ShownPatch::default() };
-        Self { is_masked, patch, read: 0, is_full: false, omitted_files: 0, omitted_warnings: 0 }
+        Self {
+            is_masked,
+            patch,
+            read: 0,
+            is_full: false,
+            omitted_files: 0,
+            omitted_warnings: 0,
+            reencrypted: 0,
+        }
     }
 
-    /// Adds a file, with `prefix` in front of its path.
+    /// Adds a file, with `prefix` in front of its path. `secret` is the result of comparing its plaintexts, if it is a
+    /// secret and they were compared.
     pub(crate) fn add(
         &mut self,
         repository: &Repository,
         prefix: &str,
         entry: &PatchEntry,
+        secret: Option<SecretChange>,
     ) -> Result<(), Error> {
+        if secret == Some(SecretChange::OnlyEncryption) {
+            // These are only counted, because a real change must stand out among thousands of them.
+            self.reencrypted += 1;
+            self.patch.is_whole = false;
+            if entry.old.map(|(_, mode)| mode) == entry.new.map(|(_, mode)| mode) {
+                return Ok(());
+            }
+        }
         let path = &format!("{prefix}{}", escape(&entry.path).replace('\t', "<U+0009>"));
         if self.is_full || self.patch.text.len() > MAX_PATCH || self.read > MAX_READ {
             self.omitted_files += 1;
@@ -70,7 +92,12 @@ impl PatchWriter {
             self.warn("name", path, "has control or invisible characters in its name");
         }
         let ids = [entry.old, entry.new].map(|version| version.map(|(blob, _)| blob));
-        if ids[0] == ids[1] {
+        if ids[0] == ids[1] || secret == Some(SecretChange::OnlyEncryption) {
+            return Ok(());
+        }
+        if secret == Some(SecretChange::Plaintext) {
+            let text = "is an encrypted secret whose plaintext has changed; it is not shown";
+            self.add_placeholder("secret-changed", path, text);
             return Ok(());
         }
         let odb = repository.odb()?;
@@ -92,11 +119,12 @@ impl PatchWriter {
                 && AGE_HEADERS.iter().any(|header| file.starts_with(header))
         };
         if files.into_iter().any(is_secret) {
-            self.add_placeholder(
-                "secret",
-                path,
-                "is an encrypted secret; its content is not shown",
-            );
+            let text = if files.into_iter().all(is_secret) {
+                "is an encrypted secret whose plaintext may have changed; it is not shown"
+            } else {
+                "is an encrypted secret; its content is not shown"
+            };
+            self.add_placeholder("secret", path, text);
             files = files.map(|file| if is_secret(file) { &[] } else { file });
         }
         if files.into_iter().any(is_binary) {
@@ -108,11 +136,15 @@ impl PatchWriter {
     }
 
     pub(crate) fn finish(mut self) -> ShownPatch {
+        let reencrypted = self.reencrypted;
         let mut add = |code: &str, count: usize, message: String| {
             let warning = PatchWarning { code: code.into(), path: None, message };
             self.patch.warnings.extend((count > 0).then_some(warning));
         };
         let (files, warnings) = (self.omitted_files, self.omitted_warnings);
+        let text =
+            format!("secrets that are only re-encrypted, with the same plaintext: {reencrypted}");
+        add("secret-reencrypted", reencrypted, text);
         add("truncated", files, format!("the diff is incomplete (files not shown: {files})"));
         add("more", warnings, format!("this list is incomplete (warnings not shown: {warnings})"));
         self.patch
@@ -283,7 +315,7 @@ mod tests {
         let mut writer = PatchWriter::new(is_masked);
         for &(path, new, mode) in files {
             let (old, new) = (Some((blob(old), REGULAR)), Some((blob(new), mode)));
-            writer.add(&repository, "", &PatchEntry { path: path.into(), old, new }).unwrap();
+            writer.add(&repository, "", &PatchEntry { path: path.into(), old, new }, None).unwrap();
         }
         writer.finish()
     }
@@ -325,6 +357,27 @@ mod tests {
                 ["", "mode", "symlink", "attributes", "name"].contains(&code)
             );
         }
+    }
+
+    #[test]
+    fn changed_secret_stands_out_among_reencrypted_ones() {
+        let dir = tempfile::tempdir().unwrap();
+        let repository = Repository::init_bare(dir.path()).unwrap();
+        let version = |content, mode| Some((Id::from(repository.blob(content).unwrap()), mode));
+        let mut writer = PatchWriter::new(false);
+        let mut add = |path: &str, mode, change| {
+            let old = version(b"old", REGULAR);
+            let entry = PatchEntry { path: path.into(), old, new: version(b"new", mode) };
+            writer.add(&repository, "", &entry, Some(change)).unwrap();
+        };
+        for _ in 0..MAX_WARNINGS {
+            add("a.age", REGULAR, SecretChange::OnlyEncryption);
+        }
+        add("b.age", 0o100755, SecretChange::OnlyEncryption);
+        add("c.age", REGULAR, SecretChange::Plaintext);
+        let patch = writer.finish();
+        assert_eq!(codes(&patch), "mode secret-changed secret-reencrypted");
+        assert!(patch.warnings[2].message.ends_with(": 201"), "{patch:?}");
     }
 
     #[test]

@@ -13,6 +13,7 @@ use git2::{ErrorCode, Oid, Repository};
 use super::patch::{PatchWriter, ShownPatch};
 use super::records::{ProposalRecord, ProposalRefs, proposal_at, records_of};
 use super::schedule::{ScheduleEntry, ScheduleRefs};
+use crate::secrets::{PlaintextComparer, SubclusterKeys};
 
 /// Maximum length of the commit message shown, in characters.
 const MAX_MESSAGE: usize = 1_000;
@@ -165,17 +166,25 @@ impl OpenProposal {
 
 impl Review {
     /// The diff of all halves, with a warning for everything that it does not show as it is. `is_masked` hides
-    /// passwords and private keys. Blocks.
+    /// passwords and private keys. The plaintexts of changed secrets are compared with the keys that `keys_of` returns
+    /// for their subcluster. Blocks.
     ///
     /// # Errors
     /// If a repository cannot be read.
-    pub fn patch(&self, is_masked: bool) -> Result<ShownPatch, Error> {
+    pub fn patch(
+        &self,
+        is_masked: bool,
+        keys_of: impl Fn(&str) -> SubclusterKeys,
+    ) -> Result<ShownPatch, Error> {
         let mut writer = PatchWriter::new(is_masked);
         for (index, (half, entries)) in self.halves.iter().zip(&self.entries).enumerate() {
             // The paths of a joint proposal are those of a working copy.
             let prefix = if index == 0 { "" } else { "global/" };
+            let mut secrets = PlaintextComparer::new(keys_of(half.name()));
             half.subcluster.read(|repository| {
-                entries.iter().try_for_each(|entry| writer.add(repository, prefix, entry))
+                entries.iter().try_for_each(|entry| {
+                    writer.add(repository, prefix, entry, secrets.compare(repository, entry)?)
+                })
             })?;
         }
         Ok(writer.finish())

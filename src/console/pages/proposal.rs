@@ -6,6 +6,7 @@ use ecconfigd_base::time::utc;
 use ecconfigd_changes::proposals::OpenProposal;
 use ecconfigd_control::Error;
 use ecconfigd_control::approval::{self, ProposalDetails};
+use ecconfigd_control::secrets;
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::Body;
@@ -25,8 +26,19 @@ use crate::parameters::url;
 use crate::visit::Visit;
 
 /// The codes of the warnings that do not mean that the page hides content. No reviewer can read a secret anywhere.
-const NOTHING_HIDDEN: [&str; 9] =
-    ["attributes", "control", "encoding", "mode", "name", "nul", "scheduled", "secret", "symlink"];
+const NOTHING_HIDDEN: [&str; 11] = [
+    "attributes",
+    "control",
+    "encoding",
+    "mode",
+    "name",
+    "nul",
+    "scheduled",
+    "secret",
+    "secret-changed",
+    "secret-reencrypted",
+    "symlink",
+];
 
 /// The URL of a proposal's page.
 pub(super) fn url_of(subcluster: &str, name: &str) -> String {
@@ -214,7 +226,8 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
             }))
         }
         "approve" => {
-            if let Some(reason) = hidden_content(wanted, &review.patch(true)?.warnings) {
+            let patch = secrets::compared_patch(app, &administrator.caller, &review, true)?;
+            if let Some(reason) = hidden_content(wanted, &patch.warnings) {
                 return Err(Error::BadRequest(reason));
             }
             let request =

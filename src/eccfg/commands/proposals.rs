@@ -272,7 +272,7 @@ pub(super) fn print_warnings(proposal: &ProposalStatus) {
     // The heading shows the schedule.
     let warnings = Vec::from_iter(proposal.warnings.iter().filter(|it| it.code != "scheduled"));
     warnings.iter().for_each(|warning| print::warning(sanitize(warning.message.as_bytes())));
-    let is_secret = |warning: &&PatchWarning| warning.code == "secret";
+    let is_secret = |warning: &&PatchWarning| warning.code.starts_with("secret");
     let has_only_secrets = !warnings.is_empty() && warnings.iter().all(is_secret);
     if proposal.patch_is_whole == Some(false) && !has_only_secrets {
         let name = sanitize(proposal.name.as_bytes());
