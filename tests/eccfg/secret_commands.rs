@@ -122,6 +122,32 @@ fn secret_is_edited_shown_and_removed() {
 }
 
 #[test]
+fn adding_the_same_plaintext_is_no_change_for_those_who_may_read_it() {
+    let server = Server::start();
+    let desk = Machine::named(&server, "mta1");
+    let changes = |login: &[&str], content: &str| {
+        let mut command = desk.eccfg(login);
+        command.args(["secret", "add", "--format", "json", "--from", "-", KEY]);
+        let printed = succeeds(run_with_input(&mut command, content));
+        serde_json::from_str::<serde_json::Value>(&printed).unwrap()["changed"] == true
+    };
+    assert!(changes(&[], "first\n"));
+    assert!(!changes(&[], "first\n"));
+    desk.ok("commit -m add");
+    assert!(!changes(&[], "first\n"));
+    desk.assert_clean();
+    assert!(changes(&[], "second\n"));
+    assert!(changes(&[], "first\n"));
+    desk.assert_clean();
+
+    let create = ["passwd", "--create", "--force", "--role", "administrator", "lists"];
+    succeeds(server.ecconfigd(&create, "secret\n"));
+    let rule = r#"writers "reserved" { subcluster = "default"  accounts = ( admin ) }"#;
+    server.git().clone_of("global").push_file("ecconfigd.conf", rule);
+    assert!(changes(&["-u", "lists", "-p", "secret"], "first\n"));
+}
+
+#[test]
 fn direct_edit_is_not_lost_and_other_commands_accept_the_name_of_a_secret() {
     let server = Server::start();
     let desk = Machine::named(&server, "mta1");

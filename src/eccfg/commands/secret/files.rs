@@ -6,9 +6,10 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use ecconfigd_api::RegisteredKey;
+use ecconfigd_api::{ErrorCode, RegisteredKey};
 use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::secret_path;
+use ecconfigd_client as client;
 use ecconfigd_client::Remote;
 use ecconfigd_secrets::Recipient;
 use ecconfigd_worktree::{
@@ -25,10 +26,11 @@ use crate::cli::secret_editor::SecretEditor;
 use crate::commands::nodes::lines;
 use crate::history::History;
 use crate::login::LoginAs;
-use crate::output::changes::print_file;
+use crate::output::changes::{print_file, print_reverted};
 use crate::session::Session;
 
 const COMMIT_HINT: &str = "To deploy the change, run `eccfg commit`.";
+const UNCHANGED: &str = "The secret was not changed.";
 
 /// Users may name a secret with or without `.age`.
 fn without_suffix(path: Vec<u8>) -> Vec<u8> {
@@ -86,8 +88,9 @@ pub(super) fn add(session: &Session, file: &Path, source: Option<Vec<u8>>) -> Re
     let path = without_suffix(path);
     let is_in_place = source.is_none();
     let plaintext = source.map_or_else(|| read_plaintext(&working_copy, &path), Ok)?;
+    let existing = find(&working_copy, &path)?;
     let is_unedited = is_in_place
-        && find(&working_copy, &path)?.is_some_and(|it| it.plaintext == PlaintextState::Current);
+        && existing.as_ref().is_some_and(|secret| secret.plaintext == PlaintextState::Current);
     let (checkout, name) = working_copy.locate(&path);
     if name.is_empty() || working_copy.paths.tree.join(OsStr::from_bytes(&path)).is_dir() {
         return Err(Error::usage(format!("{} is a directory", file.display()), ["name a file"]));
@@ -95,7 +98,15 @@ pub(super) fn add(session: &Session, file: &Path, source: Option<Vec<u8>>) -> Re
     let was_committed = checkout.files(Some(working_copy.head(checkout)?))?.contains_key(name);
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
     let recipient = current_recipient(&mut remote, &checkout.subcluster)?;
-    write(session, &recipient, (&lock, &working_copy), &path, &plaintext)?;
+    let reused = match &existing {
+        Some(secret) => existing_ciphertext(&mut remote, &working_copy, secret, &plaintext)?,
+        None => None,
+    };
+    let ciphertext = match reused {
+        Some(ciphertext) => ciphertext,
+        None => encrypt(&recipient, &path, &plaintext)?.into_bytes(),
+    };
+    let needs_commit = write(session, (&lock, &working_copy), &path, &ciphertext, &plaintext)?;
     if is_unedited {
         session.output.warn(format_args!(
             "the contents of {} have not changed\n\
@@ -112,9 +123,38 @@ pub(super) fn add(session: &Session, file: &Path, source: Option<Vec<u8>>) -> Re
             printable(&path)
         ));
     }
-    warn_about_nodes_without_key(session, &mut remote, &checkout.subcluster);
-    session.output.info(COMMIT_HINT);
+    if needs_commit {
+        warn_about_nodes_without_key(session, &mut remote, &checkout.subcluster);
+        session.output.info(COMMIT_HINT);
+    }
     Ok(())
+}
+
+/// The uncommitted or committed version of a secret, if it has this plaintext. Encrypting it again would give another
+/// file. The committed version is compared only if the server lets the user read it, so nobody else can test guesses.
+fn existing_ciphertext(
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+    secret: &LocalSecret,
+    plaintext: &[u8],
+) -> Result<Option<Vec<u8>>, Error> {
+    let (checkout, name) = working_copy.locate(&secret.path);
+    let content =
+        |blob| checkout.repository.find_blob(blob).ok().map(|blob| blob.content().to_vec());
+    if let Some(blob) = secret.current.filter(|blob| Some(*blob) != secret.committed)
+        && working_copy.secrets().cached(blob)?.as_deref() == Some(plaintext)
+    {
+        return Ok(content(blob));
+    }
+    let Some(blob) = secret.committed else { return Ok(None) };
+    let Some(commit) = revision_with(working_copy, secret, blob)? else { return Ok(None) };
+    match fetch_from(remote, checkout, commit, name) {
+        Ok(committed) => Ok(content(blob).filter(|_| committed.as_deref() == Some(plaintext))),
+        // Replacing a secret needs neither the right to read it nor its key.
+        Err(client::Error::Rejected(_)) => Ok(None),
+        Err(error) if error.code() == ErrorCode::InvalidSecret => Ok(None),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Reads a regular file. A symbolic link could make the service user publish any file that it can read.
@@ -129,22 +169,30 @@ fn read_plaintext(working_copy: &WorkingCopy, path: &[u8]) -> Result<Vec<u8>, Er
     }
 }
 
-/// Encrypts and schedules a secret, and prints its status.
+/// Schedules a secret, and prints its status. Returns whether it differs from the committed one.
 fn write(
     session: &Session,
-    recipient: &Recipient,
     (lock, working_copy): (&WorkingCopyLock, &WorkingCopy),
     path: &[u8],
+    ciphertext: &[u8],
     plaintext: &[u8],
-) -> Result<(), Error> {
-    let ciphertext = encrypt(recipient, path, plaintext)?;
-    let is_new = find(working_copy, path)?.is_none_or(|secret| secret.committed.is_none());
+) -> Result<bool, Error> {
+    let state = || -> Result<_, Error> {
+        Ok(find(working_copy, path)?.map(|secret| (secret.current, secret.status)))
+    };
+    let before = state()?;
     // No mail server reads a checkout, so it gets no plaintext that the user has not put there.
     let kept = (session.user.is_none() || working_copy.exists(path)).then_some(plaintext);
-    working_copy.editor(lock).write_encrypted(path, ciphertext.as_bytes(), kept)?;
-    let status = if is_new { FileStatus::Added } else { FileStatus::Modified };
-    print_file(session.output, status, &secret_path::encrypted(path));
-    Ok(())
+    working_copy.editor(lock).write_encrypted(path, ciphertext, kept)?;
+    let after = state()?;
+    let status = after.and_then(|(_, status)| status);
+    let file = secret_path::encrypted(path);
+    match status {
+        _ if after == before => session.output.info(UNCHANGED),
+        Some(status) => print_file(session.output, status, &file),
+        None => print_reverted(session.output, &file),
+    }
+    Ok(status.is_some())
 }
 
 /// Prints nothing if the server does not respond, because the secret has been added either way.
@@ -179,7 +227,7 @@ pub(super) fn edit(session: &Session, file: &Path, editor: SecretEditor) -> Resu
     )?;
     let after = editor.edit(&printable(&path).to_string(), &before)?;
     if after == before {
-        session.output.info("The secret was not changed.");
+        session.output.info(UNCHANGED);
         return Ok(());
     }
     let (lock, working_copy) = session.lock_working_copy()?;
@@ -197,7 +245,8 @@ pub(super) fn edit(session: &Session, file: &Path, editor: SecretEditor) -> Resu
             ));
         }
     }
-    write(session, &recipient, (&lock, &working_copy), &path, &after)?;
+    let ciphertext = encrypt(&recipient, &path, &after)?;
+    write(session, (&lock, &working_copy), &path, ciphertext.as_bytes(), &after)?;
     session.output.info(COMMIT_HINT);
     Ok(())
 }
@@ -210,13 +259,10 @@ fn current_plaintext(
     secret: &LocalSecret,
 ) -> Result<Vec<u8>, Error> {
     let (checkout, name) = working_copy.locate(&secret.path);
-    let history = History::of(working_copy, checkout)?;
-    let encrypted = secret_path::encrypted(name);
-    for revision in [history.checked_out()?, history.find("HEAD")?] {
-        let commit = revision.commit.id();
-        if checkout.files(Some(commit))?.get(&encrypted).map(|file| file.id) == secret.current {
-            return fetch(session, working_copy, checkout, commit, name);
-        }
+    if let Some(blob) = secret.current
+        && let Some(commit) = revision_with(working_copy, secret, blob)?
+    {
+        return fetch(session, working_copy, checkout, commit, name);
     }
     let cached = secret.current.map(|blob| working_copy.secrets().cached(blob)).transpose()?;
     cached.flatten().ok_or_else(|| {
@@ -228,6 +274,40 @@ fn current_plaintext(
     })
 }
 
+/// The checked-out or the newest revision, if it has this version of the secret.
+fn revision_with(
+    working_copy: &WorkingCopy,
+    secret: &LocalSecret,
+    blob: Oid,
+) -> Result<Option<Oid>, Error> {
+    let (checkout, name) = working_copy.locate(&secret.path);
+    let history = History::of(working_copy, checkout)?;
+    let encrypted = secret_path::encrypted(name);
+    for revision in [history.checked_out()?, history.find("HEAD")?] {
+        let commit = revision.commit.id();
+        if checkout.files(Some(commit))?.get(&encrypted).is_some_and(|file| file.id == blob) {
+            return Ok(Some(commit));
+        }
+    }
+    Ok(None)
+}
+
+/// `None` if the subcluster has no key.
+fn fetch_from(
+    remote: &mut Remote,
+    checkout: &Checkout,
+    commit: Oid,
+    name: &[u8],
+) -> Result<Option<Vec<u8>>, client::Error> {
+    let paths = [String::from_utf8_lossy(name).into_owned()];
+    let mut found = None;
+    remote.fetch_secrets(&checkout.subcluster, commit.into(), &paths, |_, plaintext| {
+        found = Some(plaintext);
+        Ok::<_, client::Error>(())
+    })?;
+    Ok(found)
+}
+
 fn fetch(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -236,12 +316,7 @@ fn fetch(
     name: &[u8],
 ) -> Result<Vec<u8>, Error> {
     let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
-    let (paths, mut found) = ([String::from_utf8_lossy(name).into_owned()], None);
-    remote.fetch_secrets(&checkout.subcluster, commit.into(), &paths, |_, plaintext| {
-        found = Some(plaintext);
-        Ok::<_, Error>(())
-    })?;
-    found.ok_or_else(|| {
+    fetch_from(&mut remote, checkout, commit, name)?.ok_or_else(|| {
         let file = printable(&checkout.tree_path(&secret_path::encrypted(name))).to_string();
         Error::refused(format!("{file} is not encrypted to a key of this cluster"), [])
     })
