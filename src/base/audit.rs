@@ -1,11 +1,11 @@
-//! Who runs a command on a server's host, and notes of what it did outside the replicated log.
+//! Who runs a command on a server's host, and notes of what happened there outside the replicated log.
 //!
-//! A restore or a new certificate is not a log entry, and may happen while the server is stopped. Such a command appends
-//! a note to a file, which the server imports into the audit log within a second or at its next start.
+//! A restore, a new certificate or a node's read of a secret is not a log entry, and may happen while the server is
+//! stopped or has no quorum. It is appended to a file, which the server imports into the audit log as soon as it can.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::io::{self, BufRead, BufReader, Seek, SeekFrom, Write};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -16,8 +16,8 @@ use crate::files::if_present;
 use crate::layout::Layout;
 use crate::time::unix_now;
 
-/// Maximum number of bytes of notes to import in one batch.
-const MAX_READ: u64 = 1 << 20;
+/// A batch of notes ends once it has this many bytes.
+const BATCH_BYTES: u64 = 64 << 10;
 /// The `loginuid` of a process outside any login session (proc(5)).
 const NO_LOGIN: u32 = u32::MAX;
 
@@ -26,12 +26,33 @@ const NO_LOGIN: u32 = u32::MAX;
 pub struct AuditNote {
     /// The time in Unix seconds.
     pub when: i64,
-    /// The Unix user and login name.
+    /// The Unix user and login name, or `node NAME`.
     pub who: String,
-    /// The host on which the command ran.
+    /// The host on which the command ran, or the node's address.
     pub from: String,
     /// The action as a sentence without a subject, such as `restored the backup`.
     pub what: String,
+    /// Set if a node has read secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secrets: Option<SecretsReader>,
+}
+
+/// A node that reads the secrets of a subcluster.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct SecretsReader {
+    /// The ID of the node's key.
+    pub key: String,
+    /// The subcluster that has the secrets.
+    pub subcluster: String,
+}
+
+/// Consecutive notes.
+#[derive(Debug, Default)]
+pub struct NoteBatch {
+    /// The notes, oldest first.
+    pub notes: Vec<AuditNote>,
+    /// The offset of the next note in the file, in bytes.
+    pub end: u64,
 }
 
 static OPERATOR: OnceLock<String> = OnceLock::new();
@@ -66,7 +87,8 @@ fn operator() -> String {
     }
 }
 
-/// Audit records from local commands that the server has yet to import, one JSON object per line.
+/// Audit records that the server has yet to import, one JSON object per line. The file is only appended to or emptied,
+/// so that neither a crash nor a full disk can lose a note.
 pub struct AuditNotes(PathBuf);
 
 impl AuditNotes {
@@ -87,51 +109,77 @@ impl AuditNotes {
     /// # Errors
     /// If the file cannot be written.
     pub fn add(&self, what: impl Into<String>) -> io::Result<()> {
-        let note = AuditNote {
+        self.append(&AuditNote {
             when: unix_now(),
             who: operator_name().to_owned(),
             from: host_name(),
             what: what.into(),
-        };
-        let mut line = serde_json::to_string(&note)?;
-        line.push('\n');
-        let mut file = self.open()?;
-        file.write_all(line.as_bytes())?;
-        file.sync_all()
+            secrets: None,
+        })
     }
 
-    /// Reads the oldest batch of notes, skipping corrupt lines. A missing file counts as empty. Blocks.
-    ///
-    /// # Errors
-    /// If the file cannot be read.
-    pub fn read(&self) -> io::Result<Vec<AuditNote>> {
-        self.read_up_to(MAX_READ)
-    }
-
-    fn read_up_to(&self, limit: u64) -> io::Result<Vec<AuditNote>> {
-        let Some(file) = if_present(File::open(&self.0))? else { return Ok(Vec::new()) };
-        let text = io::read_to_string(file.take(limit))?;
-        Ok(text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
-    }
-
-    /// Removes notes that have been recorded. Blocks.
+    /// Appends a note, and returns when it is durable. Blocks.
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub fn remove(&self, recorded: &[AuditNote]) -> io::Result<()> {
-        let file = self.open()?;
-        let mut remaining = self.read_up_to(u64::MAX)?;
-        remaining.retain(|note| !recorded.contains(note));
-        let lines = remaining.iter().map(serde_json::to_string).collect::<Result<Vec<_>, _>>()?;
-        file.set_len(0)?;
-        lines.iter().try_for_each(|line| writeln!(&file, "{line}"))
+    pub fn append(&self, note: &AuditNote) -> io::Result<()> {
+        let mut line = serde_json::to_string(note)?;
+        line.push('\n');
+        let mut file =
+            OpenOptions::new().create(true).read(true).append(true).mode(0o600).open(&self.0)?;
+        file.lock()?;
+        if let Some(last) = file.metadata()?.len().checked_sub(1) {
+            let mut byte = [0];
+            file.read_exact_at(&mut byte, last)?;
+            // A failed write has left part of a line.
+            if byte != *b"\n" {
+                line.insert(0, '\n');
+            }
+        } else if let Some(directory) = self.0.parent() {
+            // The file may be new.
+            File::open(directory)?.sync_all()?;
+        }
+        file.write_all(line.as_bytes())?;
+        // Without the lock, the notes of a whole fleet can share their waits for the disk.
+        file.unlock()?;
+        file.sync_data()
     }
 
-    /// Opens the file and takes an exclusive lock, which is released when the file is closed.
-    fn open(&self) -> io::Result<File> {
-        let file = OpenOptions::new().create(true).append(true).mode(0o600).open(&self.0)?;
+    /// Reads the batch of notes at this offset, skipping corrupt lines. A missing file counts as empty, and one that
+    /// has become shorter is read from its start. Blocks.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub fn read(&self, offset: u64) -> io::Result<NoteBatch> {
+        let Some(mut file) = if_present(File::open(&self.0))? else {
+            return Ok(NoteBatch::default());
+        };
+        file.lock_shared()?;
+        let start = if offset <= file.metadata()?.len() { offset } else { 0 };
+        file.seek(SeekFrom::Start(start))?;
+        let mut reader = BufReader::new(file);
+        let mut batch = NoteBatch { notes: Vec::new(), end: start };
+        let mut line = Vec::new();
+        while batch.end - start < BATCH_BYTES && reader.read_until(b'\n', &mut line)? > 0 {
+            batch.end += line.len() as u64;
+            batch.notes.extend(serde_json::from_slice::<AuditNote>(&line).ok());
+            line.clear();
+        }
+        Ok(batch)
+    }
+
+    /// Empties the file if it ends at this offset, and returns whether it did. Blocks.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn clear_if_ends_at(&self, offset: u64) -> io::Result<bool> {
+        let file = OpenOptions::new().write(true).open(&self.0)?;
         file.lock()?;
-        Ok(file)
+        if file.metadata()?.len() != offset {
+            return Ok(false);
+        }
+        file.set_len(0)?;
+        Ok(true)
     }
 }
 
@@ -143,14 +191,18 @@ mod tests {
     fn notes_are_kept_until_they_have_been_recorded() {
         let dir = tempfile::tempdir().unwrap();
         let notes = AuditNotes(dir.path().join("notes"));
-        assert_eq!(notes.read().unwrap(), []);
+        assert_eq!(notes.read(0).unwrap().notes, []);
         notes.add("deleted account postmaster").unwrap();
-        let first = notes.read().unwrap();
-        assert_eq!(first[0].what, "deleted account postmaster");
-        fs::write(&notes.0, fs::read_to_string(&notes.0).unwrap() + "{\"damaged\n").unwrap();
+        let first = notes.read(0).unwrap();
+        assert_eq!(first.notes[0].what, "deleted account postmaster");
+        let torn = [&fs::read(&notes.0).unwrap()[..], b"{\"damaged\xc3"].concat();
+        fs::write(&notes.0, torn).unwrap();
         notes.add("set the password of account auditor").unwrap();
-        notes.remove(&first).unwrap();
-        let [remaining] = notes.read().unwrap().try_into().unwrap();
+        assert!(!notes.clear_if_ends_at(first.end).unwrap());
+        let second = notes.read(first.end).unwrap();
+        let [remaining] = second.notes.try_into().unwrap();
         assert_eq!(remaining.what, "set the password of account auditor");
+        assert!(notes.clear_if_ends_at(second.end).unwrap());
+        assert_eq!(notes.read(0).unwrap().notes, []);
     }
 }

@@ -130,7 +130,7 @@ impl Layout {
         self.state().join("initial-state")
     }
 
-    /// Audit records from local commands that the server has yet to import: `/var/ecconfigd/audit-notes`.
+    /// Audit records that the server has yet to import: `/var/ecconfigd/audit-notes`.
     pub fn audit_notes(&self) -> PathBuf {
         self.state().join("audit-notes")
     }

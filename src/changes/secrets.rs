@@ -262,6 +262,14 @@ pub fn describe(subcluster: &Subcluster, commit: Id) -> String {
     }
 }
 
+/// One version of a secret. It has no `Debug`, because it contains the plaintext.
+pub struct DecryptedSecret {
+    /// The ID of the encrypted file.
+    pub version: Id,
+    /// The content.
+    pub plaintext: Vec<u8>,
+}
+
 /// Decrypts secrets of a revision, or of a commit that `is_release` confirms. `paths` lack the suffix. If the
 /// plaintexts are large, only the first ones are returned, but at least one. Blocks.
 ///
@@ -274,7 +282,7 @@ pub fn read(
     is_release: impl FnOnce() -> bool,
     paths: &[String],
     keys: &SubclusterKeys,
-) -> Result<Vec<Vec<u8>>, Error> {
+) -> Result<Vec<DecryptedSecret>, Error> {
     let name = subcluster.name();
     if subcluster.revision_of(commit).is_none() && !is_release() {
         return Err(not_a_revision(subcluster, commit));
@@ -300,7 +308,7 @@ pub fn read(
             let (_, plaintext) =
                 decrypted.map_err(|error| keys.failure(subcluster, &path, error))?;
             bytes += plaintext.len();
-            plaintexts.push(plaintext);
+            plaintexts.push(DecryptedSecret { version: entry.id().into(), plaintext });
             if bytes >= MAX_READ_BYTES {
                 break;
             }
@@ -495,9 +503,9 @@ pub fn reencrypt(
         recipient.parse().map_err(|error| RepositoryError::Io(std::io::Error::other(error)))?;
     let (mut ciphertexts, mut bytes) = (Vec::new(), 0);
     while ciphertexts.len() < paths.len() {
-        for plaintext in read(subcluster, commit, || false, &paths[ciphertexts.len()..], keys)? {
+        for secret in read(subcluster, commit, || false, &paths[ciphertexts.len()..], keys)? {
             let path = &paths[ciphertexts.len()];
-            let encrypted = recipient.encrypt(&plaintext);
+            let encrypted = recipient.encrypt(&secret.plaintext);
             let encrypted = encrypted.map_err(|error| keys.failure(subcluster, path, error))?;
             bytes += encrypted.len();
             if bytes > MAX_REENCRYPTED_BYTES {

@@ -40,6 +40,7 @@ use crate::node_reports::NodeReports;
 use crate::push::CommitQueues;
 use crate::rollouts::PlannerLink;
 use crate::saved_files::SaveQueue;
+use crate::secret_reads::SecretReads;
 use crate::{expiry, notifications, rollouts, scheduled};
 
 /// The state of the running server, shared by the API and the console. Each component owns its own state.
@@ -70,6 +71,8 @@ pub struct App {
     pub saves: SaveQueue,
     /// The proposals that this member has shown to administrators.
     pub(crate) reviews: RecentReviews,
+    /// The secrets that this member has sent to nodes.
+    pub(crate) secret_reads: SecretReads,
     /// Serializes the commits to each subcluster.
     pub commit_queues: CommitQueues,
     /// A copy for readers that must not block. It can be stale, so changes are authorized with [`active_settings`].
@@ -197,6 +200,7 @@ impl App {
             member_list: MemberListWatch::new(log.clone()),
             saves: SaveQueue::default(),
             reviews: RecentReviews::default(),
+            secret_reads: SecretReads::new(layout),
             commit_queues: CommitQueues::default(),
             settings: watch::Sender::new(settings),
             settings_changed: Arc::default(),

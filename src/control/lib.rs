@@ -11,6 +11,7 @@
 //! | [`subclusters`] | create, copy, delete or lock a subcluster; revert or cherry-pick a revision |
 //! | [`saved_files`] | commit the files that nodes save |
 //! | [`secrets`] | create or destroy a key for secrets, and decrypt them |
+//! | `secret_reads` | audit the secrets that nodes fetch |
 //! | [`join_token`], [`node_keys`] | register a node, or revoke its key |
 //! | [`node_identity`] | authenticate and authorize a node by its key |
 //! | [`node_reports`], [`fleet`] | collect node reports from all members |
@@ -42,6 +43,7 @@ pub mod push;
 pub mod rollouts;
 pub mod saved_files;
 pub mod scheduled;
+mod secret_reads;
 pub mod secrets;
 pub mod subclusters;
 pub mod tokens;

@@ -26,7 +26,8 @@ pub struct AuthenticatedNode {
     pub name: String,
     /// The subcluster specified at registration.
     pub subcluster: String,
-    key: Arc<str>,
+    /// The ID of its key.
+    pub(crate) key: Arc<str>,
 }
 
 impl AuthenticatedNode {

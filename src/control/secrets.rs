@@ -15,7 +15,7 @@ use ecconfigd_changes::{PossibleCopies, active_settings};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action};
-use ecconfigd_replication::Keyring;
+use ecconfigd_replication::{Freshness, Keyring};
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Quarantine, Subcluster};
 use ecconfigd_state::{AuditEvent, Command, Rejection, SecretKeyRecord};
@@ -24,6 +24,7 @@ use tokio::runtime::Handle;
 use crate::limits::MAX_SECRET_KEYS;
 use crate::push::Push;
 use crate::rollouts::state_of;
+use crate::secret_reads::NodeRead;
 use crate::subclusters::Administrator;
 use crate::{App, Caller, Error};
 
@@ -41,6 +42,16 @@ async fn current(
     action: Action<'_>,
 ) -> Result<Arc<Subcluster>, Error> {
     Keyring::of(&app.log).catch_up().await?;
+    authorized(app, caller, name, action).await
+}
+
+/// Looks up a subcluster, if the caller is still authorized by what this member knows now.
+async fn authorized(
+    app: &Arc<App>,
+    caller: &Caller,
+    name: &str,
+    action: Action<'_>,
+) -> Result<Arc<Subcluster>, Error> {
     caller.check_revocation(app)?;
     caller.authorize(app, action).await?;
     app.subcluster(caller, name.to_owned()).await
@@ -241,38 +252,65 @@ fn released_commits(app: &App, name: &str) -> Vec<(Id, String)> {
 }
 
 /// Decrypts secrets of a revision, or only the first ones if they are large. An administrator gets them only after the
-/// audit record is committed.
+/// audit record is committed, and a node only after this member has stored a note for it.
 ///
 /// # Errors
 /// `no-secret-key` if the subcluster has never had a key, `not-found` if the revision or a secret does not exist, and
-/// `invalid-secret` if one cannot be decrypted. Also fails without a quorum.
+/// `invalid-secret` if one cannot be decrypted. For an administrator, it also fails without a quorum.
 pub async fn read(
     app: &Arc<App>,
     caller: &Caller,
     name: String,
     SecretsRequest { commit, paths }: SecretsRequest,
 ) -> Result<Vec<Vec<u8>>, Error> {
-    let subcluster = current(app, caller, &name, Action::ReadSecrets(&name)).await?;
-    let (worker, reader) = (app.clone(), caller.clone());
+    let keyring = Keyring::of(&app.log);
+    let freshness = match caller.node {
+        Some(_) => keyring.catch_up_unless_cut_off().await,
+        None => keyring.catch_up().await.map(|()| Freshness::Current)?,
+    };
+    if freshness == Freshness::Behind {
+        return Err(not_current());
+    }
+    let subcluster = authorized(app, caller, &name, Action::ReadSecrets(&name)).await?;
+    let worker = app.clone();
+    let reader = caller.clone();
     let decrypt = move || {
-        let (name, keyring) = (subcluster.name().as_str(), Keyring::of(&worker.log));
-        let keys = keyring.private_keys(name);
+        let is_release = || released_commits(&worker, &name).iter().any(|(id, _)| *id == commit);
+        // A node would take "no key" or "not a revision" as final.
+        if freshness == Freshness::CutOff
+            && subcluster.revision_of(commit).is_none()
+            && !is_release()
+        {
+            return Err(not_current());
+        }
+        let keys = Keyring::of(&worker.log).private_keys(&name);
         if keys.is_empty() {
             return Err(no_key(&subcluster));
         }
-        let is_release = || released_commits(&worker, name).iter().any(|(id, _)| *id == commit);
-        let plaintexts = secrets::read(&subcluster, commit, is_release, &paths, &keys)?;
-        if reader.node.is_none() && !plaintexts.is_empty() {
-            let noun = if plaintexts.len() == 1 { "secret" } else { "secrets" };
-            let paths = paths[..plaintexts.len()].join(", ");
-            let revision = secrets::describe(&subcluster, commit);
+        let found = secrets::read(&subcluster, commit, is_release, &paths, &keys)?;
+        let revision = secrets::describe(&subcluster, commit);
+        if let Some(node) = &reader.node {
+            let versions = paths.iter().zip(&found).map(|(path, secret)| (&**path, secret.version));
+            let read = NodeRead { commit, revision: &revision, versions: versions.collect() };
+            worker.secret_reads.record(&reader, node, &name, &read)?;
+        } else if !found.is_empty() {
+            let noun = if found.len() == 1 { "secret" } else { "secrets" };
+            let paths = paths[..found.len()].join(", ");
             let what = format!("read {noun} {paths} of subcluster {name} at {revision}");
-            record_read(&worker, &reader, name, what)?;
+            record_read(&worker, &reader, &name, what)?;
         }
-        Ok(plaintexts)
+        Ok(found.into_iter().map(|secret| secret.plaintext).collect())
     };
     let pool = if caller.node.is_some() { &app.pools.reads } else { &app.pools.pushes };
     pool.run_for(caller, decrypt).await?
+}
+
+fn not_current() -> Error {
+    Error::Unavailable(
+        "this server cannot provide the secrets, because it is behind the cluster\n\
+         hint: to see the state of each server, run `ecconfigd members` on one of them"
+            .into(),
+    )
 }
 
 /// Fails unless the caller is still authorized when the record is committed. Blocks.

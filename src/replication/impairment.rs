@@ -14,6 +14,8 @@ use super::member::Member;
 
 /// A follower counts as behind if it has not applied an entry that was committed this long ago.
 const BEHIND_AFTER: Duration = Duration::from_secs(5);
+/// For this long after an attempt to reach a quorum has failed, a member without a leader does not wait for one.
+const CUT_OFF_MEMORY: Duration = Duration::from_secs(30);
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Health data that openraft's metrics do not provide.
@@ -24,6 +26,8 @@ pub(super) struct SelfObservation {
     committed: Mutex<Option<(u64, Instant)>>,
     /// When the leader last made contact.
     last_contact: Mutex<Option<Instant>>,
+    /// When [`catch_up_unless_cut_off`] last waited in vain.
+    last_cut_off: Mutex<Option<Instant>>,
 }
 
 impl SelfObservation {
@@ -53,6 +57,38 @@ impl SelfObservation {
     fn is_behind(&self, applied: u64) -> bool {
         let pending = self.committed.lock();
         pending.is_some_and(|(index, since)| index > applied && since.elapsed() > BEHIND_AFTER)
+    }
+}
+
+/// How much of the cluster's state a member has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Freshness {
+    /// Every change that any member has acknowledged.
+    Current,
+    /// Every change that it knows to be committed. It reaches no quorum, so there may be more.
+    CutOff,
+    /// It lacks changes that it knows of, or could get.
+    Behind,
+}
+
+/// Catches up with the cluster, unless no quorum is reachable.
+pub(crate) async fn catch_up_unless_cut_off(local: &Member) -> Freshness {
+    let observation = &local.observation;
+    let was_cut_off =
+        observation.last_cut_off.lock().is_some_and(|at| at.elapsed() < CUT_OFF_MEMORY);
+    if !was_cut_off || !local.has_no_leader() {
+        if local.is_standalone() || local.until_stopped(local.catch_up()).await.is_ok() {
+            *observation.last_cut_off.lock() = None;
+            return Freshness::Current;
+        }
+        *observation.last_cut_off.lock() = Some(Instant::now());
+    }
+    let applied = local.machine.state.current().applied.map_or(0, |id| id.index);
+    let has_backlog = observation.committed.lock().is_some_and(|(index, _)| index > applied);
+    if has_backlog || local.machine.state.is_stuck() || !local.has_no_leader() {
+        Freshness::Behind
+    } else {
+        Freshness::CutOff
     }
 }
 

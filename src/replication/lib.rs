@@ -64,6 +64,7 @@ pub use ecconfigd_state::{
 };
 pub use facade::Log;
 pub use host::{Cut, HostClient, HostError};
+pub use impairment::Freshness;
 pub use leadership::channel::{LeaderCallError, LeaderChannel, LeaderHandler, LeaderTerm};
 pub use log::newer::{NewerLog, check_log_is_readable};
 pub use membership::{ClusterMembers, Introduction};

@@ -1,4 +1,4 @@
-//! The audit log on this member: its files, queries, and the import of notes from local subcommands.
+//! The audit log on this member: its files, queries, and the import of notes.
 
 mod files;
 pub(crate) mod notes;

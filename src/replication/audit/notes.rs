@@ -1,4 +1,4 @@
-//! Imports the notes that local subcommands leave. See [`ecconfigd_base::audit`].
+//! Imports the notes of local subcommands and of secrets that nodes have read. See [`ecconfigd_base::audit`].
 
 use std::io;
 use std::sync::Arc;
@@ -21,51 +21,76 @@ const MAX_SILENT_DELAY: i64 = 60;
 
 pub(crate) async fn import_loop(local: Arc<Member>) {
     let notes = Arc::new(AuditNotes::of(&local.layout));
+    // The notes before this offset are in the audit log. After a crash, they are imported again.
+    let mut offset = 0;
+    let mut is_failing = false;
     loop {
-        sleep(POLL_INTERVAL).await;
-        let reader = notes.clone();
-        let Ok(Ok(found)) = task::spawn_blocking(move || reader.read()).await else { continue };
-        for note in found {
-            let mut id = None;
-            while let Err(error) = import(&local, &note, &mut id).await {
-                tracing::debug!("cannot import an audit note, will retry: {error}");
-                sleep(POLL_INTERVAL).await;
-            }
-            remove(&notes, note).await;
+        let imported = import_batch(&local, &notes, offset).await;
+        if let Err(error) = &imported
+            && !is_failing
+        {
+            tracing::warn!("cannot read or empty the file audit-notes, will retry: {error}");
+        }
+        is_failing = imported.is_err();
+        let previous = offset;
+        offset = imported.unwrap_or(offset);
+        if offset <= previous {
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-/// `id` is that of the previous attempt, if there was one.
-async fn import(local: &Member, note: &AuditNote, id: &mut Option<RequestId>) -> Result<(), Error> {
+/// Imports the notes at `offset`, or empties the file if there are none. Returns the next offset.
+async fn import_batch(local: &Member, notes: &Arc<AuditNotes>, offset: u64) -> io::Result<u64> {
+    let notes = notes.clone();
+    let read = move || {
+        let mut batch = notes.read(offset)?;
+        if offset > 0 && batch.end == offset && notes.clear_if_ends_at(offset)? {
+            batch.end = 0;
+        }
+        io::Result::Ok(batch)
+    };
+    let batch = task::spawn_blocking(read).await.map_err(io::Error::other)??;
+    for entry in batch.notes.chunk_by(|one, next| one.secrets.is_some() && next.secrets.is_some()) {
+        let mut id = None;
+        while let Err(error) = import(local, entry, &mut id).await {
+            tracing::debug!("cannot import an audit note, will retry: {error}");
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+    Ok(batch.end)
+}
+
+/// Submits the note of one command, or several notes of nodes. `id` is that of the previous attempt, if there was one.
+async fn import(
+    local: &Member,
+    notes: &[AuditNote],
+    id: &mut Option<RequestId>,
+) -> Result<(), Error> {
     local.catch_up().await?;
     let state = local.machine.state.current();
     // A duplicate record is better than none.
     if id.is_none_or(|id| state.outcomes.get(id) == Some(Err(Rejection::Expired))) {
         *id = Some(new_request_id(local)?);
     }
+    let authority = match notes {
+        [AuditNote { who, from, secrets: None, .. }] => Authority::new(who, from, Credential::Host),
+        // The entry must not depend on a node's key, which may have been revoked since.
+        _ => Authority::server(),
+    };
+    let intent = notes.iter().map(event_of).collect();
+    submit(local, Submission { authority, intent, id: *id }, Command::RecordAudit).await
+}
+
+fn event_of(note: &AuditNote) -> AuditEvent {
     let mut what = note.what.clone();
     if unix_now() - note.when > MAX_SILENT_DELAY {
         what.push_str(&format!(" (at {})", utc(note.when)));
     }
-    let authority = Authority::new(&note.who, &note.from, Credential::Host);
-    let intent = vec![AuditEvent::new(AuditAction::Host, what)];
-    submit(local, Submission { authority, intent, id: *id }, Command::RecordAudit).await
-}
-
-/// Returns only when the note is gone, because it would otherwise be imported again.
-async fn remove(notes: &Arc<AuditNotes>, note: AuditNote) {
-    let mut is_logged = false;
-    loop {
-        let notes = notes.clone();
-        let imported = [note.clone()];
-        let removed = task::spawn_blocking(move || notes.remove(&imported)).await;
-        let Err(error) = removed.map_err(io::Error::other).flatten() else { return };
-        if !std::mem::replace(&mut is_logged, true) {
-            tracing::warn!(
-                "cannot remove an imported note from the file audit-notes, will retry: {error}"
-            );
-        }
-        sleep(POLL_INTERVAL).await;
+    let Some(reader) = &note.secrets else { return AuditEvent::new(AuditAction::Host, what) };
+    let node = Authority::new(&note.who, &note.from, Credential::NodeKey(reader.key.clone()));
+    AuditEvent {
+        sender: Some(node),
+        ..AuditEvent::in_subcluster(AuditAction::Secret, &reader.subcluster, what)
     }
 }

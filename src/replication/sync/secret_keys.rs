@@ -18,6 +18,7 @@ use tokio::task::{self, JoinSet};
 use tokio::time::timeout;
 
 use super::key_file::RESTORE_HINT;
+use crate::impairment::{Freshness, catch_up_unless_cut_off};
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
@@ -127,6 +128,11 @@ impl<'a> Keyring<'a> {
                 "no quorum: secrets are unavailable until a majority of the cluster's servers is up\n{MEMBERS_HINT}"
             ))
         })
+    }
+
+    /// Like [`Self::catch_up`], for a request that a member may also serve without a quorum.
+    pub async fn catch_up_unless_cut_off(self) -> Freshness {
+        catch_up_unless_cut_off(self.0).await
     }
 
     /// Like [`Self::catch_up`], for a blocking thread.

@@ -73,6 +73,8 @@ pub(crate) fn charge(state: &mut State, request: &LogRequest, now: i64) -> Resul
 /// and root's commands.
 fn rate_of(state: &State, credential: &Credential, request: &LogRequest) -> Option<Rate> {
     let account = match credential {
+        // The node has these secrets already. The member that sent them has limited the rate.
+        Credential::NodeKey(_) if request.command == Command::RecordAudit => return None,
         Credential::NodeKey(_) => return Some(HIGH),
         other => other.account()?,
     };
@@ -134,6 +136,25 @@ mod tests {
         charge(&mut state, &push, 0).unwrap_err();
         push.events[0].action = AuditAction::Commit;
         charge(&mut state, &push, 0).unwrap();
+    }
+
+    #[test]
+    fn node_cannot_suppress_the_record_of_its_reads_by_using_up_its_rate() {
+        let mut state = State::default();
+        let node = Authority::new("node mta1", "192.0.2.1", Credential::NodeKey("key".into()));
+        let mut read =
+            LogRequest { authority: Authority::server(), ..request("", Command::RecordAudit) };
+        read.events[0].sender = Some(node);
+        let command = Command::ChangeSubclusters {
+            changes: Vec::new(),
+            member: "m0".into(),
+            changes_rules: false,
+        };
+        let events = vec![read.events[0].clone(); HIGH.burst as usize];
+        let saves = LogRequest { command, events, ..read.clone() };
+        charge(&mut state, &saves, 0).unwrap();
+        charge(&mut state, &saves, 0).unwrap_err();
+        charge(&mut state, &read, 0).unwrap();
     }
 
     #[test]
