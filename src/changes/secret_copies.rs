@@ -10,13 +10,15 @@ use ecconfigd_base::secret_path;
 use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_momentum::{MAX_DEPTH, path_obstacle};
 use ecconfigd_repository::tree_walk::differing_entries;
-use ecconfigd_repository::{Quarantine, Subcluster};
+use ecconfigd_repository::{Quarantine, Store, Subcluster};
 use ecconfigd_secrets::{CiphertextId, MAX_CIPHERTEXT_BYTES};
 use git2::{ErrorClass, FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::secrets::{
     ChangedFile, ChangedFiles, Error, is_tree, quoted, rejection, visit_pushed, with_repository,
 };
+
+const COPY_HINT: &str = "if you have the contents, run `eccfg secret add --from SOURCE FILE`";
 
 /// A blob at a path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -75,39 +77,60 @@ impl PossibleCopies {
         self.0.is_empty()
     }
 
-    /// Checks the files against everything that the subcluster had before the push. Blocks.
+    /// Checks the files of a push to `subcluster`. `protected` names the subclusters whose secrets its nodes have, and
+    /// the pusher may not read. Blocks.
     ///
     /// # Errors
     /// [`Error::Invalid`] with the name of a file that needs the right to read secrets.
-    pub fn check(mut self, subcluster: &Subcluster) -> Result<(), Error> {
-        let name = subcluster.name();
-        let denial = |path: &str, reason: String, hint: &str| {
-            let reason =
-                format!("{reason}\nnote: that requires the right to read the secrets of {name}");
-            rejection(ErrorCode::InvalidSecret, path, &reason, hint)
-        };
-        with_repository(subcluster, |repository| {
-            self.remove_restored(subcluster, repository)?;
-            let mut wanted: HashMap<CiphertextId, Vec<&str>> = HashMap::new();
-            for (Placement { path, .. }, exposure) in &self.0 {
-                let Exposure::Secret(id) = exposure else {
-                    let reason = "is a symbolic link that could lead to a secret".to_owned();
-                    let hint = "link directly to a file of this subcluster that is not a secret";
-                    return Err(denial(path, reason, hint));
-                };
-                wanted.entry(*id).or_default().push(path);
+    pub fn check(
+        mut self,
+        store: &Store,
+        subcluster: &Subcluster,
+        protected: &[String],
+    ) -> Result<(), Error> {
+        with_repository(subcluster, |repository| self.remove_restored(subcluster, repository))?;
+        if self.is_empty() {
+            return Ok(());
+        }
+        for owner in protected {
+            self.check_links(owner)?;
+            if owner == subcluster.name().as_str() {
+                self.check_against_own(subcluster)?;
+            } else {
+                self.check_against_other(&*store.get(owner)?)?;
             }
-            if wanted.is_empty() {
+        }
+        Ok(())
+    }
+
+    fn check_links(&self, owner: &str) -> Result<(), Error> {
+        let Some(link) = self.0.keys().find(|file| file.is_link) else { return Ok(()) };
+        let hint = "link directly to a committed file that is not a secret";
+        Err(denial(&link.path, "is a symbolic link that could lead to a secret", owner, hint))
+    }
+
+    fn check_against_own(&self, subcluster: &Subcluster) -> Result<(), Error> {
+        let mut wanted: HashMap<CiphertextId, Vec<&str>> = HashMap::new();
+        for (file, exposure) in &self.0 {
+            if let Exposure::Secret(id) = exposure {
+                wanted.entry(*id).or_default().push(&file.path);
+            }
+        }
+        let search = |repository: &Repository| Ok(OriginalSearch::new(repository, wanted).run()?);
+        let Some(copy) = with_repository(subcluster, search)? else { return Ok(()) };
+        let reason = format!("is a copy of the secret {}", quoted(&copy.original));
+        Err(denial(&copy.path, &reason, subcluster.name().as_str(), COPY_HINT))
+    }
+
+    /// No server decrypts a file with another subcluster's key, but a node reuses the plaintext of an identical file.
+    fn check_against_other(&self, other: &Subcluster) -> Result<(), Error> {
+        with_repository(other, |repository| {
+            let odb = repository.odb()?;
+            let Some(copy) = self.0.keys().find(|file| odb.exists(file.blob)) else {
                 return Ok(());
-            }
-            match OriginalSearch::new(repository, wanted).run()? {
-                None => Ok(()),
-                Some(FoundCopy { path, original }) => Err(denial(
-                    &path,
-                    format!("is a copy of the secret {}", quoted(&original)),
-                    "if you have the contents, run `eccfg secret add --from SOURCE FILE`",
-                )),
-            }
+            };
+            let owner = other.name().as_str();
+            Err(denial(&copy.path, &format!("is a copy of a secret of {owner}"), owner, COPY_HINT))
         })
     }
 
@@ -136,6 +159,11 @@ impl PossibleCopies {
         }
         Ok(())
     }
+}
+
+fn denial(path: &str, reason: &str, owner: &str, hint: &str) -> Error {
+    let reason = format!("{reason}\nnote: that requires the right to read the secrets of {owner}");
+    rejection(ErrorCode::InvalidSecret, path, &reason, hint)
 }
 
 fn exposure_of(repository: &Repository, file: &ChangedFile<'_>) -> Result<Option<Exposure>, Error> {

@@ -355,8 +355,8 @@ pub(crate) fn check_copies(
     quarantine: Option<&Quarantine>,
     commands: &[RefCommand],
 ) -> Result<(), Error> {
-    let name = subcluster.name().as_str();
-    if !shares_nodes_with_secrets(app, name) || may_read(app, caller, name)? {
+    let protected = unreadable_on_nodes(app, caller, subcluster.name().as_str())?;
+    if protected.is_empty() {
         return Ok(());
     }
     let copies = PossibleCopies::find(subcluster, quarantine, commands)?;
@@ -365,16 +365,27 @@ pub(crate) fn check_copies(
     }
     // The original may have been pushed through another member a moment ago.
     Keyring::of(&app.log).catch_up_blocking()?;
-    Ok(copies.check(subcluster)?)
+    Ok(copies.check(&app.store, subcluster, &protected)?)
 }
 
-/// Whether a working copy with the files of this subcluster can have secrets, which a symbolic link could lead to.
-fn shares_nodes_with_secrets(app: &App, name: &str) -> bool {
+/// The subclusters whose secrets the caller may not read, and that share a node's working copy with the subcluster
+/// `name`, which may be one of them. Blocks.
+fn unreadable_on_nodes(app: &App, caller: &Caller, name: &str) -> Result<Vec<String>, Error> {
     let state = app.log.state();
+    let mut owners = vec![GLOBAL];
     if name == GLOBAL {
-        return !state.secret_keys.is_empty();
+        owners
+            .extend(state.subcluster_names().map(String::as_str).filter(|other| *other != GLOBAL));
+    } else {
+        owners.insert(0, name);
     }
-    [name, GLOBAL].iter().any(|owner| !state.secret_keys.of(owner).is_empty())
+    let mut unreadable = Vec::new();
+    for owner in owners {
+        if !state.secret_keys.of(owner).is_empty() && !may_read(app, caller, owner)? {
+            unreadable.push(owner.to_owned());
+        }
+    }
+    Ok(unreadable)
 }
 
 /// Whether the newest settings let the caller read a subcluster's secrets. Blocks.

@@ -86,7 +86,7 @@ fn with_partial_writer() -> (Server, Clone) {
     succeeds(server.ecconfigd(&create, "secret\n"));
     let rule = r#"writers "reserved" { subcluster = "default"  accounts = ( admin ) }"#;
     server.git().clone_of("global").push_file("ecconfigd.conf", rule);
-    let url = format!("https://lists:secret@{}", server.address);
+    let url = format!("https://lists:secret@{}/config", server.address);
     let clone = Git::new(url, server.certificate()).clone_of("default");
     (server, clone)
 }
@@ -146,6 +146,28 @@ fn only_readers_of_secrets_give_one_another_name() {
     succeeds(lists.git(&["pull"]));
     succeeds(lists.git(&["revert", "--no-edit", "HEAD"]));
     succeeds(lists.git(&["push"]));
+}
+
+#[test]
+fn writer_of_a_whole_subcluster_cannot_give_a_secret_of_global_another_name() {
+    let server = Server::start();
+    let create = ["passwd", "--create", "--force", "--role", "administrator", "lists"];
+    succeeds(server.ecconfigd(&create, "secret\n"));
+    let global = server.git().clone_of("global");
+    let secret = encrypt(&create_key(server.curl("/subclusters/global/secret-keys"), None), "x");
+    global.write("a.key.age", &secret);
+    let rule = r#"writers "*" { subcluster = "global"  accounts = ( admin ) }"#;
+    global.push_file("ecconfigd.conf", rule);
+    let url = format!("https://lists:secret@{}/config", server.address);
+    let lists = Git::new(url, server.certificate()).clone_of("default");
+
+    symlink("global/a.key", lists.path.join("footer")).unwrap();
+    assert_rejected(&lists, "boot", "could lead to a secret");
+    // Without a key, only the net change of a push is checked for new `*.age` files.
+    lists.write("footer.age", &secret);
+    lists.commit("Copy the key");
+    fs::remove_file(lists.path.join("footer.age")).unwrap();
+    assert_rejected(&lists, "boot", r#""footer.age" is a copy of a secret of global"#);
 }
 
 #[test]
