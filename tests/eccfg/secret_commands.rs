@@ -3,6 +3,7 @@
 use std::fs;
 use std::process::Command;
 
+use crate::fixture::secrets::create_key;
 use crate::fixture::{Server, fails, run_with_input, succeeds, text};
 use crate::machine::Machine;
 
@@ -133,6 +134,11 @@ fn adding_the_same_plaintext_is_no_change_for_those_who_may_read_it() {
     };
     assert!(changes(&[], "first\n"));
     assert!(!changes(&[], "first\n"));
+    let keys = "/subclusters/default/secret-keys";
+    let old = desk.ok("secret recipient");
+    create_key(server.curl(keys), Some(old.trim()));
+    server.curl(&format!("{keys}/{}", old.trim())).method("DELETE").json();
+    assert!(changes(&[], "first\n"), "the server could not decrypt the first ciphertext");
     desk.ok("commit -m add");
     assert!(!changes(&[], "first\n"));
     desk.assert_clean();

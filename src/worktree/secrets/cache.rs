@@ -56,6 +56,22 @@ impl SecretCache {
         write_private(&self.directory, &self.marker(subcluster, blob), b"")
     }
 
+    /// Records which recipient a cached plaintext was encrypted to. The ciphertext does not show that.
+    ///
+    /// # Errors
+    /// [`Error::File`] if the record cannot be written.
+    pub fn mark_recipient(&self, blob: Oid, recipient: &str) -> Result<(), Error> {
+        if !self.has(blob) {
+            return Ok(());
+        }
+        write_private(&self.directory, &self.recipient_marker(blob, recipient), b"")
+    }
+
+    /// Whether [`Self::mark_recipient`] has recorded this recipient.
+    pub fn has_recipient(&self, blob: Oid, recipient: &str) -> bool {
+        self.recipient_marker(blob, recipient).exists()
+    }
+
     /// Every cached plaintext.
     ///
     /// # Errors
@@ -146,6 +162,10 @@ impl SecretCache {
 
     fn marker(&self, subcluster: &str, blob: Oid) -> PathBuf {
         self.directory.join(format!("{blob}.{subcluster}.ordinary"))
+    }
+
+    fn recipient_marker(&self, blob: Oid, recipient: &str) -> PathBuf {
+        self.directory.join(format!("{blob}.{recipient}"))
     }
 
     fn files(&self) -> Result<Vec<PathBuf>, Error> {

@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use ecconfigd_api::{ErrorCode, RegisteredKey};
+use ecconfigd_api::RegisteredKey;
 use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::secret_path;
 use ecconfigd_client as client;
@@ -15,7 +15,7 @@ use ecconfigd_secrets::Recipient;
 use ecconfigd_worktree::{
     Checkout, FileStatus, LocalSecret, PlaintextState, SecretCache, WorkingCopy, WorkingCopyLock,
 };
-use git2::Oid;
+use git2::{ObjectType, Oid};
 use serde::Serialize;
 
 use super::keys::current_recipient;
@@ -99,14 +99,21 @@ pub(super) fn add(session: &Session, file: &Path, source: Option<Vec<u8>>) -> Re
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
     let recipient = current_recipient(&mut remote, &checkout.subcluster)?;
     let reused = match &existing {
-        Some(secret) => existing_ciphertext(&mut remote, &working_copy, secret, &plaintext)?,
+        Some(secret) => {
+            existing_ciphertext(&mut remote, &working_copy, secret, &recipient, &plaintext)?
+        }
         None => None,
     };
+    let is_fresh = reused.is_none();
     let ciphertext = match reused {
         Some(ciphertext) => ciphertext,
         None => encrypt(&recipient, &path, &plaintext)?.into_bytes(),
     };
     let needs_commit = write(session, (&lock, &working_copy), &path, &ciphertext, &plaintext)?;
+    if is_fresh {
+        let blob = Oid::hash_object(ObjectType::Blob, &ciphertext)?;
+        SecretCache::of(&working_copy.paths).mark_recipient(blob, &recipient.to_string())?;
+    }
     if is_unedited {
         session.output.warn(format_args!(
             "the contents of {} have not changed\n\
@@ -136,25 +143,28 @@ fn existing_ciphertext(
     remote: &mut Remote,
     working_copy: &WorkingCopy,
     secret: &LocalSecret,
+    recipient: &Recipient,
     plaintext: &[u8],
 ) -> Result<Option<Vec<u8>>, Error> {
     let (checkout, name) = working_copy.locate(&secret.path);
     let content =
         |blob| checkout.repository.find_blob(blob).ok().map(|blob| blob.content().to_vec());
+    // The key of an uncommitted version may have been destroyed since.
     if let Some(blob) = secret.current.filter(|blob| Some(*blob) != secret.committed)
+        && SecretCache::of(&working_copy.paths).has_recipient(blob, &recipient.to_string())
         && working_copy.secrets().cached(blob)?.as_deref() == Some(plaintext)
     {
         return Ok(content(blob));
     }
     let Some(blob) = secret.committed else { return Ok(None) };
-    let Some(commit) = revision_with(working_copy, secret, blob)? else { return Ok(None) };
-    match fetch_from(remote, checkout, commit, name) {
-        Ok(committed) => Ok(content(blob).filter(|_| committed.as_deref() == Some(plaintext))),
-        // Replacing a secret needs neither the right to read it nor its key.
-        Err(client::Error::Rejected(_)) => Ok(None),
-        Err(error) if error.code() == ErrorCode::InvalidSecret => Ok(None),
-        Err(error) => Err(error.into()),
+    // Avoid an audited read whose result is known.
+    if working_copy.secrets().cached(blob)?.is_some_and(|committed| committed != plaintext) {
+        return Ok(None);
     }
+    let Some(commit) = revision_with(working_copy, secret, blob)? else { return Ok(None) };
+    // Replacing a secret needs neither the right to read it nor its key, which the servers may have lost.
+    let committed = fetch_from(remote, checkout, commit, name).ok().flatten();
+    Ok(content(blob).filter(|_| committed.as_deref() == Some(plaintext)))
 }
 
 /// Reads a regular file. A symbolic link could make the service user publish any file that it can read.
