@@ -73,7 +73,7 @@ impl ReaderHistory {
             _ => {
                 let named = paths[..MAX_NAMED].join(", ");
                 (
-                    format!("fetched up to all secrets {source}, including {named}"),
+                    format!("fetched some or all secrets {source}, including {named}"),
                     vec![read.commit],
                 )
             }
@@ -191,7 +191,7 @@ mod tests {
         let history = &mut ReaderHistory::new(Instant::now());
         let batches = (0..50).filter_map(|batch| fetch(history, 1, batch * 100..(batch + 1) * 100));
         let [record] = Vec::from_iter(batches).try_into().unwrap();
-        assert!(record.starts_with("fetched up to all secrets of subcluster west"), "{record}");
+        assert!(record.starts_with("fetched some or all secrets of subcluster west"), "{record}");
         assert!(fetch(history, 2, 5_000..5_001).is_some());
     }
 

@@ -4,6 +4,7 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
+use crate::fixture::secrets::{create_key, encrypt};
 use crate::fixture::{eventually, scratch_dir, succeeds};
 use crate::machines::Machines;
 
@@ -13,6 +14,20 @@ const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 struct Node(TempDir);
 
 impl Node {
+    /// Registers the node `mta1` through this member.
+    fn bootstrap(machines: &Machines, number: usize) -> Self {
+        let node = Self(scratch_dir());
+        let server = machines.all[number].running();
+        let apache = server.certificate().parent().unwrap().to_owned();
+        let fingerprint = ecconfigd_tls::fingerprint(&apache).unwrap().to_string();
+        let login = ["--username", "admin", "--password", &machines.password];
+        let address = server.address.to_string();
+        let bootstrap =
+            ["bootstrap", "--node-name", "mta1", "--fingerprint", &fingerprint, &address];
+        succeeds(node.eccfg(&[&login[..], &bootstrap].concat()).output().unwrap());
+        node
+    }
+
     fn eccfg(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(ECCFG);
         command.arg("--root").arg(self.0.path()).args(arguments).stdin(Stdio::null());
@@ -35,14 +50,7 @@ impl Node {
 #[test]
 fn key_registration_and_revocation_take_effect_on_all_members() {
     let mut machines = Machines::cluster(3);
-    let node = Node(scratch_dir());
-    let server = machines.all[0].running();
-    let apache = server.certificate().parent().unwrap().to_owned();
-    let fingerprint = ecconfigd_tls::fingerprint(&apache).unwrap().to_string();
-    let login = ["--username", "admin", "--password", &machines.password];
-    let address = server.address.to_string();
-    let bootstrap = ["bootstrap", "--node-name", "mta1", "--fingerprint", &fingerprint, &address];
-    succeeds(node.eccfg(&[&login[..], &bootstrap].concat()).output().unwrap());
+    let node = Node::bootstrap(&machines, 0);
     for number in 1..3 {
         let server = machines.all[number].running();
         let apache = server.certificate().parent().unwrap().to_owned();
@@ -60,4 +68,36 @@ fn key_registration_and_revocation_take_effect_on_all_members() {
     for number in 0..3 {
         eventually("the key is revoked", || !node.is_known(&machines, number));
     }
+}
+
+#[test]
+fn node_fetches_a_secret_without_a_quorum_and_is_audited_afterward() {
+    let mut machines = Machines::cluster(3);
+    let member = machines.follower();
+    let node = Node::bootstrap(&machines, member);
+    let key = create_key(machines.curl(member, "/subclusters/default/secret-keys"), None);
+    machines.git(member).clone_of("default").push_file("a.key.age", encrypt(&key, "signing key"));
+    let others = [(member + 1) % 3, (member + 2) % 3];
+    others.into_iter().for_each(|number| machines.kill(number));
+
+    let etc = node.0.path().join("opt/msys/ecelerity/etc");
+    let pull = || {
+        succeeds(node.eccfg(&["pull"]).output().unwrap());
+        assert_eq!(std::fs::read_to_string(etc.join("conf/a.key")).unwrap(), "signing key");
+    };
+    pull();
+    std::fs::remove_file(etc.join("conf/a.key")).unwrap();
+    std::fs::remove_dir_all(etc.join(".eccfg/conf/secrets")).unwrap();
+    pull();
+
+    machines.kill(member);
+    machines.start(others[0]);
+    machines.start(member);
+    let notes = machines.all[member].root().join("var/ecconfigd/audit-notes");
+    eventually("the notes are imported", || notes.metadata().unwrap().len() == 0);
+    let audit = succeeds(machines.ecconfigd(others[0], &["audit"]));
+    let records = Vec::from_iter(audit.lines().filter(|line| line.contains("fetched")));
+    let [record] = records[..] else { panic!("{audit}") };
+    assert!(record.contains("node mta1"), "{record}");
+    assert!(record.contains("fetched secret a.key of subcluster default at revision"), "{record}");
 }
