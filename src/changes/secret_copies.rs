@@ -15,7 +15,7 @@ use ecconfigd_secrets::{CiphertextId, MAX_CIPHERTEXT_BYTES};
 use git2::{ErrorClass, FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::secrets::{
-    ChangedFile, ChangedFiles, Error, is_tree, quoted, rejection, visit_pushed, with_repository,
+    ChangeWalker, Error, VisitedFile, is_tree, quoted, rejection, visit_pushed, with_repository,
 };
 
 const COPY_HINT: &str = "if you have the contents, run `eccfg secret add --from SOURCE FILE`";
@@ -149,7 +149,7 @@ impl PossibleCopies {
             if remaining == 0 {
                 break;
             }
-            ChangedFiles::new(repository).between(later, commit, &mut |file| {
+            ChangeWalker::new(repository).between(later, commit, &mut |file| {
                 if self.0.remove(&Placement::of(file.path, file.entry)).is_some() {
                     remaining = remaining.saturating_sub(1);
                 }
@@ -166,7 +166,7 @@ fn denial(path: &str, reason: &str, owner: &str, hint: &str) -> Error {
     rejection(ErrorCode::InvalidSecret, path, &reason, hint)
 }
 
-fn exposure_of(repository: &Repository, file: &ChangedFile<'_>) -> Result<Option<Exposure>, Error> {
+fn exposure_of(repository: &Repository, file: &VisitedFile<'_>) -> Result<Option<Exposure>, Error> {
     if is_link(file.entry) {
         let target = repository.find_blob(file.entry.id())?;
         let is_harmless = leads_to_ordinary_file(file.root, file.path, target.content());

@@ -145,7 +145,7 @@ pub fn check_push(
 ) -> Result<BTreeSet<String>, Error> {
     let check = |repository: &Repository| {
         let (mut checked, mut needed) = (HashSet::new(), BTreeSet::new());
-        let mut check_file = |file: &ChangedFile<'_>| {
+        let mut check_file = |file: &VisitedFile<'_>| {
             if keys.is_empty() {
                 return check_without_key(subcluster, file);
             }
@@ -180,7 +180,7 @@ pub(crate) fn visit_pushed(
     each_revision: bool,
     visit: &mut Visitor<'_>,
 ) -> Result<(), Error> {
-    let mut walk = ChangedFiles::new(repository);
+    let mut walk = ChangeWalker::new(repository);
     for command in commands.iter().filter(|command| may_add_secrets(command)) {
         let (old, tip) = (Oid::from(command.old), Oid::from(command.new));
         if command.name != BOOT {
@@ -208,7 +208,7 @@ pub fn may_add_secrets(command: &RefCommand) -> bool {
     !command.new.is_zero() && (command.name == BOOT || command.name.starts_with(PROPOSALS))
 }
 
-fn check_without_key(subcluster: &Subcluster, file: &ChangedFile<'_>) -> Result<(), Error> {
+fn check_without_key(subcluster: &Subcluster, file: &VisitedFile<'_>) -> Result<(), Error> {
     if !file.is_secret() || !file.is_added {
         return Ok(());
     }
@@ -218,7 +218,7 @@ fn check_without_key(subcluster: &Subcluster, file: &ChangedFile<'_>) -> Result<
 }
 
 /// Checks that a node can write the plaintext of a secret, and that no other file takes its place.
-fn check_names(subcluster: &str, file: &ChangedFile<'_>) -> Result<(), Error> {
+fn check_names(subcluster: &str, file: &VisitedFile<'_>) -> Result<(), Error> {
     let (path, name) = (file.path, file.entry.name_bytes());
     let both = |plain: &str| {
         let reason = format!("and {} cannot both exist", quoted(plain));
@@ -335,7 +335,7 @@ pub fn live(subcluster: &Subcluster, releases: &[(Id, String)]) -> Result<Vec<Li
     with_repository(subcluster, |repository| {
         let (mut seen, mut found) = (HashSet::new(), Vec::new());
         let mut add = |base: Oid, commit: Id, place: &str| {
-            ChangedFiles::new(repository).between(base, commit.into(), &mut |file| {
+            ChangeWalker::new(repository).between(base, commit.into(), &mut |file| {
                 let blob = file.entry.id();
                 if file.is_secret() && seen.insert(blob) {
                     found.push(LiveSecret {
@@ -399,7 +399,7 @@ pub fn needed_keys(
 pub fn all_in(subcluster: &Subcluster, commit: Id) -> Result<BTreeMap<String, Oid>, Error> {
     with_repository(subcluster, |repository| {
         let mut found = BTreeMap::new();
-        ChangedFiles::new(repository).between(Oid::ZERO_SHA1, commit.into(), &mut |file| {
+        ChangeWalker::new(repository).between(Oid::ZERO_SHA1, commit.into(), &mut |file| {
             let name = file.path.strip_suffix(secret_path::SUFFIX).filter(|_| file.is_secret());
             found.extend(name.map(|name| (name.to_owned(), file.entry.id())));
             Ok(())
@@ -527,7 +527,7 @@ fn not_a_revision(subcluster: &Subcluster, commit: Id) -> Error {
 }
 
 /// A file or directory that is new or has changed.
-pub(crate) struct ChangedFile<'a> {
+pub(crate) struct VisitedFile<'a> {
     pub(crate) path: &'a str,
     pub(crate) entry: &'a TreeEntry<'a>,
     /// The tree of its commit.
@@ -538,7 +538,7 @@ pub(crate) struct ChangedFile<'a> {
     is_added: bool,
 }
 
-impl ChangedFile<'_> {
+impl VisitedFile<'_> {
     pub(crate) fn is_secret(&self) -> bool {
         !is_tree(self.entry) && secret_path::decrypted(self.entry.name_bytes()).is_some()
     }
@@ -548,15 +548,15 @@ pub(crate) fn is_tree(entry: &TreeEntry<'_>) -> bool {
     entry.kind() == Some(ObjectType::Tree)
 }
 
-type Visitor<'v> = dyn FnMut(&ChangedFile<'_>) -> Result<(), Error> + 'v;
+type Visitor<'v> = dyn FnMut(&VisitedFile<'_>) -> Result<(), Error> + 'v;
 
 /// Visits changed entries. Unlike `tree_walk`, it visits an object at each of its paths, because the name matters.
-pub(crate) struct ChangedFiles<'r> {
+pub(crate) struct ChangeWalker<'r> {
     repository: &'r Repository,
     visited: usize,
 }
 
-impl<'r> ChangedFiles<'r> {
+impl<'r> ChangeWalker<'r> {
     pub(crate) fn new(repository: &'r Repository) -> Self {
         Self { repository, visited: 0 }
     }
@@ -596,7 +596,7 @@ impl<'r> ChangedFiles<'r> {
             }
             let path = format!("{dir}{}", String::from_utf8_lossy(entry.name_bytes()));
             let is_added = before.as_ref().is_none_or(is_tree);
-            visit(&ChangedFile {
+            visit(&VisitedFile {
                 path: &path,
                 entry: &entry,
                 root,
