@@ -40,7 +40,7 @@ use crate::node_reports::NodeReports;
 use crate::push::CommitQueues;
 use crate::rollouts::PlannerLink;
 use crate::saved_files::SaveQueue;
-use crate::secret_reads::SecretReads;
+use crate::secrets::SecretReads;
 use crate::{expiry, notifications, rollouts, scheduled};
 
 /// The state of the running server, shared by the API and the console. Each component owns its own state.

@@ -10,8 +10,7 @@
 //! | [`rollouts`] | roll out a revision in waves |
 //! | [`subclusters`] | create, copy, delete or lock a subcluster; revert or cherry-pick a revision |
 //! | [`saved_files`] | commit the files that nodes save |
-//! | [`secrets`] | create or destroy a key for secrets, and decrypt them |
-//! | `secret_reads` | audit the secrets that nodes fetch |
+//! | [`secrets`] | create or destroy a key for secrets, decrypt them, and audit their readers |
 //! | [`join_token`], [`node_keys`] | register a node, or revoke its key |
 //! | [`node_identity`] | authenticate and authorize a node by its key |
 //! | [`node_reports`], [`fleet`] | collect node reports from all members |
@@ -43,7 +42,6 @@ pub mod push;
 pub mod rollouts;
 pub mod saved_files;
 pub mod scheduled;
-mod secret_reads;
 pub mod secrets;
 pub mod subclusters;
 pub mod tokens;

@@ -1,5 +1,7 @@
 //! The keys that a subcluster's secrets are encrypted to, and access to the plaintexts.
 
+mod node_reads;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -21,10 +23,11 @@ use ecconfigd_repository::{Quarantine, Subcluster};
 use ecconfigd_state::{AuditEvent, Command, Rejection, SecretKeyRecord};
 use tokio::runtime::Handle;
 
+use self::node_reads::NodeRead;
+pub(crate) use self::node_reads::SecretReads;
 use crate::limits::MAX_SECRET_KEYS;
 use crate::push::Push;
 use crate::rollouts::state_of;
-use crate::secret_reads::NodeRead;
 use crate::subclusters::Administrator;
 use crate::{App, Caller, Error};
 
