@@ -208,8 +208,7 @@ async fn respond(
         };
         return Box::pin(console::handle(&server.console, client, *request, admitted)).await;
     }
-    let key = slot.client().key();
-    let caller = progress.caller.insert(authenticate(app, &request, client, key).await?);
+    let caller = progress.caller.insert(authenticate(app, &request, client, slot.client()).await?);
     drop(head);
     slot.authenticated();
     // Parse after authentication, so that anonymous clients cannot probe which URLs exist.

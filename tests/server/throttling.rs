@@ -100,6 +100,32 @@ fn excess_delayed_logins_get_429_with_retry_after() {
     }
 }
 
+#[test]
+fn full_throttle_rejects_the_right_password_except_on_a_connection_that_has_used_it() {
+    let server = Server::start_with_real_accounts();
+    let request = |password: &str| {
+        let header = authorization(password);
+        format!("GET /config/ HTTP/1.1\r\nHost: x\r\nAuthorization: {header}\r\n\r\n")
+    };
+    let status = |raw: &mut Raw, password: &str| {
+        raw.send(request(password));
+        raw.reply().unwrap().status
+    };
+    let password = &server.password("admin");
+    let mut known = Raw::connect(&server);
+    assert_eq!(status(&mut known, password), 200);
+    trigger_throttling(&server);
+    let mut guesses: Vec<Raw> = (0..=MAX_DELAYED).map(|_| Raw::connect(&server)).collect();
+    for (number, raw) in guesses.iter_mut().enumerate() {
+        raw.send(request(&format!("guess{number}")));
+    }
+    eventually("one guess finds no slot", || guesses.iter_mut().any(Raw::has_unread_data));
+    assert_eq!(status(&mut Raw::connect(&server), password), 429);
+    assert_eq!(status(&mut known, password), 200);
+    assert_eq!(status(&mut known, "another guess"), 429);
+    assert_eq!(status(&mut known, password), 429);
+}
+
 /// The number of guesses that [`trigger_throttling`] makes.
 const GUESSES: u32 = 14;
 

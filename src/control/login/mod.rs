@@ -16,14 +16,13 @@ use ecconfigd_accounts::{
 };
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::unix_now;
+use ecconfigd_http::ConnectedClient;
 use ecconfigd_policy::{PolicyRejection, roles};
 use ecconfigd_replication::Log;
 use ecconfigd_settings::ActiveSettings;
 use parking_lot::Mutex;
-use tracing::Instrument;
 
 use self::attempts::LoginAttempts;
-use self::password::OfferedCredentials;
 use self::throttle::LoginThrottle;
 use crate::{App, Caller, Error};
 
@@ -148,16 +147,30 @@ pub async fn log_in(
         let tag = app.accounts.tag(name, password);
         return Err(password::reject_login(app, "?", client, tag).into());
     }
-    let cached = app.accounts.recall(name, password);
-    if let Some(account) = cached
-        && app.logins.throttle.is_exempt(client, &account.name)
+    let account = password::check(app, (name, password), client, bytes).await?;
+    admit(app, account, client)
+}
+
+/// Like [`log_in`], but a connection that repeats the password of its last login is not guessing, and is not throttled.
+///
+/// # Errors
+/// Same as [`log_in`].
+pub async fn log_in_on(
+    app: &Arc<App>,
+    connection: &ConnectedClient,
+    (name, password): (&str, &str),
+    client: IpAddr,
+    bytes: impl FnOnce() -> usize,
+) -> Result<Caller, Error> {
+    let tag = app.accounts.tag(name, password);
+    if connection.repeats_login(&tag)
+        && let Some(account) = app.accounts.recall(name, password)
     {
         return admit(app, account, client);
     }
-    let _share = app.quotas.requests.take(client, bytes())?;
-    // Boxed to keep the future of every request small.
-    let account = Box::pin(check(app, (name, password), client)).await?;
-    admit(app, account, client)
+    let caller = log_in(app, (name, password), client, bytes).await?;
+    connection.set_login(tag);
+    Ok(caller)
 }
 
 /// Completes the login of an account whose password is correct.
@@ -184,30 +197,4 @@ pub(crate) fn check_shared_password(
         roles::check_shared_password(settings)?;
     }
     Ok(())
-}
-
-/// Checks a password, subject to throttling.
-async fn check(
-    app: &Arc<App>,
-    (name, password): (&str, &str),
-    client: IpAddr,
-) -> Result<Account, Error> {
-    let tag = app.accounts.tag(name, password);
-    if app.logins.throttle.was_rejected(client, &tag) {
-        return Err(Error::Unauthorized);
-    }
-    let (pending, attempt) = app.logins.attempts.join(client, tag)?;
-    if let Some(attempt) = attempt {
-        let credentials = OfferedCredentials {
-            name: name.to_owned(),
-            password: password.to_owned(),
-            client,
-            tag,
-        };
-        let app = app.clone();
-        let check = async move { attempt.finish(credentials.check(&app).await) };
-        // Not supervised: after a panic, the requests that wait for this check fail.
-        tokio::spawn(check.in_current_span());
-    }
-    pending.result().await
 }

@@ -7,46 +7,73 @@ use ecconfigd_accounts::Account;
 use ecconfigd_base::events;
 use ecconfigd_base::metrics::METRICS;
 use tokio::time::sleep;
+use tracing::Instrument;
 
-use super::attempts::LoginError;
-use super::throttle::{Decision, FREE_FAILURES};
-use crate::app::App;
+use super::attempts::{LoginAdmission, LoginError, LoginRequest};
+use super::throttle::FREE_FAILURES;
+use crate::{App, Error};
+
+/// Checks a password, subject to throttling. `bytes` returns the memory that the request holds while it waits.
+pub(super) async fn check(
+    app: &Arc<App>,
+    (name, password): (&str, &str),
+    client: IpAddr,
+    bytes: impl FnOnce() -> usize,
+) -> Result<Account, Error> {
+    let tag = app.accounts.tag(name, password);
+    let request = LoginRequest { client, name, tag };
+    let recall = || app.accounts.recall(name, password);
+    let pending = match app.logins.attempts.admit(&app.logins.throttle, request, recall)? {
+        LoginAdmission::Verified(account) => return Ok(account),
+        LoginAdmission::Joined(pending) => pending,
+        LoginAdmission::Started(pending, attempt) => {
+            let credentials = OfferedCredentials {
+                name: name.to_owned(),
+                password: password.to_owned(),
+                client,
+                tag,
+            };
+            let app = app.clone();
+            let check = async move {
+                let result = credentials.check(&app).await;
+                if matches!(result, Err(LoginError::Busy | LoginError::Failed)) {
+                    app.logins.throttle.skipped(client);
+                }
+                attempt.finish(result);
+            };
+            // Not supervised: after a panic, the requests that wait for this check fail.
+            tokio::spawn(check.in_current_span());
+            pending
+        }
+    };
+    // Taken after the check has started, so that a client cannot exhaust its quota to get uncounted guesses.
+    let _share = app.quotas.requests.take(client, bytes())?;
+    // Boxed to keep the future of every request small.
+    Box::pin(pending.result()).await
+}
 
 /// The name and password in a request.
-pub(crate) struct OfferedCredentials {
-    pub(crate) name: String,
-    pub(crate) password: String,
-    pub(crate) client: IpAddr,
+struct OfferedCredentials {
+    name: String,
+    password: String,
+    client: IpAddr,
     /// Identifies the name and password.
-    pub(crate) tag: [u8; 32],
+    tag: [u8; 32],
 }
 
 impl OfferedCredentials {
     /// Returns the matching account. A correct password is cached, and a failure is counted and logged.
-    ///
-    /// # Errors
-    /// If the login is rejected.
-    pub(crate) async fn check(&self, app: &Arc<App>) -> Result<Account, LoginError> {
-        let Self { name, client, .. } = self;
-        let mut permit = app.logins.throttle.acquire(*client).await?;
-        // The password may have been verified while this request waited for the lock.
-        let cached = app.accounts.recall(name, &self.password);
-        match app.logins.throttle.decide(*client, name, cached.is_some()) {
-            Decision::Check => {}
-            Decision::Reject => return Err(LoginError::TooMany),
-            Decision::Delay(delay) => {
-                drop(permit);
-                sleep(delay).await;
-                app.logins.throttle.delayed(*client);
-                permit = app.logins.throttle.acquire(*client).await?;
-            }
+    async fn check(&self, app: &Arc<App>) -> Result<Account, LoginError> {
+        let throttle = &app.logins.throttle;
+        let mut permit = throttle.acquire(self.client).await?;
+        if let Some(delay) = throttle.delay(self.client) {
+            drop(permit);
+            sleep(delay).await;
+            permit = throttle.acquire(self.client).await?;
         }
-        let account = match cached {
-            Some(account) => account,
-            None => self.verify(app).await?,
-        };
+        let account = self.verify(app).await?;
         drop(permit);
-        app.logins.throttle.succeeded(*client, &account.name);
+        throttle.succeeded(self.client, &account.name);
         Ok(account)
     }
 

@@ -20,8 +20,10 @@ const DECAY_INTERVAL: Duration = Duration::from_secs(30);
 /// The delay after the first counted failure. Each further failure doubles it.
 const FIRST_DELAY: Duration = Duration::from_millis(250);
 const MAX_DELAY: Duration = Duration::from_secs(8);
-/// Maximum number of concurrently delayed logins per address.
-const MAX_DELAYED: u32 = 16;
+/// Maximum number of concurrently delayed passwords per address and name, and of delayed tokens per address.
+pub(super) const MAX_DELAYED: usize = 16;
+/// The time that one guess costs at the longest delay.
+const GUESS_INTERVAL: Duration = MAX_DELAY.checked_div(MAX_DELAYED as u32).expect("not zero");
 /// Maximum number of tracked addresses. The one with the fewest failures is evicted first.
 const MAX_ADDRESSES: usize = 16_384;
 /// Maximum number of trusted accounts per address.
@@ -44,23 +46,37 @@ pub(crate) struct LoginThrottle {
 struct Record {
     failures: u32,
     last: Instant,
-    delayed: u32,
+    /// The number of unknown tokens that are being delayed.
+    delayed: usize,
+    /// No password is looked at before this time.
+    blocked_until: Instant,
     /// Serializes the password checks of this address.
     semaphore: Arc<Semaphore>,
-    /// Accounts that have logged in from this address. Their cached passwords are exempt from throttling.
+    /// Accounts that have logged in from this address. Their verified passwords are not delayed.
     trusted: Vec<String>,
     /// The tags of recently rejected credentials, with the time of rejection.
     rejected: Vec<([u8; 32], Instant)>,
 }
 
-/// How to handle a login.
+/// What an address's past logins mean for its next one with a certain name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// The address is not throttled, or the account has logged in from it before.
+    Trusted,
+    /// Even a verified password is delayed.
+    Throttled,
+    /// See [`LoginThrottle::skipped`].
+    Blocked,
+}
+
+/// How to handle an unknown token.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// Check the password now.
+    /// Check the token now.
     Check,
     /// Wait this long first, then call [`LoginThrottle::delayed`].
     Delay(Duration),
-    /// Reject the login without checking the password.
+    /// Reject the login without checking the token.
     Reject,
 }
 
@@ -81,31 +97,41 @@ impl LoginThrottle {
         }
     }
 
-    /// Whether a cached password of `account` bypasses throttling. If so, this records a successful login.
-    pub(crate) fn is_exempt(&self, client: IpAddr, account: &str) -> bool {
+    pub(crate) fn standing(&self, client: IpAddr, name: &str) -> Standing {
         let mut addresses = self.addresses.lock();
-        let record = record(&mut addresses, client);
-        let exempt = record.is_exempt(account);
-        if exempt {
-            record.trust(account);
+        let Some(record) = addresses.get_mut(&network(client)) else { return Standing::Trusted };
+        if Instant::now() < record.blocked_until {
+            Standing::Blocked
+        } else if record.counted() == 0 || record.trusted.iter().any(|trusted| trusted == name) {
+            Standing::Trusted
+        } else {
+            Standing::Throttled
         }
-        exempt
     }
 
-    /// Decides how to handle a login. A cached password (`is_cached`) is never delayed if `account` has logged in
-    /// from this address before.
-    pub(crate) fn decide(&self, client: IpAddr, account: &str, is_cached: bool) -> Decision {
+    /// How long a password from this address waits for its check.
+    pub(crate) fn delay(&self, client: IpAddr) -> Option<Duration> {
+        self.addresses.lock().get_mut(&network(client))?.delay()
+    }
+
+    /// Records that the server was too busy to check a password. The client has still learned that it is not a verified
+    /// one, so the address is blocked for the time that a guess costs.
+    pub(crate) fn skipped(&self, client: IpAddr) {
+        let mut addresses = self.addresses.lock();
+        let record = record(&mut addresses, client);
+        record.blocked_until = record.blocked_until.max(Instant::now()) + GUESS_INTERVAL;
+    }
+
+    /// Decides how to handle an unknown token.
+    pub(crate) fn decide(&self, client: IpAddr) -> Decision {
         let mut addresses = self.addresses.lock();
         let Some(record) = addresses.get_mut(&network(client)) else { return Decision::Check };
-        let counted = record.counted();
-        if counted == 0 || is_cached && record.is_exempt(account) {
-            return Decision::Check;
-        }
+        let Some(delay) = record.delay() else { return Decision::Check };
         if record.delayed == MAX_DELAYED {
             return Decision::Reject;
         }
         record.delayed += 1;
-        Decision::Delay((FIRST_DELAY * (1 << (counted - 1).min(16))).min(MAX_DELAY))
+        Decision::Delay(delay)
     }
 
     /// Whether logins from this address are being delayed.
@@ -113,7 +139,7 @@ impl LoginThrottle {
         self.addresses.lock().get_mut(&network(client)).is_some_and(|record| record.counted() > 0)
     }
 
-    /// Records that a login's delay has elapsed.
+    /// Records that a token's delay has elapsed.
     pub(crate) fn delayed(&self, client: IpAddr) {
         if let Some(record) = self.addresses.lock().get_mut(&network(client)) {
             record.delayed = record.delayed.saturating_sub(1);
@@ -156,13 +182,21 @@ impl LoginThrottle {
 
 impl Record {
     fn new() -> Self {
-        let semaphore = Arc::new(Semaphore::new(1));
-        let (trusted, rejected) = Default::default();
-        Self { failures: 0, last: Instant::now(), delayed: 0, semaphore, trusted, rejected }
+        let now = Instant::now();
+        Self {
+            failures: 0,
+            last: now,
+            delayed: 0,
+            blocked_until: now,
+            semaphore: Arc::new(Semaphore::new(1)),
+            trusted: Vec::new(),
+            rejected: Vec::new(),
+        }
     }
 
-    fn is_exempt(&mut self, account: &str) -> bool {
-        self.counted() == 0 || self.trusted.iter().any(|name| name == account)
+    fn delay(&mut self) -> Option<Duration> {
+        let doublings = self.counted().checked_sub(1)?;
+        Some((FIRST_DELAY * (1 << doublings.min(16))).min(MAX_DELAY))
     }
 
     fn trust(&mut self, account: &str) {
@@ -223,28 +257,28 @@ mod tests {
 
     #[test]
     fn delay_doubles_after_the_free_failures() {
-        assert_eq!(after_failures(FREE_FAILURES).decide(HERE, "admin", false), Decision::Check);
-        let sixth = after_failures(FREE_FAILURES + 1).decide(HERE, "admin", false);
-        let seventh = after_failures(FREE_FAILURES + 2).decide(HERE, "admin", false);
+        assert_eq!(after_failures(FREE_FAILURES).decide(HERE), Decision::Check);
+        let sixth = after_failures(FREE_FAILURES + 1).decide(HERE);
+        let seventh = after_failures(FREE_FAILURES + 2).decide(HERE);
         assert_eq!(sixth, Decision::Delay(FIRST_DELAY));
         assert!(!after_failures(FREE_FAILURES).is_throttled(HERE));
         assert!(after_failures(FREE_FAILURES + 1).is_throttled(HERE));
         assert_eq!(seventh, Decision::Delay(FIRST_DELAY * 2));
-        assert_eq!(after_failures(1000).decide(HERE, "admin", false), Decision::Delay(MAX_DELAY));
+        assert_eq!(after_failures(1000).decide(HERE), Decision::Delay(MAX_DELAY));
     }
 
     #[test]
     fn other_addresses_are_not_affected() {
-        assert_eq!(after_failures(100).decide(THERE, "admin", false), Decision::Check);
+        assert_eq!(after_failures(100).decide(THERE), Decision::Check);
     }
 
     #[test]
-    fn cached_password_from_a_known_address_is_not_delayed() {
+    fn only_accounts_that_have_logged_in_are_trusted_at_a_throttled_address() {
         let throttle = after_failures(100);
         throttle.succeeded(HERE, "ecuser");
-        assert_eq!(throttle.decide(HERE, "ecuser", true), Decision::Check);
-        assert_eq!(throttle.decide(HERE, "ecuser", false), Decision::Delay(MAX_DELAY));
-        assert_eq!(throttle.decide(HERE, "admin", true), Decision::Delay(MAX_DELAY));
+        assert_eq!(throttle.standing(HERE, "ecuser"), Standing::Trusted);
+        assert_eq!(throttle.standing(HERE, "admin"), Standing::Throttled);
+        assert_eq!(throttle.delay(HERE), Some(MAX_DELAY));
     }
 
     #[test]
@@ -259,11 +293,11 @@ mod tests {
     fn delayed_logins_are_limited() {
         let throttle = after_failures(100);
         for _ in 0..MAX_DELAYED {
-            assert_eq!(throttle.decide(HERE, "admin", false), Decision::Delay(MAX_DELAY));
+            assert_eq!(throttle.decide(HERE), Decision::Delay(MAX_DELAY));
         }
-        assert_eq!(throttle.decide(HERE, "admin", false), Decision::Reject);
+        assert_eq!(throttle.decide(HERE), Decision::Reject);
         throttle.delayed(HERE);
-        assert_eq!(throttle.decide(HERE, "admin", false), Decision::Delay(MAX_DELAY));
+        assert_eq!(throttle.decide(HERE), Decision::Delay(MAX_DELAY));
     }
 
     #[test]
@@ -282,6 +316,6 @@ mod tests {
             throttle.failed(format!("2001:db8::{number:x}").parse().unwrap(), [0; 32]);
         }
         let other = "2001:db8::ffff".parse().unwrap();
-        assert_eq!(throttle.decide(other, "admin", false), Decision::Delay(MAX_DELAY));
+        assert_eq!(throttle.decide(other), Decision::Delay(MAX_DELAY));
     }
 }

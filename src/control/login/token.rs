@@ -147,7 +147,7 @@ pub async fn log_in(
 async fn delay(app: Arc<App>, client: IpAddr) -> Result<(), Error> {
     let throttle = &app.logins.throttle;
     let mut permit = throttle.acquire(client).await?;
-    match throttle.decide(client, "", false) {
+    match throttle.decide(client) {
         Decision::Check => {}
         Decision::Reject => return Err(Error::TooManyLogins),
         Decision::Delay(delay) => {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_tls::KeyId;
 use hyper::Request;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::Error;
@@ -23,6 +24,8 @@ pub struct ConnectedClient {
     pub(crate) network: IpAddr,
     /// The ID of the node key that the client authenticated with, if any.
     key: OnceLock<Arc<str>>,
+    /// Identifies the name and password of the last login, if it succeeded.
+    login: Mutex<Option<[u8; 32]>>,
     is_authenticated: AtomicBool,
     /// The time of the last activity, in milliseconds since [`EPOCH`].
     last_active: AtomicU64,
@@ -38,6 +41,7 @@ impl ConnectedClient {
         let client = Self {
             network,
             key: OnceLock::new(),
+            login: Mutex::default(),
             is_authenticated: AtomicBool::new(false),
             last_active: AtomicU64::new(0),
             waiting_heads: AtomicUsize::new(0),
@@ -57,6 +61,19 @@ impl ConnectedClient {
     /// The ID of the key that the client authenticated with in the handshake.
     pub fn key(&self) -> Option<&Arc<str>> {
         self.key.get()
+    }
+
+    /// Records a successful login. `tag` is a keyed hash of its name and password.
+    pub fn set_login(&self, tag: [u8; 32]) {
+        *self.login.lock() = Some(tag);
+    }
+
+    /// Whether this is the tag of the last login. Any other tag clears that login, so that it cannot be guessed on a
+    /// connection that a proxy shares between clients.
+    pub fn repeats_login(&self, tag: &[u8; 32]) -> bool {
+        let mut login = self.login.lock();
+        login.take_if(|known| known != tag);
+        login.is_some()
     }
 
     /// Marks the client as authenticated. Returns true the first time; later calls are nearly free.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ecconfigd_api::is_api_token;
 use ecconfigd_control::node_identity::AuthenticatedNode;
 use ecconfigd_control::{App, Caller, Error, login};
-use ecconfigd_http::{RequestBody, request_bytes};
+use ecconfigd_http::{ConnectedClient, RequestBody, request_bytes};
 use headers::HeaderMapExt;
 use headers::authorization::{Authorization, Basic, Bearer};
 use hyper::Request;
@@ -23,19 +23,21 @@ pub(crate) async fn authenticate(
     app: &Arc<App>,
     request: &Request<RequestBody>,
     client: IpAddr,
-    key: Option<&Arc<str>>,
+    connection: &ConnectedClient,
 ) -> Result<Caller, Error> {
     let Some(Authorization(basic)) = request.headers().typed_get::<Authorization<Basic>>() else {
         return match request.headers().typed_get::<Authorization<Bearer>>() {
             Some(bearer) => with_token(app, bearer.token(), client, request).await,
-            None => AuthenticatedNode::caller(app, key.ok_or(Error::Unauthorized)?, client),
+            None => {
+                AuthenticatedNode::caller(app, connection.key().ok_or(Error::Unauthorized)?, client)
+            }
         };
     };
     if is_api_token(basic.password()) {
         return with_token(app, basic.password(), client, request).await;
     }
-    login::log_in(app, (basic.username(), basic.password()), client, || request_bytes(request))
-        .await
+    let offered = (basic.username(), basic.password());
+    login::log_in_on(app, connection, offered, client, || request_bytes(request)).await
 }
 
 async fn with_token(
