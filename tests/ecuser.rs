@@ -226,6 +226,23 @@ mod node {
     }
 
     #[test]
+    fn ecuser_cannot_create_or_replace_the_environment_file() {
+        assert_no_escalation(
+            r#"
+            chown root:root "$etc" && chmod 00755 "$etc"
+            (umask 077 && fails "$bin/eccfg" status)
+            fails "$bin/eccfg" --wc "$etc" status
+            as_ecuser touch "$etc/own"
+            fails as_ecuser sh -c "echo id >$etc/environment"
+            fails as_ecuser mv "$etc/own" "$etc/environment"
+            test "$(stat -c %U:%a:%s "$etc/environment")" = root:644:0
+            rm "$etc/environment"
+            as_ecuser touch "$etc/environment"
+            "$bin/eccfg" status 2>&1 | grep 'users other than root can change'"#,
+        );
+    }
+
+    #[test]
     fn foreign_and_hard_linked_files_are_not_chowned() {
         assert_no_escalation(
             r#"

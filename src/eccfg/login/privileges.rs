@@ -66,11 +66,17 @@ fn become_service_user(
     reject_foreign_link(&layout.working_copy())?;
     let Some(user) = User::from_name(SERVICE).map_err(user_error)? else { return Ok(()) };
     let (etc, paths) = (layout.etc(), paths()?);
+    let environment = layout.environment();
+    fs::create_dir_all(&etc).map_err(Error::file(&etc))?;
+    reserve_for_root(&environment).map_err(Error::file(&environment))?;
     grant_directory_access(&etc, &user).map_err(Error::file(&etc))?;
     // `eccfg bootstrap` replaces this file, and every pull reads it.
     let boot = layout.cluster_boot();
     for tree in [&layout.eccfg(), &boot, &paths.parent().join(".eccfg"), &paths.tree] {
-        chown_if_safe(tree, &user).map_err(Error::file(tree))?;
+        // `--wc` can name any directory.
+        if !environment.starts_with(tree) {
+            chown_if_safe(tree, &user).map_err(Error::file(tree))?;
+        }
     }
     files::become_user(&user).map_err(user_error)
 }
@@ -88,11 +94,33 @@ fn reject_foreign_link(tree: &Path) -> Result<(), Error> {
     }
 }
 
+/// Creates a file that root's scripts run as shell code, because the sticky bit protects only the names that exist. An
+/// existing file is never adopted: that would hide who wrote its content.
+fn reserve_for_root(file: &Path) -> io::Result<()> {
+    const MODE: u32 = 0o644;
+    const WRITABLE_BY_OTHERS: u32 = 0o022;
+    match OpenOptions::new().write(true).create_new(true).mode(MODE).open(file) {
+        // The service user must be able to read it, whatever the umask is.
+        Ok(created) => return created.set_permissions(Permissions::from_mode(MODE)),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+        Err(error) => return Err(error),
+    }
+    let metadata = fs::symlink_metadata(file)?;
+    if metadata.uid() != 0 || metadata.is_file() && metadata.mode() & WRITABLE_BY_OTHERS != 0 {
+        let file = file.display();
+        tracing::warn!(
+            "users other than root can change {file}\n\
+             note: the mail server's start script runs this file as root\n\
+             hint: check its content, then run `cp {file} /root/environment && install -m 644 /root/environment {file}`"
+        );
+    }
+    Ok(())
+}
+
 /// Lets the user create files in this directory, but rename only their own. The restriction is needed because root's
 /// scripts read files next to the working copy.
 fn grant_directory_access(directory: &Path, user: &User) -> io::Result<()> {
     const STICKY_AND_WRITABLE: u32 = 0o1070;
-    fs::create_dir_all(directory)?;
     let metadata = fs::metadata(directory)?;
     if metadata.uid() == user.uid.as_raw() {
         return Ok(());

@@ -15,6 +15,8 @@ host_boot
 check_within 10 "the server responds" live
 sh_in_host "umask 077; echo SECRET=of-root >/root/secret"
 
+check_code 1 "ecuser cannot replace environment" as_ecuser ln -sf /root/secret $etc/environment
+in_host rm $etc/environment
 as_ecuser ln -s /root/secret $etc/environment
 check "the server restarts if environment is a link" in_host systemctl restart ecconfigd
 check_within 10 "the server responds" live
