@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::{fs, io};
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_client::{Credentials, Remote, TransferProgress};
+use ecconfigd_client::{Credentials, RedactedReport, Remote, TransferProgress};
 use ecconfigd_momentum::{Address, ClusterBoot};
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
 use rustls::ClientConfig;
@@ -76,8 +76,8 @@ pub trait AgentHost {
     /// Which servers to trust with these credentials, and which key to present.
     fn tls(&self, credentials: &Credentials) -> Result<ClientConfig, Error>;
 
-    /// Sends the node's report, as query parameters, if a server responds quickly. Never prompts.
-    fn try_report(&self, working_copy: &WorkingCopy, report: String);
+    /// Sends the node's report if a server responds quickly. Never prompts.
+    fn try_report(&self, working_copy: &WorkingCopy, report: RedactedReport);
 }
 
 impl Context<'_> {
@@ -167,7 +167,7 @@ pub(crate) mod tests {
         }
 
         fn working_copy_paths(&self) -> Result<WorkingCopyPaths, Error> {
-            unreachable!()
+            Ok(WorkingCopyPaths::of(&context().layout.working_copy())?)
         }
 
         fn open_working_copy(&self) -> Result<WorkingCopy, Error> {
@@ -203,7 +203,7 @@ pub(crate) mod tests {
             unreachable!()
         }
 
-        fn try_report(&self, _: &WorkingCopy, _: String) {
+        fn try_report(&self, _: &WorkingCopy, _: RedactedReport) {
             unreachable!()
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_base::time::{timed, unix_now};
-use ecconfigd_client::Remote;
+use ecconfigd_client::{RedactedFile, Remote};
 use ecconfigd_git::masked_diff::DiffMask;
 use ecconfigd_momentum::include_path::IncludeTarget;
 use ecconfigd_validation::{EDITS_FILE, drifted_options};
@@ -14,7 +14,7 @@ use ecconfigd_worktree::{
 };
 use git2::{DiffFindOptions, DiffFormat, DiffOptions, ObjectType, Oid, TreeEntry};
 
-use super::redaction::Redactor;
+use super::redaction::load_redactor;
 use super::report::known_name;
 use super::state::{AgentState, checked_out_commits};
 use crate::mail_server::reload::set_pending;
@@ -61,9 +61,6 @@ fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
     Ok((!paths.is_empty()).then(|| printable_truncated_list(&paths, MAX_LISTED)))
 }
 
-/// Maximum patch size in bytes. Every patch stays in the history of the `running` branch forever.
-const MAX_PATCH: usize = 256 << 10;
-
 /// Uploads the patch of the uncommitted changes in the node's own working copy, unless it is empty or was already
 /// uploaded.
 ///
@@ -82,7 +79,8 @@ pub fn save_edits(
         return Ok(());
     };
     let (subcluster, patch) = (&working_copy.checkouts[0].subcluster, patch(context)?);
-    let upload_key = format!("{subcluster} {node} {}", Oid::hash_object(ObjectType::Blob, &patch)?);
+    let upload_key =
+        format!("{subcluster} {node} {}", Oid::hash_object(ObjectType::Blob, patch.as_bytes())?);
     if record.saved_edits.as_ref() == Some(&upload_key) {
         return Ok(());
     }
@@ -91,7 +89,7 @@ pub fn save_edits(
 }
 
 /// The patch without secrets. Opens the working copy again, because it can no longer write objects to disk afterwards.
-fn patch(context: Context<'_>) -> Result<Vec<u8>, Error> {
+fn patch(context: Context<'_>) -> Result<RedactedFile, Error> {
     let working_copy = context.host.open_working_copy()?;
     let mut patch = Vec::new();
     for (number, checkout) in working_copy.checkouts.iter().enumerate() {
@@ -99,12 +97,7 @@ fn patch(context: Context<'_>) -> Result<Vec<u8>, Error> {
         let committed = checkout.files(Some(working_copy.head(checkout)?))?;
         patch.extend(masked_patch(checkout, &committed, &working_copy.current_files(number)?)?);
     }
-    let mut patch = Redactor::load(context)?.redact_secrets(&patch);
-    if patch.len() > MAX_PATCH {
-        patch.truncate(MAX_PATCH);
-        patch.extend(b"\nPatch truncated. To see all of it, run `eccfg diff` on the node.\n");
-    }
-    Ok(patch)
+    Ok(RedactedFile::patch(&patch, &load_redactor(context)?))
 }
 
 /// The patch between two sets of files, with private keys and passwords masked.
@@ -154,7 +147,7 @@ pub fn compare_running(
         false => Vec::new(),
     };
     // The name of an option includes those of its scopes, which may come from a secret.
-    let redactor = Redactor::load(context)?;
+    let redactor = load_redactor(context)?;
     let names: Vec<Vec<u8>> =
         drifted.iter().map(|option| redactor.redact_secrets(option.name.as_bytes())).collect();
     let found = (checked_out_commits(working_copy)?, printable_truncated_list(&names, MAX_LISTED));

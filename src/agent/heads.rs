@@ -11,7 +11,7 @@ use ecconfigd_worktree::{Checkout, WorkingCopy};
 use git2::Oid;
 
 use super::assignment::commits_of;
-use super::report::{own_name, report_parameters};
+use super::report::{node_report, own_name};
 use crate::{Context, Error};
 
 /// Sends the node's report and requests its assignment. The server holds the request for up to `wait` while its
@@ -25,13 +25,19 @@ pub fn poll_heads(
     skips_waves: bool,
 ) -> Result<HeadsResponse, Error> {
     let names = working_copy.subclusters();
-    let mut parameters = Vec::new();
-    if let Some(node) = own_name(context, working_copy)? {
-        parameters.extend(report_parameters(context, working_copy, &node)?);
-        parameters.push(format!("rollouts={node}"));
-        parameters.extend(skips_waves.then(|| "newest=1".to_owned()));
-    }
-    let query = HeadsQuery { names: &names, etag, wait, node_status: &parameters.join("&") };
+    let node = own_name(context, working_copy)?;
+    let report = match &node {
+        Some(node) => node_report(context, working_copy, node)?,
+        None => None,
+    };
+    let query = HeadsQuery {
+        names: &names,
+        etag,
+        wait,
+        report: report.as_ref(),
+        node: node.as_deref(),
+        wants_newest: skips_waves,
+    };
     timed(format_args!("poll {}", names.join(" and ")), || Ok(remote.poll_heads(&query)?))
 }
 

@@ -52,7 +52,7 @@ pub use node::profile::{custom_profile, ignored_variables, own_profile};
 pub use node::settings::{checked_out_settings, settings_at};
 pub use preview::preview_pull;
 pub use pull::pull;
-pub use redaction::Redactor;
+pub use redaction::load_redactor;
 pub use rejection::{UpdateRejection, quote_details};
 pub use report::{
     configured_name, is_node_working_copy, known_name, report_end_of_conflict, report_status,

@@ -1,19 +1,19 @@
 //! Builds this node's report: its name, revisions, mail server status, last failure and drift.
 
 use std::fs::{File, TryLockError};
-use std::time::Duration;
 
 use ecconfigd_api::{
     NodeFailure, NodeHealth, NodeReport, Obstacle, ReloadResult, ReportedSubcluster, UpdateMethod,
 };
 use ecconfigd_base::message::Message;
-use ecconfigd_client::{Credentials, HeadsQuery, Remote, sanitize};
+use ecconfigd_client::{Credentials, HeadsQuery, RedactedReport, Remote};
 use ecconfigd_momentum::{AutoUpdate, is_node_name};
 use ecconfigd_worktree::{MergeStrategy, WorkingCopy, WorkingCopyPaths};
 
 use super::assignment::{checked_out, commits_of};
 use super::drift::local_edits;
 use super::probe;
+use super::redaction::redactor;
 use super::rejection::failure_of;
 use super::state::{AgentState, ids};
 use crate::mail_server::reload::reload_command;
@@ -23,22 +23,22 @@ use crate::node::identity::NodeIdentity;
 use crate::node::profile::{custom_profile, own_profile};
 use crate::{Context, Error};
 
-/// The report as query parameters. Empty for any working copy other than the node's own.
-pub fn status_parameters(
+/// Like [`node_report`], but also `None` for any working copy other than the node's own.
+fn own_report(
     context: Context<'_>,
     working_copy: &WorkingCopy,
-) -> Result<String, Error> {
-    let Some(node) = own_name(context, working_copy)? else { return Ok(String::new()) };
-    Ok(report_parameters(context, working_copy, &node)?.unwrap_or_default())
+) -> Result<Option<RedactedReport>, Error> {
+    let Some(node) = own_name(context, working_copy)? else { return Ok(None) };
+    node_report(context, working_copy, &node)
 }
 
 /// The report of the node's own working copy. `None` during an update, when it is not yet known which release the
 /// node will end up with.
-pub fn report_parameters(
+pub fn node_report(
     context: Context<'_>,
     working_copy: &WorkingCopy,
     node: &str,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<RedactedReport>, Error> {
     let paths = &working_copy.paths;
     let (record, current) = (AgentState::load(&paths.state), checked_out(working_copy)?);
     let memory = &record.memory;
@@ -73,7 +73,6 @@ pub fn report_parameters(
         Some(error) => (Some(error.clone()), record.failure_details.clone()),
         None => (cause.as_ref().map(one_line), cause.map(Box::new)),
     };
-    let line = |text: String| sanitize(text.as_bytes());
     // An unreadable `environment` file is reported as the node's failure.
     let (search_path, main_file) =
         own_profile(context).map(|own| custom_profile(&own, node)).unwrap_or_default();
@@ -83,18 +82,18 @@ pub fn report_parameters(
         parts: commits.iter().copied().map(part).collect(),
         reload: Some(if has_failed { ReloadResult::Failed } else { ReloadResult::Ok }),
         no_reload: !reloads,
-        error: error.map(line),
+        error,
         failure,
         confirmed: Some(
             reloads && is_loaded && !has_failed && memory.health == NodeHealth::Healthy,
         ),
         was_unhealthy: agent.was_unhealthy && memory.health != NodeHealth::Healthy,
-        restart: pending_restart(paths, &record).map(line),
-        edited: edits.map(line),
+        restart: pending_restart(paths, &record),
+        edited: edits,
         differs: record
             .running_differences
             .filter(|(compared, _)| *compared == commits)
-            .map(|(_, options)| line(options)),
+            .map(|(_, options)| options),
         probe: probe::status::failures(&paths.state),
         version: Some(ecconfigd_base::version::full().to_owned()),
         agent: Some(Box::new(agent)),
@@ -102,7 +101,7 @@ pub fn report_parameters(
         main_file,
         traffic: traffic::report(context, record.traffic).map(Box::new),
     };
-    Ok(Some(report.to_query()))
+    Ok(Some(RedactedReport::new(report, || redactor(context))))
 }
 
 /// Reports this node's status, if a server responds quickly.
@@ -110,8 +109,8 @@ pub fn report_parameters(
 /// # Errors
 /// [`Error::File`] if the node's status cannot be read.
 pub fn report_status(context: Context<'_>, working_copy: &WorkingCopy) -> Result<(), Error> {
-    if context.is_node() {
-        context.host.try_report(working_copy, status_parameters(context, working_copy)?);
+    if let Some(report) = own_report(context, working_copy)? {
+        context.host.try_report(working_copy, report);
     }
     Ok(())
 }
@@ -125,12 +124,9 @@ pub fn send_report(
     has_node_login: bool,
 ) {
     let mut send = || -> Result<(), Error> {
-        let node_status = status_parameters(context, working_copy)?;
-        if node_status.is_empty() {
-            return Ok(());
-        }
-        let (names, etag, wait) = (&working_copy.subclusters(), None, Duration::ZERO);
-        let query = HeadsQuery { names, etag, wait, node_status: &node_status };
+        let Some(report) = own_report(context, working_copy)? else { return Ok(()) };
+        let names = &working_copy.subclusters();
+        let query = HeadsQuery { names, report: Some(&report), ..HeadsQuery::default() };
         match NodeIdentity::load(context.layout)?.filter(|_| !has_node_login) {
             None => remote.poll_heads(&query)?,
             Some(identity) => {

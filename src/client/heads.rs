@@ -11,7 +11,7 @@ use crate::http::request::{HttpRequest, percent_encode};
 use crate::http::response::HttpResponse;
 use crate::limits::QUICK_RESPONSE_TIMEOUT;
 use crate::remote::read_json;
-use crate::{Error, Remote};
+use crate::{Error, RedactedReport, Remote};
 
 fn name_parameters(names: &[&str]) -> String {
     let names = names.iter().map(|name| format!("name={}", percent_encode(name)));
@@ -93,12 +93,14 @@ impl Remote {
     /// # Errors
     /// [`Error::NotFound`] if a subcluster does not exist, or any other request error.
     pub fn poll_heads(&mut self, query: &HeadsQuery<'_>) -> Result<HeadsResponse, Error> {
-        let method = if query.node_status.is_empty() { Method::GET } else { Method::POST };
+        let method =
+            if query.report.is_none() && query.node.is_none() { Method::GET } else { Method::POST };
         read_heads_response(self.client.execute(&query.request(method), &mut |_| {})?)
     }
 }
 
 /// A request for the latest revisions.
+#[derive(Default)]
 pub struct HeadsQuery<'a> {
     /// The subclusters to query.
     pub names: &'a [&'a str],
@@ -106,8 +108,12 @@ pub struct HeadsQuery<'a> {
     pub etag: Option<&'a str>,
     /// How long the server may wait for a new revision. Zero requests an immediate response.
     pub wait: Duration,
-    /// The node's status report, as additional query parameters. May be empty.
-    pub node_status: &'a str,
+    /// The node's status.
+    pub report: Option<&'a RedactedReport>,
+    /// The node whose assignment is requested.
+    pub node: Option<&'a str>,
+    /// Whether the assignment should also name the newest release.
+    pub wants_newest: bool,
 }
 
 /// The response to a [`HeadsQuery`].
@@ -153,8 +159,10 @@ impl HeadsQuery<'_> {
         if !self.wait.is_zero() {
             parameters.push(format!("wait={}", self.wait.as_secs()));
         }
-        if !self.node_status.is_empty() {
-            parameters.push(self.node_status.to_owned());
+        parameters.extend(self.report.map(RedactedReport::to_query));
+        if let Some(node) = self.node {
+            parameters.push(format!("rollouts={}", percent_encode(node)));
+            parameters.extend(self.wants_newest.then(|| "newest=1".to_owned()));
         }
         format!("/subclusters?{}", parameters.join("&"))
     }

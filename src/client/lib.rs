@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `remote`, `heads`, `secrets`, `tokens` | [`Remote`] and its API requests |
 //! | `health` | requests `/livez` and `/readyz` |
+//! | `redaction` | removes a node's secrets from its reports and saved files |
 //! | `git` | fetches and pushes packs |
 //! | `http` | connects, sends, retries, and decodes error responses (`problem`) |
 //! | [`trust`] | pinned keys, certificate authorities, and the members learned from a trusted server |
@@ -20,6 +21,7 @@ mod heads;
 mod health;
 mod http;
 mod limits;
+mod redaction;
 mod remote;
 mod sanitize;
 mod secrets;
@@ -39,6 +41,7 @@ pub use health::{HEALTH_TIMEOUT, Health, check_health};
 pub use http::dial::probe_certificate;
 pub use http::problem::{ServerRejection, ServerRejectionKind};
 pub use http::request::percent_encode;
+pub use redaction::{RedactedFile, RedactedReport, Redactor, RetiredSecrets};
 pub use remote::{NodeList, Remote, SaveResult};
 pub use sanitize::sanitize;
 pub use tokens::TokenClient;

@@ -24,6 +24,7 @@ use crate::http::response::{HttpResponse, interrupted};
 use crate::limits::{
     MAX_JSON_BYTES, QUICK_RESPONSE_TIMEOUT, RESTART_RETRY_DELAYS, SLOW_RESPONSE_TIMEOUT,
 };
+use crate::redaction::RedactedFile;
 use crate::{Error, sanitize};
 
 /// A connection to a trusted server.
@@ -180,8 +181,9 @@ impl Remote {
         &mut self,
         subcluster: &str,
         path: &str,
-        content: &[u8],
+        file: &RedactedFile,
     ) -> Result<SaveResult, Error> {
+        let content = file.as_bytes();
         let parts = ["running"].into_iter().chain(path.split('/')).map(percent_encode);
         let path = parts.collect::<Vec<_>>().join("/");
         let path = format!("/config/{}/{path}", percent_encode(subcluster));

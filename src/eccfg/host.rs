@@ -1,7 +1,7 @@
 //! What eccfg does for the agent.
 
 use ecconfigd_agent::{AgentEvent, AgentHost, Error, Login};
-use ecconfigd_client::{Credentials, PasswordSource, Remote, TransferProgress};
+use ecconfigd_client::{Credentials, PasswordSource, RedactedReport, Remote, TransferProgress};
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
 use rustls::ClientConfig;
@@ -69,7 +69,7 @@ impl AgentHost for Session {
         Ok(Session::tls(self, credentials)?)
     }
 
-    fn try_report(&self, working_copy: &WorkingCopy, report: String) {
+    fn try_report(&self, working_copy: &WorkingCopy, report: RedactedReport) {
         try_report(self, working_copy, report);
     }
 }

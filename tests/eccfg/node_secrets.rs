@@ -78,3 +78,22 @@ fn plaintext_is_repaired_and_cannot_be_committed() {
     node.ok("pull");
     assert_eq!(node.reloads(), 1);
 }
+
+#[test]
+fn secrets_of_earlier_and_rejected_releases_are_still_redacted() {
+    let (server, author) = with_secret("first-marker\n");
+    let node = Machine::named(&server, "mta2");
+    commit_secret(&author, "rejected-marker\n");
+    assert!(!node.eccfg(&["pull"]).env("ECCFG_CHECK", "false").output().unwrap().status.success());
+    for plaintext in ["third-marker\n", "fourth-marker\n", "fifth-marker\n"] {
+        commit_secret(&author, plaintext);
+        node.ok("pull");
+    }
+    for entry in std::fs::read_dir(node.etc(".eccfg/conf/secrets")).unwrap() {
+        let cached = std::fs::read_to_string(entry.unwrap().path()).unwrap();
+        assert!(!cached.contains("first") && !cached.contains("rejected"), "{cached}");
+    }
+    node.ok("put running --running-command 'echo first-marker rejected-marker'");
+    let saved = server.bare("default", &["show", "running:mta2/running.conf"]);
+    assert_eq!(saved, "******** ********\n");
+}

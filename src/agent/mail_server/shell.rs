@@ -20,7 +20,7 @@ use nix::sys::signal::{SIGKILL, killpg};
 use nix::unistd::Pid;
 use rustix::fs::{MemfdFlags, memfd_create};
 
-use crate::redaction::Redactor;
+use crate::redaction::redactor;
 use crate::{Context, Error};
 
 /// A command that runs longer is killed, along with its process group.
@@ -89,17 +89,15 @@ pub struct ShellCommand<'a> {
 pub struct CommandFailure(Box<NodeFailure>);
 
 impl CommandFailure {
-    /// The output is redacted here, because it is stored, logged and reported to the servers.
+    /// The text is redacted here, because it is stored, logged and shortened before it reaches a report.
     fn new(context: Context<'_>, command: &str, cause: CommandFailureCause) -> Self {
-        let mut failure = NodeFailure { command: command.to_owned(), ..NodeFailure::default() };
+        let redactor = redactor(context);
+        let command = String::from_utf8_lossy(&redactor.redact_secrets(command.as_bytes())).into();
+        let mut failure = NodeFailure { command, ..NodeFailure::default() };
         match cause {
             CommandFailureCause::Exited(Output { status, stdout, stderr }) => {
                 (failure.exit_status, failure.signal) = (status.code(), status.signal());
-                let streams = match Redactor::load(context) {
-                    Ok(redactor) => [stdout, stderr].map(|stream| redactor.redact(&stream)),
-                    Err(error) => [format!("cannot redact the output: {error}").into(), Vec::new()],
-                };
-                for stream in streams {
+                for stream in [stdout, stderr].map(|stream| redactor.redact(&stream)) {
                     let text = String::from_utf8_lossy(&stream);
                     let lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
                     failure.output.extend(lines.map(str::to_owned));

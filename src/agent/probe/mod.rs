@@ -28,6 +28,7 @@ use crate::AgentEvent;
 
 pub use self::endpoints::EndpointOverride;
 use crate::mail_server::traffic::MailCounters;
+use crate::redaction::redactor;
 use crate::{Context, Error};
 
 /// The pause before a single round with failures is repeated.
@@ -85,7 +86,7 @@ fn run_with_retry(context: Context<'_>, targets: &[ProbeTarget], timeout: Durati
 
 /// Runs one round, and keeps its rejections out of the traffic counters.
 fn run_round(context: Context<'_>, targets: &[ProbeTarget], timeout: Duration) -> ProbeRound {
-    let round = smtp::run_round(targets, timeout);
+    let round = smtp::run_round(targets, timeout, &redactor(context));
     if round.rejections > 0
         && let Some(counters) = MailCounters::of(context)
     {

@@ -9,6 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use ecconfigd_base::message::shorten;
+use ecconfigd_client::Redactor;
 use ecconfigd_fleet::probe::{CheckResult, MAX_REPLY_TIMEOUT, ProbeCheck, ProbeRound, ProbeTarget};
 use ecconfigd_settings::is_probe_address;
 use nix::errno::Errno;
@@ -27,17 +28,19 @@ const MAX_SESSION: Duration = Duration::from_secs(40);
 /// The cause of a failure if no reply has arrived in time.
 pub const TIMED_OUT: &str = "timed out";
 
-/// Probes all targets in parallel, and waits up to `timeout` for each reply.
-pub fn run_round(targets: &[ProbeTarget], timeout: Duration) -> ProbeRound {
+/// Probes all targets in parallel, and waits up to `timeout` for each reply. Replies are redacted before they are
+/// shortened.
+pub fn run_round(targets: &[ProbeTarget], timeout: Duration, redactor: &Redactor) -> ProbeRound {
     let mut round = ProbeRound::default();
     thread::scope(|scope| {
-        let start =
-            |target| thread::Builder::new().spawn_scoped(scope, move || run(target, timeout));
+        let start = |target| {
+            thread::Builder::new().spawn_scoped(scope, move || run(target, timeout, redactor))
+        };
         let threads: Vec<_> = targets.iter().map(start).collect();
         for (target, thread) in targets.iter().zip(threads) {
             let part = match thread {
                 Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
-                Err(_) => run(target, timeout),
+                Err(_) => run(target, timeout, redactor),
             };
             round.results.extend(part.results);
             round.rejections += part.rejections;
@@ -47,12 +50,12 @@ pub fn run_round(targets: &[ProbeTarget], timeout: Duration) -> ProbeRound {
     round
 }
 
-fn run(target: &ProbeTarget, timeout: Duration) -> ProbeRound {
+fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRound {
     let mut results = Vec::new();
     let mut note = |check: &ProbeCheck, failure| {
         results.push(CheckResult { endpoint: target.endpoint, check: check.clone(), failure });
     };
-    let mut client = Client::open(target, timeout);
+    let mut client = Client::open(target, timeout, redactor);
     note(&ProbeCheck::Greeting, client.as_ref().err().map(describe));
     if let Ok(opened) = &mut client
         && target.checks.contains(&ProbeCheck::StartTls)
@@ -62,7 +65,7 @@ fn run(target: &ProbeTarget, timeout: Duration) -> ProbeRound {
         // The recipients are separate checks, and a failed handshake leaves the connection unusable.
         if result.is_err() {
             opened.hang_up();
-            client = Client::open(target, timeout);
+            client = Client::open(target, timeout, redactor);
         }
     }
     let (slowest_reply, rejections) = client.map_or((Duration::ZERO, 0), |mut client| {
@@ -105,7 +108,7 @@ impl Reply {
     }
 
     /// Reads single bytes, so that nothing that follows the reply to STARTTLS is taken for encrypted data.
-    fn read(stream: &mut dyn Read) -> io::Result<Self> {
+    fn read(stream: &mut dyn Read, redactor: &Redactor) -> io::Result<Self> {
         let (mut line, mut byte) = (Vec::new(), [0]);
         for _ in 0..MAX_REPLY {
             stream.read_exact(&mut byte)?;
@@ -114,19 +117,21 @@ impl Reply {
                 continue;
             }
             let code = line.get(..3).and_then(|code| str::from_utf8(code).ok()?.parse().ok());
+            let quoted = quotable(&redactor.redact(&line));
             match (code, line.get(3)) {
                 (Some(200..600), Some(b'-')) => line.clear(),
                 (Some(code @ 200..600), None | Some(b' ' | b'\r')) => {
-                    return Ok(Self { code, line: quotable(&line) });
+                    return Ok(Self { code, line: quoted });
                 }
-                _ => return Err(io::Error::other(format!("invalid reply: {}", quotable(&line)))),
+                _ => return Err(io::Error::other(format!("invalid reply: {quoted}"))),
             }
         }
         Err(io::Error::other("the reply is too long"))
     }
 }
 
-struct Client {
+struct Client<'a> {
+    redactor: &'a Redactor,
     socket: TimedSocket,
     tls: Option<ClientConnection>,
     timeout: Duration,
@@ -135,16 +140,16 @@ struct Client {
     rejections: u64,
 }
 
-impl Client {
+impl<'a> Client<'a> {
     /// Connects, reads the greeting and sends EHLO.
-    fn open(target: &ProbeTarget, timeout: Duration) -> io::Result<Self> {
+    fn open(target: &ProbeTarget, timeout: Duration, redactor: &'a Redactor) -> io::Result<Self> {
         let (stream, now) = (connect(target, timeout)?, Instant::now());
         let socket = TimedSocket { stream, deadline: now };
         // postscreen sends the first line at once. Whenever its cache has expired, the last one follows seconds later.
         socket.stream.set_read_timeout(Some(timeout))?;
         socket.stream.peek(&mut [0])?;
         let (slowest_reply, end, tls) = (now.elapsed(), now + MAX_SESSION, None);
-        let mut client = Self { socket, tls, timeout, end, slowest_reply, rejections: 0 };
+        let mut client = Self { redactor, socket, tls, timeout, end, slowest_reply, rejections: 0 };
         client.exchange("", timeout.max(MAX_REPLY_TIMEOUT))?.require_success()?;
         client.command(EHLO)?.require_success()?;
         Ok(client)
@@ -200,16 +205,20 @@ impl Client {
     }
 
     fn exchange(&mut self, request: &str, timeout: Duration) -> io::Result<Reply> {
-        fn ask(stream: &mut (impl Read + Write), request: &str) -> io::Result<Reply> {
+        fn ask(
+            stream: &mut (impl Read + Write),
+            request: &str,
+            redactor: &Redactor,
+        ) -> io::Result<Reply> {
             stream.write_all(request.as_bytes())?;
             stream.flush()?;
-            Reply::read(stream)
+            Reply::read(stream, redactor)
         }
         let start = Instant::now();
         self.socket.deadline = self.end.min(start + timeout);
         let reply = match &mut self.tls {
-            Some(tls) => ask(&mut Stream::new(tls, &mut self.socket), request),
-            None => ask(&mut self.socket, request),
+            Some(tls) => ask(&mut Stream::new(tls, &mut self.socket), request, self.redactor),
+            None => ask(&mut self.socket, request, self.redactor),
         };
         match reply {
             Ok(_) => self.slowest_reply = self.slowest_reply.max(start.elapsed()),
@@ -306,6 +315,8 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(10);
 
+    const SECRET: &str = "hunter2 grün and more words";
+
     fn rules() -> ProbeRules {
         let (accept, reject) = (vec!["in@example.com".into()], vec!["out@example.net".into()]);
         ProbeRules { accept, reject, ..ProbeRules::default() }
@@ -331,7 +342,8 @@ mod tests {
         };
         thread::scope(|scope| {
             let server = scope.spawn(serve);
-            let failures = run_round(&targets, TIMEOUT).failures();
+            let failures =
+                run_round(&targets, TIMEOUT, &Redactor::new(&[SECRET.into()], &[])).failures();
             let failures = failures.iter().map(|line| line.split_once(": ").unwrap().1.to_owned());
             (failures.collect(), server.join().unwrap())
         })
@@ -379,7 +391,7 @@ mod tests {
         let targets = targets(rules, &[listener.local_addr().unwrap()]);
         thread::scope(|scope| {
             scope.spawn(|| serve(listener.accept().unwrap().0));
-            run_round(&targets, timeout)
+            run_round(&targets, timeout, &Redactor::default())
         })
     }
 
@@ -444,12 +456,23 @@ mod tests {
     fn silent_server_times_out_and_another_host_is_not_contacted() {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();
         let endpoints = [silent.local_addr().unwrap(), ([203, 0, 113, 9], 25).into()];
-        let failures =
-            run_round(&targets(&rules(), &endpoints), Duration::from_millis(20)).failures();
+        let failures = run_round(
+            &targets(&rules(), &endpoints),
+            Duration::from_millis(20),
+            &Redactor::default(),
+        )
+        .failures();
         assert!(failures[0].ends_with("timed out"), "{failures:?}");
         assert!(
             failures[1].ends_with("203.0.113.9 is not an address of this node"),
             "{failures:?}"
         );
+    }
+
+    #[test]
+    fn reply_is_redacted_before_it_is_escaped_and_shortened() {
+        let reply = format!("421 {} {SECRET}", "x".repeat(MAX_QUOTED - 20));
+        let (failures, _) = probe(&rules(), &[&[&reply]]);
+        assert!(failures[0].ends_with("x ********"), "{failures:?}");
     }
 }

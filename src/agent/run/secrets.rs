@@ -7,7 +7,7 @@ use git2::Oid;
 use super::{Execution, RunEnd, RunEvents, needs_server};
 use crate::assignment::commits_of;
 use crate::secrets::{fetch, needed_for, needed_now};
-use crate::{AgentEvent, Error};
+use crate::{AgentEvent, Error, redaction};
 
 impl RunEvents {
     /// Why the checked-out release lacks a plaintext, if it does.
@@ -89,8 +89,7 @@ impl Execution<'_> {
         fetched
     }
 
-    /// Deletes the plaintexts that no revert can need. The mail server may print an old one until it has reloaded, so
-    /// that stays known for redaction.
+    /// Deletes the plaintexts that no revert can need. Their hashes stay, for redaction.
     pub(super) fn prune_secrets(&self) {
         let Some(lock) = self.lock.as_ref() else { return };
         let (memory, assignment) = (&self.state.memory, &self.response.assignment);
@@ -102,9 +101,11 @@ impl Execution<'_> {
         let releases = [memory.installed, memory.last_stable].into_iter().flatten().chain(assigned);
         let commits = |release: ReleaseId| commits_of(self.working_copy, release);
         let editor = self.working_copy.editor(lock);
-        let pruned = match self.is_node {
-            true => editor.prune_secrets(&Vec::from_iter(releases.map(commits))),
-            false => editor.discard_committed_secrets(),
+        let pruned = if self.is_node {
+            let retire = |unused: &[Vec<u8>]| redaction::retire(&self.working_copy.paths, unused);
+            editor.prune_secrets(&Vec::from_iter(releases.map(commits)), retire)
+        } else {
+            editor.discard_committed_secrets().map_err(Error::from)
         };
         if let Err(error) = pruned {
             tracing::debug!("cannot delete unused plaintexts: {error}");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ecconfigd_api::{NodeStatus, ProposalStatus};
 use ecconfigd_client as client;
 use ecconfigd_client::{
-    Credentials, HeadsQuery, PasswordSource, Remote, SubclusterHead, percent_encode,
+    Credentials, HeadsQuery, PasswordSource, RedactedReport, Remote, SubclusterHead, percent_encode,
 };
 use ecconfigd_worktree::WorkingCopy;
 use git2::Oid;
@@ -63,15 +63,18 @@ pub fn try_proposal(session: &Session, subcluster: &str, name: &str) -> Option<P
 }
 
 /// Sends this node's report, if a server responds quickly.
-pub fn try_report(session: &Session, working_copy: &WorkingCopy, node_status: String) {
+pub fn try_report(session: &Session, working_copy: &WorkingCopy, report: RedactedReport) {
     let names: Vec<String> = working_copy.subclusters().into_iter().map(str::to_owned).collect();
     // Servers ignore a report that is sent with a password for a node that has a key.
     let key = session.node_credentials().ok().filter(|own| own.source == PasswordSource::NodeKey);
     let Some(credentials) = key.or_else(|| known_credentials(session)) else { return };
     try_request_as(session, working_copy, credentials, move |remote| {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let (etag, wait) = (None, Duration::ZERO);
-        remote.poll_heads(&HeadsQuery { names: &names, etag, wait, node_status: &node_status })
+        remote.poll_heads(&HeadsQuery {
+            names: &names,
+            report: Some(&report),
+            ..HeadsQuery::default()
+        })
     });
 }
 

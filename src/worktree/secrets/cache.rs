@@ -77,7 +77,12 @@ impl SecretCache {
     /// # Errors
     /// [`Error::File`] if the cache cannot be read.
     pub fn plaintexts(&self) -> Result<Vec<Vec<u8>>, Error> {
-        let files = self.files()?.into_iter().filter(|file| file.extension().is_none());
+        self.plaintexts_except(&BTreeSet::new())
+    }
+
+    pub(crate) fn plaintexts_except(&self, blobs: &BTreeSet<Oid>) -> Result<Vec<Vec<u8>>, Error> {
+        let files = self.files()?.into_iter();
+        let files = files.filter(|file| file.extension().is_none() && !belongs_to(file, blobs));
         files.filter_map(|file| read(&file).transpose()).collect()
     }
 
@@ -101,11 +106,8 @@ impl SecretCache {
 
     /// Deletes everything that does not belong to these blobs, including files left by a killed command.
     pub(crate) fn retain(&self, blobs: &BTreeSet<Oid>) -> Result<(), Error> {
-        let is_kept = |file: &PathBuf| {
-            let blob = file.file_name().and_then(|name| name.to_str()?.split('.').next());
-            blob.and_then(|blob| Oid::from_str(blob).ok()).is_some_and(|id| blobs.contains(&id))
-        };
-        self.files()?.iter().filter(|file| !is_kept(file)).try_for_each(|file| remove_file(file))
+        let files = self.files()?;
+        files.iter().filter(|file| !belongs_to(file, blobs)).try_for_each(|file| remove_file(file))
     }
 
     /// Like [`Self::save`], unless the file has the content of a cached plaintext.
@@ -172,6 +174,11 @@ impl SecretCache {
         let list = || fs::read_dir(&self.directory)?.map(|entry| Ok(entry?.path())).collect();
         Ok(if_present(list()).map_err(Error::file(&self.directory))?.unwrap_or_default())
     }
+}
+
+fn belongs_to(file: &Path, blobs: &BTreeSet<Oid>) -> bool {
+    let blob = file.file_name().and_then(|name| name.to_str()?.split('.').next());
+    blob.and_then(|blob| Oid::from_str(blob).ok()).is_some_and(|id| blobs.contains(&id))
 }
 
 fn read(file: &Path) -> Result<Option<Vec<u8>>, Error> {

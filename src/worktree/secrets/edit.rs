@@ -77,11 +77,15 @@ impl TreeEditor<'_> {
     }
 
     /// Deletes the cached plaintexts that neither the tree nor these releases need. A release has one commit per
-    /// checkout.
+    /// checkout. `retire` gets the plaintexts first, and they are kept if it fails.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the cache cannot be changed or a repository cannot be read.
-    pub fn prune_secrets(&self, releases: &[Vec<Oid>]) -> Result<(), Error> {
+    pub fn prune_secrets<E: From<Error>>(
+        &self,
+        releases: &[Vec<Oid>],
+        retire: impl FnOnce(&[Vec<u8>]) -> Result<(), E>,
+    ) -> Result<(), E> {
         let (secrets, mut needed) = (self.working_copy.secrets(), BTreeSet::new());
         for (number, checkout) in self.working_copy.checkouts.iter().enumerate() {
             needed.extend(secrets.wanted(checkout)?.into_values().flatten());
@@ -93,7 +97,8 @@ impl TreeEditor<'_> {
                 needed.extend(files.map(|(_, version)| version.id));
             }
         }
-        secrets.cache().retain(&needed)
+        retire(&secrets.cache().plaintexts_except(&needed)?)?;
+        Ok(secrets.cache().retain(&needed)?)
     }
 
     /// Deletes the plaintexts of all committed secrets from the tree and the cache, for a working copy that no mail

@@ -126,7 +126,7 @@ fn plaintext_follows_its_secret() {
     tree.working_copy.secrets().cache().insert(reencrypted, b"plaintext two").unwrap();
     assert_eq!(tree.update(&[("d/a.age", "again"), ("x", "")]), "U d/a.age");
     assert_eq!(tree.path("d/a").metadata().unwrap().ino(), inode);
-    tree.editor().prune_secrets(&[]).unwrap();
+    tree.editor().prune_secrets(&[], |_| Ok::<(), crate::Error>(())).unwrap();
     assert_eq!(tree.working_copy.secrets().cache().plaintexts().unwrap(), [b"plaintext two"]);
 
     assert_eq!(tree.update(&[("d/a", "public"), ("x", "")]), "A d/a, D d/a.age");

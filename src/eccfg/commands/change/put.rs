@@ -4,10 +4,10 @@ use std::path::Path;
 use std::process::Output;
 
 use ecconfigd_agent::{
-    Redactor, ShellCommand, compare_running, configured_name, console_command, has_succeeded,
+    ShellCommand, compare_running, configured_name, console_command, has_succeeded, load_redactor,
 };
 use ecconfigd_base::print::printable;
-use ecconfigd_client::{PasswordSource, Remote, SaveResult};
+use ecconfigd_client::{PasswordSource, RedactedFile, Remote, SaveResult};
 use ecconfigd_validation::RUNNING_FILE;
 use ecconfigd_worktree::{
     BOOT, FILE, FileVersion, LINK, TreeFiles, blocking_file, parent_directories,
@@ -100,7 +100,7 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
     {
         tracing::debug!("cannot compare the running configuration: {error}");
     }
-    let content = Redactor::load(session.agent())?.redact(&content);
+    let content = RedactedFile::configuration(&content, &load_redactor(session.agent())?);
     if options.message.is_none() {
         let checkout = &working_copy.checkouts[0];
         let mut remote = session.connect(&working_copy, checkout, login)?;
@@ -116,7 +116,7 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
     let default = format!("Running configuration of {name}");
     let message = options.message.as_deref().unwrap_or(&default);
     let new = NewCommit { checkout, branch: RUNNING, message };
-    put(session, &mut remote, &new, path.as_bytes(), &content)
+    put(session, &mut remote, &new, path.as_bytes(), content.as_bytes())
 }
 
 fn put(

@@ -1,0 +1,169 @@
+//! Removes secrets from everything that a node sends about itself.
+//!
+//! [`Remote`](crate::Remote) accepts a report only as a [`RedactedReport`] and a saved file only as a [`RedactedFile`],
+//! and only this module can create those.
+//!
+//! A secret that has been cut or escaped is no longer recognized. Whoever shortens the output of another program must
+//! therefore call [`Redactor::redact`] first.
+//!
+//! The mail server reformats what it has read, so the values within a secret's lines are redacted too.
+
+mod outgoing;
+mod retired;
+
+use std::collections::{BTreeSet, HashMap};
+
+use ecconfigd_momentum::masking::{MASK, mask_bytes};
+
+pub use self::outgoing::{RedactedFile, RedactedReport};
+pub use self::retired::RetiredSecrets;
+
+/// Shorter text matches too much by coincidence.
+const MIN_BYTES: usize = 3;
+/// Shorter text is redacted only as a whole word.
+const DISTINCTIVE_BYTES: usize = 8;
+/// These values of options reveal nothing, and appear in every configuration.
+const KEYWORDS: [&[u8]; 6] = [b"true", b"false", b"yes", b"off", b"enabled", b"disabled"];
+
+/// Replaces all text while the secrets are unknown.
+const WITHHELD: &str = "(withheld, because this node cannot read its secrets to redact them)";
+
+/// Recognizes the lines and values of a node's secrets.
+#[derive(Default)]
+pub struct Redactor {
+    /// The parts of the current secrets, by their first bytes.
+    current: HashMap<[u8; MIN_BYTES], Vec<Vec<u8>>>,
+    retired: Vec<retired::RetiredIndex>,
+    withholds_everything: bool,
+}
+
+impl Redactor {
+    /// A redactor for these plaintexts, and for those that have been deleted.
+    pub fn new(plaintexts: &[Vec<u8>], retired: &[RetiredSecrets]) -> Self {
+        let mut current = HashMap::<_, Vec<_>>::new();
+        for (start, part) in parts_of(plaintexts) {
+            current.entry(start).or_default().push(part.to_vec());
+        }
+        let retired = retired.iter().filter_map(RetiredSecrets::index).collect();
+        Self { current, retired, withholds_everything: false }
+    }
+
+    /// A redactor that lets no text through, for a node that cannot read its secrets but must still report.
+    pub fn withholding_everything() -> Self {
+        Self { withholds_everything: true, ..Self::default() }
+    }
+
+    /// Masks the node's secrets, and any private key or password option.
+    pub fn redact(&self, text: &[u8]) -> Vec<u8> {
+        self.redact_secrets(&mask_bytes(text))
+    }
+
+    /// Masks only the node's secrets.
+    pub fn redact_secrets(&self, text: &[u8]) -> Vec<u8> {
+        if self.withholds_everything && !text.is_empty() {
+            return WITHHELD.into();
+        }
+        let (mut redacted, mut hidden_until) = (Vec::with_capacity(text.len()), 0);
+        for (position, &byte) in text.iter().enumerate() {
+            let end = self.end_of_match(text, position);
+            match end {
+                _ if position < hidden_until => {}
+                Some(_) => redacted.extend(MASK.bytes()),
+                None => redacted.push(byte),
+            }
+            hidden_until = hidden_until.max(end.unwrap_or(0));
+        }
+        redacted
+    }
+
+    /// The end of the longest part of a secret that starts here.
+    fn end_of_match(&self, text: &[u8], start: usize) -> Option<usize> {
+        let (before, rest) = text.split_at(start);
+        let is_word =
+            |byte: Option<&u8>| byte.is_some_and(|&it| it.is_ascii_alphanumeric() || it == b'_');
+        let first = rest.first_chunk::<MIN_BYTES>()?;
+        let current = self.current.get(first).into_iter().flatten();
+        let current = current.filter(|part| rest.starts_with(part)).map(Vec::len);
+        let retired = self.retired.iter().flat_map(|index| index.match_lengths(first, rest));
+        let lengths = current.chain(retired).filter(|&length| {
+            length >= DISTINCTIVE_BYTES || !is_word(before.last()) && !is_word(rest.get(length))
+        });
+        lengths.max().map(|length| start + length)
+    }
+}
+
+/// The distinct parts of these plaintexts that are long enough to be redacted, each with its first bytes.
+fn parts_of(plaintexts: &[Vec<u8>]) -> impl Iterator<Item = ([u8; MIN_BYTES], &[u8])> {
+    let lines = plaintexts.iter().flat_map(|text| text.split(|byte| b"\r\n\0".contains(byte)));
+    // The first and last lines of a PEM block are the same for every key.
+    let lines = lines.filter(|line| !(line.starts_with(b"-----") && line.ends_with(b"-----")));
+    let parts: BTreeSet<&[u8]> = lines.flat_map(confidential_parts).collect();
+    parts.into_iter().filter_map(|part| Some((*part.first_chunk()?, part)))
+}
+
+/// A line, its quoted strings, and the values in `NAME=VALUE`, `NAME: VALUE`, `USER:VALUE@HOST` and `NAME VALUE`.
+fn confidential_parts(line: &[u8]) -> Vec<&[u8]> {
+    let line = line.trim_ascii();
+    let mut parts = vec![line];
+    // Quotes stay, so that a redacted configuration can still be parsed.
+    let is_unquoted = |part: &&[u8]| {
+        let mut text = part.iter().filter(|byte| !b"(),;".contains(byte));
+        ![text.next(), text.next_back()].contains(&Some(&b'"'))
+    };
+    // The words of a comment are not values.
+    if !line.starts_with(b"# ") {
+        for quote in [b'"', b'\''] {
+            parts.extend(line.split(|&byte| byte == quote).skip(1).step_by(2));
+        }
+        for rest in line.split(|byte| b"=:".contains(byte)).skip(1) {
+            let mut words = rest.split(|byte| b" \t\"';,()@&{}".contains(byte));
+            parts.extend(Some(rest.trim_ascii()).filter(is_unquoted));
+            parts.extend(words.find(|word| !word.is_empty()));
+        }
+        parts.extend(line.rsplit(u8::is_ascii_whitespace).next().filter(is_unquoted));
+    }
+    let is_syntax = |part: &[u8]| part.iter().all(|byte| b" \t\"'(){}[];,#".contains(byte));
+    parts.retain(|part| !is_syntax(part) && !KEYWORDS.contains(part));
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn redacted(secret: &str, text: &str) -> String {
+        let plaintexts = [secret.into()];
+        let redacted = Redactor::new(&plaintexts, &[]).redact_secrets(text.as_bytes());
+        let mut retired = RetiredSecrets::from_bytes(&[]);
+        retired.add(&plaintexts);
+        let retired = RetiredSecrets::from_bytes(&retired.to_bytes());
+        assert_eq!(Redactor::new(&[], &[retired]).redact_secrets(text.as_bytes()), redacted);
+        String::from_utf8(redacted).unwrap().replace(MASK, "*")
+    }
+
+    #[test]
+    fn lines_are_redacted_wherever_they_appear() {
+        let secret = "first line of it\r\n  c2Vjb25kIGxpbmU\n}\n";
+        let text = "error: <first line of it>\n+xc2Vjb25kIGxpbmUx\n}\n";
+        assert_eq!(redacted(secret, text), "error: <*>\n+x*x\n}\n");
+    }
+
+    #[test]
+    fn reformatted_values_are_redacted() {
+        let secret =
+            "token=\"two words\"\nuri = (\"pg:host=db;pass=x9!k\")\nrelay s3cr3t\nuse = true\n";
+        let text = "token = \"two words\"\ncannot log in with x9!k or s3cr3t\nother = true\n";
+        let expected = "token = \"*\"\ncannot log in with * or *\nother = true\n";
+        assert_eq!(redacted(secret, text), expected);
+    }
+
+    #[test]
+    fn short_secret_is_redacted_only_as_a_word() {
+        assert_eq!(redacted("mail\n", "mailbox mail email"), "mailbox * email");
+    }
+
+    #[test]
+    fn overlapping_secrets_leave_nothing_visible() {
+        assert_eq!(redacted("abcdefgh12\n12ijklmnop\n", "<abcdefgh12ijklmnop>"), "<*>");
+    }
+}

@@ -1,0 +1,137 @@
+//! The only forms in which a node's report and files can be sent.
+
+use std::cell::LazyCell;
+
+use ecconfigd_api::{NodeFailure, NodeReport, TrafficReport};
+
+use super::Redactor;
+use crate::sanitize;
+
+/// Maximum patch size in bytes. Every patch stays in the history of the `running` branch forever.
+const MAX_PATCH: usize = 256 << 10;
+
+/// A node's report without its secrets.
+pub struct RedactedReport(NodeReport);
+
+impl RedactedReport {
+    /// Redacts each text, and only then shortens it. `redactor` is not called for a report without texts.
+    pub fn new(mut report: NodeReport, redactor: impl FnOnce() -> Redactor) -> Self {
+        let redactor = LazyCell::new(redactor);
+        // The patterns name every field, so that a new one does not compile until it is classified here.
+        let NodeReport {
+            error,
+            restart,
+            edited,
+            differs,
+            probe,
+            failure,
+            traffic,
+            // Servers look these up, and none comes from the files or the output of a program.
+            node: _,
+            parts: _,
+            version: _,
+            search_path: _,
+            main_file: _,
+            // These have no text.
+            instance: _,
+            reload: _,
+            no_reload: _,
+            confirmed: _,
+            was_unhealthy: _,
+            agent: _,
+        } = &mut report;
+        let traffic_error = traffic.as_deref_mut().and_then(|traffic| {
+            let TrafficReport { error, intervals: _, loaded: _, reset: _, estimates_deferrals: _ } =
+                traffic;
+            error.as_mut()
+        });
+        let lines = [error, restart, edited, differs, probe].into_iter().flatten();
+        for line in lines.chain(traffic_error) {
+            *line = sanitize(&redactor.redact_secrets(line.as_bytes()));
+        }
+        if let Some(failure) = failure.as_deref_mut() {
+            let NodeFailure {
+                command,
+                output,
+                stage: _,
+                revisions: _,
+                exit_status: _,
+                signal: _,
+                timeout: _,
+            } = failure;
+            for text in output.iter_mut().chain([command]) {
+                *text = String::from_utf8_lossy(&redactor.redact_secrets(text.as_bytes())).into();
+            }
+        }
+        Self(report)
+    }
+
+    pub(crate) fn to_query(&self) -> String {
+        self.0.to_query()
+    }
+}
+
+/// The content of a file for the `running` branch, without the node's secrets.
+pub struct RedactedFile(Vec<u8>);
+
+impl RedactedFile {
+    /// Redacts a configuration, including its private keys and password options.
+    pub fn configuration(content: &[u8], redactor: &Redactor) -> Self {
+        Self(redactor.redact(content))
+    }
+
+    /// Redacts a patch whose private keys and password options are already masked, and then truncates it.
+    pub fn patch(patch: &[u8], redactor: &Redactor) -> Self {
+        let mut patch = redactor.redact_secrets(patch);
+        if patch.len() > MAX_PATCH {
+            patch.truncate(MAX_PATCH);
+            patch.extend(b"\nPatch truncated. To see all of it, run `eccfg diff` on the node.\n");
+        }
+        Self(patch)
+    }
+
+    /// The redacted content.
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECRET: &str = "hunter2  with\tspaces";
+
+    fn query(text: &str, redactor: Redactor) -> String {
+        let line = || Some(text.to_owned());
+        let failure =
+            NodeFailure { command: text.into(), output: vec![text.into()], ..Default::default() };
+        let report = NodeReport {
+            error: line(),
+            restart: line(),
+            edited: line(),
+            differs: line(),
+            probe: line(),
+            failure: Some(failure.into()),
+            traffic: Some(TrafficReport { error: line(), ..Default::default() }.into()),
+            ..NodeReport::default()
+        };
+        RedactedReport::new(report, || redactor).to_query()
+    }
+
+    #[test]
+    fn secret_is_removed_from_every_text_wherever_that_is_cut() {
+        for padding in 0..650 {
+            let text = format!("{} {SECRET} and more", "x".repeat(padding));
+            let query = query(&text, Redactor::new(&[SECRET.into()], &[]));
+            assert!(!query.contains("hunt"), "{query}");
+        }
+        assert_eq!(query(SECRET, Redactor::default()).matches("hunter2").count(), 8);
+    }
+
+    #[test]
+    fn text_is_withheld_if_the_secrets_are_unknown() {
+        let query = query(SECRET, Redactor::withholding_everything());
+        assert!(query.contains("withheld") && !query.contains("hunt"), "{query}");
+    }
+}
