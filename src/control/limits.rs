@@ -37,10 +37,15 @@ pub static KEEP_ALIVE_INTERVAL: Tunable =
 pub const NODE_BYTES: usize = 4 << 10;
 /// How many of the latest traffic series the registry keeps. Earlier ones are reduced to their total.
 pub const MAX_RECEIVED_SERIES: usize = 1_000;
-/// Maximum number of nodes in the registry. When it is full, nodes are evicted from the address that has the most.
+/// Maximum number of reports in the registry. When it is full, reports without a key are evicted from the address that
+/// has the most.
 pub const MAX_NODES: usize = 20_000;
-/// The per-address share of [`MAX_NODES`]. An address that exceeds it evicts its own nodes.
+/// The per-address share of [`MAX_NODES`] for reports without a key. An address that exceeds it evicts its own.
 pub const MAX_NODES_PER_ADDRESS: usize = 5_000;
+/// Maximum number of reports with one name, counted separately for those with and without the node's key.
+pub const MAX_MACHINES_PER_NAME: usize = 8;
+/// Maximum size of the list of nodes, in bytes of JSON. Clients and members reject a response over 16 MiB.
+pub const MAX_NODE_LIST: usize = 15 << 20;
 /// Maximum number of nodes without a key in the leader's table, which has the reports of all members.
 pub const MAX_PLANNED_NODES: usize = 100_000;
 /// Maximum number of reports that a member sends to the leader in one request.

@@ -13,9 +13,11 @@ use tokio::sync::Mutex;
 use tokio::task;
 use tokio::time::sleep;
 
+use super::budget;
 use super::exchange::{ReportRequest, read_reports, respond};
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
+use crate::limits::MAX_NODE_LIST;
 use crate::node_reports::shared_keys::SharedKeys;
 
 /// The maximum age of the merged reports when they are only needed for display.
@@ -103,7 +105,7 @@ fn merge(mut reports: Vec<ReceivedReport>, others: NodeReportResponses) -> AllRe
     if !has_only_local_reports {
         reports = newest_of_each(reports);
     }
-    AllReports { reports, silent: others.silent }
+    AllReports { reports: budget::fit(reports, MAX_NODE_LIST), silent: others.silent }
 }
 
 /// Keeps the newest report of each node, sorted by [`ReceivedReport::key`].

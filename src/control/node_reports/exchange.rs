@@ -8,9 +8,10 @@ use ecconfigd_replication::MAX_RESPONSE_BYTES;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::clock;
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
+use super::{budget, clock};
+use crate::limits::MAX_NODE_LIST;
 
 /// A request from another member.
 #[derive(Serialize, Deserialize)]
@@ -31,7 +32,7 @@ struct End {
 pub(crate) fn respond(nodes: &NodeRegistry, request: Value) -> Option<Vec<u8>> {
     match serde_json::from_value(request).ok()? {
         ReportRequest::Reports => {
-            let mut reports = nodes.all();
+            let mut reports = budget::fit(nodes.all(), MAX_NODE_LIST);
             // If a bad revision fails on every node, the response may be too large. Omit the details, not the reports.
             write(&reports).or_else(|| {
                 reports.iter_mut().for_each(|received| received.report.failure = None);

@@ -2,6 +2,7 @@
 //! latest one. Each member stores the latest report it received from each node, in memory and in a file, and
 //! `collector` merges the reports of all members for display. The planner gets only the changes (`unsent`).
 
+mod budget;
 mod clock;
 mod collector;
 mod exchange;

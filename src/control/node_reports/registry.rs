@@ -1,10 +1,12 @@
 //! The latest report of each node, in memory and in a file that survives restarts. The file is written with a delay, so
 //! the last few seconds can be lost, but nodes soon report again.
 //!
-//! Nodes may share one account, so only the address distinguishes a node from an attacker who has the password. Each
-//! address may therefore report for a limited number of nodes. When the registry is full, nodes are evicted from the
-//! address that has the most: offline nodes first, then the most recently added, and active nodes with keys last. In a
-//! flood of forged names, the forged entries therefore displace each other instead of real nodes.
+//! Each name has a few entries for its key, which only that key can replace, and a few for passwords.
+//!
+//! Nodes without a key share one account, so only the address distinguishes a node from an attacker who has the
+//! password. Each address may therefore report for a limited number of them. When the registry is full, they are evicted
+//! from the address that has the most: offline nodes first, then the most recently added. In a flood of forged names,
+//! the forged entries therefore displace each other instead of real nodes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -24,11 +26,13 @@ use tokio::sync::Notify;
 use tokio::task;
 use tokio::time::sleep;
 
+use super::budget::LimitWarning;
 use super::clock::{self, Clock};
 use super::received::{ReceivedReport, Sender};
 use super::unsent::{ReportBatch, UnsentReports};
 use crate::limits::{
-    MAX_NODES, MAX_NODES_PER_ADDRESS, MAX_RECEIVED_SERIES, NODE_REPORT_TTL, NODES_SAVE_DELAY,
+    MAX_MACHINES_PER_NAME, MAX_NODES, MAX_NODES_PER_ADDRESS, MAX_RECEIVED_SERIES, NODE_REPORT_TTL,
+    NODES_SAVE_DELAY,
 };
 
 /// The latest reports of all nodes that poll this server.
@@ -45,11 +49,12 @@ pub struct NodeRegistry {
 #[derive(Default)]
 struct Reports {
     by_sender: BTreeMap<Sender, ReceivedReport>,
-    /// The number of nodes reported from each network.
+    /// The number of reports without a key from each network.
     nodes_of: HashMap<Option<IpAddr>, usize>,
     /// The latest reports that had a traffic series, oldest first.
     series: VecDeque<(Sender, Timestamp)>,
     clock: Clock,
+    warning: LimitWarning,
     /// `None` while the planner needs no reports.
     unsent: Option<UnsentReports>,
 }
@@ -227,19 +232,61 @@ impl Reports {
                 received.report.failure = before.report.failure.clone();
                 received.report.restart = before.report.restart.clone();
             }
-        } else if self.nodes_of.get(&received.from).is_some_and(|nodes| *nodes >= max_per_address) {
-            self.evict(received.from);
-        } else if self.by_sender.len() >= max
-            && let Some((largest, _)) = self.nodes_of.iter().max_by_key(|(_, nodes)| **nodes)
-        {
-            self.evict(*largest);
         }
-        *self.nodes_of.entry(received.from).or_default() += 1;
+        if !self.make_room(&received, max, max_per_address) {
+            return;
+        }
+        if !received.has_key {
+            *self.nodes_of.entry(received.from).or_default() += 1;
+        }
         if received.report.traffic.as_ref().is_some_and(|traffic| traffic.intervals.len() > 1) {
             self.series.push_back((sender.clone(), received.seen));
         }
         self.by_sender.insert(sender, received);
         self.limit_series();
+    }
+
+    /// Evicts what keeps this report from fitting. Returns false if the registry has only reports with keys.
+    fn make_room(&mut self, received: &ReceivedReport, max: usize, max_per_address: usize) -> bool {
+        let node = &received.report.node;
+        let from_address = self.nodes_of.get(&received.from).copied().unwrap_or_default();
+        let (limit, scope) = if let Some(surplus) = self.surplus_machine(received) {
+            self.remove(&surplus);
+            (MAX_MACHINES_PER_NAME, "with this name")
+        } else if !received.has_key && from_address >= max_per_address {
+            self.evict(received.from);
+            (max_per_address, "without a key from this address")
+        } else if self.by_sender.len() >= max {
+            if let Some((largest, _)) = self.nodes_of.iter().max_by_key(|(_, nodes)| **nodes) {
+                self.evict(*largest);
+            }
+            (max, "on this server")
+        } else {
+            return true;
+        };
+        if self.warning.is_due() {
+            let client = received.from.map_or("an unknown address".into(), |from| from.to_string());
+            tracing::warn!(
+                node,
+                client,
+                "dropping node reports, because that of {node} from {client} exceeds the limit of {limit} \
+                 reports {scope}; to see them, run `eccfg nodes`",
+            );
+        }
+        self.by_sender.len() < max
+    }
+
+    /// The entry that this report replaces if its name has too many.
+    fn surplus_machine(&self, received: &ReceivedReport) -> Option<Sender> {
+        let node = &received.report.node;
+        let same_name = self.by_sender.range(Sender::first_of(node)..);
+        let same_name = same_name.take_while(|(sender, _)| sender.node == *node);
+        let machines = same_name.filter(|(_, other)| other.has_key == received.has_key);
+        if machines.clone().count() < MAX_MACHINES_PER_NAME {
+            return None;
+        }
+        // The newest gives way, so that a flood displaces itself and not the machine that was there first.
+        machines.max_by_key(|(_, other)| other.since).map(|(sender, _)| sender.clone())
     }
 
     /// A series is larger than the rest of a report, and has usually reached the planner within a second.
@@ -270,7 +317,9 @@ impl Reports {
         if let Some(unsent) = &mut self.unsent {
             unsent.add(&sender.node, false);
         }
-        if let Some(nodes) = self.nodes_of.get_mut(&received.from) {
+        if !received.has_key
+            && let Some(nodes) = self.nodes_of.get_mut(&received.from)
+        {
             *nodes -= 1;
             if *nodes == 0 {
                 self.nodes_of.remove(&received.from);
@@ -279,17 +328,15 @@ impl Reports {
         Some(received)
     }
 
-    /// Evicts a sixteenth of this network's nodes, which amortizes the cost over the following reports.
+    /// Evicts a sixteenth of this network's nodes without a key, which amortizes the cost over the following reports.
     fn evict(&mut self, from: Option<IpAddr>) {
         let offline = clock::now().minus(OFFLINE_AFTER);
-        let candidates = self.by_sender.values().filter(|received| received.from == from);
+        let candidates =
+            self.by_sender.values().filter(|received| received.from == from && !received.has_key);
         let mut candidates: Vec<_> = candidates
             .map(|received| match received.seen < offline {
                 true => (None, received.seen, received.sender()),
-                false => {
-                    let rank = (received.has_key, Reverse(received.since));
-                    (Some(rank), Timestamp::default(), received.sender())
-                }
+                false => (Some(Reverse(received.since)), Timestamp::default(), received.sender()),
             })
             .collect();
         candidates.sort_unstable();
@@ -408,6 +455,48 @@ mod tests {
         insert(&nodes, ReceivedReport { has_key: true, ..received("mta", ago(0), 1) });
         flood(100..200);
         assert_eq!(count(&nodes, "mta"), 1);
+    }
+
+    #[test]
+    fn flood_does_not_evict_an_offline_node_that_has_a_key() {
+        let nodes = registry();
+        let offline = ago(OFFLINE_AFTER.as_secs() + 10);
+        insert(&nodes, ReceivedReport { has_key: true, ..received("mta", offline, 1) });
+        for number in 0..200 {
+            insert(&nodes, received(&format!("forged{number}"), ago(0), 1));
+        }
+        assert_eq!(count(&nodes, "mta"), 1);
+    }
+
+    #[test]
+    fn registry_that_is_full_of_keys_evicts_nothing() {
+        let nodes = registry();
+        let keyed = |name: &str| ReceivedReport { has_key: true, ..received(name, ago(0), 1) };
+        for number in 0..MAX {
+            insert(&nodes, keyed(&format!("mta{number}")));
+        }
+        insert(&nodes, keyed("late"));
+        insert(&nodes, received("forged", ago(0), 1));
+        insert(&nodes, keyed("mta0"));
+        assert_eq!((count(&nodes, "mta"), nodes.all().len()), (MAX, MAX));
+    }
+
+    #[test]
+    fn one_name_has_a_few_entries_for_its_key_and_a_few_for_passwords() {
+        let nodes = registry();
+        for has_key in [true, false] {
+            insert(&nodes, ReceivedReport { has_key, ..received("mta", ago(9), has_key.into()) });
+        }
+        for number in 2..200 {
+            let has_key = number % 2 == 0;
+            let mut forged = ReceivedReport { has_key, ..received("mta", ago(0), number) };
+            forged.report.instance = Some(number.into());
+            insert(&nodes, forged);
+        }
+        let all = nodes.all();
+        let with_key = all.iter().filter(|received| received.has_key).count();
+        assert_eq!([with_key, all.len() - with_key], [MAX_MACHINES_PER_NAME; 2]);
+        assert_eq!(all.iter().filter(|received| received.report.instance.is_none()).count(), 2);
     }
 
     #[test]

@@ -1,0 +1,135 @@
+//! Keeps the list of nodes small enough for clients and members, however many reports are sent with a password.
+
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::received::ReceivedReport;
+
+/// The size of a row in the list of nodes without the text that the node has sent, in bytes of JSON.
+const ROW_BYTES: usize = 600;
+/// Replaces a text for which the list has no space. The node's state depends on whether it has one.
+const OMITTED: &str = "(omitted)";
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+static LIST_WARNING: Mutex<LimitWarning> = Mutex::new(LimitWarning(None));
+
+/// Keeps a flood of reports from also flooding the log.
+#[derive(Default)]
+pub(super) struct LimitWarning(Option<Instant>);
+
+impl LimitWarning {
+    /// Whether to log the warning now.
+    pub(super) fn is_due(&mut self) -> bool {
+        let is_due = self.0.is_none_or(|logged| logged.elapsed() >= WARNING_INTERVAL);
+        if is_due {
+            self.0 = Some(Instant::now());
+        }
+        is_due
+    }
+}
+
+/// Reduces the reports without a key until the list fits into `max_bytes`. The nodes that have been known longest keep
+/// their rows and their texts. The order is preserved.
+pub(super) fn fit(mut reports: Vec<ReceivedReport>, max_bytes: usize) -> Vec<ReceivedReport> {
+    let sizes: Vec<usize> = reports.iter().map(size).collect();
+    if sizes.iter().sum::<usize>() <= max_bytes {
+        return reports;
+    }
+    let (with_key, mut others): (Vec<usize>, Vec<usize>) =
+        (0..reports.len()).partition(|&index| reports[index].has_key);
+    others.sort_by_key(|&index| reports[index].since);
+    let available = max_bytes.saturating_sub(with_key.iter().map(|&index| sizes[index]).sum());
+    let mut for_texts = available / 4;
+    let mut for_rows = available - for_texts;
+    let mut is_listed = vec![true; reports.len()];
+    for index in others {
+        let brief = without_texts(reports[index].clone());
+        let row = size(&brief);
+        let texts = sizes[index].saturating_sub(row);
+        if row > for_rows {
+            is_listed[index] = false;
+            continue;
+        }
+        for_rows -= row;
+        match for_texts.checked_sub(texts) {
+            Some(remaining) => for_texts = remaining,
+            None => reports[index] = brief,
+        }
+    }
+    if LIST_WARNING.lock().is_due() {
+        let omitted = is_listed.iter().filter(|is_listed| !**is_listed).count();
+        tracing::warn!(
+            "the list of nodes exceeds {} MiB, so it omits {omitted} nodes without a key, and the texts of \
+             others; to give a node a key, run `eccfg register` on it",
+            max_bytes >> 20,
+        );
+    }
+    let listed = reports.into_iter().zip(is_listed);
+    listed.filter_map(|(received, is_listed)| is_listed.then_some(received)).collect()
+}
+
+/// The bytes that a report takes in the list, which repeats it for each subcluster.
+fn size(received: &ReceivedReport) -> usize {
+    let report = &received.report;
+    let texts = [
+        &report.error,
+        &report.restart,
+        &report.edited,
+        &report.differs,
+        &report.probe,
+        &report.version,
+        &report.search_path,
+        &report.main_file,
+    ];
+    let json = serde_json::to_vec(&(&report.node, texts, &report.failure, &report.traffic));
+    let row = ROW_BYTES + json.map_or(0, |json| json.len());
+    report.parts.iter().map(|part| row + part.subcluster.len()).sum::<usize>().max(row)
+}
+
+fn without_texts(mut received: ReceivedReport) -> ReceivedReport {
+    let report = &mut received.report;
+    report.failure = None;
+    let texts = [
+        &mut report.error,
+        &mut report.restart,
+        &mut report.edited,
+        &mut report.differs,
+        &mut report.probe,
+    ];
+    for text in texts.into_iter().flatten() {
+        *text = OMITTED.to_owned();
+    }
+    received
+}
+
+#[cfg(test)]
+mod tests {
+    use ecconfigd_api::{NodeReport, Timestamp};
+
+    use super::*;
+
+    fn failing(node: &str, since: u64, has_key: bool) -> ReceivedReport {
+        let error = Some("\"".repeat(300));
+        let since = Timestamp::default().plus(Duration::from_secs(since));
+        ReceivedReport {
+            report: NodeReport { node: node.into(), error, ..NodeReport::default() },
+            seen: since,
+            since,
+            from: None,
+            has_key,
+            is_namesake: false,
+        }
+    }
+
+    #[test]
+    fn flood_loses_its_own_texts_and_rows() {
+        const MAX_BYTES: usize = 100_000;
+        let real = [failing("oldest", 0, false), failing("registered", 9999, true)];
+        let forged = (1..1000).map(|since| failing("forged", since, false));
+        let listed = fit(forged.chain(real.clone()).collect(), MAX_BYTES);
+        assert!(listed.iter().map(size).sum::<usize>() <= MAX_BYTES);
+        assert!(listed.ends_with(&real));
+        assert_eq!(listed[listed.len() - 3].report.error.as_deref(), Some(OMITTED));
+    }
+}
