@@ -12,6 +12,7 @@ use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_http::{Drain, Quota, WorkPool};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action, Actor};
+use ecconfigd_policy::running::RunningBudget;
 use ecconfigd_replication::Log;
 use ecconfigd_repository::{RevisionInfo, Subcluster};
 use ecconfigd_settings::ActiveSettings;
@@ -69,6 +70,8 @@ pub struct App {
     pub member_list: MemberListWatch,
     /// The queue of files that nodes have saved and that are not yet committed.
     pub saves: SaveQueue,
+    /// What nodes have recently added to `running` through this member.
+    pub(crate) running_budget: parking_lot::Mutex<RunningBudget>,
     /// The proposals that this member has shown to administrators.
     pub(crate) reviews: RecentReviews,
     /// The secrets that this member has sent to nodes.
@@ -199,6 +202,7 @@ impl App {
             nodes: NodeReports::load(layout.nodes(), log.clone()),
             member_list: MemberListWatch::new(log.clone()),
             saves: SaveQueue::default(),
+            running_budget: parking_lot::Mutex::default(),
             reviews: RecentReviews::default(),
             secret_reads: SecretReads::new(layout),
             commit_queues: CommitQueues::default(),

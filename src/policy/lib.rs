@@ -10,6 +10,7 @@
 //! | [`access`] | whether an account, a node or an anonymous client may make a request |
 //! | [`tokens`] | how the limits of an API token reduce its account's rights |
 //! | [`roles`] | which branches and directories a push may update, and whether the shared password is valid |
+//! | [`running`] | how much nodes may store on the `running` branch |
 //! | `accounts` | which changes to accounts need root on a server |
 //! | `change` | applies approval, writers and signatures to a change to the live configuration |
 //! | `explain` | shows which rules decide about one file |
@@ -31,6 +32,7 @@ mod pattern_tests;
 pub mod proposal;
 mod rejection;
 pub mod roles;
+pub mod running;
 pub mod schedule;
 pub mod signatures;
 pub mod tokens;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::thread;
 
-use crate::fixture::{Reply, Server, succeeds};
+use crate::fixture::{Reply, Server, fails, succeeds};
 
 fn put(server: &Server, account: &str, path: &str, content: &str) -> Reply {
     let request = server.curl_as(account, &format!("/config/default/{path}"));
@@ -108,4 +108,27 @@ fn oversized_file_is_rejected() {
     let content = format!("@{}", file.path().display());
     let reply = put(&server, "ecuser", "running/mta1/running.conf", &content);
     assert_eq!(reply.status, 413, "{}", reply.text());
+}
+
+#[test]
+fn size_of_a_nodes_directory_is_limited_for_pushes_and_saved_files() {
+    let server = Server::start();
+    assert_eq!(put(&server, "ecuser", "running/mta1/0", "x").status, 200);
+    let clone = server.git().at(server.url_as("ecuser", "/config")).clone_of("default");
+    succeeds(clone.git(&["checkout", "running"]));
+    for number in 1..100 {
+        clone.write(&format!("mta1/{number}"), "x");
+    }
+    clone.commit("Fill the directory");
+    succeeds(clone.git(&["push"]));
+    let reply = put(&server, "ecuser", "running/mta1/more", "x");
+    assert_eq!(reply.status, 409, "{}", reply.text());
+    assert!(reply.text().contains("limit 100 files and 16 MiB"), "{}", reply.text());
+    clone.write("mta1/more", "x");
+    clone.commit("Exceed the limit");
+    let rejected = fails(clone.git(&["push"]));
+    assert!(rejected.contains("limit 100 files and 16 MiB"), "{rejected}");
+    assert_eq!(put(&server, "ecuser", "running/mta1/0", "changed").status, 200);
+    assert_eq!(put(&server, "ecuser", "running/mta2/more", "x").status, 200);
+    assert_eq!(put(&server, "admin", "running/mta1/more", "x").status, 200);
 }

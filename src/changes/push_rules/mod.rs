@@ -11,6 +11,7 @@
 //! | `headers` | commit and tag headers |
 //! | `tree_rules` | modes and order of tree entries, and tree size limits |
 //! | `imported` | the rules that apply to a history imported from Subversion |
+//! | `running_size` | no rule: measures what a change adds to `running` |
 //! | `other_authors` | no rule: finds revisions whose author is not the pushing account |
 //!
 //! `checks` validates the mail server's configuration, and `secrets` checks the encrypted files.
@@ -23,6 +24,7 @@ mod fast_forward;
 mod headers;
 mod imported;
 mod other_authors;
+mod running_size;
 mod tree_rules;
 mod validate;
 
@@ -30,6 +32,7 @@ pub use commit_rules::{authorize_creation, is_signed_payload_stored};
 pub(super) use imported::check_imported;
 pub use imported::{entry_rejection_reason, is_ordinary_ref};
 pub use other_authors::OtherAuthorRevisions;
+pub use running_size::measure_running;
 pub use validate::{
     JointHalf, PushValidation, Pusher, Verdict, validate_joint_push, validate_push,
 };

@@ -8,7 +8,7 @@ mod options;
 mod rebase;
 mod report;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::io::BufRead;
 
 use ecconfigd_accounts::Role;
@@ -25,10 +25,12 @@ use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::roles::PushRights;
+use ecconfigd_policy::running::RunningCharge;
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{
-    Applied, BOOT, InlinePack, PackLimits, Quarantine, ReceiveOptions, RefUpdate, Subcluster,
+    Applied, BOOT, InlinePack, PackLimits, Quarantine, RUNNING, ReceiveOptions, RefUpdate,
+    Subcluster,
 };
 use ecconfigd_state::{AuditEvent, Operation, Origin, RefTransaction, SubclusterChange};
 
@@ -359,9 +361,39 @@ impl Push<'_> {
         self.before_proposal(commands, pushed)?;
         let mut submission = self.submission(pushed);
         submission.intent.extend(self.describe_options(commands, pushed.options));
-        let applied = self.app.log.propose(submission, &entry, pushed.quarantine)?;
+        let charge = self.charge_running(commands, pushed.quarantine)?;
+        let result =
+            self.app.log.propose(submission, &entry, pushed.quarantine).map_err(Error::from);
+        if let Some(charge) = charge
+            && !matches!(result, Ok(_) | Err(Error::OutcomeUnknown(_)))
+        {
+            self.app.running_budget.lock().refund(charge);
+        }
+        let applied = result?;
         self.warn_renumbered(applied.renumbered);
         Ok(applied)
+    }
+
+    /// Applies the limits of `running` to a push or to saved files. Administrators are exempt, so that they can always
+    /// clean up.
+    fn charge_running(
+        &self,
+        commands: &[RefCommand],
+        quarantine: Option<&Quarantine>,
+    ) -> Result<Option<RunningCharge>, Error> {
+        let command = commands.iter().find(|command| command.name == RUNNING);
+        let Some(command) = command.filter(|_| !self.caller.is_administrator()) else {
+            return Ok(None);
+        };
+        let change = changes::measure_running(self.subcluster, quarantine, command)?;
+        let sender = self.caller.node.as_ref().map(|node| node.name.as_str());
+        let keyed: HashSet<String> =
+            self.app.log.state().node_keys.valid().map(|(_, key)| key.node.clone()).collect();
+        let has_key = |node: &str| keyed.contains(node);
+        let subcluster = self.subcluster.name().as_str();
+        let now = self.app.now();
+        let mut budget = self.app.running_budget.lock();
+        Ok(Some(budget.charge(subcluster, &change, sender, has_key, now)?))
     }
 
     /// Prepares the rollout of a new revision. A joint push calls this for each half.

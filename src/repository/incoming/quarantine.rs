@@ -155,6 +155,18 @@ impl Quarantine {
         self.pack.as_ref().map(|pushed| pushed.pack.as_str())
     }
 
+    /// The size of the pack and its index, including the delta bases that were added to a thin pack.
+    ///
+    /// # Errors
+    /// If the files cannot be read.
+    pub fn stored_bytes(&self) -> io::Result<u64> {
+        match &self.location {
+            _ if self.pack.is_none() => Ok(0),
+            Location::Memory(pack) => Ok(pack.bytes() as u64),
+            _ => Ok(fs::metadata(self.file("pack"))?.len() + fs::metadata(self.file("idx"))?.len()),
+        }
+    }
+
     /// The part of the pack that was pushed.
     pub fn pushed(&self) -> Option<&PushedPack> {
         self.pack.as_ref()
