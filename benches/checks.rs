@@ -8,6 +8,7 @@ use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use ecconfigd_changes::{ConfigStore, Pusher, validate_push};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
+use ecconfigd_policy::access::Actor;
 use ecconfigd_policy::roles::PushRights;
 use ecconfigd_repository::BOOT;
 use git2::{Oid, Repository, Signature};
@@ -74,7 +75,7 @@ fn checks(c: &mut Criterion) {
             let old = if name == BOOT { old.into() } else { Id::ZERO };
             let command = RefCommand { old, new: new.into(), name: name.to_owned() };
             let pusher = Pusher {
-                token: None,
+                actor: Actor::Root,
                 cluster: None,
                 account: "bench",
                 rights: PushRights::All,

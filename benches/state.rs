@@ -37,7 +37,7 @@ fn create_repository(repository: &Path, branches: usize) -> Result<[Oid; 2], git
 }
 
 fn accounts(count: usize) -> StoredAccounts {
-    let record = StoredAccount { role: Role::Reader, hash: HASH.into() };
+    let record = StoredAccount::supplied(Role::Reader, HASH.into()).expect("create an account");
     (0..count).map(|number| (format!("account{number}"), record.clone())).collect()
 }
 

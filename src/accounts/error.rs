@@ -16,9 +16,9 @@ pub enum Error {
         /// The cause.
         source: io::Error,
     },
-    /// A line is not `NAME:ROLE:HASH`.
-    #[error("{} line {line}: expected NAME:ROLE:HASH\n\
-         hint: fix the line, or remove it and recreate the account with `ecconfigd users add NAME`", path.display())]
+    /// A line of the accounts file is malformed.
+    #[error("{} line {line}: invalid account\n\
+         hint: remove the line, and recreate the account with `ecconfigd users add NAME`", path.display())]
     BadLine {
         /// The accounts file.
         path: PathBuf,
@@ -30,19 +30,17 @@ pub enum Error {
         "invalid account name \"{0}\"\nhint: use 1 to 64 letters, digits or the characters . _ @ -"
     )]
     BadName(String),
-    /// No account has this name.
-    #[error("account \"{0}\" does not exist\nhint: to list the accounts, run `ecconfigd users`")]
-    NoAccount(String),
-    /// The change would leave the server without an administrator.
+    /// The name cannot be given to a new account.
     #[error(
-        "account \"{0}\" is the only administrator\n\
-         note: nothing was changed\n\
-         hint: to add another administrator first, run `ecconfigd users add --role administrator NAME`"
+        "the account name \"{0}\" is reserved\nnote: the audit log uses it for commands that run on a server"
     )]
-    LastAdministrator(String),
+    ReservedName(String),
+    /// No account has this name.
+    #[error("account \"{0}\" does not exist\nhint: to list the accounts, run `eccfg account list`")]
+    NoAccount(String),
     /// The name of a new account is in use.
     #[error(
-        "account \"{0}\" already exists\nhint: to change its password, run `ecconfigd passwd {0}`"
+        "account \"{0}\" already exists\nhint: to change its password, run `eccfg account password {0}`"
     )]
     Exists(String),
     /// The password is empty, too long, or contains control characters.

@@ -1,12 +1,21 @@
-//! The accounts file: lines of the form `NAME:ROLE:HASH`, and comments that begin with `#`.
+//! The accounts file: lines of the form `NAME:ROLE:HASH:ID:DEMOTIONS:SUBCLUSTERS:KNOWN_TO:ANCESTORS`, and comments that
+//! begin with `#`. The last three fields are lists, separated by commas.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 
-use super::{Error, StoredAccount, StoredAccounts, check_name, password};
+use super::{
+    AccountId, Error, Password, Rights, StoredAccount, StoredAccounts, SubclusterScope, check_name,
+    password,
+};
+
+/// Stands for the hash of an account without a password, as in shadow(5).
+const NO_PASSWORD: &str = "!";
+const ALL_SUBCLUSTERS: &str = "*";
 
 const HEADER: &str = "# A copy of ecconfigd's accounts. Edits are overwritten: use `ecconfigd users` and `ecconfigd passwd`.\n";
 
@@ -64,8 +73,8 @@ impl AccountsFile {
     /// The content of a file with these accounts.
     pub fn text(accounts: &StoredAccounts) -> String {
         let mut text = HEADER.to_owned();
-        for (name, StoredAccount { role, hash }) in accounts {
-            text.push_str(&format!("{name}:{role}:{hash}\n"));
+        for (name, account) in accounts {
+            text.push_str(&format_line(name, account));
         }
         text
     }
@@ -75,12 +84,45 @@ impl AccountsFile {
     }
 }
 
+fn format_line(name: &str, account: &StoredAccount) -> String {
+    let StoredAccount { id: AccountId(id), rights, demotions, .. } = account;
+    let hash = account.hash().unwrap_or(NO_PASSWORD);
+    let subclusters = rights.subclusters.to_list();
+    let subclusters = subclusters.map_or(ALL_SUBCLUSTERS.to_owned(), |names| names.join(","));
+    let known_to = Vec::from_iter(account.known_to().cloned()).join(",");
+    let ancestors = Vec::from_iter(account.ancestors().cloned()).join(",");
+    format!("{name}:{}:{hash}:{id}:{demotions}:{subclusters}:{known_to}:{ancestors}\n", rights.role)
+}
+
 fn parse_line(line: &str) -> Option<(String, StoredAccount)> {
-    let (name, rest) = line.split_once(':')?;
-    let (role, hash) = rest.split_once(':')?;
+    let fields: Vec<&str> = line.split(':').collect();
+    let [name, role, hash, id, demotions, subclusters, known_to, ancestors] = fields[..] else {
+        return None;
+    };
     check_name(name).ok()?;
-    password::is_hash(hash).then_some(())?;
-    Some((name.to_owned(), StoredAccount { role: role.parse().ok()?, hash: hash.to_owned() }))
+    let password = match hash {
+        NO_PASSWORD => None,
+        _ if password::is_hash(hash) => {
+            let ancestors = parse_list(ancestors);
+            Some(Password { hash: hash.to_owned(), known_to: parse_list(known_to), ancestors })
+        }
+        _ => return None,
+    };
+    let subclusters = match subclusters {
+        ALL_SUBCLUSTERS => SubclusterScope::All,
+        names => SubclusterScope::Only(parse_list(names)),
+    };
+    let account = StoredAccount {
+        id: AccountId(id.parse().ok()?),
+        rights: Rights { role: role.parse().ok()?, subclusters },
+        password,
+        demotions: demotions.parse().ok()?,
+    };
+    Some((name.to_owned(), account))
+}
+
+fn parse_list(text: &str) -> BTreeSet<String> {
+    text.split_terminator(',').map(str::to_owned).collect()
 }
 
 #[cfg(test)]
@@ -98,11 +140,31 @@ mod tests {
     }
 
     #[test]
+    fn every_field_survives_the_file() {
+        let names = BTreeSet::from(["east".to_owned(), "west".to_owned()]);
+        let password = Password {
+            hash: password::hash("one").unwrap(),
+            known_to: names.clone(),
+            ancestors: ["admin".to_owned()].into(),
+        };
+        for (subclusters, password) in [
+            (SubclusterScope::All, None),
+            (SubclusterScope::Only(BTreeSet::new()), None),
+            (SubclusterScope::Only(names), Some(password)),
+        ] {
+            let account = StoredAccount::new(Rights { subclusters, ..Rights::ALL }, password);
+            let account = StoredAccount { demotions: 2, ..account.unwrap() };
+            let parsed = parse_line(format_line("ci", &account).trim());
+            assert_eq!(parsed, Some(("ci".to_owned(), account)));
+        }
+    }
+
+    #[test]
     fn malformed_line_is_reported_with_its_number() {
         let dir = tempfile::tempdir().unwrap();
         let file = AccountsFile::at(dir.path().join("accounts"));
         fs::write(file.path(), "# fine\n\nadmin:king:$argon2id$v=19$\n").unwrap();
         let message = file.read().unwrap_err().to_string();
-        assert!(message.contains("accounts line 3: expected NAME:ROLE:HASH"), "{message}");
+        assert!(message.contains("accounts line 3: invalid account"), "{message}");
     }
 }

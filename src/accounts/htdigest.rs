@@ -53,7 +53,7 @@ impl HtDigestLine {
     /// [`Error::Hash`] if random numbers are unavailable.
     pub fn account(&self, role: Role) -> Result<StoredAccount, Error> {
         let hash = password::hash_digest(&format!("{}:{}", self.user, self.realm), &self.digest)?;
-        Ok(StoredAccount { role, hash })
+        StoredAccount::supplied(role, hash)
     }
 }
 
@@ -93,7 +93,7 @@ mod tests {
         let mut accounts = StoredAccounts::new();
         import_htdigest(file.path(), &mut accounts).unwrap();
         assert_eq!(accounts.len(), 1);
-        assert!(password::matches("secret", &accounts["admin"].hash));
-        assert!(!password::matches("Secret", &accounts["admin"].hash));
+        assert!(password::matches("secret", accounts["admin"].hash().unwrap()));
+        assert!(!password::matches("Secret", accounts["admin"].hash().unwrap()));
     }
 }

@@ -16,10 +16,13 @@ mod last_logins;
 mod original;
 mod password;
 mod password_cache;
+mod rights;
 mod role;
 mod svn_access;
 
-pub use account::{Account, StoredAccount, StoredAccounts, check_name};
+pub use account::{
+    Account, AccountId, Password, StoredAccount, StoredAccounts, check_name, check_new_name,
+};
 pub use edit::{AccountChange, AccountEdit};
 pub use error::Error;
 pub use file::AccountsFile;
@@ -27,9 +30,10 @@ pub use htdigest::{HtDigestLine, htdigest_lines, import_htdigest};
 pub use last_logins::{LastLogin, LastLogins, read as read_last_logins};
 pub use original::differences;
 pub use password::{
-    check_password, check_strength, generate, hash as hash_password, read_new_password, salt_of,
+    check_password, check_strength, generate, hash as hash_password, read_new_password,
 };
 pub use password_cache::PasswordCache;
+pub use rights::{Rights, SubclusterScope};
 pub use role::Role;
 pub use svn_access::{SvnAccess, SvnRight};
 

@@ -25,7 +25,7 @@ pub fn differences(layout: &Layout, accounts: &StoredAccounts) -> Vec<String> {
     let access = SvnAccess::parse(&String::from_utf8_lossy(&text), &[]);
     let demoted = accounts
         .keys()
-        .filter(|name| accounts[*name].role == Role::Reader && access.can_write(name));
+        .filter(|name| accounts[*name].rights.role == Role::Reader && access.can_write(name));
     let demoted = demoted.map(|name| {
         format!(
             "account {name} is read-only, although {} grants it write access, because this server ignores \

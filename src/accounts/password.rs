@@ -6,7 +6,6 @@ use argon2::Argon2;
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use sha2::{Digest, Sha256};
 use zxcvbn::{Score, zxcvbn};
 
 use super::{Error, MAX_PASSWORD, htdigest};
@@ -49,27 +48,6 @@ fn split_digest(hash: &str) -> Option<(String, &str)> {
     let rest = hash.strip_prefix(DIGEST_PREFIX)?;
     let (owner, hash) = rest.split_at(rest.find('$')?);
     Some((String::from_utf8(BASE64_STANDARD.decode(owner).ok()?).ok()?, hash))
-}
-
-/// Returns a different hash of the same password. The optional parameter `keyid` is not an input of argon2, so it can
-/// be set without knowing the password. Every member computes the same result.
-///
-/// # Errors
-/// [`Error::Hash`] if `hash` is malformed.
-pub(super) fn restamp(hash: &str) -> Result<String, Error> {
-    let stamp = &Sha256::digest(hash)[..6];
-    let mut fields = hash.rsplitn(3, '$');
-    let (Some(output), Some(salt), Some(head)) = (fields.next(), fields.next(), fields.next())
-    else {
-        return Err(Error::Hash("the stored hash is malformed".into()));
-    };
-    let head = head.split_once(",keyid=").map_or(head, |(head, _)| head);
-    Ok(format!("{head},keyid={}${salt}${output}", BASE64_STANDARD.encode(stamp)))
-}
-
-/// The salt of a hash. It is new whenever a password is set, and unlike the whole hash it survives a demotion.
-pub fn salt_of(hash: &str) -> Option<&str> {
-    hash.rsplit('$').nth(1).filter(|salt| !salt.is_empty())
 }
 
 /// Verifies a password against a hash. As expensive as [`hash`].
@@ -144,17 +122,6 @@ mod tests {
         assert!(hash.starts_with("$argon2id$"), "{hash}");
         assert!(matches("correct horse", &hash));
         assert!(!matches("correct house", &hash));
-    }
-
-    #[test]
-    fn restamped_hash_differs_but_matches_the_same_password() {
-        let digest = htdigest::digest("admin:realm", "secret");
-        for first in [hash("secret").unwrap(), hash_digest("admin:realm", &digest).unwrap()] {
-            let second = restamp(&first).unwrap();
-            let third = restamp(&second).unwrap();
-            assert!(first != second && second != third && second.len() == third.len());
-            assert!(is_hash(&third) && matches("secret", &third) && !matches("other", &third));
-        }
     }
 
     #[test]

@@ -45,11 +45,11 @@ impl PasswordCache {
         if password.len() > MAX_PASSWORD {
             return false;
         }
-        let Some(account) = stored else {
+        let Some(hash) = stored.and_then(StoredAccount::hash) else {
             password::matches(password, &DECOY);
             return false;
         };
-        let is_correct = password::matches(password, &account.hash);
+        let is_correct = password::matches(password, hash);
         if is_correct {
             self.verified.lock().insert(name.to_owned(), self.tag(name, password, stored));
         }
@@ -58,7 +58,7 @@ impl PasswordCache {
 
     /// Identifies a login attempt within this process, without revealing its name or password.
     pub fn tag(&self, name: &str, password: &str, stored: Option<&StoredAccount>) -> [u8; 32] {
-        let hash = stored.map_or("", |account| &account.hash);
+        let hash = stored.and_then(StoredAccount::hash).unwrap_or_default();
         let mut mac = self.mac.clone();
         for part in [hash, name, password] {
             mac.update(&part.len().to_be_bytes());
@@ -74,7 +74,7 @@ mod tests {
     use crate::Role;
 
     fn account(password: &str) -> StoredAccount {
-        StoredAccount { role: Role::Reader, hash: password::hash(password).unwrap() }
+        StoredAccount::supplied(Role::Reader, password::hash(password).unwrap()).unwrap()
     }
 
     #[test]
@@ -92,6 +92,9 @@ mod tests {
 
     #[test]
     fn decoy_is_not_the_password_of_unknown_accounts() {
-        assert!(!PasswordCache::new().unwrap().verify("nobody", "decoy", None));
+        let cache = PasswordCache::new().unwrap();
+        assert!(!cache.verify("nobody", "decoy", None));
+        let program = StoredAccount { password: None, ..account("one") };
+        assert!(!cache.verify("ci", "decoy", Some(&program)));
     }
 }

@@ -35,9 +35,10 @@ pub use accounts::{AccountRoleRequest, AccountStatus, AccountUpdate, NewAccountR
 pub use accounts::{AuditAction, AuditPage, AuditQuery, AuditRecord, MAX_AUDIT_PAGE};
 pub use accounts::{
     CreatedJoinToken, CreatedToken, JoinTokenRequest, JoinTokenStatus, MAX_JOIN_TOKEN_DAYS,
-    MAX_TOKEN_DAYS, MAX_TOKEN_NAME, OWN_TOKEN, TokenRequest, TokenRevocation, TokenStatus,
-    is_api_token,
+    MAX_TOKEN_DAYS, MAX_TOKEN_NAME, OWN_TOKEN, TokenPermission, TokenRequest, TokenRevocation,
+    TokenStatus, is_api_token,
 };
+pub use accounts::{PasswordResetRequest, REVOKE_NODES, ReadableSecrets, RevocationImpact};
 pub use assignment::{
     AgentReport, AssignedSettings, Assignment, AssignmentKind, FailedRelease, HandledAssignment,
     NewestRelease, NodeHealth, NumberedCommit, Obstacle, Release, ReleaseId, UpdateMethod,

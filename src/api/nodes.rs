@@ -160,7 +160,7 @@ pub struct NodeRevocation {
 }
 
 /// An element of `GET /node-keys`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RegisteredKey {
     /// The node's name, in lower case.

@@ -28,6 +28,19 @@ pub fn parameter(query: Option<&str>, key: &str) -> Result<Option<String>, Probl
     parameters(query, key).next().transpose()
 }
 
+/// Whether a query parameter is `true`.
+///
+/// # Errors
+/// `invalid-request` if it is neither absent, `true` nor `false`.
+pub fn flag(query: Option<&str>, key: &str) -> Result<bool, Problem> {
+    let invalid =
+        || Problem::new(ErrorCode::InvalidRequest, format!("{key} must be true or false"));
+    if query.is_some_and(|query| query.split('&').any(|word| word == key)) {
+        return Err(invalid());
+    }
+    parameter(query, key)?.map_or(Ok(false), |value| value.parse().map_err(|_| invalid()))
+}
+
 /// All values of a query parameter, each decoded by [`decode`].
 pub fn parameters(query: Option<&str>, key: &str) -> impl Iterator<Item = Result<String, Problem>> {
     let pairs = query.into_iter().flat_map(|query| query.split('&'));

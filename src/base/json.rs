@@ -97,6 +97,17 @@ fn redirect() -> io::Result<()> {
     Ok(())
 }
 
+/// Undoes [`start`], so that a program that replaces this process can print the document instead.
+///
+/// # Errors
+/// If standard output cannot be restored.
+pub fn cancel() -> io::Result<()> {
+    if let Some(document) = PENDING.get().and_then(|pending| pending.lock().take()) {
+        nix::unistd::dup2_stdout(&document.output)?;
+    }
+    Ok(())
+}
+
 /// Whether the command line has `--format json`.
 pub fn is_requested() -> bool {
     PENDING.get().is_some()

@@ -3,6 +3,7 @@
 //! Invariant: plaintext leaves this module only through [`read`], and only for a commit that is or was a revision.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::path::Path;
 
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::print::printable;
@@ -182,7 +183,8 @@ pub(crate) fn visit_pushed(
 ) -> Result<(), Error> {
     let mut walk = ChangeWalker::new(repository);
     for command in commands.iter().filter(|command| may_add_secrets(command)) {
-        let (old, tip) = (Oid::from(command.old), Oid::from(command.new));
+        let old = Oid::from(command.old);
+        let tip = Oid::from(command.new);
         if command.name != BOOT {
             let base = base_of(subcluster, repository, &subcluster.snapshot(), tip)?;
             walk.between(base, tip, visit)?;
@@ -397,15 +399,25 @@ pub fn needed_keys(
 /// # Errors
 /// If the repository cannot be read.
 pub fn all_in(subcluster: &Subcluster, commit: Id) -> Result<BTreeMap<String, Oid>, Error> {
-    with_repository(subcluster, |repository| {
-        let mut found = BTreeMap::new();
-        ChangeWalker::new(repository).between(Oid::ZERO_SHA1, commit.into(), &mut |file| {
-            let name = file.path.strip_suffix(secret_path::SUFFIX).filter(|_| file.is_secret());
-            found.extend(name.map(|name| (name.to_owned(), file.entry.id())));
-            Ok(())
-        })?;
-        Ok(found)
-    })
+    with_repository(subcluster, |repository| find_all(repository, commit))
+}
+
+/// Like [`all_in`] for the repository in this directory, so that it also works outside the server process. Blocks.
+///
+/// # Errors
+/// If the repository cannot be read.
+pub fn all_on_disk(directory: &Path, commit: Id) -> Result<BTreeMap<String, Oid>, Error> {
+    find_all(&ecconfigd_git::libgit2::open(directory)?, commit)
+}
+
+fn find_all(repository: &Repository, commit: Id) -> Result<BTreeMap<String, Oid>, Error> {
+    let mut found = BTreeMap::new();
+    ChangeWalker::new(repository).between(Oid::ZERO_SHA1, commit.into(), &mut |file| {
+        let name = file.path.strip_suffix(secret_path::SUFFIX).filter(|_| file.is_secret());
+        found.extend(name.map(|name| (name.to_owned(), file.entry.id())));
+        Ok(())
+    })?;
+    Ok(found)
 }
 
 /// The paths, without the suffix, of the secrets that have the same plaintext in two revisions. A secret whose key was

@@ -54,14 +54,14 @@ pub type EventStream = fn(&Arc<App>, &Caller, &HeaderMap) -> Result<Response<Bod
 /// The console of one server. Sessions are not replicated.
 pub struct Console {
     app: Arc<App>,
-    state: ConsoleState,
+    state: Arc<ConsoleState>,
     events: EventStream,
 }
 
 impl Console {
     /// Creates the console. Live pages reload themselves whenever `events` sends an event.
     pub fn new(app: Arc<App>, events: EventStream) -> Self {
-        Self { app, state: ConsoleState::new(), events }
+        Self { app, state: ConsoleState::new().into(), events }
     }
 }
 
@@ -143,7 +143,7 @@ async fn handle_visitor(
     }
     let (_, section, action, page, needs) = pages::find(name).ok_or(Error::NoRoute)?;
     visitor.caller.authorize(app, action).await?;
-    let mut visit = Visit { section, ..Visit::new(app, visitor, &request) };
+    let mut visit = Visit { section, ..Visit::new(console, visitor, &request) };
     let _share = app.quotas.requests.take_for(&visit.visitor.caller, request_bytes(&request))?;
     drop(request);
     visit.fetch_from_members(needs).await;
@@ -163,7 +163,7 @@ async fn change(
     // The account may have changed while the form was being received.
     let visitor = Visitor::of(console, visitor.caller.client, &request, true).await?;
     let typed = form.get("content").to_owned();
-    let visit = Visit { parameters: form, ..Visit::new(app, visitor.clone(), &request) };
+    let visit = Visit { parameters: form, ..Visit::new(console, visitor.clone(), &request) };
     match act(console, name, visit).await {
         Err(error) if !typed.is_empty() && !error.is_unexpected() => {
             let mut page = Page::of_error(&error);

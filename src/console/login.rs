@@ -7,6 +7,7 @@ use std::time::Instant;
 use ecconfigd_control::{App, Caller, Error, login};
 use ecconfigd_http::response::Body;
 use ecconfigd_http::{RequestBody, request_bytes};
+use ecconfigd_policy::access::Action;
 use headers::authorization::Basic;
 use headers::{Authorization, Cookie, HeaderMapExt};
 use hyper::header::{AUTHORIZATION, HeaderValue, SET_COOKIE};
@@ -62,7 +63,7 @@ impl Visitor {
             state.session(&cookie, is_use && !headers.contains_key(REFRESH), Instant::now());
         let session = session.ok_or(Error::Unauthorized)?;
         let stored =
-            app.accounts.get(&session.account).filter(|stored| stored.hash == session.stamp);
+            app.accounts.get(&session.account).filter(|stored| stored.stamp() == session.stamp);
         let account = stored.ok_or(Error::Unauthorized)?.authenticated(&session.account);
         let caller = login::admit(app, account, client)?;
         Ok(Self { caller, token: state.tag("form", &cookie), cookie: Some(cookie) })
@@ -133,7 +134,8 @@ async fn begin_session(
 ) -> Result<String, Error> {
     let offered = (form.get("account"), form.get("password"));
     let caller = login::log_in(app, offered, client, || 0).await?;
-    let stamp = app.accounts.unchanged(&caller.account)?.hash;
+    caller.authorize(app, Action::UseConsole).await?;
+    let stamp = app.accounts.unchanged(&caller.account)?.stamp();
     Ok(state.begin(form.get("account"), &stamp, Instant::now()))
 }
 

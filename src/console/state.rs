@@ -1,6 +1,6 @@
 //! The console's in-memory state on one server: sessions, and the key for CSRF tokens.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use base64::Engine;
@@ -15,11 +15,14 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 const MAX_LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
 /// Maximum number of sessions per account. The least recently used session is evicted first.
 const MAX_SESSIONS: usize = 32;
+const MAX_USED_FORMS: usize = 10_000;
 
 pub(crate) struct ConsoleState {
     mac: Hmac<Sha256>,
     /// Keyed by the MAC of the cookie, so that lookup timing reveals nothing about cookies.
     sessions: Mutex<HashMap<String, ConsoleSession>>,
+    /// The tags of the latest forms that must not take effect twice, oldest first.
+    used_forms: Mutex<VecDeque<String>>,
 }
 
 #[derive(Clone)]
@@ -34,7 +37,20 @@ pub(crate) struct ConsoleSession {
 impl ConsoleState {
     pub(crate) fn new() -> Self {
         let mac = Hmac::new_from_slice(&random()).expect("HMAC accepts keys of any length");
-        Self { mac, sessions: Mutex::default() }
+        Self { mac, sessions: Mutex::default(), used_forms: Mutex::default() }
+    }
+
+    /// Whether the form with this [tag](Self::tag) has taken effect.
+    pub(crate) fn is_used(&self, form: &str) -> bool {
+        self.used_forms.lock().iter().any(|used| used == form)
+    }
+
+    pub(crate) fn mark_used(&self, form: String) {
+        let mut forms = self.used_forms.lock();
+        if forms.len() == MAX_USED_FORMS {
+            forms.pop_front();
+        }
+        forms.push_back(form);
     }
 
     /// A MAC of `text` under this process's key, with `purpose` for domain separation.

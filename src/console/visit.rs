@@ -17,9 +17,11 @@ use hyper::header::HOST;
 use hyper::{Request, Response};
 use tokio::runtime::Handle;
 
+use crate::Console;
 use crate::html::{HtmlForm, NavigationSection, Page, Paragraph, Phrase, Sidebar};
 use crate::login::Visitor;
 use crate::parameters::{Parameters, url};
+use crate::state::ConsoleState;
 
 /// Data that a page needs from the other members.
 #[derive(PartialEq, Eq)]
@@ -31,6 +33,7 @@ pub(crate) enum Need {
 /// One request for a page.
 pub(crate) struct Visit {
     pub(crate) app: Arc<App>,
+    pub(crate) state: Arc<ConsoleState>,
     pub(crate) visitor: Visitor,
     pub(crate) parameters: Parameters,
     /// Whether the submitted form contains the visitor's password.
@@ -52,13 +55,14 @@ pub(crate) struct BrowsedLocation<'a> {
 }
 
 impl Visit {
-    pub(crate) fn new<B>(app: &Arc<App>, visitor: Visitor, request: &Request<B>) -> Self {
+    pub(crate) fn new<B>(console: &Console, visitor: Visitor, request: &Request<B>) -> Self {
         let host = request.headers().get(HOST).and_then(|host| host.to_str().ok());
         let host =
             host.or(request.uri().authority().map(|it| it.as_str())).unwrap_or("HOST").to_owned();
         let parameters = Parameters::of_query(request.uri());
         Self {
-            app: app.clone(),
+            app: console.app.clone(),
+            state: console.state.clone(),
             visitor,
             parameters,
             is_password_confirmed: false,

@@ -56,6 +56,7 @@ pub struct App {
     pub drain: Drain,
     /// The directory in which request bodies, prepared commits and copies of large files are spooled.
     pub spool_dir: PathBuf,
+    pub(crate) repositories_dir: PathBuf,
     /// Threads for blocking work.
     pub pools: Pools,
     /// Resource limits for requests in progress.
@@ -173,7 +174,7 @@ impl ClusterFacts for App {
     fn has_administrator(&self, account: &str) -> bool {
         self.accounts
             .get(account)
-            .is_some_and(|stored| stored.role == accounts::Role::Administrator)
+            .is_some_and(|stored| stored.rights.role == accounts::Role::Administrator)
     }
 }
 
@@ -195,6 +196,7 @@ impl App {
             tls,
             drain,
             spool_dir: layout.spool(),
+            repositories_dir: layout.repositories(),
             pools: Pools::default(),
             quotas: Quotas::default(),
             accounts: AccountStore::new(log.clone())?,

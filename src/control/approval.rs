@@ -1,9 +1,9 @@
 //! Showing, approving and rejecting proposals. The policy decides who may approve, and which approvals count.
 
 use std::collections::{HashMap, VecDeque};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use ecconfigd_accounts::Role;
 use ecconfigd_api::{
     ApprovalRequest, AuditAction, LapsedApproval, PatchWarning, PreviewedSubcluster, Problem,
     ProposalStatus, ScheduleStatus,
@@ -11,29 +11,32 @@ use ecconfigd_api::{
 use ecconfigd_base::time::utc;
 use ecconfigd_changes as changes;
 use ecconfigd_changes::proposals::{
-    OpenProposal, ProposalHalf, ProposalRefs, Review, ScheduleRefs,
+    OpenProposal, ProposalHalf, ProposalRefs, Review, ScheduleRefs, propose_again,
 };
 use ecconfigd_changes::{Findings, active_settings, prepare};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::{self, ChangeProposal};
-use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, Reviewed};
+use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, People, Reviewed};
+use ecconfigd_policy::schedule::CancelReason;
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, RefUpdate};
-use ecconfigd_state::{AuditEvent, Credential, Operation, RefTransaction, State, SubclusterChange};
+use ecconfigd_settings::Settings;
+use ecconfigd_state::{
+    AuditEvent, Credential, Grant, Operation, RefTransaction, Rejection, State, SubclusterChange,
+};
 use parking_lot::Mutex;
 
 use crate::error::Error;
+use crate::login::token::limits_of;
 use crate::push::{BootMove, JointPush, Push, PushOptions, RolloutNotice};
 use crate::subclusters::Administrator;
 use crate::{App, Caller, scheduled, secrets};
 
 /// How many times an approval is attempted when it races with commits or other approvals.
 const MAX_ATTEMPTS: usize = 6;
-/// Maximum number of proposals listed per subcluster.
-const MAX_LISTED: usize = 200;
 /// Maximum number of shown patches that are remembered per administrator.
 const MAX_SHOWN: usize = 256;
 
@@ -66,7 +69,7 @@ impl RecentReviews {
     }
 }
 
-/// The first proposals of a subcluster, without their patches. Scheduled changes are listed if they need approval.
+/// The proposals of a subcluster, without their patches. Scheduled changes are listed if they need approval.
 /// Blocks.
 ///
 /// # Errors
@@ -74,7 +77,7 @@ impl RecentReviews {
 pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
     let state = app.log.state();
     let mut all = Vec::new();
-    for proposal in app.store.get(subcluster)?.snapshot().proposals().take(MAX_LISTED) {
+    for proposal in app.store.get(subcluster)?.snapshot().proposals() {
         match OpenProposal::find(&app.store, subcluster, &proposal.name) {
             // It was approved or rejected a moment ago.
             Err(repository::Error::NotFound(_)) => {}
@@ -135,14 +138,17 @@ pub fn details(
         found => found,
     };
     let review = found?.review()?;
-    let (facts, token) = (&review.facts, caller.token.as_ref().map(|token| token.limits()));
+    let facts = &review.facts;
     let reviewed = Reviewed::Digest(&facts.digest);
-    let rejection = facts.authorize_approval(&caller.account.name, facts.commits[0], reviewed);
+    let rejection =
+        with_people(&app.log.state(), &active_settings(&app.store)?.settings, |people| {
+            facts.authorize_approval(&caller.account.name, facts.commits[0], reviewed, people)
+        });
     let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
     let status = status_with_patch(app, caller, &review, true)?;
     Ok(ProposalDetails {
-        status: scheduled::with_author_problem(app, &review, status),
-        findings: changes::check_proposal(&app.store, app, &review, token)?,
+        status,
+        findings: changes::check_proposal(&app.store, app, &review, caller.actor())?,
         effective: changes::compare_proposal(&app.store, &review, &is_visible),
         rejection: rejection.err().map(|rejection| rejection.to_string()),
     })
@@ -166,13 +172,24 @@ fn status_with_patch(
     review: &Review,
     is_masked: bool,
 ) -> Result<ProposalStatus, Error> {
-    let status = status_of(app, &app.log.state(), review)?;
+    let state = app.log.state();
+    let status = status_of(app, &state, review)?;
     let mut patch = secrets::compared_patch(app, caller, review, is_masked)?;
     // The approval covers the time, so the reviewer has to see it with the patch.
     if let Some(ScheduleStatus { at, options, cancelled: None }) = &status.schedule {
         let options: String = options.iter().map(|option| format!(", {option}")).collect();
         let message = format!("this change is scheduled for {}{options}", utc(*at));
         patch.warnings.push(PatchWarning { code: "scheduled".into(), path: None, message });
+    }
+    let settings = &active_settings(&app.store)?.settings;
+    if required_by_rules(settings, review) > 0 && extra_approvals(&state, settings, review) > 0 {
+        let message = "this change needs one more approval, because a program submitted it, and its signatures do \
+                       not rule out that an approver is behind it";
+        patch.warnings.push(PatchWarning {
+            code: "unknown-author".into(),
+            path: None,
+            message: message.into(),
+        });
     }
     // What a token has read must not stand in for a review by its account.
     if caller.is_administrator() && caller.token.is_none() {
@@ -267,6 +284,9 @@ fn try_approve(
     options: &PushOptions,
 ) -> Result<AcceptedApproval, Error> {
     let Administrator { app, caller } = administrator;
+    for half in &review.halves {
+        app.authorize(caller.actor(), Action::Push(half.name()))?;
+    }
     let account = &caller.account.name;
     let state = app.log.state();
     let digest = request.digest.clone().map(PatchDigest::received);
@@ -280,19 +300,21 @@ fn try_approve(
     // A commit does not identify the time.
     let by_commit = Reviewed::Commit { may_differ: review.base_moved || is_scheduled };
     let reviewed = digest.as_ref().map_or(by_commit, Reviewed::Digest);
-    review.facts.authorize_approval(account, request.commit, reviewed)?;
-    if let Some(problem) = review.problem.take() {
+    with_people(&state, &active_settings(&app.store)?.settings, |people| {
+        review.facts.authorize_approval(account, request.commit, reviewed, people)
+    })?;
+    if let Some(problem) = problem_of(app, &state, &review) {
         return Err(repository::Error::BadRef(problem).into());
     }
-    let credential = credential_of(&state, account).ok_or(Error::Unauthorized)?;
-    let record = ApprovalRecord::new(account, &credential, &review.facts.digest);
+    let stamp = app.accounts.unchanged(&caller.account)?.stamp();
+    let record = ApprovalRecord::new(account, &stamp, &review.facts.digest);
     let is_new = !review.facts.approvals.contains(&record);
     review.facts.approvals.push(record.clone());
     let mut status = status_of(app, &state, &review)?;
     let own = &review.halves[0];
     let (notice, mut moves) = (RolloutNotice::new(app, own.name()), Vec::new());
     let is_final = !is_scheduled && status.approved_by.len() >= status.required;
-    let mut submission = with_approvers(caller, &state, &status.approved_by);
+    let mut submission = with_supporters(app, caller, &state, &review, &status.approved_by)?;
     // The approval itself may have been recorded by an earlier attempt.
     let verb = if is_new { "approved" } else { "merged" };
     submission.intent = describe(verb, &review.halves, Some(&review.facts.digest));
@@ -318,15 +340,50 @@ fn try_approve(
     Ok(AcceptedApproval { status, notice, moves, needs_recount: is_new && !is_final })
 }
 
-/// A submission that is rejected if one of the approvals that were counted in `state` has lapsed.
-pub(crate) fn with_approvers(caller: &Caller, state: &State, approved_by: &[String]) -> Submission {
+/// A submission that is rejected if the change's submitter, or one of the approvals that were counted in `state`, has
+/// lapsed.
+pub(crate) fn with_supporters(
+    app: &App,
+    caller: &Caller,
+    state: &State,
+    review: &Review,
+    approved_by: &[String],
+) -> Result<Submission, Error> {
     let mut submission = caller.submission();
+    let submitter = submitter_grant(app, state, review);
+    let ended = || Error::RejectedCommand(Rejection::SupportingCredentialEnded);
+    submission.authority.relies_on.push(submitter.ok_or_else(ended)?);
     for (name, account) in state.accounts.iter().filter(|(name, _)| approved_by.contains(name)) {
-        let credential =
-            Credential::Password { account: name.clone(), generation: account.generation() };
-        submission.authority.relies_on.push(credential);
+        let credential = Credential::Password { account: name.clone(), id: account.password_id() };
+        submission.authority.relies_on.push(Grant { credential, rights: account.rights.clone() });
     }
-    submission
+    Ok(submission)
+}
+
+/// The credential that has submitted the change, if it still may change all of its subclusters.
+pub(crate) fn submitter_grant(app: &App, state: &State, review: &Review) -> Option<Grant> {
+    let credential = review.submitter.as_ref()?.credential.clone();
+    let rights = state.rights_as_parent(&credential, app.log.time().latest)?;
+    let parent = Caller::acting_for(app, &credential, Ipv4Addr::LOCALHOST.into())?;
+    let may_change = |half: &ProposalHalf| {
+        rights.administers(half.name()) && parent.may(app, Action::Push(half.name()))
+    };
+    review.halves.iter().all(may_change).then_some(Grant { credential, rights })
+}
+
+/// Why the change cannot be committed, with a hint.
+fn problem_of(app: &App, state: &State, review: &Review) -> Option<String> {
+    if review.problem.is_some() || submitter_grant(app, state, review).is_some() {
+        return review.problem.clone();
+    }
+    let name = &review.facts.name;
+    Some(match review.scheduled {
+        Some(_) => CancelReason::Unauthorized.to_string(),
+        None => format!(
+            "the password or token that pushed proposal {name} is no longer valid for it\n{}",
+            propose_again(name)
+        ),
+    })
 }
 
 /// Commits all halves and deletes the proposal, in one log entry. Returns each half's update of `boot` with its result.
@@ -337,10 +394,15 @@ pub(crate) fn commit(
     options: &PushOptions,
 ) -> Result<Vec<(RefCommand, Applied)>, Error> {
     let Administrator { app, caller } = administrator;
+    let extra_approvals =
+        extra_approvals(&app.log.state(), &active_settings(&app.store)?.settings, review);
     let mut prepared = Vec::new();
     for half in &review.halves {
-        let proposal =
-            ChangeProposal { approved_by: approved_by.to_vec(), ..half.proposal.clone() };
+        let proposal = ChangeProposal {
+            approved_by: approved_by.to_vec(),
+            extra_approvals,
+            ..half.proposal.clone()
+        };
         let (boot, quarantine) = prepare::merge(half, &caller.author(), &app.spool_dir)?;
         prepared.push((proposal, boot, quarantine));
     }
@@ -416,10 +478,25 @@ fn describe(verb: &str, halves: &[ProposalHalf], digest: Option<&PatchDigest>) -
     halves.iter().map(event).collect()
 }
 
-/// What an account's approvals are bound to, if it is an administrator.
-fn credential_of(state: &State, name: &str) -> Option<String> {
-    let account = state.accounts.get(name)?;
-    (account.role == Role::Administrator).then(|| account.hash.clone())
+fn with_people<T>(state: &State, settings: &Settings, decide: impl FnOnce(People<'_>) -> T) -> T {
+    decide(People { settings, account: &|name| state.accounts.get(name).cloned() })
+}
+
+fn extra_approvals(state: &State, settings: &Settings, review: &Review) -> usize {
+    let token =
+        review.submitter.as_ref().and_then(|submitter| state.api_token_of(&submitter.credential));
+    with_people(state, settings, |people| {
+        review.facts.extra_approvals(token.map(limits_of), people)
+    })
+}
+
+/// The number of approvals that the strictest rule for any of the changed files requires.
+fn required_by_rules(settings: &Settings, review: &Review) -> usize {
+    let of_half = |(half, entries): (&ProposalHalf, &Vec<PatchEntry>)| {
+        let paths = entries.iter().map(|entry| String::from_utf8_lossy(&entry.path));
+        paths.map(|path| approval::required(settings, half.name(), &path)).max()
+    };
+    review.halves.iter().zip(&review.entries).filter_map(of_half).max().unwrap_or(0)
 }
 
 /// The status of a proposal, without its patch. Blocks.
@@ -428,18 +505,15 @@ pub(crate) fn status_of(
     state: &State,
     review: &Review,
 ) -> Result<ProposalStatus, Error> {
-    let (active, facts) = (active_settings(&app.store)?, &review.facts);
-    let required = review.halves.iter().zip(&review.entries).map(|(half, entries)| {
-        let path = |entry: &PatchEntry| String::from_utf8_lossy(&entry.path).into_owned();
-        let paths = Vec::from_iter(entries.iter().map(path));
-        let of_path = |path: &String| approval::required(&active.settings, half.name(), path);
-        match review.scheduled {
-            Some(_) => paths.iter().map(of_path).fold(0, usize::max),
-            None => approval::required_for_proposal(&active.settings, half.name(), &paths),
-        }
-    });
+    let settings = &active_settings(&app.store)?.settings;
+    let facts = &review.facts;
+    let required = approval::required_for_proposal(
+        required_by_rules(settings, review),
+        extra_approvals(state, settings, review),
+        review.scheduled.is_some(),
+    );
     let is_cancelled = review.scheduled.as_ref().is_some_and(|entry| entry.cancelled.is_some());
-    let tally = facts.tally(|name| credential_of(state, name));
+    let tally = with_people(state, settings, |people| facts.tally(people));
     let lapsed = tally.lapsed.into_iter();
     let lapsed =
         lapsed.map(|(account, reason)| LapsedApproval { account, reason: reason.to_string() });
@@ -456,8 +530,8 @@ pub(crate) fn status_of(
         proposed_by: facts.proposed_by.clone(),
         approved_by: tally.approved_by,
         lapsed: lapsed.collect(),
-        problem: review.problem.clone().filter(|_| !is_cancelled),
-        required: required.fold(0, usize::max),
+        problem: problem_of(app, state, review).filter(|_| !is_cancelled),
+        required,
         revision: None,
         global_revision: None,
         rollout: None,

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ecconfigd_accounts::{Account, Role};
+use ecconfigd_accounts::{Account, Rights, Role};
 use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::active_settings;
 use ecconfigd_http::Requester;
@@ -11,12 +11,12 @@ use ecconfigd_policy::access::{self, Action, Actor};
 use ecconfigd_replication::Submission;
 use ecconfigd_repository::Author;
 use ecconfigd_settings::ActiveSettings;
-use ecconfigd_state::{AuditEvent, Authority, Command, Credential};
+use ecconfigd_state::{AuditEvent, Authority, Command, Credential, Submitter};
 
 use crate::app::App;
 use crate::error::Error;
 use crate::login;
-use crate::login::token::AuthenticatedToken;
+use crate::login::token::{AuthenticatedToken, limits_of};
 use crate::node_identity::AuthenticatedNode;
 
 /// The account or node that a request authenticated as, and the client's address.
@@ -28,8 +28,10 @@ pub struct Caller {
     pub client: IpAddr,
     /// The node, if it authenticated with its key.
     pub node: Option<AuthenticatedNode>,
-    /// The API token, if the account authenticated with one. The role in `account` is then the token's.
+    /// The API token, if the account authenticated with one. The rights in `account` are then the token's.
     pub token: Option<AuthenticatedToken>,
+    /// The name of the login that a password [acts for](Self::acting_for).
+    login_label: Option<String>,
     /// The generation of the rules before anything was authorized for this request; `None` if no rule applies.
     pub(crate) rules: Option<u64>,
 }
@@ -42,8 +44,25 @@ impl Caller {
             client,
             node: None,
             token: None,
+            login_label: None,
             rules: Some(app.log.state().rules_generation()),
         }
+    }
+
+    /// The caller on whose behalf something takes effect that a password or an API token has created earlier; `None` if
+    /// that [parent](ecconfigd_state::State::rights_as_parent) has ended. A login acts as its account's password.
+    pub(crate) fn acting_for(app: &App, parent: &Credential, client: IpAddr) -> Option<Self> {
+        let state = app.log.state();
+        state.rights_as_parent(parent, app.log.time().latest)?;
+        if let Credential::ApiToken(id) = parent
+            && !state.api_tokens.get(id)?.is_login
+        {
+            return login::token::caller_of(app, id, client);
+        }
+        let name = state.account_of(parent)?;
+        let caller = Self::new(app, state.accounts.get(name)?.authenticated(name), client);
+        let login_label = state.api_token_of(parent).map(|token| limits_of(token).to_string());
+        Some(Self { login_label, ..caller })
     }
 
     /// Waits for every change that any member has acknowledged. A request that decides what to change by reading the state
@@ -67,33 +86,44 @@ impl Caller {
         self.role() == Role::Administrator
     }
 
+    fn rights(&self) -> Rights {
+        Rights { role: self.role(), subclusters: self.account.subclusters.clone() }
+    }
+
     /// The caller as the policy sees it.
     pub fn actor(&self) -> Actor<'_> {
+        let Account { name, role, subclusters, .. } = &self.account;
         match (&self.node, &self.token) {
             (Some(node), _) => Actor::Node { name: &node.name, subcluster: &node.subcluster },
-            (_, Some(token)) => token.actor(),
-            _ => Actor::Account { name: &self.account.name, role: self.role() },
+            (_, Some(token)) => {
+                Actor::ApiToken { limits: token.limits(), role: *role, subclusters }
+            }
+            _ => Actor::Account { name, role: *role, subclusters },
         }
     }
 
     /// The caller's name in logs, audit records and the history: `token ACCOUNT/NAME`, or else the account's name.
     pub fn label(&self) -> String {
-        self.token.as_ref().map_or_else(|| self.account.name.clone(), |it| it.limits().to_string())
+        let of_token = self.token.as_ref().map(|token| token.limits().to_string());
+        of_token.or_else(|| self.login_label.clone()).unwrap_or_else(|| self.account.name.clone())
     }
 
     /// Whether lists may mention this subcluster. This is [`Action::SeeSubcluster`], without building an error.
     pub fn sees(&self, subcluster: &str) -> bool {
-        self.token.as_ref().is_none_or(|token| token.limits().sees(subcluster))
+        self.actor().sees(subcluster)
     }
 
-    /// Checks that the caller's credential is still valid and grants the same role, as far as this member knows.
+    /// Checks that the caller's credential is still valid and grants the same rights, as far as this member knows.
     ///
     /// # Errors
     /// The error that a new request would get.
     pub fn check_revocation(&self, app: &App) -> Result<(), Error> {
         match (&self.node, &self.token) {
             (Some(node), _) => node.check(app),
-            (_, Some(token)) => token.check(app),
+            (_, Some(token)) => {
+                let current = app.log.state().rights_of(&token.credential(), app.log.time().latest);
+                (current == Some(self.rights())).then_some(()).ok_or(Error::InvalidToken)
+            }
             _ => {
                 app.accounts.unchanged(&self.account)?;
                 login::check_shared_password(&app.settings(), &self.account)
@@ -108,7 +138,9 @@ impl Caller {
     /// The policy's reason for the denial, [`Error::InvalidToken`], or [`Error::Busy`].
     pub async fn authorize(&self, app: &App, action: Action<'_>) -> Result<(), Error> {
         // This member may have learned of a revocation since the request began.
-        self.token.iter().try_for_each(|token| token.check(app))?;
+        if self.token.is_some() {
+            self.check_revocation(app)?;
+        }
         let needs_latest = match self.role() {
             Role::Administrator => action.depends_on_rules(),
             _ => matches!(action, Action::Push(_)),
@@ -130,10 +162,10 @@ impl Caller {
         Ok(active.unwrap_or_else(|_| ActiveSettings::unreadable().into()))
     }
 
-    /// Whether the caller is an administrator whom neither a `writers` rule nor the limits of a token restrict. `false`
-    /// if that cannot be determined.
+    /// Whether the caller is an administrator whom neither a `writers` rule nor a limit to subclusters restricts.
+    /// `false` if that cannot be determined.
     pub async fn is_unrestricted(&self, app: &App) -> bool {
-        self.authorize(app, Action::CreateSubcluster).await.is_ok()
+        self.authorize(app, Action::ReadAllTokens).await.is_ok()
     }
 
     /// Whether to show the caller something that the action would give access to. Does not block.
@@ -147,7 +179,7 @@ impl Caller {
             (_, Some(token)) => token.credential(),
             _ => Credential::Password {
                 account: self.account.name.clone(),
-                generation: self.account.generation,
+                id: self.account.password_id,
             },
         }
     }
@@ -155,7 +187,13 @@ impl Caller {
     /// Names the caller in a log entry, which is rejected if the credential or the rules have changed by then.
     pub fn submission(&self) -> Submission {
         let authority = Authority::new(self.label(), self.client.to_string(), self.credential());
-        Authority { rules: self.rules, ..authority }.into()
+        let account = self.node.is_none().then(|| self.account.name.clone());
+        Authority { account, rights: Some(self.rights()), rules: self.rules, ..authority }.into()
+    }
+
+    /// The caller as the parent of a proposal or a scheduled change.
+    pub(crate) fn as_parent(&self) -> Submitter {
+        Submitter { account: self.account.name.clone(), credential: self.credential() }
     }
 
     /// Appends a command that needs no pack, and returns when this member has applied it.

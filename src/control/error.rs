@@ -307,8 +307,9 @@ fn rejection_code(rejection: &Rejection) -> ErrorCode {
         Rejection::StaleRules | Rejection::SupportingCredentialEnded => ErrorCode::Stale,
         Rejection::TooFrequent { .. } => ErrorCode::TooManyRequests,
         Rejection::Pinned { .. } => ErrorCode::Unavailable,
-        Rejection::ApiToken(ApiTokenRejection::NameInUse(_)) => ErrorCode::AlreadyExists,
+        Rejection::ApiToken(ApiTokenRejection::NameInUse { .. }) => ErrorCode::AlreadyExists,
         Rejection::StaleSecretKeys(_) => ErrorCode::SecretKeyChanged,
+        Rejection::NoSubcluster(_) => ErrorCode::NoSuchSubcluster,
         _ => ErrorCode::Rejected,
     }
 }

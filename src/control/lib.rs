@@ -2,8 +2,8 @@
 //!
 //! | module | use case |
 //! |---|---|
-//! | [`login`] | check a password, throttle guessing, and manage accounts |
-//! | [`tokens`] | create, list or revoke an API token |
+//! | [`login`] | check a password or a token, and throttle guessing |
+//! | [`credentials`] | create, list and end accounts and tokens |
 //! | [`push`] | receive, authorize, validate and commit a change |
 //! | [`approval`] | show, approve or reject a proposal |
 //! | [`scheduled`] | list or cancel scheduled changes, and deploy them when they are due |
@@ -11,7 +11,7 @@
 //! | [`subclusters`] | create, copy, delete or lock a subcluster; revert or cherry-pick a revision |
 //! | [`saved_files`] | commit the files that nodes save |
 //! | [`secrets`] | create or destroy a key for secrets, decrypt them, and audit their readers |
-//! | [`join_token`], [`node_keys`] | register a node, or revoke its key |
+//! | [`node_keys`] | register a node, or revoke its key |
 //! | [`node_identity`] | authenticate and authorize a node by its key |
 //! | [`node_reports`], [`fleet`] | collect node reports from all members |
 //! | [`members`] | admit or remove a member |
@@ -26,11 +26,11 @@ mod app;
 pub mod approval;
 mod caller;
 pub mod changes;
+pub mod credentials;
 mod error;
 mod expiry;
 pub mod fleet;
 pub mod included;
-pub mod join_token;
 pub mod limits;
 pub mod login;
 pub mod members;
@@ -44,7 +44,6 @@ pub mod saved_files;
 pub mod scheduled;
 pub mod secrets;
 pub mod subclusters;
-pub mod tokens;
 
 pub use ecconfigd_replication::AuditLog;
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_accounts::{Account, Role, SERVICE};
+use ecconfigd_accounts::{Account, Rights, Role, SERVICE, SubclusterScope};
 use ecconfigd_api::NodeReport;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::PolicyRejection;
@@ -39,7 +39,11 @@ impl AuthenticatedNode {
         let known = known(app, key)?;
         let (subcluster, name) = (known.own_subcluster().to_owned(), known.node);
         // Account names cannot contain spaces, so this is never mistaken for an account in the log or the history.
-        let account = Account { name: format!("node {name}"), role: Role::Service, generation: 0 };
+        let rights = Rights {
+            role: Role::Service,
+            subclusters: SubclusterScope::from_list(vec![subcluster.clone()]),
+        };
+        let account = Account::without_password(format!("node {name}"), rights);
         let mut caller = Caller::new(app, account, client);
         // No rule can take its own subcluster away from a node.
         if !app.settings.borrow().settings.cluster.keys_access_all_subclusters {
@@ -149,7 +153,10 @@ pub fn commit_identity(app: &App, caller: &Caller, node: &str) -> Result<Caller,
         }
         None => Ok(caller.clone()),
         Some(own) if own.name.eq_ignore_ascii_case(node) => {
-            let account = Account { name: SERVICE.to_owned(), role: Role::Service, generation: 0 };
+            let account = Account::without_password(
+                SERVICE.to_owned(),
+                Rights { role: Role::Service, ..Rights::ALL },
+            );
             Ok(Caller::new(app, account, caller.client))
         }
         Some(AuthenticatedNode { name, .. }) => {

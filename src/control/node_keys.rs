@@ -6,9 +6,9 @@ use std::sync::Arc;
 use ecconfigd_api::{AuditAction, NodeRemoval, NodeRevocation};
 use ecconfigd_momentum::{GLOBAL, is_node_name};
 use ecconfigd_policy::access::Action;
-use ecconfigd_replication::{ANY_KEY, NodeKey, NodeKeyChange};
+use ecconfigd_replication::{ANY_KEY, NodeKeyChange};
 use ecconfigd_repository::{self as repository, SubclusterName};
-use ecconfigd_state::{AuditEvent, Command};
+use ecconfigd_state::{AuditEvent, Command, NodeRegistration};
 use ecconfigd_tls::KeyId;
 
 use crate::{App, Caller, Error, rollouts};
@@ -30,13 +30,7 @@ impl NodeKeyRequest {
         self.subcluster.as_deref().unwrap_or("default")
     }
 
-    pub(crate) fn registration(
-        &self,
-        key: Option<&str>,
-        by: &str,
-        token: Option<String>,
-        when: i64,
-    ) -> Result<NodeKeyChange, Error> {
+    pub(crate) fn registration(&self, key: Option<&str>) -> Result<NodeRegistration, Error> {
         let Self { node, subcluster, replaces } = self;
         if !is_node_name(node) {
             return Err(Error::BadRequest(format!("invalid node name {node:?}")));
@@ -57,19 +51,11 @@ impl NodeKeyRequest {
                     .into(),
             )
         })?;
-        let node_key = NodeKey {
+        Ok(NodeRegistration {
+            key: key.to_owned(),
             node: node.to_ascii_lowercase(),
             subcluster: subcluster.clone(),
-            by: by.to_owned(),
-            when,
-            revoked: None,
-        };
-        let replaces = replaces.clone();
-        Ok(NodeKeyChange::Register {
-            key: key.to_string(),
-            registration: node_key,
-            replaces,
-            token,
+            replaces: replaces.clone(),
         })
     }
 }
@@ -85,13 +71,10 @@ pub async fn register(
     key: Option<&str>,
     caller: &Caller,
 ) -> Result<(), Error> {
-    let mut change = wanted.registration(key, &caller.label(), None, app.now())?;
-    if let NodeKeyChange::Register { replaces, .. } = &mut change
-        && !caller.is_unrestricted(app).await
-    {
+    let mut registration = wanted.registration(key)?;
+    if !caller.is_unrestricted(app).await {
         let current = authorize_eviction(app, caller, &wanted.node).await?;
-        // No rule may cover a made-up name, but its nodes would get the secrets of `global`.
-        app.subcluster(caller, wanted.own_subcluster().to_owned()).await?;
+        let replaces = &mut registration.replaces;
         if replaces.as_deref() == Some(ANY_KEY) {
             // A key that is registered after the authorization must not be replaced.
             *replaces = current;
@@ -102,7 +85,7 @@ pub async fn register(
             caller.authorize(app, Action::EvictNode(replaced.own_subcluster())).await?;
         }
     }
-    caller.submit(app, Command::ChangeNodeKeys(change)).await
+    caller.submit(app, Command::ChangeNodeKeys(NodeKeyChange::Register(registration))).await
 }
 
 /// Revokes a node's key and its unused tokens.
@@ -110,10 +93,8 @@ pub async fn register(
 /// # Errors
 /// If the node has neither, the caller does not control its subcluster, or the change cannot be committed.
 pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<NodeRevocation, Error> {
-    if !caller.is_unrestricted(app).await {
-        authorize_eviction(app, caller, node).await?;
-    }
-    let Some(revocation) = revoke_if_any(app, node, caller, None).await? else {
+    let key = revocable_key(app, caller, node).await?;
+    let Some(revocation) = revoke_if_any(app, node, key, caller, None).await? else {
         let node = node.escape_debug();
         let missing = format!(
             "node {node} has no key\nhint: to list the registered keys, run `eccfg nodes keys`"
@@ -132,12 +113,10 @@ pub async fn remove_node(
     node: &str,
     caller: &Caller,
 ) -> Result<NodeRemoval, Error> {
-    if !caller.is_unrestricted(app).await {
-        authorize_eviction(app, caller, node).await?;
-    }
+    let key = revocable_key(app, caller, node).await?;
     let event = AuditEvent::new(AuditAction::Node, format!("removed node {}", node.escape_debug()));
     // Reports are not in the log, so an entry must authorize and record their removal even if there is no key.
-    if revoke_if_any(app, node, caller, Some(event.clone())).await?.is_none() {
+    if revoke_if_any(app, node, key, caller, Some(event.clone())).await?.is_none() {
         caller.submit_with(app, Some(event), Command::RecordAudit).await?;
     }
     let known = app.nodes.local.remove_node(node).await;
@@ -170,11 +149,10 @@ pub(crate) async fn authorize_eviction(
 ) -> Result<Option<String>, Error> {
     let node = node.to_ascii_lowercase();
     let mut subclusters = BTreeSet::from_iter(rollouts::held_in(app, &node));
-    let key =
-        app.log.state().node_keys.valid().find(|(_, key)| key.node == node).map(|(id, key)| {
-            subclusters.insert(key.own_subcluster().to_owned());
-            id.clone()
-        });
+    let key = app.log.state().node_keys.of_node(&node).map(|(id, key)| {
+        subclusters.insert(key.own_subcluster().to_owned());
+        id.clone()
+    });
     if key.is_none() {
         let all = app.nodes.collect().await;
         let reports = all.reports.iter().filter(|received| received.report.node == node);
@@ -187,18 +165,30 @@ pub(crate) async fn authorize_eviction(
     Ok(key)
 }
 
+/// The key of this node that the caller may revoke, as in [`NodeKeyChange::Revoke`].
+async fn revocable_key(app: &App, caller: &Caller, node: &str) -> Result<Option<String>, Error> {
+    // The name goes into the audit log.
+    if !is_node_name(node) {
+        return Err(Error::BadRequest("invalid node name".into()));
+    }
+    if caller.is_unrestricted(app).await {
+        return Ok(Some(ANY_KEY.to_owned()));
+    }
+    authorize_eviction(app, caller, node).await
+}
+
 /// Returns `None` if the node had neither a key nor an unused token.
 async fn revoke_if_any(
     app: &Arc<App>,
     node: &str,
+    key: Option<String>,
     caller: &Caller,
     intent: Option<AuditEvent>,
 ) -> Result<Option<NodeRevocation>, Error> {
     let node = node.to_ascii_lowercase();
-    let when = app.now();
     let state = app.log.state();
-    let tokens = state.node_keys.unused_tokens(when).filter(|token| token.node == node);
-    let subclusters = Vec::from_iter(tokens.map(|token| token.subcluster));
+    let tokens = state.unused_join_tokens(app.now()).filter(|(_, token)| token.node == node);
+    let subclusters = Vec::from_iter(tokens.map(|(_, token)| &token.subcluster));
     let only_tokens = !state.node_keys.is_registered(&node);
     if only_tokens {
         if subclusters.is_empty() {
@@ -209,7 +199,7 @@ async fn revoke_if_any(
         }
     }
     caller
-        .submit_with(app, intent, Command::ChangeNodeKeys(NodeKeyChange::Revoke { node, when }))
+        .submit_with(app, intent, Command::ChangeNodeKeys(NodeKeyChange::Revoke { node, key }))
         .await?;
     Ok(Some(NodeRevocation { only_tokens }))
 }

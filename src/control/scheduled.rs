@@ -1,7 +1,7 @@
 //! Scheduled changes: proposals that the leader deploys at a set time, as their authors.
 //! [`ecconfigd_policy::schedule`] decides whether it does.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,8 +20,8 @@ use ecconfigd_policy::PolicyRejection;
 use ecconfigd_policy::access::{self, Action};
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::schedule::{
-    CANCELLED_RETENTION, CancelReason, Schedule, ScheduleCredential, ScheduleDecision,
-    ScheduleFacts, check_time,
+    CancelReason, CancelledChange, MAX_CANCELLED, Schedule, ScheduleDecision, ScheduleFacts,
+    check_time, expiry_times,
 };
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
@@ -31,12 +31,10 @@ use tokio::task;
 use tokio::time::sleep;
 
 use crate::changes::ChangeListener;
-use crate::login::token;
 use crate::push::{Push, PushOptions};
 use crate::subclusters::Administrator;
 use crate::{App, Caller, Error, approval};
-/// Maximum number of pending changes per subcluster, and of cancelled ones that are listed.
-const MAX_CHANGES: usize = 100;
+
 /// How many times a deployment or a cancellation is attempted at once when it races with other changes.
 const MAX_ATTEMPTS: usize = 6;
 /// The longest sleep, in seconds, so that a step of the system clock is noticed.
@@ -56,18 +54,11 @@ pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
     entries.sort_by_key(|it| (it.cancelled.as_ref().map(|end| -end.time), it.schedule.at));
     let pending = entries.iter().filter(|entry| entry.cancelled.is_none()).count();
     let mut all = Vec::new();
-    for entry in entries.iter().take(pending + MAX_CHANGES) {
+    for entry in entries.iter().take(pending + MAX_CANCELLED) {
         match OpenProposal::find_scheduled(&app.store, subcluster, &entry.name) {
             // It was deployed a moment ago.
             Err(repository::Error::NotFound(_)) => {}
-            found => {
-                let review = found?.review()?;
-                all.push(with_author_problem(
-                    app,
-                    &review,
-                    approval::status_of(app, &app.log.state(), &review)?,
-                ));
-            }
+            found => all.push(approval::status_of(app, &app.log.state(), &found?.review()?)?),
         }
     }
     Ok(all)
@@ -84,19 +75,7 @@ pub fn show(
     is_masked: bool,
 ) -> Result<ProposalStatus, Error> {
     let review = OpenProposal::find_scheduled(&app.store, subcluster, name)?.review()?;
-    Ok(with_author_problem(app, &review, approval::show_review(app, caller, &review, is_masked)?))
-}
-
-/// Reports a revoked token or a new password while there is still time to schedule the change again.
-pub(crate) fn with_author_problem(
-    app: &App,
-    review: &Review,
-    status: ProposalStatus,
-) -> ProposalStatus {
-    let pending = review.scheduled.as_ref().filter(|entry| entry.cancelled.is_none());
-    let has_lapsed = pending.is_some_and(|entry| author_of(app, review, &entry.schedule).is_none());
-    let problem = has_lapsed.then(|| CancelReason::Unauthorized.to_string());
-    ProposalStatus { problem: status.problem.or(problem), ..status }
+    approval::show_review(app, caller, &review, is_masked)
 }
 
 /// Cancels a pending change, whoever scheduled it. Blocks.
@@ -151,19 +130,14 @@ pub(crate) fn admit(
     };
     options.check_commands(commands).map_err(repository::Error::BadRef)?;
     check_time(at, app.now()).map_err(|error| reject(&error))?;
-    if let Some(expires) = caller.token.as_ref().map(|it| it.expires()).filter(|it| *it <= at) {
+    let deadline = caller.token.as_ref().and_then(|token| token.deadline());
+    if let Some(expires) = deadline.filter(|deadline| *deadline <= at) {
         return Err(reject(&format_args!(
-            "the token expires earlier, at {}\nhint: log in again, or use a token that is valid for longer",
+            "the token expires earlier, at {}\nhint: use a token that is valid for longer",
             utc(expires)
         )));
     }
     let (name, snapshot) = (subcluster.name().as_str(), subcluster.snapshot());
-    if snapshot.schedules().filter(|entry| entry.cancelled.is_none()).count() >= MAX_CHANGES {
-        return Err(reject(&format_args!(
-            "{name} already has {MAX_CHANGES} scheduled changes\n\
-             hint: to list them, run `eccfg scheduled`"
-        )));
-    }
     let settings = &active_settings(&app.store)?.settings;
     if let Some(plan) = &options.plan {
         plan.validate(settings, name).map_err(|error| reject(&error))?;
@@ -181,32 +155,7 @@ pub(crate) fn admit(
         let rejection = PolicyRejection::ReusedSignature { commit };
         return Err(repository::Error::BadRef(rejection.to_string()));
     }
-    let credential =
-        credential_of(app, caller).ok_or_else(|| reject(&"the account has just been changed"))?;
-    Ok(Schedule { at, options: options.for_rollout(), credential })
-}
-
-fn credential_of(app: &App, caller: &Caller) -> Option<ScheduleCredential> {
-    if let Some(token) = &caller.token {
-        return Some(ScheduleCredential::Token(token.id().to_owned()));
-    }
-    let stored = app.accounts.unchanged(&caller.account).ok()?;
-    Some(ScheduleCredential::password(&caller.account.name, &stored.hash))
-}
-
-/// The author of a change with the rights that it has now, unless its credential is no longer valid.
-fn author_of(app: &App, review: &Review, schedule: &Schedule) -> Option<Caller> {
-    let [name] = &review.facts.proposed_by[..] else { return None };
-    let client = Ipv4Addr::LOCALHOST.into();
-    let caller = match &schedule.credential {
-        ScheduleCredential::Token(id) => token::caller_of(app, id, client).ok()?,
-        ScheduleCredential::Password(_) => {
-            Caller::new(app, app.accounts.get(name)?.authenticated(name), client)
-        }
-    };
-    let is_same =
-        caller.account.name == *name && credential_of(app, &caller)? == schedule.credential;
-    is_same.then_some(caller)
+    Ok(Schedule { at, options: options.for_rollout() })
 }
 
 /// Deploys, cancels and expires changes while this member is the leader. It is idle while there are none.
@@ -237,15 +186,35 @@ pub(crate) async fn run(app: Arc<App>) {
     }
 }
 
+/// When each change of a subcluster is due, or expires if it was cancelled.
+fn deadlines(app: &App, subcluster: &Subcluster) -> BTreeMap<String, i64> {
+    let entries = Vec::from_iter(subcluster.snapshot().schedules());
+    let mut deadlines =
+        BTreeMap::from_iter(entries.iter().map(|entry| (entry.name.clone(), entry.schedule.at)));
+    if entries.iter().all(|entry| entry.cancelled.is_none()) {
+        return deadlines;
+    }
+    let changes = app.log.state().waiting_changes(subcluster.name().as_str());
+    let accounts = BTreeMap::from_iter(
+        changes.iter().map(|change| (&change.name, change.submitter.account.as_str())),
+    );
+    let cancelled = entries.iter().filter_map(|entry| {
+        let account = accounts.get(&entry.name).copied().unwrap_or_default();
+        Some(CancelledChange { time: entry.cancelled.as_ref()?.time, name: &entry.name, account })
+    });
+    deadlines.extend(
+        expiry_times(cancelled.collect()).into_iter().map(|(name, time)| (name.to_owned(), time)),
+    );
+    deadlines
+}
+
 /// When each change is due or expires, with its subcluster and name, in order.
 fn agenda(app: &App) -> Vec<(i64, String, String)> {
     let mut all = Vec::new();
     for name in app.store.names() {
         let Some(Ok(subcluster)) = app.store.get_if_open(name.as_str()) else { continue };
-        all.extend(subcluster.snapshot().schedules().map(|entry| {
-            let expires = entry.cancelled.map(|it| it.time.saturating_add(CANCELLED_RETENTION));
-            (expires.unwrap_or(entry.schedule.at), name.to_string(), entry.name)
-        }));
+        let deadlines = deadlines(app, &subcluster).into_iter();
+        all.extend(deadlines.map(|(change, time)| (time, name.to_string(), change)));
     }
     all.sort_unstable();
     all
@@ -279,10 +248,12 @@ fn process(app: &Arc<App>, subcluster: &str, name: &str) -> Result<(), Error> {
             "no majority of the servers agrees on the time (see `ecconfigd members`)".into(),
         ));
     }
-    let snapshot = app.store.get(subcluster)?.snapshot();
+    let repository = app.store.get(subcluster)?;
+    let snapshot = repository.snapshot();
     let Some(entry) = snapshot.schedule(name) else { return Ok(()) };
     if snapshot.proposal(name).is_none() {
-        let is_kept = entry.cancelled.is_some_and(|it| app.now() - it.time < CANCELLED_RETENTION);
+        let expires = deadlines(app, &repository).remove(name);
+        let is_kept = entry.cancelled.is_some() && expires.is_none_or(|time| app.now() < time);
         if is_kept {
             return Ok(());
         }
@@ -296,7 +267,10 @@ fn process(app: &Arc<App>, subcluster: &str, name: &str) -> Result<(), Error> {
     let state = app.log.state();
     let status = approval::status_of(app, &state, &review)?;
     let active = active_settings(&app.store)?;
-    let author = author_of(app, &review, schedule).filter(|author| {
+    let grant = approval::submitter_grant(app, &state, &review);
+    let author = grant
+        .and_then(|grant| Caller::acting_for(app, &grant.credential, Ipv4Addr::LOCALHOST.into()));
+    let author = author.filter(|author| {
         let pushes = review.halves.iter().map(|half| Action::Push(half.name()));
         let mut actions = pushes.chain([Action::Commit]);
         actions.all(|action| access::authorize(author.actor(), action, &active).is_ok())
@@ -330,7 +304,8 @@ fn deploy(
     status: &ProposalStatus,
 ) -> Result<(), Error> {
     let options = PushOptions::read(&schedule.options).map_err(Error::BadRequest)?;
-    let mut submission = approval::with_approvers(&author.caller, state, &status.approved_by);
+    let mut submission =
+        approval::with_supporters(&author.app, &author.caller, state, review, &status.approved_by)?;
     for subcluster in review.halves.iter().map(ProposalHalf::name) {
         let what = format!(
             "deployed change {} to {subcluster}, as scheduled for {}",

@@ -229,15 +229,15 @@ impl From<StateFormatError> for Failure {
 impl From<accounts::Error> for Failure {
     fn from(error: accounts::Error) -> Self {
         use accounts::Error::{
-            BadLine, BadName, BadPassword, Exists, File, Hash, LastAdministrator, NoAccount,
+            BadLine, BadName, BadPassword, Exists, File, Hash, NoAccount, ReservedName,
             WeakPassword,
         };
         match &error {
-            BadName(_) | BadPassword => Self::usage(error),
+            BadName(_) | ReservedName(_) | BadPassword => Self::usage(error),
             WeakPassword(_) => {
                 Self::usage(format!("{error}\nhint: to use it anyway, add `--force`"))
             }
-            NoAccount(_) | LastAdministrator(_) | Exists(_) => Self::usage(error),
+            NoAccount(_) | Exists(_) => Self::usage(error),
             BadLine { .. } => Self::config(error),
             File { action: "read", source, .. } => {
                 Self::config(format!("{error}{}", advice(source)))
@@ -251,13 +251,33 @@ impl From<accounts::Error> for Failure {
 impl From<replication::HostError> for Failure {
     fn from(error: replication::HostError) -> Self {
         match error {
-            replication::HostError::Rejected(Rejection::LastAdministrator(name)) => {
-                accounts::Error::LastAdministrator(name).into()
+            replication::HostError::Rejected(rejection @ Rejection::LastAdministrator(_)) => {
+                Self::usage(rejection)
             }
             replication::HostError::OutcomeUnknown(message) => {
                 Self { is_outcome_unknown: true, ..Self::unavailable(message) }
             }
             other => Self::unavailable(other),
+        }
+    }
+}
+
+impl From<ecconfigd_control::Error> for Failure {
+    fn from(error: ecconfigd_control::Error) -> Self {
+        if error.status().is_server_error() {
+            Self::system(error.chain())
+        } else {
+            Self::usage(error.public())
+        }
+    }
+}
+
+impl From<ecconfigd_eccfg::Error> for Failure {
+    fn from(error: ecconfigd_eccfg::Error) -> Self {
+        match error {
+            ecconfigd_eccfg::Error::Usage { .. } => Self::usage(error.with_hints()),
+            ecconfigd_eccfg::Error::File { .. } => Self::system(error.with_hints()),
+            _ => Self::unavailable(error.with_hints()),
         }
     }
 }

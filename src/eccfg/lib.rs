@@ -6,6 +6,7 @@
 //! | `commands` | one file per command |
 //! | `host` | what `ecconfigd_agent`, which keeps the node up to date, leaves to eccfg |
 //! | `commit`, `history` | create and push revisions; number and search them |
+//! | `credentials` | the commands for accounts and tokens, which `ecconfigd` shares |
 //! | `validate` | validates the configuration before it is committed |
 //! | `connection`, `login` | selects the server and the credentials |
 //! | `user` | works without being a node: checkouts, `--server` and stored logins |
@@ -21,6 +22,7 @@ mod cli;
 mod commands;
 mod commit;
 mod connection;
+mod credentials;
 mod error;
 mod history;
 mod host;
@@ -33,15 +35,19 @@ mod validate;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{CommandFactory, FromArgMatches};
+use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use ecconfigd_base::help::usage_error;
 use ecconfigd_base::message::Label;
 use ecconfigd_base::{json, print, process};
 use libsystemd::logging::connected_to_journal;
 
 use self::cli::args::CommandLine;
+pub use self::cli::args::{
+    AccountCommand, NewAccountOptions, PasswordOptions, TokenCreateOptions, TokensCommand,
+};
 pub use self::cli::completion::VARIABLE as COMPLETION_VARIABLE;
 pub use self::commands::audit::AuditOptions;
+pub use self::credentials::{CredentialService, ServerIdentity};
 pub use self::error::Error;
 pub use self::login::password;
 
@@ -78,8 +84,10 @@ pub fn main() -> ExitCode {
         print::error(format_args!("cannot redirect standard output: {error}"));
         return ExitCode::from(6);
     }
-    let command_line = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
-        Ok(command_line) => command_line,
+    let parsed =
+        matches.and_then(|matches| Ok((CommandLine::from_arg_matches(&matches)?, matches)));
+    let (command_line, matches) = match parsed {
+        Ok(parsed) => parsed,
         Err(error) if error.kind() == ErrorKind::MissingSubcommand => {
             print::stderr_line(command().render_help());
             return ExitCode::from(2);
@@ -100,7 +108,7 @@ pub fn main() -> ExitCode {
             return if error.use_stderr() { ExitCode::from(2) } else { ExitCode::SUCCESS };
         }
     };
-    match run(command_line).map(|()| json::finish(None)) {
+    match run(command_line, &matches).map(|()| json::finish(None)) {
         Ok(()) if print::is_incomplete() => ExitCode::from(6),
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -135,13 +143,14 @@ fn print_failure(error: &Error) {
     }
 }
 
-fn run(command_line: CommandLine) -> Result<(), Error> {
+fn run(command_line: CommandLine, matches: &ArgMatches) -> Result<(), Error> {
     ecconfigd_git::libgit2::configure()?;
     ecconfigd_git::libgit2::sync_everything()?;
     output::logging::init(&command_line.options);
     let (mut options, mut command) = (command_line.options, command_line.command);
     command.share_options(&mut options);
     let session = session::for_command(options, command.requirement())?;
+    credentials::run_on_host_if_root(&session, matches)?;
     let result = commands::run(&session, command);
     commit::saved::finish(&session, matches!(result, Err(Error::Proposed { .. })));
     let result = commit::schedule::report(&session, result);

@@ -8,7 +8,7 @@ use ssh_key::{HashAlg, PublicKey, SshSig};
 pub const NAMESPACE: &str = "git";
 
 /// The result of verifying a commit's signature.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommitSignature {
     /// The commit has no SSH signature.
     Missing,

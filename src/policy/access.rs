@@ -10,38 +10,8 @@ use ecconfigd_accounts::Role;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{ActiveSettings, SETTINGS_NAME, Settings};
 
-use crate::tokens::TokenLimits;
-use crate::{PolicyRejection, approval, writers};
-
-/// The sender of a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Actor<'a> {
-    /// A client at this address that has not authenticated.
-    Anonymous(IpAddr),
-    /// A client that presents a join token. Redeeming the token checks that it is valid for the node and subcluster.
-    TokenHolder,
-    /// An account that authenticated with its password, which may be the one that the nodes share.
-    Account {
-        /// The account name.
-        name: &'a str,
-        /// The account's current role.
-        role: Role,
-    },
-    /// A client with a valid API token.
-    ApiToken {
-        /// The token's account and limits.
-        limits: TokenLimits<'a>,
-        /// The account's current role.
-        of_account: Role,
-    },
-    /// A node that authenticated with its own key.
-    Node {
-        /// The node's name.
-        name: &'a str,
-        /// The subcluster that the key is registered with.
-        subcluster: &'a str,
-    },
-}
+pub use crate::actor::Actor;
+use crate::{PolicyRejection, approval, tokens, writers};
 
 /// What a request does. A variant with a single field holds the name of the subcluster that it acts on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +32,7 @@ pub enum Action<'a> {
     ExplainAccess,
     /// List the accounts.
     ReadAccounts,
-    /// Create, change or remove an account, subject to [`AccountTransition`](crate::AccountTransition).
+    /// Create, change or remove an account, subject to [`authorize_account_change`](crate::authorize_account_change).
     ManageAccounts,
     /// Read the audit log.
     ReadAudit,
@@ -198,22 +168,35 @@ pub fn authorize(
 ) -> Result<(), PolicyRejection> {
     let settings = &active.settings;
     match (actor, action) {
-        (_, Action::ReadPublic) | (Actor::TokenHolder, Action::RegisterNode(_)) => Ok(()),
+        (Actor::Root, _)
+        | (_, Action::ReadPublic)
+        | (Actor::TokenHolder, Action::RegisterNode(_)) => Ok(()),
         (Actor::Anonymous(client), Action::ReadMetrics) if may_scrape(settings, client) => Ok(()),
         (Actor::Anonymous(_) | Actor::TokenHolder, _) => Err(PolicyRejection::NeedsAccount),
         (Actor::Node { name, subcluster }, _) => authorize_node(name, subcluster, action, settings),
-        (Actor::Account { name, role }, _) => authorize_account(name, role, action, active),
-        (Actor::ApiToken { limits, of_account }, _) => {
+        (Actor::Account { name, role, .. }, _) => {
+            actor.check_confinement(action, action.requirement().1, settings)?;
+            authorize_account(name, role, action, active)
+        }
+        (Actor::ApiToken { limits, role, .. }, _) => {
             let phrase = match action {
                 Action::ReviewProposal => "approve proposals",
                 _ => action.requirement().1,
             };
-            limits.check(action, phrase, settings)?;
-            authorize_account(limits.account, of_account, action, active)?;
-            let role = limits.effective_role(of_account);
-            authorize_account(limits.account, role, action, active).map_err(|_| {
-                PolicyRejection::TokenRole { token: limits.to_string(), action: phrase, role }
-            })
+            // Clients prompt for the password after this denial, so it comes first.
+            if tokens::needs_password(action) {
+                return Err(PolicyRejection::PasswordRequired { action: phrase });
+            }
+            actor.check_confinement(action, phrase, settings)?;
+            match authorize_account(limits.account, role, action, active) {
+                Ok(()) => limits.check(action, phrase, settings),
+                Err(_) if role != Role::Administrator => Err(PolicyRejection::TokenRole {
+                    token: limits.to_string(),
+                    action: phrase,
+                    role,
+                }),
+                denial => denial,
+            }
         }
     }
 }
@@ -327,8 +310,8 @@ mod tests {
 
     use super::*;
 
-    const ADMIN: Actor<'_> = Actor::Account { name: "admin", role: Role::Administrator };
-    const POSTMASTER: Actor<'_> = Actor::Account { name: "postmaster", role: Role::Administrator };
+    const ADMIN: Actor<'_> = Actor::account("admin", Role::Administrator);
+    const POSTMASTER: Actor<'_> = Actor::account("postmaster", Role::Administrator);
     const NODE: Actor<'_> = Actor::Node { name: "mta1", subcluster: "west" };
     const ADMIT: Action<'_> = Action::AdmitMember { name: "cm2", key: "sha256//KEY" };
 

@@ -1,120 +1,206 @@
-//! Decides which changes to accounts an unrestricted administrator may make without being root on a server.
+//! Decides who may make which change to an account, and who may then know its password.
 
-use ecconfigd_accounts::{Role, SERVICE};
+use std::collections::BTreeSet;
+
+use ecconfigd_accounts::{AccountChange, AccountEdit, Rights, Role, SERVICE, StoredAccount};
 use ecconfigd_settings::ActiveSettings;
 
 use crate::PolicyRejection;
 use crate::access::{Action, Actor, authorize, needs_more_than_a_password};
 
-/// What a request would do to an account.
-#[derive(Clone, Copy, Debug)]
-pub struct AccountTransition<'a> {
-    /// The account, whose name is valid.
-    pub name: &'a str,
-    /// Its role now; `None` if the request creates it.
-    pub from: Option<Role>,
-    /// Its role afterwards; `None` if the request removes it.
-    pub to: Option<Role>,
-    /// Whether the request sets its password.
-    pub sets_password: bool,
+/// Authorizes a change. Removing and demoting need no second person, because they cannot make an approval easier: the
+/// required number does not depend on how many administrators there are.
+///
+/// # Errors
+/// If the actor may not manage accounts, or the account is the one that nodes share. While approvals or signatures are
+/// required, also if an administrator would come to know the password of a second one.
+pub fn authorize_account_change(
+    actor: Actor<'_>,
+    change: &AccountChange,
+    active: &ActiveSettings,
+) -> Result<(), PolicyRejection> {
+    authorize(actor, Action::ManageAccounts, active)?;
+    if change.name == SERVICE && actor != Actor::Root {
+        return Err(PolicyRejection::ServiceAccount { command: command_of(change) });
+    }
+    let approver = change.planned().filter(StoredAccount::can_approve);
+    let Some(approver) = approver.filter(|_| needs_more_than_a_password(&active.settings)) else {
+        return Ok(());
+    };
+    let action = match &change.from {
+        None => "create an administrator",
+        Some(before) if before.rights.role != Role::Administrator => {
+            "promote an account to administrator"
+        }
+        Some(_) if change.sets_password() => "reset an administrator's password",
+        Some(before) if before.rights.includes(&approver.rights) => return Ok(()),
+        Some(_) => "give an administrator more subclusters",
+    };
+    if actor != Actor::Root {
+        return Err(PolicyRejection::NeedsRoot { action, command: command_of(change) });
+    }
+    match approver.known_to().next() {
+        None => Ok(()),
+        Some(setter) => Err(PolicyRejection::PasswordOfOther {
+            account: change.name.clone(),
+            setter: setter.clone(),
+            command: format!("ecconfigd passwd --role administrator {}", argument(&change.name)),
+        }),
+    }
 }
 
-impl AccountTransition<'_> {
-    /// Authorizes the change. Removing and demoting need no second person, because they cannot make an approval easier:
-    /// the required number does not depend on how many administrators there are.
-    ///
-    /// # Errors
-    /// If the actor may not manage accounts, the account is the one that nodes share, or the actor would gain a second
-    /// administrator's password while approvals or signatures are required.
-    pub fn authorize(
-        &self,
-        actor: Actor<'_>,
-        active: &ActiveSettings,
-    ) -> Result<(), PolicyRejection> {
-        authorize(actor, Action::ManageAccounts, active)?;
-        let Self { name, from, to, sets_password } = *self;
-        if name == SERVICE {
-            return Err(PolicyRejection::ServiceAccount { command: self.command() });
-        }
-        let action = match from {
-            _ if to != Some(Role::Administrator) => return Ok(()),
-            _ if !needs_more_than_a_password(&active.settings) => return Ok(()),
-            None => "create an administrator",
-            Some(Role::Administrator) if sets_password => "reset an administrator's password",
-            Some(Role::Administrator) => return Ok(()),
-            Some(Role::Service | Role::Reader) => "promote an account to administrator",
-        };
-        Err(PolicyRejection::NeedsRoot { action, command: self.command() })
+/// The other accounts that may know the new password of account `name`, when `setter` sets it.
+pub fn password_known_to(
+    name: &str,
+    (setter_name, setter): (&str, &StoredAccount),
+    active: &ActiveSettings,
+) -> BTreeSet<String> {
+    // Changing an initial password is how a colleague takes over an account. Once a second person matters, the server
+    // must assume that whoever knew the old password has made the change.
+    if name == setter_name && !needs_more_than_a_password(&active.settings) {
+        return BTreeSet::new();
     }
+    let holders = setter.known_to().map(String::as_str).chain([setter_name]);
+    holders.filter(|holder| *holder != name).map(str::to_owned).collect()
+}
 
-    /// The command with which root makes the change.
-    fn command(&self) -> String {
-        let name = format!("{}{}", if self.name.starts_with('-') { "-- " } else { "" }, self.name);
-        match (self.from, self.to) {
-            (_, None) => format!("ecconfigd users delete {name}"),
-            (None, Some(role)) => format!("ecconfigd users add --role {role} {name}"),
-            _ if self.sets_password => format!("ecconfigd passwd {name}"),
-            // Any administrator may have chosen the current password, so a promotion must replace it.
-            (_, Some(Role::Administrator)) => {
-                format!("ecconfigd passwd --role administrator {name}")
-            }
-            (_, Some(role)) => format!("ecconfigd users set-role {name} {role}"),
+/// The command with which root makes the change.
+fn command_of(change: &AccountChange) -> String {
+    let name = argument(&change.name);
+    let was_administrator =
+        change.from.as_ref().is_some_and(|before| before.rights.role == Role::Administrator);
+    match &change.edit {
+        AccountEdit::Delete { .. } => format!("ecconfigd users remove {name}"),
+        AccountEdit::Create(account) => {
+            let limits = subcluster_options(&account.rights).unwrap_or_default();
+            format!("ecconfigd users add --role {} {limits}{name}", account.rights.role)
+        }
+        AccountEdit::SetPassword { role: None, .. } => format!("ecconfigd passwd {name}"),
+        AccountEdit::SetPassword { role: Some(role), .. } => {
+            format!("ecconfigd passwd --role {role} {name}")
+        }
+        // Any administrator may have chosen the current password, so a promotion must replace it.
+        AccountEdit::SetRights(rights)
+            if rights.role == Role::Administrator && !was_administrator =>
+        {
+            format!("ecconfigd passwd --role administrator {name}")
+        }
+        AccountEdit::SetRights(rights) => {
+            let limits = subcluster_options(rights).unwrap_or("--all-subclusters ".to_owned());
+            format!("ecconfigd users role {limits}{name} {}", rights.role)
         }
     }
+}
+
+fn subcluster_options(rights: &Rights) -> Option<String> {
+    let names = rights.subclusters.to_list()?;
+    Some(names.iter().map(|name| format!("--subcluster {name} ")).collect())
+}
+
+fn argument(name: &str) -> String {
+    if name.starts_with('-') { format!("-- {name}") } else { name.to_owned() }
 }
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_accounts::{AccountId, Password, SubclusterScope};
     use ecconfigd_settings::Settings;
 
     use super::*;
 
-    const ROLES: [Option<Role>; 4] =
-        [None, Some(Role::Reader), Some(Role::Service), Some(Role::Administrator)];
+    const ADMIN: Actor<'_> = Actor::account("admin", Role::Administrator);
 
-    fn decide(rules: &str, change: AccountTransition<'_>) -> Result<(), PolicyRejection> {
-        let settings = Settings::parse(rules.as_bytes()).unwrap();
-        let actor = Actor::Account { name: "admin", role: Role::Administrator };
-        change.authorize(actor, &ActiveSettings { settings, problem: None })
+    fn active(rules: &str) -> ActiveSettings {
+        ActiveSettings { settings: Settings::parse(rules.as_bytes()).unwrap(), problem: None }
     }
 
-    fn transitions(name: &str, from: Option<Role>) -> impl Iterator<Item = AccountTransition<'_>> {
-        let all = ROLES.into_iter().flat_map(move |to| {
-            [false, true].map(|sets_password| AccountTransition { name, from, to, sets_password })
-        });
-        all.filter(|it| it.from.is_some() || it.sets_password)
+    fn password(known_to: &[&str]) -> Password {
+        let known_to = known_to.iter().map(|name| (*name).to_owned()).collect();
+        Password { known_to, ..Password::set_by_root(String::new()) }
     }
 
-    /// Explores every sequence of requests. A state is the account's role, and whether the actor knows its password.
-    fn can_gain_an_administrator(rules: &str) -> bool {
-        let mut states = Vec::from(ROLES.map(|role| (role, false)));
+    fn account(rights: Rights, password: Option<Password>) -> StoredAccount {
+        StoredAccount { id: AccountId(1), rights, password, demotions: 0 }
+    }
+
+    fn all_rights() -> Vec<Rights> {
+        let west = SubclusterScope::from_list(vec!["west".to_owned()]);
+        let roles = [Role::Reader, Role::Service, Role::Administrator];
+        let with_role = |role| {
+            [SubclusterScope::All, west.clone()].map(|subclusters| Rights { role, subclusters })
+        };
+        roles.into_iter().flat_map(with_role).collect()
+    }
+
+    /// Every change that `admin` can request.
+    fn changes(name: &str, from: Option<&StoredAccount>) -> Vec<AccountChange> {
+        let chosen = password(&["admin"]);
+        let mut edits = vec![AccountEdit::Delete { revokes_nodes: false }];
+        for rights in all_rights() {
+            edits.push(AccountEdit::Create(account(rights.clone(), None)));
+            edits.push(AccountEdit::Create(account(rights.clone(), Some(chosen.clone()))));
+            for role in [None, Some(rights.role)] {
+                edits.push(AccountEdit::SetPassword { password: chosen.clone(), role });
+            }
+            edits.push(AccountEdit::SetRights(rights));
+        }
+        edits.into_iter().filter_map(|edit| edit.plan(name, from).ok()).collect()
+    }
+
+    /// Explores every sequence of requests by `admin`, and of role changes by root.
+    fn can_gain_an_approver(rules: &str) -> bool {
+        let active = active(rules);
+        let own = |rights| Some(account(rights, Some(password(&[]))));
+        let mut states = Vec::from_iter(all_rights().into_iter().map(own).chain([None]));
         let mut next = 0;
-        while let Some(&(role, is_known)) = states.get(next) {
-            for change in transitions("netops", role).filter(|it| decide(rules, *it).is_ok()) {
-                let state = (change.to, is_known || change.sets_password);
-                if !states.contains(&state) {
-                    states.push(state);
+        while let Some(state) = states.get(next).cloned() {
+            for change in changes("netops", state.as_ref()) {
+                let is_role_change = matches!(change.edit, AccountEdit::SetRights(_));
+                let actor = if is_role_change { Actor::Root } else { ADMIN };
+                let after = change.planned().map(|after| StoredAccount { demotions: 0, ..after });
+                if authorize_account_change(actor, &change, &active).is_ok()
+                    && !states.contains(&after)
+                {
+                    states.push(after);
                 }
             }
             next += 1;
         }
-        states.contains(&(Some(Role::Administrator), true))
+        states
+            .iter()
+            .flatten()
+            .any(|account| account.can_approve() && account.known_to().count() > 0)
     }
 
     #[test]
     fn no_sequence_of_requests_yields_a_second_approver() {
-        assert!(can_gain_an_administrator(""));
-        assert!(can_gain_an_administrator("approval { required = 0 }"));
-        assert!(!can_gain_an_administrator("approval { }"));
-        assert!(!can_gain_an_administrator(r#"approval "west" { paths = ( "a.conf" ) }"#));
+        assert!(can_gain_an_approver(""));
+        assert!(can_gain_an_approver("approval { required = 0 }"));
+        assert!(!can_gain_an_approver("approval { }"));
+        assert!(!can_gain_an_approver(r#"approval "west" { paths = ( "a.conf" ) }"#));
     }
 
     #[test]
     fn shared_account_and_restricted_administrators_are_excluded() {
-        for from in ROLES {
-            assert!(transitions(SERVICE, from).all(|change| decide("", change).is_err()));
-            let rules = r#"writers "west/*" { accounts = ( postmaster ) }"#;
-            assert!(transitions("netops", from).all(|change| decide(rules, change).is_err()));
+        let restricted = active(r#"writers "west/*" { accounts = ( postmaster ) }"#);
+        for from in [None, Some(&account(Rights::ALL, Some(password(&[]))))] {
+            for change in changes(SERVICE, from) {
+                assert!(authorize_account_change(ADMIN, &change, &active("")).is_err());
+            }
+            for change in changes("netops", from) {
+                assert!(authorize_account_change(ADMIN, &change, &restricted).is_err());
+            }
         }
+    }
+
+    #[test]
+    fn knowledge_of_a_password_is_passed_on() {
+        let netops = account(Rights::ALL, Some(password(&["admin"])));
+        let known_to = |name, rules| {
+            Vec::from_iter(password_known_to(name, ("netops", &netops), &active(rules)))
+        };
+        assert_eq!(known_to("editor", ""), ["admin", "netops"]);
+        assert_eq!(known_to("netops", "approval { }"), ["admin"]);
+        assert!(known_to("netops", "").is_empty());
     }
 }

@@ -21,7 +21,9 @@ pub(crate) fn check(
 ) -> Result<(), PolicyRejection> {
     let approvals = match change.source {
         _ if change.is_proposal => return Ok(()),
-        ChangeSource::Approved(proposal) => proposal.approved_by.len(),
+        ChangeSource::Approved(proposal) => {
+            proposal.approved_by.len().saturating_sub(proposal.extra_approvals)
+        }
         ChangeSource::Push | ChangeSource::Server => 0,
     };
     match paths.iter().find(|path| required(settings, change.subcluster, path) > approvals) {
@@ -49,9 +51,13 @@ pub(crate) fn deciding_rule<'a>(
     matching.min_by_key(|rule| Reverse(rule.required))
 }
 
-/// The number of approvals that a proposal requires: at least one, even if no file is protected.
-pub fn required_for_proposal(settings: &Settings, subcluster: &str, paths: &[String]) -> usize {
-    paths.iter().map(|path| required(settings, subcluster, path)).fold(1, usize::max)
+/// The number of approvals that a proposal or a scheduled change requires, if its strictest rule requires `by_rules`.
+/// `extra` is [`ChangeProposal::extra_approvals`]. A proposal needs one even if no file is protected.
+pub fn required_for_proposal(by_rules: usize, extra: usize, is_scheduled: bool) -> usize {
+    match by_rules {
+        0 => usize::from(!is_scheduled),
+        _ => by_rules + extra,
+    }
 }
 
 /// Whether any path in the subcluster could require approval.
@@ -104,6 +110,9 @@ pub struct ChangeProposal {
     pub proposed_by: Vec<String>,
     /// The accounts whose approvals [count](crate::proposal::ProposalFacts::tally).
     pub approved_by: Vec<String>,
+    /// How many approvals a protected file needs [besides](crate::proposal::ProposalFacts::extra_approvals) those of
+    /// its rule.
+    pub extra_approvals: usize,
 }
 
 impl ChangeProposal {

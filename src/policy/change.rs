@@ -227,6 +227,7 @@ mod tests {
             commit: Id::ZERO,
             proposed_by: vec!["postmaster".into()],
             approved_by: vec!["admin".into()],
+            extra_approvals: 0,
         };
         let approve =
             |text| authorize(text, ChangeSource::Approved(&proposal), "west", &["a.conf"]);
@@ -237,5 +238,9 @@ mod tests {
         ));
         let rejection = approve("writers \"*\" { accounts = ( admin ) }");
         assert!(matches!(rejection, Err(PolicyRejection::NotAWriter { .. })));
+        let of_program = ChangeProposal { extra_approvals: 1, ..proposal.clone() };
+        let approve =
+            |text| authorize(text, ChangeSource::Approved(&of_program), "west", &["a.conf"]);
+        assert!(approve("approval { }").is_err() && approve("").is_ok());
     }
 }

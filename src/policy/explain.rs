@@ -1,6 +1,6 @@
 //! Explains the decision about a change to one file, by running the functions that decide about a push.
 
-use ecconfigd_accounts::Role;
+use ecconfigd_accounts::Rights;
 use ecconfigd_api::{AccessExplanation, AccessVerdict, DecidingRule};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_settings::{ActiveSettings, SETTINGS_FILE};
@@ -9,16 +9,18 @@ use crate::access::{self, Action, Actor};
 use crate::{ChangeSource, ConfigChange, PolicyRejection, approval, writers};
 
 /// Explains what happens if the account pushes a valid commit that changes `path` in the subcluster's repository.
-/// `role` is `None` if the account does not exist.
+/// `rights` is `None` if the account does not exist.
 pub fn explain(
     active: &ActiveSettings,
     account: &str,
-    role: Option<Role>,
+    rights: Option<&Rights>,
     subcluster: &str,
     path: &str,
 ) -> AccessExplanation {
-    let decision = role.map(|role| {
-        access::authorize(Actor::Account { name: account, role }, Action::Commit, active)?;
+    let decision = rights.map(|Rights { role, subclusters }| {
+        let actor = Actor::Account { name: account, role: *role, subclusters };
+        access::authorize(actor, Action::Commit, active)?;
+        actor.check_change(subcluster)?;
         let source = ChangeSource::Push;
         let change =
             ConfigChange { subcluster, account, source, is_proposal: false, commit: Id::ZERO };
@@ -48,7 +50,7 @@ pub fn explain(
     });
     AccessExplanation {
         account: account.to_owned(),
-        role: role.map(|role| role.as_str().to_owned()),
+        role: rights.map(|rights| rights.role.to_string()),
         subcluster: subcluster.to_owned(),
         path: path.to_owned(),
         verdict,
@@ -63,6 +65,7 @@ pub fn explain(
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_accounts::Role;
     use ecconfigd_settings::Settings;
 
     use super::*;
@@ -85,7 +88,8 @@ mod tests {
             ("postmaster", Some(Role::Service), "west", "a.conf", (Denied, Some(3), None)),
             ("postmaster", None, "west", "a.conf", (Denied, Some(3), None)),
         ] {
-            let found = explain(&active, account, role, subcluster, path);
+            let rights = role.map(|role| Rights { role, ..Rights::ALL });
+            let found = explain(&active, account, rights.as_ref(), subcluster, path);
             let line = |rule: Option<DecidingRule>| Some(rule?.line);
             assert_eq!(found.reason.is_some(), found.verdict == Denied);
             assert_eq!((found.verdict, line(found.writers), line(found.approval)), expected);

@@ -8,7 +8,8 @@
 //! | [`writers`] | who may change which files |
 //! | [`signatures`] | which commit signatures are trusted |
 //! | [`access`] | whether an account, a node or an anonymous client may make a request |
-//! | [`tokens`] | how the limits of an API token reduce its account's rights |
+//! | `actor` | what an account or a token that is limited to subclusters may do |
+//! | [`tokens`] | what an API token may not do, although its account may |
 //! | [`roles`] | which branches and directories a push may update, and whether the shared password is valid |
 //! | [`running`] | how much nodes may store on the `running` branch |
 //! | `accounts` | which changes to accounts need root on a server |
@@ -23,6 +24,7 @@
 
 pub mod access;
 mod accounts;
+mod actor;
 pub mod approval;
 mod change;
 mod explain;
@@ -38,7 +40,7 @@ pub mod signatures;
 pub mod tokens;
 pub mod writers;
 
-pub use accounts::AccountTransition;
+pub use accounts::{authorize_account_change, password_known_to};
 pub use change::{ChangeSource, ConfigChange, have_same_rules};
 pub use explain::explain;
 pub use lifecycle::{NewSubcluster, authorize_deletion, authorize_import};

@@ -2,14 +2,20 @@
 //!
 //! An approval is bound to the patch that was shown and to the approver's credential. It is never revoked: it stops
 //! matching when either changes, so there is no cleanup that a crash could skip.
+//!
+//! Approvals count people, not accounts. Two accounts are one person if somebody may know both passwords.
 
 use std::fmt;
 
+use ecconfigd_accounts::StoredAccount;
+use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_settings::Settings;
 use sha2::{Digest, Sha256};
 
-use crate::PolicyRejection;
 use crate::schedule::Schedule;
+use crate::tokens::TokenLimits;
+use crate::{PolicyRejection, signatures};
 
 /// The change to one file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,7 +48,7 @@ impl PatchDigest {
     }
 
     /// The digest of these changes at a set time, so that an approval covers the time and the rollout options too.
-    pub fn with_schedule(self, Schedule { at, options, .. }: &Schedule) -> Self {
+    pub fn with_schedule(self, Schedule { at, options }: &Schedule) -> Self {
         Self(hash([self.0, at.to_string()].iter().chain(options)))
     }
 
@@ -59,7 +65,7 @@ impl fmt::Display for PatchDigest {
 }
 
 /// Hashes each field with its length, so that no field can imitate the next.
-pub(crate) fn hash(fields: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
+fn hash(fields: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
     let mut hasher = Sha256::new();
     for field in fields {
         hasher.update((field.as_ref().len() as u64).to_be_bytes());
@@ -81,20 +87,54 @@ impl ApprovalRecord {
     /// The binding of an approval that was followed by a push to the proposal.
     pub const SUPERSEDED: &str = "superseded";
 
-    /// An approval of this patch. `credential` is a secret that is replaced whenever the account is created, demoted
-    /// or given a new password. The record does not reveal it.
-    pub fn new(account: &str, credential: &str, digest: &PatchDigest) -> Self {
-        let stamp = hash([account, credential, &digest.0]);
+    /// An approval of this patch by an account with this [`StoredAccount::stamp`].
+    pub fn new(account: &str, stamp: &str, digest: &PatchDigest) -> Self {
+        let stamp = hash([account, stamp, &digest.0]);
         Self { account: account.to_owned(), binding: format!("{digest}-{stamp:.32}") }
     }
 
-    fn lapse(&self, digest: &PatchDigest, credential: Option<String>) -> Option<LapseReason> {
-        let is_current = |it: String| *self == Self::new(&self.account, &it, digest);
+    fn lapse(&self, digest: &PatchDigest, account: Option<StoredAccount>) -> Option<LapseReason> {
+        let is_current = |account: StoredAccount| {
+            account.can_approve() && *self == Self::new(&self.account, &account.stamp(), digest)
+        };
         match self.binding.as_str() {
             Self::SUPERSEDED => Some(LapseReason::Superseded),
             binding if !binding.starts_with(&digest.0) => Some(LapseReason::PatchChanged),
-            _ if credential.is_some_and(is_current) => None,
+            _ if account.is_some_and(is_current) => None,
             _ => Some(LapseReason::AccountChanged),
+        }
+    }
+}
+
+/// Who is behind the names in a proposal.
+#[derive(Clone, Copy)]
+pub struct People<'a> {
+    /// The settings, which list the signers.
+    pub settings: &'a Settings,
+    /// Looks up an account by its name.
+    pub account: &'a dyn Fn(&str) -> Option<StoredAccount>,
+}
+
+impl People<'_> {
+    /// The accounts whose holders may be able to log in with this one, including itself.
+    fn holders(self, name: &str) -> Vec<String> {
+        let account = (self.account)(name);
+        let others = account.iter().flat_map(StoredAccount::known_to).cloned();
+        others.chain([name.to_owned()]).collect()
+    }
+
+    /// An account whose holder may be able to act as both of these.
+    fn common_holder(self, first: &str, second: &str) -> Option<String> {
+        let of_second = self.holders(second);
+        let is_common =
+            |holder: &String| of_second.iter().any(|other| other.eq_ignore_ascii_case(holder));
+        self.holders(first).into_iter().find(is_common)
+    }
+
+    fn signer(&self, signature: &CommitSignature) -> Option<&str> {
+        match signature {
+            CommitSignature::By(key) => signatures::signer(self.settings, key),
+            CommitSignature::Missing | CommitSignature::Invalid => None,
         }
     }
 }
@@ -111,6 +151,8 @@ pub enum LapseReason {
     AccountChanged,
     #[error("the account is an author of the proposal")]
     Author,
+    #[error("somebody may know both its password and that of an author or another approver")]
+    SamePerson,
 }
 
 /// The approvals of a proposal.
@@ -149,6 +191,11 @@ pub struct ProposalFacts {
     pub proposed_by: Vec<String>,
     /// The authors of its commits, and the accounts that pushed any of them in another proposal.
     pub authors: Vec<String>,
+    /// The signature of each commit that is not live yet.
+    pub signatures: Vec<CommitSignature>,
+    /// Whether the servers are known not to have had its tips before. A signature names no branch or subcluster, so
+    /// that of an older commit does not show that its signer has asked for this change.
+    pub is_first_seen: bool,
     /// All stored approvals.
     pub approvals: Vec<ApprovalRecord>,
 }
@@ -157,12 +204,14 @@ impl ProposalFacts {
     /// Authorizes an administrator, who has reviewed `commit`, to approve the proposal.
     ///
     /// # Errors
-    /// If the proposal is the account's own, may have changed since the review, has no known proposer, or is empty.
+    /// If the proposal is the same person's, may have changed since the review, has no known proposer, or is empty.
+    /// Also if that person has already approved it with another account.
     pub fn authorize_approval(
         &self,
         account: &str,
         commit: Id,
         reviewed: Reviewed<'_>,
+        people: People<'_>,
     ) -> Result<(), PolicyRejection> {
         let proposal = self.name.clone();
         if !self.commits.contains(&commit)
@@ -175,43 +224,155 @@ impl ProposalFacts {
             Err(PolicyRejection::UnreviewedHalf { proposal })
         } else if self.proposed_by.is_empty() {
             Err(PolicyRejection::UnknownProposer { proposal })
-        } else if self.is_author(account) {
+        } else if self.is_author(account, people) {
             Err(PolicyRejection::OwnProposal { proposal, account: account.to_owned() })
         } else if self.files == 0 {
             Err(PolicyRejection::EmptyProposal { proposal })
         } else {
-            Ok(())
+            self.check_distinct(account, &self.tally(people).approved_by, people)
         }
     }
 
-    /// Counts the approvals. `credential_of` returns an account's [credential](ApprovalRecord::new) if it is an
-    /// administrator now.
-    pub fn tally(&self, credential_of: impl Fn(&str) -> Option<String>) -> ApprovalTally {
+    /// Counts the approvals.
+    pub fn tally(&self, people: People<'_>) -> ApprovalTally {
         let mut tally = ApprovalTally::default();
         for record @ ApprovalRecord { account, .. } in &self.approvals {
-            let lapse = record.lapse(&self.digest, credential_of(account));
-            let lapse = lapse.or(self.is_author(account).then_some(LapseReason::Author));
-            if !tally.approved_by.contains(account) {
-                tally.lapsed.retain(|(other, _)| other != account);
-                match lapse {
-                    None => tally.approved_by.push(account.clone()),
-                    Some(reason) => tally.lapsed.push((account.clone(), reason)),
+            if tally.approved_by.contains(account) {
+                continue;
+            }
+            let lapse = match record.lapse(&self.digest, (people.account)(account)) {
+                None if self.is_author(account, people) => Some(LapseReason::Author),
+                None if self.check_distinct(account, &tally.approved_by, people).is_err() => {
+                    Some(LapseReason::SamePerson)
                 }
+                lapse => lapse,
+            };
+            tally.lapsed.retain(|(other, _)| other != account);
+            match lapse {
+                None => tally.approved_by.push(account.clone()),
+                Some(reason) => tally.lapsed.push((account.clone(), reason)),
             }
         }
         tally
     }
 
-    /// Whether the account has contributed to the proposal, and therefore cannot approve it.
-    pub fn is_author(&self, account: &str) -> bool {
-        self.proposed_by.iter().any(|proposer| proposer == account)
-            || self.authors.iter().any(|author| author.eq_ignore_ascii_case(account))
+    /// How many approvals a protected file needs besides those of its rule. `token` is the one that has submitted the
+    /// change, if any has. Any approver may have run a program, unless signatures show who wrote its change.
+    pub fn extra_approvals(&self, token: Option<TokenLimits<'_>>, people: People<'_>) -> usize {
+        let Some(program) = token.filter(|token| !token.is_login) else { return 0 };
+        // A signer without an account could be any approver, and whoever can run a program can also use its key.
+        let is_person = |signer: &str| {
+            signer != program.account
+                && (people.account)(signer).is_some_and(|account| account.password.is_some())
+        };
+        let has_known_author = |signature| people.signer(signature).is_some_and(is_person);
+        // Creating a token must not be a way to propose without becoming an author.
+        let is_approved_by_creator = program.creator.is_some_and(|creator| {
+            self.tally(people)
+                .approved_by
+                .iter()
+                .any(|approver| people.common_holder(approver, creator).is_some())
+        });
+        let is_vouched_for = self.is_first_seen && self.signatures.iter().all(has_known_author);
+        usize::from(!is_vouched_for || is_approved_by_creator)
+    }
+
+    /// The names of those who have pushed, written or signed a commit.
+    fn contributors<'a>(&'a self, people: &'a People<'_>) -> impl Iterator<Item = &'a str> {
+        let signers = self.signatures.iter().filter_map(|signature| people.signer(signature));
+        self.proposed_by.iter().chain(&self.authors).map(String::as_str).chain(signers)
+    }
+
+    fn is_author(&self, account: &str, people: People<'_>) -> bool {
+        self.contributors(&people).any(|author| author.eq_ignore_ascii_case(account))
+    }
+
+    /// Checks that whoever holds the account cannot also be a contributor, or one of the other `approvers`.
+    fn check_distinct(
+        &self,
+        account: &str,
+        approvers: &[String],
+        people: People<'_>,
+    ) -> Result<(), PolicyRejection> {
+        let others = self.contributors(&people).chain(approvers.iter().map(String::as_str));
+        for other in others.filter(|other| *other != account) {
+            if let Some(holder) = people.common_holder(account, other) {
+                let affected = if holder == account { other } else { account };
+                return Err(PolicyRejection::SamePerson {
+                    proposal: self.name.clone(),
+                    account: account.to_owned(),
+                    other: other.escape_debug().to_string(),
+                    affected: affected.to_owned(),
+                    holder,
+                });
+            }
+        }
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+    use std::sync::LazyLock;
+
+    use ecconfigd_accounts::{AccountId, Password, Rights};
+    use ecconfigd_api::TokenPermission;
+    use ecconfigd_git::commit_signature::public_key;
+
     use super::*;
+
+    const SIGNERS: [&str; 3] = ["netops", "ci", "contractor"];
+
+    /// `postmaster` has set the password of `deputy`, and `admin` that of `assistant`. `ci` has none.
+    fn account(name: &str) -> Option<StoredAccount> {
+        let setter = match name {
+            "gone" | "contractor" => return None,
+            "deputy" => Some("postmaster".to_owned()),
+            "assistant" => Some("admin".to_owned()),
+            _ => None,
+        };
+        let password = Password {
+            known_to: setter.into_iter().collect(),
+            ..Password::set_by_root(String::new())
+        };
+        let password = (name != "ci").then_some(password);
+        Some(StoredAccount { id: AccountId(1), rights: Rights::ALL, password, demotions: 0 })
+    }
+
+    fn key_of(signer: &str) -> String {
+        let index = SIGNERS.iter().position(|name| *name == signer).unwrap_or(SIGNERS.len());
+        format!("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{}{index}", "A".repeat(42))
+    }
+
+    fn signed_by(signer: &str) -> CommitSignature {
+        CommitSignature::By(public_key(&key_of(signer)).unwrap())
+    }
+
+    fn people() -> People<'static> {
+        static SETTINGS: LazyLock<Settings> = LazyLock::new(|| {
+            let stanza =
+                |name| format!("signer \"{name}\" {{ keys = ( \"{}\" ) }}\n", key_of(name));
+            Settings::parse(SIGNERS.map(stanza).concat().as_bytes()).unwrap()
+        });
+        People { settings: &SETTINGS, account: &account }
+    }
+
+    fn program(account: &str) -> TokenLimits<'_> {
+        static PERMISSIONS: BTreeSet<TokenPermission> = BTreeSet::new();
+        TokenLimits {
+            account,
+            name: "deploy",
+            is_login: false,
+            permissions: &PERMISSIONS,
+            creator: None,
+        }
+    }
+
+    fn approval_by(name: &str) -> ApprovalRecord {
+        let stamp = account(name).map(|account| account.stamp()).unwrap_or_default();
+        ApprovalRecord::new(name, &stamp, &digest("west", entry()))
+    }
 
     fn id(byte: u8) -> Id {
         Id::from_bytes([byte; 20])
@@ -233,6 +394,8 @@ mod tests {
             files: 1,
             proposed_by: vec!["postmaster".into()],
             authors: vec!["Editor".into()],
+            signatures: vec![CommitSignature::Missing],
+            is_first_seen: true,
             approvals,
         }
     }
@@ -244,11 +407,7 @@ mod tests {
         assert_eq!(both, PatchDigest::of([("global", one), ("west", one)]));
         for other in [
             both,
-            digest("west", entry()).with_schedule(&Schedule {
-                at: 1,
-                options: Vec::new(),
-                credential: crate::schedule::ScheduleCredential::Token("a".into()),
-            }),
+            digest("west", entry()).with_schedule(&Schedule { at: 1, options: Vec::new() }),
             digest("east", entry()),
             digest("wes", PatchEntry { path: "ta".into(), ..entry() }),
             digest("west", PatchEntry { path: "b".into(), ..entry() }),
@@ -269,14 +428,19 @@ mod tests {
             account: "admin".into(),
             binding: ApprovalRecord::SUPERSEDED.into(),
         };
-        let tally = |records| facts(records).tally(|name| (name != "gone").then(|| "new".into()));
-        let valid = ApprovalRecord::new("admin", "new", &shown);
+        let tally = |records| facts(records).tally(people());
+        let valid = approval_by("admin");
         for (record, reason) in [
-            (ApprovalRecord::new("admin", "new", &other), PatchChanged),
+            (
+                ApprovalRecord::new("admin", &account("admin").unwrap().stamp(), &other),
+                PatchChanged,
+            ),
             (ApprovalRecord::new("admin", "old", &shown), AccountChanged),
-            (ApprovalRecord::new("gone", "new", &shown), AccountChanged),
+            (approval_by("gone"), AccountChanged),
+            (approval_by("ci"), AccountChanged),
+            (approval_by("deputy"), SamePerson),
             (ApprovalRecord { account: "other".into(), ..valid.clone() }, AccountChanged),
-            (ApprovalRecord::new("editor", "new", &shown), Author),
+            (approval_by("editor"), Author),
             (superseded(), Superseded),
         ] {
             let lapsed = vec![(record.account.clone(), reason)];
@@ -287,9 +451,68 @@ mod tests {
     }
 
     #[test]
+    fn accounts_that_one_person_may_hold_count_once() {
+        let both = facts(["admin", "assistant", "netops"].map(approval_by).into());
+        assert_eq!(both.tally(people()).approved_by, ["admin", "netops"]);
+        let by_deputy = ProposalFacts { proposed_by: vec!["deputy".into()], ..facts(Vec::new()) };
+        for (facts, account, affected) in [
+            (facts(vec![approval_by("admin")]), "assistant", "assistant"),
+            (by_deputy, "postmaster", "deputy"),
+        ] {
+            let result =
+                facts.authorize_approval(account, id(9), Reviewed::Digest(&facts.digest), people());
+            let message = result.unwrap_err().to_string();
+            assert!(message.contains(&format!("`ecconfigd passwd {affected}`")), "{message}");
+        }
+    }
+
+    #[test]
+    fn program_needs_one_more_approval_unless_people_have_signed_every_commit() {
+        let extra = |account: Option<&'static str>, signatures: &[CommitSignature]| {
+            let facts = ProposalFacts { signatures: signatures.to_vec(), ..facts(Vec::new()) };
+            facts.extra_approvals(account.map(program), people())
+        };
+        assert_eq!(extra(None, &[CommitSignature::Missing]), 0);
+        assert_eq!(extra(Some("ci"), &[signed_by("netops"), signed_by("netops")]), 0);
+        for other in [
+            CommitSignature::Missing,
+            CommitSignature::Invalid,
+            signed_by("stranger"),
+            signed_by("contractor"),
+            signed_by("ci"),
+        ] {
+            assert_eq!(extra(Some("postmaster"), &[signed_by("netops"), other]), 1);
+        }
+        assert_eq!(extra(Some("netops"), &[signed_by("netops")]), 1);
+    }
+
+    #[test]
+    fn signature_saves_no_approval_if_it_is_replayed_or_the_creator_of_the_token_approves() {
+        let signed = ProposalFacts {
+            signatures: vec![signed_by("netops")],
+            ..facts(vec![approval_by("admin")])
+        };
+        let created_by = |creator| Some(TokenLimits { creator: Some(creator), ..program("ci") });
+        assert_eq!(signed.extra_approvals(created_by("editor"), people()), 0);
+        assert_eq!(signed.extra_approvals(created_by("admin"), people()), 1);
+        assert_eq!(signed.extra_approvals(created_by("assistant"), people()), 1);
+        let replayed = ProposalFacts { is_first_seen: false, ..signed };
+        assert_eq!(replayed.extra_approvals(created_by("editor"), people()), 1);
+    }
+
+    #[test]
+    fn signer_is_an_author() {
+        let facts = ProposalFacts {
+            signatures: vec![signed_by("netops")],
+            ..facts(vec![approval_by("netops")])
+        };
+        assert_eq!(facts.tally(people()).lapsed, [("netops".to_owned(), LapseReason::Author)]);
+    }
+
+    #[test]
     fn commit_of_one_half_does_not_approve_a_joint_proposal() {
         let facts = ProposalFacts { commits: vec![id(9), id(8)], ..facts(Vec::new()) };
-        let approve = |reviewed| facts.authorize_approval("admin", id(9), reviewed);
+        let approve = |reviewed| facts.authorize_approval("admin", id(9), reviewed, people());
         assert!(approve(Reviewed::Commit { may_differ: false }).is_err());
         assert_eq!(approve(Reviewed::Digest(&facts.digest)), Ok(()));
     }
@@ -306,8 +529,9 @@ mod tests {
             ("admin", 8, shown, false),
             ("postmaster", 9, shown, false),
             ("editor", 9, shown, false),
+            ("deputy", 9, shown, false),
         ] {
-            let result = facts.authorize_approval(account, id(commit), reviewed);
+            let result = facts.authorize_approval(account, id(commit), reviewed, people());
             assert_eq!(result.is_ok(), is_allowed, "{account} {commit} {reviewed:?}");
         }
     }

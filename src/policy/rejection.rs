@@ -1,7 +1,7 @@
 //! Authorization errors.
 
 use ecconfigd_accounts::{Role, SERVICE};
-use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_api::{ErrorCode, Problem, TokenPermission};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{SETTINGS_FILE, SettingsProblem};
@@ -96,6 +96,18 @@ pub enum PolicyRejection {
     )]
     OwnProposal { proposal: String, account: String },
     #[error(
+        "{account} and {other} count as one person for proposal {proposal}\n\
+         note: {holder} may know both passwords, and has set that of {affected}\n\
+         hint: as root on a server, run `ecconfigd passwd {affected}`, and let its owner type the password"
+    )]
+    SamePerson {
+        proposal: String,
+        account: String,
+        other: String,
+        holder: String,
+        affected: String,
+    },
+    #[error(
         "proposal {proposal} contains no changes\nhint: to delete it, run `eccfg reject {proposal}`"
     )]
     EmptyProposal { proposal: String },
@@ -111,6 +123,32 @@ pub enum PolicyRejection {
     OutsideTokenLimits { token: String, action: String, subclusters: String },
     #[error("{token} may not {action}\nnote: the token has the {role} role\n{TOKEN_HINT}")]
     TokenRole { token: String, action: &'static str, role: Role },
+    #[error(
+        "{token} may not {action}\n\
+         note: the token lacks the permission {permission}\n\
+         hint: to grant it to a new token, pass `--allow {permission}` to `eccfg token create`"
+    )]
+    MissingPermission { token: String, action: &'static str, permission: TokenPermission },
+    #[error(
+        "{token} may not {action}\n\
+         note: a program's token can read, commit and control rollouts\n\
+         hint: use your password, or run `eccfg login HOST`"
+    )]
+    LoginRequired { token: String, action: &'static str },
+    #[error(
+        "{token} may not {action}\n\
+         note: {creator} created the token, and a writers rule in {SETTINGS_FILE} now restricts {creator}\n\
+         hint: ask an unrestricted administrator to replace the token"
+    )]
+    RestrictedCreator { token: String, action: &'static str, creator: String },
+    #[error("{account} may not {action}\nnote: the account is limited to {subclusters}")]
+    OutsideAccountLimits { account: String, action: String, subclusters: String },
+    #[error(
+        "account {account} needs a new password before it can approve\n\
+         note: {setter} has set the current one, and could approve with it\n\
+         hint: run `{command}`"
+    )]
+    PasswordOfOther { account: String, setter: String, command: String },
     #[error("{account} cannot have API tokens, because it has the service role")]
     ServiceTokens { account: String },
     #[error("this account is read-only ({account} has the reader role)")]
@@ -193,10 +231,16 @@ impl From<PolicyRejection> for Problem {
             | UnreviewedHalf { .. }
             | UnknownProposer { .. }
             | OwnProposal { .. }
+            | SamePerson { .. }
             | EmptyProposal { .. } => ErrorCode::InvalidRequest,
             NeedsAccount
             | OutsideTokenLimits { .. }
             | TokenRole { .. }
+            | MissingPermission { .. }
+            | LoginRequired { .. }
+            | RestrictedCreator { .. }
+            | OutsideAccountLimits { .. }
+            | PasswordOfOther { .. }
             | ServiceTokens { .. }
             | ReadOnly { .. }
             | SharedAccount { .. }

@@ -3,7 +3,7 @@
 //! A scheduled change is a proposal with a [`Schedule`]. It needs only the approvals that the rules require, and no
 //! approval deploys it. Times are in Unix seconds.
 
-use crate::proposal::hash;
+use std::collections::BTreeMap;
 
 /// How late a change may still be deployed, in seconds. Covers a restart or an election, but not an outage after which
 /// nobody expects the change any more.
@@ -12,7 +12,9 @@ pub const GRACE_PERIOD: i64 = 15 * 60;
 const MAX_DAYS: i64 = 90;
 const DAY: i64 = 24 * 60 * 60;
 /// How long a cancelled change is kept, in seconds.
-pub const CANCELLED_RETENTION: i64 = 30 * DAY;
+const CANCELLED_RETENTION: i64 = 30 * DAY;
+/// Maximum number of cancelled changes that are kept for each account in a subcluster.
+pub const MAX_CANCELLED: usize = 100;
 
 /// When and how a proposal is deployed. It cannot be changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,24 +23,6 @@ pub struct Schedule {
     pub at: i64,
     /// The push options for its rollout, sorted.
     pub options: Vec<String>,
-    /// What its author logged in with, which must still be valid at that time.
-    pub credential: ScheduleCredential,
-}
-
-/// Identifies a credential without revealing it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ScheduleCredential {
-    /// See [`Self::password`].
-    Password(String),
-    /// The ID of an API token.
-    Token(String),
-}
-
-impl ScheduleCredential {
-    /// `stamp` is a secret that is replaced whenever the account is created, demoted or given a new password.
-    pub fn password(account: &str, stamp: &str) -> Self {
-        Self::Password(format!("{:.32}", hash(["schedule", account, stamp])))
-    }
 }
 
 /// Why a change cannot be scheduled for a time.
@@ -127,6 +111,31 @@ impl ScheduleFacts {
     }
 }
 
+/// A change that is kept only to show why it was cancelled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CancelledChange<'a> {
+    /// When it was cancelled.
+    pub time: i64,
+    /// Its name.
+    pub name: &'a str,
+    /// The account that scheduled it.
+    pub account: &'a str,
+}
+
+/// When each of a subcluster's cancelled changes is removed, by name. An account's excess goes at once, oldest first.
+pub fn expiry_times(mut cancelled: Vec<CancelledChange<'_>>) -> BTreeMap<&str, i64> {
+    let mut counts = BTreeMap::new();
+    let mut times = BTreeMap::new();
+    cancelled.sort_unstable();
+    for change in cancelled.into_iter().rev() {
+        let newer = counts.entry(change.account).or_insert(0);
+        let retention = if *newer < MAX_CANCELLED { CANCELLED_RETENTION } else { 0 };
+        times.insert(change.name, change.time.saturating_add(retention));
+        *newer += 1;
+    }
+    times
+}
+
 /// The time until `at`, such as `in 5 h 12 min`.
 pub fn countdown(at: i64, now: i64) -> String {
     let seconds = at.saturating_sub(now);
@@ -190,6 +199,19 @@ mod tests {
         assert_eq!(check_time(i64::MIN, AT), Err(ScheduleTimeError::Past));
         assert_eq!(check_time(AT + 90 * DAY, AT), Ok(()));
         assert_eq!(check_time(AT + 90 * DAY + 1, AT), Err(ScheduleTimeError::TooFar));
+    }
+
+    #[test]
+    fn cancelled_changes_displace_only_older_ones_of_their_account() {
+        let names = Vec::from_iter((0..=MAX_CANCELLED).map(|number| number.to_string()));
+        let flood =
+            (1..).zip(&names).map(|(time, name)| CancelledChange { time, name, account: "ci" });
+        let other = CancelledChange { time: 0, name: "relay", account: "postmaster" };
+        let times = expiry_times(flood.chain([other]).collect());
+        assert_eq!(
+            [times["0"], times["1"], times["relay"]],
+            [1, 2 + CANCELLED_RETENTION, CANCELLED_RETENTION]
+        );
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub fn describe(settings: &Settings, signature: &CommitSignature) -> Option<Stri
     }
 }
 
-fn signer<'a>(settings: &'a Settings, key: &KeyData) -> Option<&'a str> {
+pub(crate) fn signer<'a>(settings: &'a Settings, key: &KeyData) -> Option<&'a str> {
     settings
         .signers
         .iter()

@@ -1,25 +1,28 @@
-//! What an API token may do: whatever both its limits and its account's current rights allow.
+//! What an API token may not do, although its account may.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
-use ecconfigd_accounts::Role;
-use ecconfigd_momentum::GLOBAL;
+use ecconfigd_api::TokenPermission;
 use ecconfigd_settings::Settings;
 
-use crate::PolicyRejection;
 use crate::access::Action;
+use crate::{PolicyRejection, writers};
 
-/// The limits of an API token. It displays as `token ACCOUNT/NAME`, which is its name in logs and in the history.
+/// The limits of an API token, other than its role and its subclusters. It displays as `token ACCOUNT/NAME`, which is
+/// its name in logs and in the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TokenLimits<'a> {
     /// The account that the token acts for.
     pub account: &'a str,
     /// The token's name.
     pub name: &'a str,
-    /// The highest role that the token can have.
-    pub role: Role,
-    /// The subclusters that the token may change. Empty means all.
-    pub subclusters: &'a [String],
+    /// Whether the token stands for a person, rather than for a program.
+    pub is_login: bool,
+    /// What a program's token has been granted.
+    pub permissions: &'a BTreeSet<TokenPermission>,
+    /// The account that has created the token, if that is another one.
+    pub creator: Option<&'a str>,
 }
 
 impl fmt::Display for TokenLimits<'_> {
@@ -28,180 +31,197 @@ impl fmt::Display for TokenLimits<'_> {
     }
 }
 
+/// Which tokens may perform an action.
+enum TokenRequirement {
+    /// The action only reads, and reveals no secret.
+    Read,
+    /// The action commits or controls a rollout.
+    Deploy,
+    Permission(TokenPermission),
+    Login,
+    /// The action would let a stolen token outlive its revocation, or stand in for a second person.
+    Password,
+}
+
+impl TokenRequirement {
+    /// There is no wildcard, so that a new action does not compile until it is classified.
+    fn of(action: Action<'_>) -> Self {
+        use Action::*;
+        match action {
+            ReadPublic | ReadMetrics | ReadStatus | SeeSubcluster(_) | ReadFiles(_)
+            | ExplainAccess | ReadAccounts | ReadAudit | ReadOwnTokens | ReadAllTokens
+            | ReadSecretKeys => Self::Read,
+            Report | Push(_) | Commit | RejectProposal | StopRollout | DirectRollout(_) => {
+                Self::Deploy
+            }
+            ManageJoinTokens | RegisterNode(_) | RemoveNode | EvictNode(_) => {
+                Self::Permission(TokenPermission::RegisterNodes)
+            }
+            ChangeSecretKeys(_) | ReadSecrets(_) => Self::Permission(TokenPermission::ReadSecrets),
+            CreateSubcluster | DeleteSubcluster | SetOverride | ClearOverride(_) => Self::Login,
+            ChangePassword
+            | ChangeOwnTokens
+            | ManageAccounts
+            | RevokeAnyToken
+            | ReviewProposal
+            | UseConsole
+            | ChangeMembers
+            | AdmitMember { .. } => Self::Password,
+        }
+    }
+}
+
+/// Whether no token may perform the action.
+pub(crate) fn needs_password(action: Action<'_>) -> bool {
+    matches!(TokenRequirement::of(action), TokenRequirement::Password)
+}
+
 impl TokenLimits<'_> {
-    /// The role that the token has while its account has this one.
-    pub fn effective_role(self, of_account: Role) -> Role {
-        match (self.role, of_account) {
-            (Role::Reader, _) | (_, Role::Reader) => Role::Reader,
-            (Role::Service, _) | (_, Role::Service) => Role::Service,
-            (Role::Administrator, Role::Administrator) => Role::Administrator,
-        }
-    }
-
-    /// Whether the token is limited to some subclusters.
-    pub fn is_confined(self) -> bool {
-        !self.subclusters.is_empty()
-    }
-
-    /// Whether the token may learn anything about this subcluster. Every working copy needs `global`.
-    pub fn sees(self, subcluster: &str) -> bool {
-        subcluster == GLOBAL || self.covers(subcluster)
-    }
-
-    fn covers(self, subcluster: &str) -> bool {
-        !self.is_confined() || self.subclusters.iter().any(|name| name == subcluster)
-    }
-
-    /// Checks that the limits allow a change to this subcluster.
-    ///
-    /// # Errors
-    /// [`PolicyRejection::OutsideTokenLimits`].
-    pub fn check_change(self, subcluster: &str) -> Result<(), PolicyRejection> {
-        match self.covers(subcluster) {
-            true => Ok(()),
-            false => Err(self.outside(format!("change subcluster {}", subcluster.escape_debug()))),
-        }
-    }
-
-    /// Checks an action against the limits other than the role. `phrase` describes the action.
+    /// Checks an action that the token's role and subclusters allow. `phrase` describes the action.
     pub(crate) fn check(
         self,
         action: Action<'_>,
         phrase: &'static str,
         settings: &Settings,
     ) -> Result<(), PolicyRejection> {
-        if needs_password(action) {
-            return Err(PolicyRejection::PasswordRequired { action: phrase });
-        }
-        match self.is_confined() {
-            true => self.allows(action, phrase, settings),
-            false => Ok(()),
-        }
-    }
-
-    /// What a token that is limited to subclusters may do. Whatever is not listed is denied.
-    fn allows(
-        self,
-        action: Action<'_>,
-        phrase: &str,
-        settings: &Settings,
-    ) -> Result<(), PolicyRejection> {
-        match action {
-            Action::SeeSubcluster(name) | Action::ReadFiles(name) => match self.sees(name) {
-                true => Ok(()),
-                false => Err(self.outside(format!("read subcluster {}", name.escape_debug()))),
-            },
-            // The new node's key could read every subcluster.
-            Action::RegisterNode(_) if settings.cluster.keys_access_all_subclusters => {
-                Err(self.outside("register nodes while node_access = all".into()))
+        match TokenRequirement::of(action) {
+            TokenRequirement::Read => return Ok(()),
+            TokenRequirement::Password => {
+                return Err(PolicyRejection::PasswordRequired { action: phrase });
             }
-            Action::Push(name)
-            | Action::DirectRollout(name)
-            | Action::RegisterNode(name)
-            | Action::EvictNode(name)
-            | Action::ChangeSecretKeys(name)
-            | Action::ReadSecrets(name) => self.check_change(name).map_err(|_| {
-                self.outside(format!("{phrase} in subcluster {}", name.escape_debug()))
+            TokenRequirement::Permission(permission)
+                if !self.is_login && !self.permissions.contains(&permission) =>
+            {
+                let token = self.to_string();
+                return Err(PolicyRejection::MissingPermission {
+                    token,
+                    action: phrase,
+                    permission,
+                });
+            }
+            TokenRequirement::Login if !self.is_login => {
+                return Err(PolicyRejection::LoginRequired {
+                    token: self.to_string(),
+                    action: phrase,
+                });
+            }
+            TokenRequirement::Deploy
+            | TokenRequirement::Permission(_)
+            | TokenRequirement::Login => {}
+        }
+        // The creator may have kept the token, which must not get around a later rule.
+        match self.creator.filter(|creator| writers::restricts_anywhere(settings, creator)) {
+            Some(creator) => Err(PolicyRejection::RestrictedCreator {
+                token: self.to_string(),
+                action: phrase,
+                creator: creator.to_owned(),
             }),
-            // These name no subcluster. Each also takes one of the actions above, or has its response filtered by one.
-            Action::ReadStatus
-            | Action::ReadSecretKeys
-            | Action::ExplainAccess
-            | Action::ReadOwnTokens
-            | Action::Commit
-            | Action::RejectProposal
-            | Action::StopRollout
-            | Action::RemoveNode
-            | Action::ManageJoinTokens => Ok(()),
-            _ => Err(self.outside(phrase.into())),
+            None => Ok(()),
         }
     }
-
-    fn outside(self, action: String) -> PolicyRejection {
-        let (token, subclusters) = (self.to_string(), self.subclusters.join(", "));
-        PolicyRejection::OutsideTokenLimits { token, action, subclusters }
-    }
-}
-
-/// Whether the action would let a stolen token outlive its revocation, or stand in for a person.
-fn needs_password(action: Action<'_>) -> bool {
-    matches!(
-        action,
-        Action::ChangePassword
-            | Action::ChangeOwnTokens
-            | Action::ManageAccounts
-            | Action::RevokeAnyToken
-            | Action::ReviewProposal
-            | Action::UseConsole
-            | Action::ChangeMembers
-            | Action::AdmitMember { .. }
-    )
 }
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_accounts::{Role, SubclusterScope};
     use ecconfigd_settings::ActiveSettings;
 
     use super::*;
     use crate::access::{Actor, authorize};
 
-    const ROLES: [Role; 3] = [Role::Reader, Role::Service, Role::Administrator];
+    static NONE: BTreeSet<TokenPermission> = BTreeSet::new();
+    const NODE_ACTIONS: [Action<'_>; 4] = [
+        Action::RegisterNode("west"),
+        Action::ManageJoinTokens,
+        Action::EvictNode("west"),
+        Action::RemoveNode,
+    ];
+    const SECRET_ACTIONS: [Action<'_>; 2] =
+        [Action::ReadSecrets("west"), Action::ChangeSecretKeys("west")];
+    const DEPLOY_ACTIONS: [Action<'_>; 4] =
+        [Action::Push("west"), Action::Commit, Action::DirectRollout("west"), Action::StopRollout];
+    const LOGIN_ACTIONS: [Action<'_>; 3] =
+        [Action::CreateSubcluster, Action::DeleteSubcluster, Action::SetOverride];
 
-    fn active(text: &str) -> ActiveSettings {
-        ActiveSettings { settings: Settings::parse(text.as_bytes()).unwrap(), problem: None }
+    fn program() -> TokenLimits<'static> {
+        TokenLimits {
+            account: "ci",
+            name: "deploy",
+            is_login: false,
+            permissions: &NONE,
+            creator: None,
+        }
     }
 
-    fn token(of_account: Role, role: Role, subclusters: &[String]) -> Actor<'_> {
-        let limits = TokenLimits { account: "postmaster", name: "ci", role, subclusters };
-        Actor::ApiToken { limits, of_account }
+    fn decide(rules: &str, actor: Actor<'_>, action: Action<'_>) -> Result<(), PolicyRejection> {
+        let settings = Settings::parse(rules.as_bytes()).unwrap();
+        authorize(actor, action, &ActiveSettings { settings, problem: None })
     }
 
-    fn changes(name: &str) -> [Action<'_>; 7] {
-        use Action::*;
-        [Push, DirectRollout, RegisterNode, EvictNode, ChangeSecretKeys, ReadSecrets, ClearOverride]
-            .map(|action| action(name))
+    fn may(rules: &str, limits: TokenLimits<'_>, action: Action<'_>) -> bool {
+        let actor = Actor::ApiToken {
+            limits,
+            role: Role::Administrator,
+            subclusters: &SubclusterScope::All,
+        };
+        decide(rules, actor, action).is_ok()
+    }
+
+    fn all_actions() -> Vec<Action<'static>> {
+        [&NODE_ACTIONS[..], &SECRET_ACTIONS, &DEPLOY_ACTIONS, &LOGIN_ACTIONS].concat()
     }
 
     #[test]
-    fn token_has_no_more_rights_than_its_account_or_its_role() {
-        let others = [Action::Commit, Action::Report, Action::ReadAudit, Action::CreateSubcluster];
-        for active in ["", r#"writers "*" { accounts = ( admin ) }"#, "invalid"].map(|text| {
-            Settings::parse(text.as_bytes()).map_or(ActiveSettings::unreadable(), |_| active(text))
-        }) {
-            for (of_account, role) in ROLES.into_iter().flat_map(|a| ROLES.map(|b| (a, b))) {
-                for action in changes("west").into_iter().chain(others) {
-                    let may = |actor| authorize(actor, action, &active).is_ok();
-                    let account = |role| may(Actor::Account { name: "postmaster", role });
-                    let expected = account(of_account) && account(role);
-                    assert_eq!(may(token(of_account, role, &[])), expected, "{action:?}");
+    fn program_deploys_and_does_nothing_else_unless_it_is_granted() {
+        for (granted, more) in [
+            (None, &[][..]),
+            (Some(TokenPermission::RegisterNodes), &NODE_ACTIONS),
+            (Some(TokenPermission::ReadSecrets), &SECRET_ACTIONS),
+        ] {
+            let limits = TokenLimits { permissions: &BTreeSet::from_iter(granted), ..program() };
+            for action in all_actions() {
+                let expected = DEPLOY_ACTIONS.contains(&action) || more.contains(&action);
+                assert_eq!(may("", limits, action), expected, "{granted:?} {action:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn login_has_the_rights_of_its_account() {
+        let limits = TokenLimits { is_login: true, ..program() };
+        for rules in ["", r#"writers "*" { accounts = ( admin ) }"#] {
+            for role in [Role::Reader, Role::Service, Role::Administrator] {
+                let login = Actor::ApiToken { limits, role, subclusters: &SubclusterScope::All };
+                for action in all_actions() {
+                    let expected = decide(rules, Actor::account("ci", role), action).is_ok();
+                    assert_eq!(decide(rules, login, action).is_ok(), expected, "{action:?}");
                 }
             }
         }
     }
 
     #[test]
-    fn confined_token_reads_global_and_changes_only_its_subclusters() {
-        let west = ["west".to_owned()];
-        let actor = token(Role::Administrator, Role::Administrator, &west);
-        let may = |action| authorize(actor, action, &active("")).is_ok();
-        assert!(may(Action::ReadFiles(GLOBAL)) && may(Action::Push("west")));
-        let reads = [Action::ReadFiles("east"), Action::SeeSubcluster("east"), Action::ReadMetrics];
-        let wide = [Action::CreateSubcluster, Action::DeleteSubcluster, Action::ReadAudit];
-        for action in [&changes("east")[..], &changes(GLOBAL), &reads, &wide].concat() {
-            assert!(!may(action), "{action:?}");
-        }
-        assert!(may(Action::RegisterNode("west")));
+    fn token_only_reads_once_a_rule_restricts_its_creator() {
+        let limits = TokenLimits { creator: Some("postmaster"), ..program() };
+        let rules = r#"writers "west/*" { accounts = ( ci ) }"#;
         assert!(
-            authorize(actor, Action::RegisterNode("west"), &active("node_access = all")).is_err()
+            may("", limits, Action::Push("west")) && may(rules, program(), Action::Push("west"))
         );
+        assert!(!may(rules, limits, Action::Push("west")));
+        assert!(may(rules, limits, Action::ReadFiles("west")));
     }
 
     #[test]
     fn token_cannot_be_turned_into_more() {
         use Action::*;
-        let actor = token(Role::Administrator, Role::Administrator, &[]);
+        let limits = TokenLimits { is_login: true, ..program() };
+        let actor = Actor::ApiToken {
+            limits,
+            role: Role::Administrator,
+            subclusters: &SubclusterScope::All,
+        };
         for action in [ChangePassword, ChangeOwnTokens, ReviewProposal, UseConsole, ChangeMembers] {
-            let denial = authorize(actor, action, &active(""));
+            let denial = decide("", actor, action);
             assert!(matches!(denial, Err(PolicyRejection::PasswordRequired { .. })), "{action:?}");
         }
     }

@@ -179,7 +179,9 @@ impl Log {
     /// [`Error::RejectedCommand`] if the command is rejected, [`Error::Unreplicated`] without a quorum, or the local
     /// error on a standalone server.
     pub fn submit_blocking(&self, submission: Submission, command: Command) -> Result<(), Error> {
-        self.member.machine.state.reserve_space()?;
+        if !command.is_revocation() {
+            self.member.machine.state.reserve_space()?;
+        }
         // The entry records the references that the retained repository must have.
         if matches!(command, Command::DeleteSubcluster { .. }) && self.member.is_standalone() {
             standalone::adopt_blocking(&self.member);

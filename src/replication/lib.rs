@@ -60,7 +60,7 @@ mod transport;
 pub use audit::AuditLog;
 pub use ecconfigd_state::{
     ANY_KEY, MAX_PUSHERS, NodeKey, NodeKeyChange, NodeKeys, Notification, Observation, Outbox,
-    OutboxChange, PUSHER_BYTES, token_id,
+    OutboxChange, PUSHER_BYTES,
 };
 pub use facade::Log;
 pub use host::{Cut, HostClient, HostError};
@@ -77,7 +77,7 @@ pub use start::{
     restore_membership,
 };
 pub use status::LogStatus;
-pub use sync::api_tokens::ApiTokenLog;
+pub use sync::credentials::CredentialLog;
 pub use sync::initial_state::read_state_file;
 pub use sync::key_file::{check_key_file, stored_secret_keys};
 pub use sync::secret_keys::Keyring;

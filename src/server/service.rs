@@ -256,7 +256,11 @@ async fn respond(
         }
         Route::Password => Box::pin(password::put(app, caller, *request)).await,
         Route::Tokens(route) => Box::pin(tokens::handle(app, route, caller, *request)).await,
-        Route::Accounts | Route::Account(_) | Route::AccountRole(_) | Route::AccountPassword(_) => {
+        Route::Accounts
+        | Route::Account(_)
+        | Route::AccountImpact(_)
+        | Route::AccountRole(_)
+        | Route::AccountPassword(_) => {
             Box::pin(crate::routes::accounts::handle(app, route, caller, *request)).await
         }
         Route::Members => Box::pin(members::handle(app, caller, *request)).await,

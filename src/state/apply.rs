@@ -2,14 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use ecconfigd_accounts::AccountChange;
 use ecconfigd_git::refs::{BOOT, check_ref_names};
 use ecconfigd_momentum::{GLOBAL, is_same_node};
 
 use crate::audit::rate;
+use crate::credentials::changes::{self as credentials, release_subcluster_name};
+use crate::credentials::{api_tokens, join_tokens, node_keys, waiting};
 use crate::{
-    AuditAppend, ClusterTime, Command, DeletedSubcluster, LogRequest, Notification, Operation,
-    Origin, Outcome, Overrides, RefTransaction, Refs, Rejection, State, SubclusterChange,
+    AuditAppend, Authority, ClusterTime, Command, DeletedSubcluster, LogRequest, Notification,
+    Operation, Origin, Outcome, Overrides, RefTransaction, Refs, Rejection, State,
+    SubclusterChange,
 };
 
 /// A side effect that a member must perform after applying a command.
@@ -58,7 +60,7 @@ pub fn apply_command(
     command: &Command,
 ) -> (State, Outcome, Vec<Effect>) {
     let mut next = state.clone();
-    match change(&mut next, index, 0, command) {
+    match change(&mut next, index, 0, &Authority::server(), command) {
         Ok(effects) => (next, Outcome::Applied, effects),
         Err(rejection) => (state.clone(), Outcome::Rejected(rejection), Vec::new()),
     }
@@ -78,7 +80,7 @@ fn authorize_and_change(
 ) -> Result<Vec<Effect>, Rejection> {
     request.authority.check(state, time.latest)?;
     let writes = state.count_writes();
-    let mut effects = change(state, index, time.now, &request.command)?;
+    let mut effects = change(state, index, time.now, &request.authority, &request.command)?;
     let has_effect = state.count_writes() != writes || request.command == Command::RecordAudit;
     if has_effect && !request.events.is_empty() {
         rate::charge(state, request, time.now)?;
@@ -92,6 +94,7 @@ fn change(
     state: &mut State,
     index: u64,
     time: i64,
+    sender: &Authority,
     command: &Command,
 ) -> Result<Vec<Effect>, Rejection> {
     match command {
@@ -101,7 +104,7 @@ fn change(
                 return Err(Rejection::RepeatedSubcluster(second.subcluster.clone()));
             }
             for change in changes {
-                change_subcluster(state, change, member)?;
+                change_subcluster(state, change, member, time)?;
             }
             if *changes_rules {
                 state.begin_rules_generation();
@@ -126,33 +129,26 @@ fn change(
             if subcluster == GLOBAL && refs.get(BOOT) != Some(&state.value_of(GLOBAL, BOOT)) {
                 state.begin_rules_generation();
             }
+            // Root may put a deleted repository back, or one that was missing. Any other is a new subcluster.
+            let is_other = |deleted: &DeletedSubcluster| deleted.refs != *refs;
+            if !state.has_subcluster(subcluster)
+                && state.deleted.get(subcluster).is_some_and(is_other)
+            {
+                release_subcluster_name(state, subcluster, time);
+            }
             state.set_subcluster(subcluster, refs, overrides.clone());
         }
-        Command::ChangeAccount(planned @ AccountChange { name, .. }) => {
-            let Some(change) = planned.rebase(state.accounts.get(name)) else {
-                return Err(Rejection::StaleAccount(name.clone()));
-            };
-            if change.removes_last_administrator(state.accounts.iter()) {
-                return Err(Rejection::LastAdministrator(name.clone()));
-            }
-            state.api_tokens.account_changed(&change);
-            match change.account {
-                Some(account) => state.accounts.insert(name.clone(), account),
-                None => state.accounts.remove(name),
-            }
-        }
-        Command::ChangeNodeKeys(change) => {
-            state.node_keys.apply(change).map_err(Rejection::NodeKey)?;
-        }
+        Command::ChangeAccount(change) => credentials::change_account(state, change, time)?,
+        Command::ChangeNodeKeys(change) => node_keys::apply(state, change, sender, time)?,
+        Command::ChangeJoinTokens(change) => join_tokens::apply(state, change, &sender.credential)?,
         Command::ChangeApiTokens(change) => {
-            state.api_tokens.apply(change).map_err(Rejection::ApiToken)?;
+            api_tokens::apply(state, change, &sender.credential, time)?
         }
         Command::ChangeSecretKeys(change) => crate::secret_keys::apply(state, change)?,
         Command::RecordAudit => {}
         Command::Expire { now, audit_days } => {
             remove_expired_subclusters(state, *now);
-            state.api_tokens.remove_expired(*now);
-            state.node_keys.remove_expired(*now);
+            credentials::remove_expired(state, *now);
             if let Some(days) = audit_days {
                 state.audit.remove_expired(*now, *days);
             }
@@ -179,6 +175,7 @@ fn remove_expired_subclusters(state: &mut State, now: i64) {
         if !state.has_subcluster(name) {
             state.pushers.remove_subcluster(name);
             state.forced.remove_subcluster(name);
+            release_subcluster_name(state, name, now);
         }
     }
 }
@@ -187,6 +184,7 @@ fn change_subcluster(
     state: &mut State,
     change: &SubclusterChange,
     member: &str,
+    time: i64,
 ) -> Result<(), Rejection> {
     let name = &change.subcluster;
     let before = state.overrides_of(name);
@@ -204,6 +202,8 @@ fn change_subcluster(
                     return Err(Rejection::StaleDeletion(name.clone()));
                 }
                 state.deleted.remove(name);
+            } else {
+                release_subcluster_name(state, name, time);
             }
             state.set_overrides(name, transaction.initial_overrides());
             transaction
@@ -232,6 +232,9 @@ fn change_subcluster(
     })?;
     state.subclusters.insert(name.clone(), ());
     transaction.updates.iter().for_each(|update| state.set_ref(name, &update.name, update.new));
+    if matches!(change.change, Operation::Move(_)) {
+        waiting::check_budget(state, name, transaction)?;
+    }
     if let Some(origin) = &transaction.origin {
         state.pushers.record(name, &change.author, origin);
     }

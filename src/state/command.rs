@@ -2,12 +2,16 @@
 
 use std::sync::Arc;
 
-use ecconfigd_accounts::AccountChange;
+use ecconfigd_accounts::{AccountChange, AccountEdit};
 use ecconfigd_fleet::rollout::TrafficSeries;
 use ecconfigd_git::refs::RefNameConflict;
 use serde::{Deserialize, Serialize};
 
-use crate::{NodeKeyChange, NodeKeyRejection, OutboxChange, Overrides, Refs, SubclusterChange};
+use crate::credentials::waiting::{MAX_RETAINED, MAX_WAITING};
+use crate::{
+    ApiTokenChange, JoinTokenChange, NodeKeyChange, NodeKeyRejection, OutboxChange, Overrides,
+    Refs, SubclusterChange,
+};
 
 /// A change that every member applies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,10 +43,12 @@ pub enum Command {
     },
     /// Creates, changes or removes an account if it still has its old value.
     ChangeAccount(AccountChange),
-    /// Registers or revokes a node's key, or creates a join token.
+    /// Registers or revokes a node's key.
     ChangeNodeKeys(NodeKeyChange),
+    /// Creates or revokes join tokens.
+    ChangeJoinTokens(JoinTokenChange),
     /// Creates or revokes an API token, or records its use.
-    ChangeApiTokens(crate::ApiTokenChange),
+    ChangeApiTokens(ApiTokenChange),
     /// Creates or destroys a key for secrets.
     ChangeSecretKeys(crate::SecretKeyChange),
     /// Only records the request's events, such as the reading of a secret.
@@ -85,6 +91,25 @@ impl Command {
         match self {
             Self::ChangeSubclusters { changes, .. } => changes,
             _ => &[],
+        }
+    }
+
+    /// Whether the command only takes access away. Nothing that an intruder can fill may block such a command.
+    pub fn is_revocation(&self) -> bool {
+        match self {
+            Self::ChangeAccount(AccountChange { from, edit, .. }) => match edit {
+                AccountEdit::Delete { .. } => true,
+                AccountEdit::SetRights(rights) => {
+                    from.as_ref().is_some_and(|from| from.rights.includes(rights))
+                }
+                AccountEdit::Create(_) | AccountEdit::SetPassword { .. } => false,
+            },
+            Self::ChangeApiTokens(
+                ApiTokenChange::Revoke { .. } | ApiTokenChange::LogOut { .. },
+            )
+            | Self::ChangeJoinTokens(JoinTokenChange::Revoke { .. })
+            | Self::ChangeNodeKeys(NodeKeyChange::Revoke { .. }) => true,
+            _ => false,
         }
     }
 }
@@ -161,8 +186,38 @@ pub enum Rejection {
     #[error("account \"{0}\" was changed concurrently\nnote: nothing was changed; try again")]
     StaleAccount(String),
     /// The change would leave the cluster without an administrator.
-    #[error("account \"{0}\" is the only administrator")]
+    #[error(
+        "account \"{0}\" is the only administrator who can manage accounts\n\
+         note: nothing was changed\n\
+         hint: to add another one first, run `eccfg account add --role administrator NAME`"
+    )]
     LastAdministrator(String),
+    /// A new token names another parent than its sender, or one that cannot create it.
+    #[error("internal error: the credential of this request cannot be the parent of the new token")]
+    WrongParent,
+    /// The account has used up its budget of proposals and scheduled changes.
+    #[error(
+        "{account} has reached its limit of {MAX_WAITING} proposals and scheduled changes in {subcluster}\n\
+         hint: to find one to reject, run `eccfg proposals`\n\
+         hint: to find one to cancel, run `eccfg scheduled`"
+    )]
+    TooManyWaiting {
+        /// The submitter's account.
+        account: String,
+        /// The subcluster of the changes.
+        subcluster: String,
+    },
+    /// The account has used up its budget of changes, including cancelled ones.
+    #[error(
+        "{account} has reached its limit of {MAX_RETAINED} waiting and cancelled changes in {subcluster}\n\
+         note: the servers are removing the oldest cancelled ones; try again in a minute"
+    )]
+    TooManyCancelled {
+        /// The submitter's account.
+        account: String,
+        /// The subcluster of the changes.
+        subcluster: String,
+    },
     /// The current key is not the expected one, or a key that a commit needs has been destroyed.
     #[error(
         "the secret keys of subcluster {0} were changed concurrently\n\

@@ -6,6 +6,7 @@
 //! | file | content |
 //! |---|---|
 //! | `request`, `authority` | a request's ID and stored outcome, and what authorized it |
+//! | `credentials` | passwords, tokens and node keys, and whether one is valid |
 //! | `command` | the commands in the log, and the reasons for rejecting one |
 //! | `subcluster_change` | the operations on one subcluster, and its overrides |
 //! | `apply` | what each command does |
@@ -19,14 +20,13 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod admissions;
-mod api_tokens;
 mod apply;
 mod audit;
 mod authority;
 mod clock;
 mod command;
+mod credentials;
 mod deleted;
-mod node_keys;
 mod outbox;
 mod pushers;
 mod request;
@@ -39,16 +39,19 @@ mod tests;
 mod traffic;
 
 pub use admissions::{Admission, Admissions};
-pub use api_tokens::{ApiToken, ApiTokenChange, ApiTokenRejection, ApiTokens};
 pub use apply::{Effect, apply, apply_command, has_effect};
 pub use audit::{AuditAppend, AuditEvent, AuditFile, AuditIndex, describe};
-pub use authority::{Authority, Credential};
+pub use authority::{Authority, Grant};
 pub use clock::{ClockReadings, ClusterTime, ExpiryClock};
 pub use command::{Command, Outcome, Rejection};
-pub use deleted::{DeletedSubcluster, RETENTION_DAYS};
-pub use node_keys::{
-    ANY_KEY, NodeKey, NodeKeyChange, NodeKeyRejection, NodeKeys, UnusedToken, token_id,
+pub use credentials::api_tokens::{ApiToken, ApiTokenChange, ApiTokenRejection, ApiTokens};
+pub use credentials::join_tokens::{JoinToken, JoinTokenChange, JoinTokens};
+pub use credentials::node_keys::{
+    ANY_KEY, NodeKey, NodeKeyChange, NodeKeyRejection, NodeKeys, NodeRegistration,
 };
+pub use credentials::waiting::{Submitter, WaitingChange};
+pub use credentials::{Creator, Credential};
+pub use deleted::{DeletedSubcluster, RETENTION_DAYS};
 pub use outbox::{Notification, Observation, Outbox, OutboxChange};
 pub use pushers::{MAX_PUSHERS, PUSHER_BYTES, Pushers};
 pub use request::{LogRequest, Outcomes, RequestId};

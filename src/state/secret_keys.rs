@@ -6,10 +6,8 @@
 use ecconfigd_git::refs::{Author, BOOT};
 use serde::{Deserialize, Serialize};
 
+use crate::credentials::waiting::PROPOSALS;
 use crate::{Refs, Rejection, State, StateTable};
-
-/// The prefix of the branches that hold proposals.
-pub(crate) const PROPOSALS: &str = "refs/heads/proposals/";
 
 /// The keys of all subclusters, keyed by `SUBCLUSTER/RECIPIENT`. They outlive their subcluster, which may be undeleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +24,16 @@ pub struct SecretKeyRecord {
     pub when: i64,
     /// The record of a destroyed key remains, so that a member that was offline erases its private half too.
     pub is_destroyed: bool,
+    /// Whether the key belongs to an earlier subcluster of this name. Nothing is decrypted with it, but members keep
+    /// its private half, because an accidental deletion and creation must not lose the secrets.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_retired: bool,
+}
+
+impl SecretKeyRecord {
+    fn is_usable(&self) -> bool {
+        !self.is_destroyed && !self.is_retired
+    }
 }
 
 /// Creates or destroys a key.
@@ -62,10 +70,10 @@ impl SecretKeyTable {
         self.0.is_empty()
     }
 
-    /// The recipients and records of a subcluster's keys that are not destroyed, the current one first.
+    /// The recipients and records of a subcluster's keys that are neither destroyed nor retired, the current one first.
     pub fn of(&self, subcluster: &str) -> Vec<(String, SecretKeyRecord)> {
         let prefix = format!("{subcluster}/");
-        let keys = self.0.with_prefix(&prefix).filter(|(_, record)| !record.is_destroyed);
+        let keys = self.0.with_prefix(&prefix).filter(|(_, record)| record.is_usable());
         let mut keys: Vec<_> = keys.map(|(key, record)| (key.to_owned(), record.clone())).collect();
         keys.sort_by_key(|(_, record)| std::cmp::Reverse(record.serial));
         keys
@@ -76,15 +84,26 @@ impl SecretKeyTable {
         self.0.iter().filter_map(|(key, record)| Some((key.split_once('/')?.1, record)))
     }
 
-    /// Whether the subcluster has this key, and it is not destroyed.
+    /// Whether the subcluster has this key, and it is neither destroyed nor retired.
     pub fn has(&self, subcluster: &str, recipient: &str) -> bool {
-        self.0.get(&format!("{subcluster}/{recipient}")).is_some_and(|record| !record.is_destroyed)
+        self.0.get(&format!("{subcluster}/{recipient}")).is_some_and(SecretKeyRecord::is_usable)
     }
 
-    /// Adds the keys of another copy of the table. A key that either copy marks as destroyed stays so.
+    pub(crate) fn retire(&mut self, subcluster: &str) {
+        for (recipient, record) in self.of(subcluster) {
+            let retired = SecretKeyRecord { is_retired: true, ..record };
+            self.0.insert(format!("{subcluster}/{recipient}"), retired);
+        }
+    }
+
+    /// Adds the keys of another copy of the table. A key that either copy marks as destroyed or retired stays so.
     pub fn merge(&mut self, other: &Self) {
         for (row, record) in other.0.iter() {
-            if record.is_destroyed || !self.0.contains_key(row) {
+            let is_unknown_or_usable = self.0.get(row).is_none_or(SecretKeyRecord::is_usable);
+            if record.is_destroyed
+                || record.is_retired && is_unknown_or_usable
+                || !self.0.contains_key(row)
+            {
                 self.0.insert(row.clone(), record.clone());
             }
         }
@@ -92,7 +111,8 @@ impl SecretKeyTable {
 
     /// The keys of `copy` that this table has never had, as subcluster, recipient and record, oldest first.
     pub fn unknown_in<'a>(&self, copy: &'a Self) -> Vec<(&'a str, &'a str, &'a SecretKeyRecord)> {
-        let rows = copy.0.iter().filter(|(row, it)| !it.is_destroyed && !self.0.contains_key(row));
+        let rows =
+            copy.0.iter().filter(|(row, record)| record.is_usable() && !self.0.contains_key(row));
         let rows = rows.filter_map(|(row, record)| Some((row.split_once('/')?, record)));
         let mut keys = Vec::from_iter(rows.map(|((name, key), record)| (name, key, record)));
         keys.sort_by_key(|(_, _, record)| record.serial);
@@ -125,6 +145,7 @@ pub(crate) fn apply(state: &mut State, change: &SecretKeyChange) -> Result<(), R
                 by: author.who.clone(),
                 when: author.when,
                 is_destroyed: false,
+                is_retired: false,
             }
         }
         (SecretKeyOperation::Destroy { .. }, Some(known)) if known.is_destroyed => return Ok(()),

@@ -7,14 +7,13 @@ use ecconfigd_accounts::StoredAccount;
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
-use crate::api_tokens::ApiTokens;
 use crate::audit::rate::AuditRates;
 use crate::secret_keys::SecretKeyTable;
 use crate::table::StoredTable;
 use crate::traffic::TrafficTable;
 use crate::{
-    Admissions, AuditIndex, DeletedSubcluster, NodeKeys, Outbox, Outcomes, Overrides, Pushers,
-    StateRow, StateTable,
+    Admissions, ApiTokens, AuditIndex, DeletedSubcluster, JoinTokens, NodeKeys, Outbox, Outcomes,
+    Overrides, Pushers, StateRow, StateTable,
 };
 
 const EPOCH: &str = "epoch";
@@ -52,8 +51,10 @@ pub struct State {
     pub forced: Pushers,
     /// Counters that only increase.
     generations: StateTable<u64>,
-    /// Node keys and join tokens.
+    /// The keys with which nodes authenticate.
     pub node_keys: NodeKeys,
+    /// The hashes and limits of the join tokens.
+    pub join_tokens: JoinTokens,
     /// The hashes and limits of the API tokens.
     pub api_tokens: ApiTokens,
     /// The public keys for secrets.
@@ -105,8 +106,8 @@ impl State {
             ("generations", &mut self.generations),
             ("outcomes", &mut self.outcomes.by_id),
             ("outcome_horizon", &mut self.outcomes.horizon),
-            (Self::NODE_KEYS, &mut self.node_keys.keys),
-            ("join_tokens", &mut self.node_keys.tokens),
+            (Self::NODE_KEYS, &mut self.node_keys.0),
+            ("join_tokens", &mut self.join_tokens.0),
             (Self::API_TOKENS, &mut self.api_tokens.0),
             (Self::SECRET_KEYS, &mut self.secret_keys.0),
             ("observed", &mut self.outbox.observed),

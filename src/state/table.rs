@@ -95,6 +95,12 @@ impl<V> StateTable<V> {
         rows.iter().filter(|(_, value)| !keep(value)).for_each(|(key, _)| self.remove(key));
     }
 
+    /// Like [`Self::retain`], by key.
+    pub(crate) fn retain_keys(&mut self, keep: impl Fn(&str) -> bool) {
+        let rows = self.rows.clone();
+        rows.keys().filter(|key| !keep(key)).for_each(|key| self.remove(key));
+    }
+
     pub(crate) fn remove(&mut self, key: &str) {
         if self.rows.remove_mut(key) {
             self.changed.insert(key.to_owned());
@@ -114,6 +120,16 @@ impl<V: PartialEq> StateTable<V> {
 }
 
 impl<V: Clone + PartialEq> StateTable<V> {
+    /// Visits the whole table. `change` returns whether it has changed the value.
+    pub(crate) fn update_all(&mut self, change: impl Fn(&mut V) -> bool) {
+        for (key, value) in self.rows.clone().iter() {
+            let mut value = value.clone();
+            if change(&mut value) {
+                self.insert(key.clone(), value);
+            }
+        }
+    }
+
     /// Copies the rows, preserving their order but moving them all to log index 0. The keys must begin with an index.
     pub(crate) fn renumbered(&self) -> Self {
         let rows = self.iter().enumerate();

@@ -26,7 +26,7 @@ fn client_without_a_certificate_is_rejected() {
 fn password_gives_no_access_to_member_requests() {
     let machines = Machines::cluster(2);
     for path in
-        ["/v4/append", "/v4/vote", "/v4/propose", "/packs/0", "/objects", "/v4/announce", "/lead"]
+        ["/v5/append", "/v5/vote", "/v5/propose", "/packs/0", "/objects", "/v5/announce", "/lead"]
     {
         assert_eq!(machines.curl(0, path).json("POST", "{}").status, 404, "{path}");
     }

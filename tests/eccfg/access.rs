@@ -129,7 +129,9 @@ fn accounts_are_managed_remotely_until_approvals_apply() {
         assert!(printed.contains(&format!("\"changed\": {changed}")), "{printed}");
     }
     assert_eq!(status(), 200);
-    assert!(node.ok("account list").contains("netops  administrator"));
+    let listed = text(&node.run("account list"));
+    assert!(listed.contains("netops  administrator"), "{listed}");
+    assert!(listed.contains("admin may know the password of netops"), "{listed}");
     let token = server.curl("/tokens").json("POST", json!({ "name": "ci" })).json();
     let bearer = format!("Authorization: Bearer {}", token["token"].as_str().unwrap());
     let reply = server.curl_anonymous("/accounts/netops").header(&bearer).method("DELETE");

@@ -46,7 +46,7 @@ fn commands_report_what_they_changed() {
     assert_eq!(eccfg(&machine, 0, &format!("{bootstrap} {}", machine.server)), unchanged);
     let spare = ecconfigd(&server, 0, "token --node mta1", "");
     assert_eq!(eccfg(&machine, 0, &with_token(&spare)), unchanged);
-    assert_eq!(ecconfigd(&server, 0, "token list", "")[0]["node"], "mta1");
+    assert_eq!(ecconfigd(&server, 0, "token list --nodes", "")[0]["node"], "mta1");
     for (other, difference) in [
         (format!("--clustername west {}", machine.server), "subcluster default, not west"),
         (format!("--node-name mta2 {}", machine.server), "node mta1, not mta2"),
@@ -108,7 +108,7 @@ fn commands_report_what_they_changed() {
     }
 
     let add = "users add --if-missing --role reader monitoring";
-    assert_eq!(ecconfigd(&server, 0, add, "correct horse battery\n"), json!({ "changed": true }));
+    assert_eq!(ecconfigd(&server, 0, add, "correct horse battery\n")["changed"], true);
     assert_eq!(ecconfigd(&server, 0, add, ""), json!({ "changed": false }));
     let other_role = add.replace("reader", "administrator");
     assert_eq!(ecconfigd(&server, 64, &other_role, "")["error"]["code"], "usage");

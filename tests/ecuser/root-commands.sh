@@ -32,10 +32,14 @@ stop() {
 ECCONFIGD_TEST_CHECKPOINT_DELAY_MS=600000 start
 root 0 '' ping
 root 0 auditor users add auditor <<<'a long test password'
-root 0 auditor users set-role auditor administrator
+root 0 auditor users role auditor administrator
+root 0 auditor users password auditor <<<'another long test password'
+root 0 auditor users list
+root 0 '' token create deploy --account auditor
+root 0 auditor/deploy token revoke auditor/deploy
 root 0 auditor passwd auditor <<<'another long password'
 root 0 auditor users
-root 0 auditor users delete auditor
+root 0 auditor users remove auditor
 root 0 '' token --node mta1
 root 0 mta1 token list
 root 0 mta1 token revoke mta1

@@ -101,7 +101,7 @@ fn users_add_and_remove_manage_accounts() {
     let server = Server::start_with_real_accounts();
     let added = succeeds(server.ecconfigd(&["users", "add", "editor"], "four words of mine\n"));
     assert!(added.starts_with("Created account editor with the role reader.\n"), "{added}");
-    assert!(added.contains("`ecconfigd users set-role editor administrator`"), "{added}");
+    assert!(added.contains("`eccfg account role editor administrator`"), "{added}");
     assert_eq!(login(&server, "editor", "four words of mine").status, 200);
     let printed =
         fails(server.ecconfigd(&["users", "add", "editor"], "four other words of mine\n"));
@@ -161,14 +161,17 @@ fn invalid_names_and_passwords_are_rejected_without_changes() {
         ("two\nlines", "secret", "invalid account name"),
         ("édito", "secret", "invalid account name"),
         (&long_name, "secret", "1 to 64 letters"),
-        ("editor", "", "1 to 1024 bytes"),
+        ("ecconfigd", "secret", "is reserved"),
+        ("editor", "", "no new password was given"),
         ("editor", "tab\tbed", "no control characters"),
         ("editor", &long_password, "1 to 1024 bytes"),
     ] {
         let output = passwd(&server, &["--", name], password);
         assert_eq!(output.status.code(), Some(64), "{}", text(&output));
         let printed = fails(output);
-        let lines = printed.lines().filter(|line| !line.starts_with("hint: "));
+        let lines = printed
+            .lines()
+            .filter(|line| !line.starts_with("hint: ") && !line.starts_with("note: "));
         assert!(printed.contains(reason) && lines.count() == 1, "{name:?}: {printed}");
     }
     assert_eq!(fs::read(server.state("accounts")).unwrap(), before);

@@ -35,7 +35,7 @@ fn usage_error_names_the_invalid_argument() {
         ("--port 2027", "'--port'"),
         ("start", "'start'"),
         ("passwd", "<NAME>"),
-        ("passwd --role king editor", "expected administrator, service or reader"),
+        ("passwd --role king editor", "possible values: administrator, service, reader"),
         ("users --role reader", "'--role'"),
         ("--root=", "--root"),
     ] {
@@ -248,7 +248,7 @@ fn malformed_accounts_line_is_reported_with_its_number() {
     fs::write(&accounts, "# Fine\n\nadmin:king:$argon2id$\n").unwrap();
     let printed = fails_with(EX_CONFIG, &mut serve(dir.path(), "127.0.0.1:0"));
     assert!(printed.contains(&format!("{} line 3", accounts.display())), "{printed}");
-    assert!(printed.contains("NAME:ROLE:HASH"), "{printed}");
+    assert!(printed.contains("invalid account"), "{printed}");
 }
 
 #[test]

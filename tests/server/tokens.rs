@@ -124,7 +124,7 @@ fn token_from_the_command_line_adds_a_node_but_cannot_take_one_from_another_subc
     let remote = [("ECCFG_SERVER", &*address), ("ECCFG_FINGERPRINT", &fingerprint)];
     let admin =
         [&remote[..], &[("ECCFG_USERNAME", "admin"), ("ECCFG_PASSWORD", &password)]].concat();
-    let created = eccfg(0, &admin, "token create ci --subcluster west");
+    let created = eccfg(0, &admin, "token create ci --subcluster west --allow register-nodes");
     assert!(text(&created).contains("ECCFG_FINGERPRINT=sha256//"), "{}", text(&created));
     let token = succeeds(created);
     let ci = [&remote[..], &[("ECCFG_TOKEN", token.trim())]].concat();

@@ -1,8 +1,13 @@
 //! `/tokens` and `/join-tokens`. Times are Unix seconds.
 
+use std::fmt;
+use std::str::FromStr;
+
 use ecconfigd_base::time::format_utc;
 use ecconfigd_momentum::masking::API_TOKEN_PREFIX;
 use serde::{Deserialize, Serialize};
+
+use super::RevocationImpact;
 
 /// The ID that stands for the token with which a request authenticates.
 pub const OWN_TOKEN: &str = "self";
@@ -18,6 +23,46 @@ pub fn is_api_token(text: &str) -> bool {
     text.starts_with(API_TOKEN_PREFIX)
 }
 
+/// What a token may do only if it is granted explicitly.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum TokenPermission {
+    /// Register and remove nodes, and manage join tokens. A node can read the secrets of its subcluster and of
+    /// `global`.
+    RegisterNodes,
+    /// Read secrets, and create or destroy their keys.
+    ReadSecrets,
+}
+
+impl TokenPermission {
+    /// All permissions.
+    pub const ALL: [Self; 2] = [Self::RegisterNodes, Self::ReadSecrets];
+
+    /// The name on the command line and in JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::RegisterNodes => "register-nodes",
+            Self::ReadSecrets => "read-secrets",
+        }
+    }
+}
+
+impl fmt::Display for TokenPermission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+impl FromStr for TokenPermission {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let found = Self::ALL.into_iter().find(|permission| permission.as_str() == text);
+        found.ok_or("expected register-nodes or read-secrets")
+    }
+}
+
 /// The body of `POST /tokens`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -25,10 +70,20 @@ pub fn is_api_token(text: &str) -> bool {
 pub struct TokenRequest {
     /// Up to 64 letters, digits, `.`, `-`, `_` and `@`. It must be unique among the account's tokens.
     pub name: String,
+    /// An account without a password that the token acts for. The default is the caller's account.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub account: Option<String>,
+    /// Creates the token of `eccfg login`, which stands for a person and has the rights of their account. It replaces
+    /// the account's login of the same name. Never give it to a program that others can run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub login: bool,
+    /// What the token may do besides reading, committing and controlling rollouts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub permissions: Vec<TokenPermission>,
     /// `administrator`, `service` or `reader`. The default is the account's role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
-    /// The subclusters that the token is limited to. Empty means all, including future ones.
+    /// The subclusters that the token is limited to. Empty means those of its account.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subclusters: Vec<String>,
     /// The lifetime in seconds. The default is 90 days, and the maximum 365 days.
@@ -46,6 +101,15 @@ pub struct TokenStatus {
     pub name: String,
     /// The account that the token acts for.
     pub account: String,
+    /// The other account whose password the token ends with, because it has created it.
+    pub created_by: Option<String>,
+    /// False if the token has expired or logged out. It is listed, and can be revoked, while anything that it has
+    /// created exists.
+    pub valid: bool,
+    /// Whether the token is from `eccfg login`.
+    pub login: bool,
+    /// What the token may do besides reading, committing and controlling rollouts.
+    pub permissions: Vec<TokenPermission>,
     /// The token's role, or the account's if that has fewer rights.
     pub role: String,
     /// The subclusters that the token is limited to. Empty means all.
@@ -56,6 +120,15 @@ pub struct TokenStatus {
     pub expires: i64,
     /// When the token was last used on any member, to within ten minutes.
     pub last_used: Option<i64>,
+}
+
+impl TokenStatus {
+    /// The role with the permissions, such as `administrator, read-secrets` or `administrator, login`.
+    pub fn describe_role(&self) -> String {
+        let permissions = self.permissions.iter().map(|permission| permission.as_str());
+        let more = if self.login { vec!["login"] } else { permissions.collect() };
+        [&[self.role.as_str()], &more[..]].concat().join(", ")
+    }
 }
 
 /// The response to `POST /tokens`. It has no `Debug`, because it holds the secret.
@@ -76,6 +149,8 @@ pub struct TokenRevocation {
     /// The token that was revoked.
     #[serde(flatten)]
     pub status: TokenStatus,
+    /// What has ended with it.
+    pub impact: RevocationImpact,
     /// The members that did not confirm the revocation. They accept the token for reading until they reconnect.
     pub missed: Vec<String>,
 }

@@ -256,9 +256,12 @@ fn accounts(api: &mut Document) {
         .body::<AccountRoleRequest>(json!({ "role": "reader" }))
         .returns::<AccountUpdate>(200, "The account.");
     api.add("setPassword", "PUT /accounts/{account}/password", "Reset an account's password")
-        .body::<PasswordRequest>(password())
+        .body::<PasswordResetRequest>(password())
         .returns::<AccountUpdate>(200, "The account.");
+    api.add("getAccountImpact", "GET /accounts/{account}/impact", "Show what removing an account would end")
+        .returns::<RevocationImpact>(200, "What depends on the account.");
     api.add("removeAccount", "DELETE /accounts/{account}", "Remove an account")
+        .query::<bool>(REVOKE_NODES, "Also revokes the keys of the nodes that the account has registered.")
         .returns::<AccountUpdate>(200, "The account is removed.");
     api.add("searchAuditLog", "GET /audit", "Search the audit log")
         .query::<i64>("since", "The earliest time, in Unix seconds.")
@@ -276,7 +279,11 @@ fn accounts(api: &mut Document) {
         .returns::<CreatedToken>(201, "The token, which is not shown again.");
     api.add("getToken", "GET /tokens/{token}", "Show an API token")
         .returns::<TokenStatus>(200, "The token, without its secret.");
+    api.add("getTokenImpact", "GET /tokens/{token}/impact", "Show what revoking an API token would end")
+        .returns::<RevocationImpact>(200, "What depends on the token.");
     api.add("revokeToken", "DELETE /tokens/{token}", "Revoke an API token")
+        .description("A token that deletes itself only expires, so that it can still be revoked with what it has created.")
+        .query::<bool>(REVOKE_NODES, "Also revokes the keys of the nodes that the token has registered.")
         .returns::<TokenRevocation>(200, "The token is revoked.");
 }
 

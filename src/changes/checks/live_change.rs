@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::Severity;
-use ecconfigd_policy::tokens::TokenLimits;
+use ecconfigd_policy::access::Actor;
 use ecconfigd_repository::{Error, Subcluster, changed_paths};
 use ecconfigd_settings::{RuleSurvey, SETTINGS_NAME, Settings, SettingsProblem};
 use ecconfigd_validation::{
@@ -37,8 +37,8 @@ pub(crate) struct LiveChange<'a> {
     pub(crate) old: Id,
     pub(crate) new: Id,
     pub(crate) other_half: Option<OtherHalf<'a>>,
-    /// The API token that receives the findings.
-    pub(crate) token: Option<TokenLimits<'a>>,
+    /// Who receives the findings, and may not be allowed to read every subcluster.
+    pub(crate) actor: Actor<'a>,
     /// Without it, nodes are only inferred from the directories.
     pub(crate) cluster: Option<&'a dyn ClusterFacts>,
 }
@@ -296,11 +296,11 @@ impl LiveChange<'_> {
                         || rejects && is_global_error(it)
                 });
                 let mut effects = Findings { has_errors: rejects, ..Findings::default() };
-                if self.token.is_some_and(|token| !token.sees(name.as_str()))
+                if !self.actor.sees(name.as_str())
                     && redact(&mut report)
                 {
                     effects.text = format!(
-                        "warning: the change causes problems in subcluster {name}, which this token may not read\n"
+                        "warning: the change causes problems in subcluster {name}, which you may not read\n"
                     );
                 }
                 effects.add_from(name.as_str(), Findings::new(&report, &files));

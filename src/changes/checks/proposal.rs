@@ -1,6 +1,6 @@
 //! Validates a proposal for its reviewers. Its approval validates it again, and only that decides.
 
-use ecconfigd_policy::tokens::TokenLimits;
+use ecconfigd_policy::access::Actor;
 use ecconfigd_repository::Error;
 use git2::Repository;
 
@@ -9,8 +9,7 @@ use super::{ClusterFacts, Findings, LiveChange, OtherHalf};
 use crate::proposals::{Review, base_of};
 use crate::{ConfigStore, active_settings};
 
-/// The problems that a proposal introduces, under the current settings. `token` is the API token that receives them.
-/// Blocks.
+/// The problems that a proposal introduces, under the current settings. `actor` receives them. Blocks.
 ///
 /// # Errors
 /// If a repository or the settings cannot be read.
@@ -18,7 +17,7 @@ pub fn check_proposal(
     store: &ConfigStore,
     cluster: &dyn ClusterFacts,
     review: &Review,
-    token: Option<TokenLimits<'_>>,
+    actor: Actor<'_>,
 ) -> Result<Findings, Error> {
     let active = active_settings(store)?;
     let Some(_guard) = store.checks.summary_lock.try_lock_for(MAX_WAIT) else {
@@ -44,7 +43,7 @@ pub fn check_proposal(
             old,
             new,
             other_half,
-            token,
+            actor,
             cluster: Some(cluster),
         };
         findings.add(match change.check_settings()? {

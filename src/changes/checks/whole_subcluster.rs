@@ -6,6 +6,7 @@ use std::path::Path;
 use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::access::Actor;
 use ecconfigd_repository::{BOOT, Error, RepositoryFiles, SubclusterName, ref_on_disk};
 use ecconfigd_settings::{RuleSurvey, SettingsProblem};
 use ecconfigd_validation::{Report, Site, validate_all};
@@ -118,7 +119,7 @@ pub fn check_applied(store: &ConfigStore, name: &str, old: Id, new: Id) -> Resul
             old,
             new,
             other_half: None,
-            token: None,
+            actor: Actor::Root,
             cluster: None,
         }
         .check()

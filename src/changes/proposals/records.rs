@@ -7,6 +7,8 @@
 //! | `joint/SUBCLUSTER/ACCOUNT` | the same, if the other half is in that subcluster |
 //! | `scheduled-by/ACCOUNT[/SUBCLUSTER]` | replaces these two in a scheduled change |
 //! | `contributed-by/ACCOUNT/COMMIT` | a commit that the account pushed in another proposal, on which this one builds |
+//! | `credential/…` | the tip, which the [`Submitter`] in this name has pushed |
+//! | `first-seen` | the tip, if a program has pushed it and no server had its signed content before |
 //! | `pushed-at` | the newest revision at the time of the last push |
 //! | `approved/ACCOUNT/BINDING` | the approved commit. A joint proposal has these in the subcluster, not in `global` |
 
@@ -18,6 +20,7 @@ use ecconfigd_policy::approval::{ChangeProposal, PROPOSALS};
 use ecconfigd_policy::proposal::ApprovalRecord;
 use ecconfigd_policy::schedule::Schedule;
 use ecconfigd_repository::{Error, Quarantine, RefValue, Snapshot, Subcluster};
+use ecconfigd_state::Submitter;
 use git2::{ErrorCode, Repository};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
@@ -42,6 +45,8 @@ pub(crate) fn is_proposal_name(name: &str) -> bool {
 pub(super) enum ProposalRecord<'a> {
     Proposed { account: String, joint_with: Option<&'a str>, is_scheduled: bool },
     Contributed { account: String, commit: &'a str },
+    Submitted(Submitter),
+    FirstSeen,
     PushedAt,
     Approved(ApprovalRecord),
     Unknown,
@@ -63,12 +68,13 @@ impl<'a> ProposalRecord<'a> {
             ["contributed-by", account, commit] => {
                 Self::Contributed { account: decode(account), commit }
             }
+            ["first-seen"] => Self::FirstSeen,
             ["pushed-at"] => Self::PushedAt,
             ["approved", account, binding] => Self::Approved(ApprovalRecord {
                 account: decode(account),
                 binding: binding.to_owned(),
             }),
-            _ => Self::Unknown,
+            _ => Submitter::from_record(name).map_or(Self::Unknown, Self::Submitted),
         }
     }
 
@@ -88,6 +94,8 @@ impl<'a> ProposalRecord<'a> {
             Self::Contributed { account, commit } => {
                 format!("contributed-by/{}/{commit}", encode(account))
             }
+            Self::Submitted(submitter) => submitter.to_record(),
+            Self::FirstSeen => "first-seen".to_owned(),
             Self::PushedAt => "pushed-at".to_owned(),
             Self::Approved(ApprovalRecord { account, binding }) => {
                 format!("approved/{}/{binding}", encode(account))
@@ -151,9 +159,9 @@ impl ProposalRefs for Snapshot {
     }
 }
 
-/// The updates of records that must accompany a command by `account`; none unless it pushes or deletes a proposal.
-/// `joint_with` is the other subcluster of a joint push. `schedule` is that of a change that is being created or
-/// deployed. Blocks.
+/// The updates of records that must accompany a command by `submitter`; none unless it pushes or deletes a proposal.
+/// `is_first_seen` adds the record `first-seen`. `joint_with` is the other subcluster of a joint push. `schedule` is
+/// that of a change that is being created or deployed. Blocks.
 ///
 /// # Errors
 /// If the repository cannot be read, or the command would update or delete a proposal that has another schedule.
@@ -161,7 +169,8 @@ pub fn records(
     subcluster: &Subcluster,
     quarantine: Option<&Quarantine>,
     command: &RefCommand,
-    account: &str,
+    submitter: &Submitter,
+    is_first_seen: bool,
     joint_with: Option<&str>,
     schedule: Option<&Schedule>,
 ) -> Result<Vec<RefCommand>, Error> {
@@ -187,7 +196,9 @@ pub fn records(
     }
     for (record, reference) in records_of(&snapshot, name) {
         // An approval that raced with a deletion may be left over from an earlier proposal of this name.
-        if command.old.is_zero() || command.new.is_zero() {
+        let is_replaced =
+            matches!(record, ProposalRecord::Submitted(_) | ProposalRecord::FirstSeen);
+        if is_replaced || command.old.is_zero() || command.new.is_zero() {
             values.entry(reference.name.clone()).or_insert(Id::ZERO);
         } else if let ProposalRecord::Approved(approval) = record {
             let binding = ApprovalRecord::SUPERSEDED.to_owned();
@@ -197,9 +208,14 @@ pub fn records(
         }
     }
     if !command.new.is_zero() {
-        let (account, is_scheduled) = (account.to_owned(), schedule.is_some());
-        let proposed = ProposalRecord::Proposed { account, joint_with, is_scheduled };
+        let account = submitter.account.clone();
+        let proposed =
+            ProposalRecord::Proposed { account, joint_with, is_scheduled: schedule.is_some() };
+        values.insert(ProposalRecord::Submitted(submitter.clone()).ref_name(name), command.new);
         values.insert(proposed.ref_name(name), command.new);
+        if is_first_seen {
+            values.insert(ProposalRecord::FirstSeen.ref_name(name), command.new);
+        }
         values.extend(
             snapshot.head.map(|head| (ProposalRecord::PushedAt.ref_name(name), head.commit)),
         );
@@ -254,7 +270,25 @@ pub(super) fn proposal_at(snapshot: &Snapshot, name: &str, commit: Id) -> Change
         }
     }
     proposed_by.retain(|_| is_recorded);
-    ChangeProposal { name: name.to_owned(), commit, proposed_by, approved_by: Vec::new() }
+    ChangeProposal {
+        name: name.to_owned(),
+        commit,
+        proposed_by,
+        approved_by: Vec::new(),
+        extra_approvals: 0,
+    }
+}
+
+/// The proposals for which the account's approval is stored and not superseded, given the full names of all refs.
+pub fn approved_by<'a>(refs: impl Iterator<Item = &'a str>, account: &str) -> Vec<&'a str> {
+    let approved = |name: &'a str| {
+        let (proposal, record) = name.strip_prefix(APPROVALS)?.split_once('/')?;
+        let ProposalRecord::Approved(approval) = ProposalRecord::parse(record) else { return None };
+        let is_current =
+            approval.account == account && approval.binding != ApprovalRecord::SUPERSEDED;
+        is_current.then_some(proposal)
+    };
+    refs.filter_map(approved).collect()
 }
 
 pub(super) fn records_of<'a>(

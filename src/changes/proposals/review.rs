@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::approval::ChangeProposal;
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, ProposalFacts};
 use ecconfigd_repository::browse::author_name;
 use ecconfigd_repository::{ChangedEntry, Error, Snapshot, Store, Subcluster, changed_entries};
+use ecconfigd_state::Submitter;
 use git2::{ErrorCode, Oid, Repository};
 
 use super::patch::{PatchWriter, ShownPatch};
@@ -19,6 +21,8 @@ use crate::secrets::{PlaintextComparer, SubclusterKeys};
 const MAX_MESSAGE: usize = 1_000;
 /// Maximum number of a proposal's commits whose authors are looked up, starting with the newest.
 const MAX_COMMITS: usize = 1_000;
+/// Maximum number of a proposal's commits whose signatures are verified. Any others count as unsigned.
+const MAX_SIGNATURES: usize = 100;
 /// Maximum number of earlier bases whose patches are compared with the current one.
 const MAX_BASES: u64 = 20;
 
@@ -46,6 +50,8 @@ pub struct Review {
     pub entries: Vec<Vec<PatchEntry>>,
     /// What the policy needs to know.
     pub facts: ProposalFacts,
+    /// Who pushed the tips; `None` if there is no record of that.
+    pub submitter: Option<Submitter>,
     /// The author of the first half's tip.
     pub author: String,
     /// The message of that commit, truncated.
@@ -123,6 +129,7 @@ impl OpenProposal {
             )
         });
         let (mut entries, mut authors, mut base_moved) = (Vec::new(), Vec::new(), false);
+        let mut signatures = Vec::new();
         for half in &halves {
             half.subcluster.read(|repository| {
                 let tip = half.proposal.commit.into();
@@ -130,7 +137,9 @@ impl OpenProposal {
                 let own = entries_between(repository, base, tip)?;
                 problem = problem.take().or(half.conflict(repository, base, &own)?);
                 base_moved |= half.has_base_moved(repository, base, &own)?;
-                authors.extend(half.authors(repository)?);
+                let pending = pending_commits(repository, &half.snapshot, half.proposal.commit)?;
+                authors.extend(half.authors(repository, &pending)?);
+                signatures.extend(signatures_of(repository, &pending));
                 entries.push(own);
                 Ok(())
             })?;
@@ -158,9 +167,24 @@ impl OpenProposal {
             files: entries.iter().map(Vec::len).sum(),
             proposed_by,
             authors,
+            signatures,
+            is_first_seen: halves.iter().all(ProposalHalf::is_first_seen),
             approvals: own.approvals(),
         };
-        Ok(Review { halves, entries, facts, author, message, base_moved, problem, scheduled })
+        let submitter = own.submitter();
+        let submitter = submitter
+            .filter(|first| halves.iter().all(|half| half.submitter().as_ref() == Some(first)));
+        Ok(Review {
+            halves,
+            entries,
+            facts,
+            submitter,
+            author,
+            message,
+            base_moved,
+            problem,
+            scheduled,
+        })
     }
 }
 
@@ -265,10 +289,9 @@ impl ProposalHalf {
     }
 
     /// Who wrote or first pushed the commits that are not live yet.
-    fn authors(&self, repository: &Repository) -> Result<Vec<String>, Error> {
-        let pending = pending_commits(repository, &self.snapshot, self.proposal.commit)?;
+    fn authors(&self, repository: &Repository, pending: &[Oid]) -> Result<Vec<String>, Error> {
         let mut authors = Vec::new();
-        for commit in &pending {
+        for commit in pending {
             authors.push(author_name(&repository.find_commit(*commit)?));
         }
         for (record, reference) in records_of(&self.snapshot, &self.proposal.name) {
@@ -280,6 +303,19 @@ impl ProposalHalf {
         }
         authors.dedup();
         Ok(authors)
+    }
+
+    fn is_first_seen(&self) -> bool {
+        records_of(&self.snapshot, &self.proposal.name).any(|(record, reference)| {
+            matches!(record, ProposalRecord::FirstSeen) && reference.target == self.proposal.commit
+        })
+    }
+
+    fn submitter(&self) -> Option<Submitter> {
+        records_of(&self.snapshot, &self.proposal.name).find_map(|(record, reference)| {
+            let ProposalRecord::Submitted(submitter) = record else { return None };
+            (reference.target == self.proposal.commit).then_some(submitter)
+        })
     }
 
     fn approvals(&self) -> Vec<ApprovalRecord> {
@@ -295,6 +331,12 @@ impl ProposalHalf {
     }
 }
 
+fn signatures_of(repository: &Repository, commits: &[Oid]) -> Vec<CommitSignature> {
+    let verified = commits.iter().take(MAX_SIGNATURES);
+    let verified = verified.map(|commit| CommitSignature::of(repository, *commit));
+    verified.chain((commits.len() > MAX_SIGNATURES).then_some(CommitSignature::Missing)).collect()
+}
+
 /// The error for a proposal that does not exist.
 pub fn no_proposal(name: &str) -> Error {
     Error::NotFound(format!(
@@ -308,7 +350,8 @@ pub(crate) fn outdated(name: &str, changed: &str) -> String {
     format!("proposal {name} is out of date: {changed} has changed since it was created\n{hint}")
 }
 
-fn propose_again(name: &str) -> String {
+/// The hint for a proposal that can never be committed.
+pub fn propose_again(name: &str) -> String {
     format!(
         "hint: run `eccfg reject {name}`, then ask its author to pull and propose the change again"
     )

@@ -3,7 +3,7 @@
 //!
 //! | branch | meaning |
 //! |---|---|
-//! | `due/TIME/password/STAMP`, `due/TIME/token/ID` | the time, and the author's credential |
+//! | `due/TIME` | the time |
 //! | `option/OPTION` | a push option for the rollout |
 //! | `cancelled/TIME/REASON` | the branch `proposals/NAME` was deleted without being deployed |
 //!
@@ -13,7 +13,7 @@
 use ecconfigd_api::ScheduleCancellation;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::approval::{ChangeProposal, PROPOSALS};
-use ecconfigd_policy::schedule::{Schedule, ScheduleCredential};
+use ecconfigd_policy::schedule::Schedule;
 use ecconfigd_repository::ref_names::MAX_COMPONENT;
 use ecconfigd_repository::{Error, RefValue, RepositoryState, Snapshot};
 use percent_encoding::{percent_decode_str, utf8_percent_encode};
@@ -57,12 +57,7 @@ impl ScheduleRefs for Snapshot {
     }
 
     fn schedule(&self, name: &str) -> Option<ScheduleEntry> {
-        let (due, reference) = records_of_kind(self, name, "due").next()?;
-        let (at, credential) = due.split_once('/')?;
-        let credential = match credential.split_once('/')? {
-            ("token", id) => ScheduleCredential::Token(decode(id)),
-            (_, stamp) => ScheduleCredential::Password(decode(stamp)),
-        };
+        let (at, reference) = records_of_kind(self, name, "due").next()?;
         let mut options: Vec<_> =
             records_of_kind(self, name, "option").map(|(option, _)| decode(option)).collect();
         options.sort_unstable();
@@ -70,7 +65,7 @@ impl ScheduleRefs for Snapshot {
             let (time, reason) = record.split_once('/')?;
             Some(ScheduleCancellation { time: time.parse().ok()?, reason: decode(reason) })
         });
-        let schedule = Schedule { at: at.parse().ok()?, options, credential };
+        let schedule = Schedule { at: at.parse().ok()?, options };
         Some(ScheduleEntry { name: name.to_owned(), commit: reference.target, schedule, cancelled })
     }
 
@@ -110,11 +105,7 @@ pub fn pending_changes(state: &RepositoryState) -> impl Iterator<Item = &str> {
 
 /// The full names of the records that store a schedule.
 pub(super) fn ref_names(name: &str, schedule: &Schedule) -> Result<Vec<String>, Error> {
-    let due = match &schedule.credential {
-        ScheduleCredential::Password(stamp) => format!("password/{}", encode(stamp)),
-        ScheduleCredential::Token(id) => format!("token/{}", encode(id)),
-    };
-    let mut names = vec![format!("{APPROVALS}{name}/due/{}/{due}", schedule.at)];
+    let mut names = vec![format!("{APPROVALS}{name}/due/{}", schedule.at)];
     for option in schedule.options.iter().map(|option| encode(option)) {
         if option.len() > MAX_COMPONENT {
             return Err(Error::BadRef(

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_policy::access::Actor;
 use ecconfigd_repository::browse::{author_name, matches_account};
 use ecconfigd_repository::{Error, Subcluster};
 use git2::{Oid, Repository};
@@ -37,7 +38,7 @@ impl OtherAuthorRevisions {
             let commit = repository.find_commit(id)?;
             let author = author_name(&commit);
             let is_other = !matches_account(&author, pusher.account);
-            if is_other || pusher.token.is_some() {
+            if is_other || matches!(pusher.actor, Actor::ApiToken { .. }) {
                 found.commits.push(id.into());
             }
             if is_other {

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::access::Actor;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::roles::PushRights;
-use ecconfigd_policy::tokens::TokenLimits;
 use ecconfigd_policy::{ChangeSource, ConfigChange, PolicyRejection};
 use ecconfigd_repository::{
     BOOT, Error, Quarantine, RUNNING, Subcluster, changed_between, ref_names,
@@ -32,8 +32,8 @@ const MAX_PATHS: usize = 20;
 pub struct Pusher<'a> {
     /// The account name.
     pub account: &'a str,
-    /// The limits of the API token that the account pushes with.
-    pub token: Option<TokenLimits<'a>>,
+    /// The credential that the account pushes with, which may be limited to subclusters.
+    pub actor: Actor<'a>,
     /// Which refs the account may update.
     pub rights: PushRights<'a>,
     /// The reason given for deploying the change despite validation errors.
@@ -231,8 +231,7 @@ impl PushValidator<'_> {
             return reject("invalid ref name");
         }
         let subcluster = self.subcluster.name().as_str();
-        if let Some(Err(rejection)) = self.pusher.token.map(|token| token.check_change(subcluster))
-        {
+        if let Err(rejection) = self.pusher.actor.check_change(subcluster) {
             return Ok(Verdict::Rejected(rejection.into()));
         }
         if let Err(rejection) = self.pusher.rights.check_ref(name) {
@@ -350,16 +349,15 @@ impl PushValidator<'_> {
         };
         let Self { store, repository, subcluster, .. } = *self;
         let (settings, old) = (&self.active.settings, self.before(command)?.into());
-        let (new, token) = (command.new, self.pusher.token);
         let change = LiveChange {
             store,
             settings,
             subcluster,
             repository,
             old,
-            new,
+            new: command.new,
             other_half,
-            token,
+            actor: self.pusher.actor,
             cluster: self.pusher.cluster,
         };
         let mut findings = change

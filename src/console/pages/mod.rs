@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn every_actor_may_use_exactly_the_listed_pages_and_forms() {
-        let account = |role| Actor::Account { name: "postmaster", role };
+        let account = |role| Actor::account("postmaster", role);
         let actors = [
             Actor::Anonymous([192, 0, 2, 1].into()),
             Actor::Node { name: "mta1", subcluster: "west" },

@@ -189,7 +189,7 @@ mod tests {
     use std::net::Ipv4Addr;
     use std::ops::Range;
 
-    use ecconfigd_accounts::Role;
+    use ecconfigd_accounts::Rights;
 
     use super::*;
 
@@ -229,7 +229,7 @@ mod tests {
             name: &str,
             password: usize,
         ) -> Result<LoginAdmission, Error> {
-            let account = Account { name: name.into(), role: Role::Reader, generation: 0 };
+            let account = Account::without_password(name.into(), Rights::ALL);
             let request = LoginRequest { client, name, tag: tag(password) };
             self.attempts
                 .admit(&self.throttle, request, || (password == CORRECT).then_some(account))

@@ -1,7 +1,6 @@
 //! Login with a password or an API token, shared by the API and the console.
 
 mod attempts;
-pub mod management;
 mod password;
 mod throttle;
 pub mod token;
@@ -52,10 +51,12 @@ impl AccountStore {
     /// The stored form of an authenticated account.
     ///
     /// # Errors
-    /// [`Error::Unauthorized`] if its password or role has changed since the authentication.
+    /// [`Error::Unauthorized`] if its password or rights have changed since the authentication.
     pub fn unchanged(&self, account: &Account) -> Result<StoredAccount, Error> {
         let stored = self.get(&account.name);
-        stored.filter(|stored| stored.generation() == account.generation).ok_or(Error::Unauthorized)
+        stored
+            .filter(|stored| stored.authenticated(&account.name) == *account)
+            .ok_or(Error::Unauthorized)
     }
 
     /// The account, if this password has already been verified.

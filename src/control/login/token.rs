@@ -6,17 +6,17 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_accounts::Role;
-use ecconfigd_policy::access::Actor;
+use ecconfigd_accounts::Account;
 use ecconfigd_policy::tokens::TokenLimits;
-use ecconfigd_replication::{ApiTokenLog, Submission};
-use ecconfigd_state::{ApiToken, ApiTokenChange, Credential};
+use ecconfigd_replication::{CredentialLog, Submission};
+use ecconfigd_state::{ApiToken, ApiTokenChange, Command, Credential};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use tokio::time::{sleep, timeout};
 
 use super::throttle::Decision;
-use crate::{App, Caller, Error, join_token};
+use crate::credentials::hash_secret;
+use crate::{App, Caller, Error};
 
 /// The number of leading digits of a token's hash that are its ID.
 const ID_LENGTH: usize = 16;
@@ -29,8 +29,6 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug)]
 pub struct AuthenticatedToken {
     stored: Arc<ApiToken>,
-    /// The role of the token's account when the request began.
-    of_account: Role,
 }
 
 impl AuthenticatedToken {
@@ -39,9 +37,9 @@ impl AuthenticatedToken {
         id_of(&self.stored.hash)
     }
 
-    /// When the token expires, in Unix seconds.
-    pub(crate) fn expires(&self) -> i64 {
-        self.stored.expires
+    /// When the changes that the token has submitted end, in Unix seconds. Those of a login outlive it.
+    pub(crate) fn deadline(&self) -> Option<i64> {
+        (!self.stored.is_login).then_some(self.stored.expires)
     }
 
     /// The token's account, name and limits.
@@ -50,32 +48,18 @@ impl AuthenticatedToken {
     }
 
     pub(crate) fn credential(&self) -> Credential {
-        Credential::ApiToken {
-            id: self.id().to_owned(),
-            account: self.stored.account.clone(),
-            role: self.of_account,
-        }
-    }
-
-    pub(crate) fn actor(&self) -> Actor<'_> {
-        Actor::ApiToken { limits: self.limits(), of_account: self.of_account }
-    }
-
-    /// Checks that the token is still valid, and still has the role that the request started with.
-    ///
-    /// # Errors
-    /// [`Error::InvalidToken`].
-    pub fn check(&self, app: &App) -> Result<(), Error> {
-        self.credential()
-            .is_valid(&app.log.state(), app.log.time().latest)
-            .then_some(())
-            .ok_or(Error::InvalidToken)
+        Credential::ApiToken(self.id().to_owned())
     }
 }
 
 pub(crate) fn limits_of(token: &ApiToken) -> TokenLimits<'_> {
-    let ApiToken { account, name, role, subclusters, .. } = token;
-    TokenLimits { account, name, role: *role, subclusters }
+    TokenLimits {
+        account: &token.account,
+        name: &token.name,
+        is_login: token.is_login,
+        permissions: &token.permissions,
+        creator: token.other_creator(),
+    }
 }
 
 /// The ID of the token with this hex SHA-256.
@@ -83,29 +67,15 @@ pub(crate) fn id_of(hash: &str) -> &str {
     hash.get(..ID_LENGTH).unwrap_or(hash)
 }
 
-/// The token with this ID and the current role of its account, if the token is valid.
-pub(crate) fn valid(app: &App, id: &str) -> Option<(ApiToken, Role)> {
+/// The caller that the token with this ID stands for now, if it is valid. This does not count as a use.
+pub(crate) fn caller_of(app: &App, id: &str, client: IpAddr) -> Option<Caller> {
     let state = app.log.state();
+    let rights = state.rights_of(&Credential::ApiToken(id.to_owned()), app.log.time().latest)?;
     let token = state.api_tokens.get(id)?;
-    let account = state.accounts.get(&token.account)?;
-    token.is_valid(&account.hash, app.log.time().latest).then(|| (token.clone(), account.role))
-}
-
-/// The caller that the token with this ID stands for now. This does not count as a use.
-///
-/// # Errors
-/// [`Error::InvalidToken`] if it is no longer valid.
-pub fn caller_of(app: &App, id: &str, client: IpAddr) -> Result<Caller, Error> {
-    let (token, of_account) = valid(app, id).ok_or(Error::InvalidToken)?;
-    let account = ecconfigd_accounts::Account {
-        name: token.account.clone(),
-        role: of_account,
-        generation: 0,
-    };
-    let mut caller = super::caller_of(app, account, client)?;
-    caller.account.role = limits_of(&token).effective_role(of_account);
-    caller.token = Some(AuthenticatedToken { stored: token.into(), of_account });
-    Ok(caller)
+    let mut caller =
+        Caller::new(app, Account::without_password(token.account.clone(), rights), client);
+    caller.token = Some(AuthenticatedToken { stored: token.clone().into() });
+    Some(caller)
 }
 
 /// Authenticates an API token. `bytes` returns the memory that the request holds while it waits.
@@ -119,10 +89,13 @@ pub async fn log_in(
     client: IpAddr,
     bytes: impl FnOnce() -> usize,
 ) -> Result<Caller, Error> {
-    let hash = join_token::hash(secret);
+    let hash = hash_secret(secret);
     let id = id_of(&hash);
     // Only hashes are compared, so the timing reveals nothing about the secret.
-    let is_valid = || valid(app, id).is_some_and(|(token, _)| token.hash == hash);
+    let is_same =
+        |caller: &Caller| caller.token.as_ref().is_some_and(|token| token.stored.hash == hash);
+    let authenticate = || caller_of(app, id, client).filter(is_same);
+    let is_valid = || authenticate().is_some();
     if !is_valid() {
         let (throttle, tag) = (&app.logins.throttle, Sha256::digest(secret).into());
         if throttle.was_rejected(client, &tag) {
@@ -136,7 +109,8 @@ pub async fn log_in(
             return Err(Error::InvalidToken);
         }
     }
-    let caller = caller_of(app, id, client)?;
+    let caller = authenticate().ok_or(Error::InvalidToken)?;
+    super::check_shared_password(&app.settings(), &caller.account)?;
     app.logins.last.note(&caller.account.name, client);
     record_use(app, id);
     Ok(caller)
@@ -178,10 +152,12 @@ fn record_use(app: &Arc<App>, id: &str) {
     }
     recorded.retain(|_, time| is_recent(*time));
     recorded.insert(id.to_owned(), when);
-    let (app, change) = (app.clone(), ApiTokenChange::RecordUse { id: id.to_owned(), when });
+    let app = app.clone();
+    let command = Command::ChangeApiTokens(ApiTokenChange::RecordUse { id: id.to_owned(), when });
     // Not supervised: the task is scoped to one request.
     tokio::spawn(async move {
-        if let Err(error) = ApiTokenLog::of(&app.log).change(Submission::by_server(), change).await
+        if let Err(error) =
+            CredentialLog::of(&app.log).submit(Submission::by_server(), command).await
         {
             tracing::debug!("cannot record the use of an API token: {error}");
         }

@@ -4,9 +4,9 @@
 //! Each name has a few entries for its key, which only that key can replace, and a few for passwords.
 //!
 //! Nodes without a key share one account, so only the address distinguishes a node from an attacker who has the
-//! password. Each address may therefore report for a limited number of them. When the registry is full, they are evicted
-//! from the address that has the most: offline nodes first, then the most recently added. In a flood of forged names,
-//! the forged entries therefore displace each other instead of real nodes.
+//! password. Each address may therefore report for a limited number of them. When the registry is full, they are
+//! evicted from the address that has the most: offline nodes first, then the most recently added. In a flood of forged
+//! names, the forged entries therefore displace each other instead of real nodes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, VecDeque};

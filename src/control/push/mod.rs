@@ -260,7 +260,7 @@ impl Push<'_> {
         let rights = PushRights::of(self.caller.role(), node, keyed);
         Pusher {
             account: &self.caller.account.name,
-            token: self.caller.token.as_ref().map(|token| token.limits()),
+            actor: self.caller.actor(),
             rights,
             force_invalid: None,
             source: ChangeSource::Push,
@@ -365,7 +365,10 @@ impl Push<'_> {
         let result =
             self.app.log.propose(submission, &entry, pushed.quarantine).map_err(Error::from);
         if let Some(charge) = charge
-            && !matches!(result, Ok(_) | Err(Error::OutcomeUnknown(_)))
+            && matches!(
+                result,
+                Err(Error::Unavailable(_) | Error::Repository(repository::Error::DiskFull))
+            )
         {
             self.app.running_budget.lock().refund(charge);
         }
@@ -490,6 +493,24 @@ impl Push<'_> {
         checked
     }
 
+    /// Whether a program proposes a commit whose signature cannot have been meant for another branch or subcluster.
+    fn is_first_seen(
+        &self,
+        command: &RefCommand,
+        quarantine: Option<&Quarantine>,
+    ) -> Result<bool, Error> {
+        let is_program = self.caller.token.as_ref().is_some_and(|token| !token.limits().is_login);
+        if !is_program || !command.name.starts_with(PROPOSALS) || command.new.is_zero() {
+            return Ok(false);
+        }
+        Ok(!changes::is_signed_payload_stored(
+            &self.app.store,
+            self.subcluster,
+            quarantine,
+            command.new,
+        )?)
+    }
+
     /// Builds the log entry for authorized commands. Secrets are checked here, so that no kind of change can skip that
     /// and nothing is decrypted for a rejected one.
     fn entry(
@@ -505,7 +526,7 @@ impl Push<'_> {
         let moves_boot = commands.iter().any(|command| command.name == BOOT);
         let other_authors = pushed.other_authors.filter(|_| moves_boot);
         let Pushed { quarantine, joint_with, .. } = pushed;
-        let (subcluster, account) = (self.subcluster, &self.caller.account.name);
+        let submitter = self.caller.as_parent();
         let schedule = match pushed.options.at {
             Some(at) => Some(scheduled::admit(self, commands, quarantine, at, pushed.options)?),
             None => pushed.options.deploys.clone(),
@@ -513,7 +534,13 @@ impl Push<'_> {
         let (schedule, mut records) = (schedule.as_ref(), Vec::new());
         for command in commands {
             records.extend(proposals::records(
-                subcluster, quarantine, command, account, joint_with, schedule,
+                self.subcluster,
+                quarantine,
+                command,
+                &submitter,
+                self.is_first_seen(command, quarantine)?,
+                joint_with,
+                schedule,
             )?);
         }
         let change = RefTransaction {

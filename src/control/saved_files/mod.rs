@@ -7,6 +7,7 @@ use std::slice;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ecconfigd_accounts::Rights;
 use ecconfigd_api::AuditAction;
 use ecconfigd_base::supervisor;
 use ecconfigd_changes::{SavedFile, prepare};
@@ -15,7 +16,7 @@ use ecconfigd_http::QuotaShare;
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::Subcluster;
-use ecconfigd_state::{AuditEvent, Authority};
+use ecconfigd_state::{AuditEvent, Authority, Grant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, Sender};
@@ -226,8 +227,13 @@ fn joint_authority(senders: &[Authority]) -> Authority {
     if let [only] = senders {
         return only.clone();
     }
+    let grant = |sender: &Authority| Grant {
+        credential: sender.credential.clone(),
+        // Every caller has rights. Without any, only root's would be accepted.
+        rights: sender.rights.clone().unwrap_or(Rights::ALL),
+    };
     Authority {
-        relies_on: senders.iter().map(|sender| sender.credential.clone()).collect(),
+        relies_on: senders.iter().map(grant).collect(),
         rules: senders.iter().filter_map(|sender| sender.rules).min(),
         ..Authority::server()
     }

@@ -3,14 +3,15 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use ecconfigd_accounts::Role;
+use ecconfigd_api::MAX_JOIN_TOKEN_DAYS;
 use ecconfigd_base::help::examples;
 use ecconfigd_base::print::OutputFormat;
+use ecconfigd_base::time::parse_lifetime;
+use ecconfigd_eccfg::{AccountCommand, PasswordOptions, TokensCommand};
 use ecconfigd_repository::SubclusterName;
 use ecconfigd_validation::ReportFormat;
 
 use super::subversion::{self, ImportOptions, SecretsAction, TakeoverOptions};
-use crate::daemon::commands::create_token::parse_time;
 
 /// A command that runs instead of the server.
 #[derive(Debug, Subcommand)]
@@ -23,18 +24,23 @@ pub(crate) enum HostCommand {
         "ecconfigd passwd admin",
         "ecconfigd passwd --create --role reader monitoring",
     ]))]
-    Passwd(PasswdOptions),
-    /// List, add and delete accounts, or change their roles.
+    Passwd {
+        /// Create the account if it does not exist, without asking for confirmation.
+        #[arg(long)]
+        create: bool,
+        #[command(flatten)]
+        options: PasswordOptions,
+    },
+    /// List, create, change and remove accounts.
     ///
-    /// Without a subcommand, lists each account with its role, its last login on this server, and how its password is
-    /// stored.
+    /// This is `eccfg account` for root on a server, with the same options. Without a subcommand, lists the accounts.
     #[command(args_conflicts_with_subcommands = true, after_help = examples(&[
         "ecconfigd users",
         "ecconfigd users add --role administrator postmaster",
     ]))]
     Users {
         #[command(subcommand)]
-        command: Option<UsersCommand>,
+        command: Option<AccountCommand>,
     },
     /// List, admit or remove the servers in the cluster.
     ///
@@ -60,27 +66,28 @@ pub(crate) enum HostCommand {
         #[arg(long, conflicts_with_all = ["addresses", "format"])]
         nagios: bool,
     },
-    /// Create, list or revoke tokens for registering nodes.
+    /// Manage the tokens of CI jobs, scripts and new nodes.
     ///
-    /// Without a subcommand, prints a new token on standard output, and on standard error the command that sets up the
-    /// node with it. Uses the server on this host, or the one at --listen. From another machine, and for API tokens, use
-    /// `eccfg token`.
+    /// This is `eccfg token` for root on a server, with the same options. Without a subcommand, creates a join token:
+    /// prints it on standard output, and on standard error the command that sets up the node with it.
     #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = examples(&[
         "ecconfigd token --node mta1",
-        "ecconfigd token --node mta2 --subcluster west --ttl 2d",
+        "ecconfigd token --node mta2 --subcluster west --expires 2d",
+        "ecconfigd token list",
     ]))]
     Token {
         #[command(subcommand)]
-        command: Option<TokenCommand>,
+        command: Option<TokensCommand>,
         /// The node that may use the token.
         #[arg(long, value_name = "NAME", required = true)]
         node: Option<String>,
         /// The subcluster that the node may join [default: the one that it is registered for, or default].
         #[arg(long, alias = "clustername", value_name = "NAME")]
         subcluster: Option<String>,
-        /// How long the token is valid, such as 30m, 1h or 2d (at most 30d).
-        #[arg(long = "ttl", value_name = "TIME", default_value = "1h", value_parser = parse_time)]
-        valid_for: u64,
+        /// How long the token is valid, such as 30m, 1h or 2d [default: 1h, at most 30d].
+        #[arg(long, alias = "ttl", value_name = "TIME")]
+        #[arg(value_parser = |text: &str| parse_lifetime(text, MAX_JOIN_TOKEN_DAYS))]
+        expires: Option<u64>,
     },
     /// Search the audit log.
     ///
@@ -241,84 +248,11 @@ pub(crate) enum MembersCommand {
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum TokenCommand {
-    /// List the tokens that can still be used.
-    #[command(after_help = examples(&["ecconfigd token list"]))]
-    List,
-    /// Revoke a node's unused tokens.
-    ///
-    /// If the node has a key, it stays valid. To revoke that too, run `eccfg nodes revoke NODE`.
-    #[command(after_help = examples(&["ecconfigd token revoke mta1"]))]
-    Revoke {
-        /// The node that the tokens are for.
-        node: String,
-    },
-}
-
-#[derive(Debug, Subcommand)]
 pub(crate) enum NotifyCommand {
     /// Send a test notification from this server.
     #[command(after_help = examples(&["ecconfigd notify test chat", "ecconfigd notify test mail"]))]
     Test {
         /// The name of a webhook or mail stanza in global/ecconfigd.conf. An unnamed mail stanza is called `mail`.
-        name: String,
-    },
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct PasswdOptions {
-    /// Create the account if it does not exist, without asking for confirmation.
-    #[arg(long)]
-    pub(crate) create: bool,
-    #[command(flatten)]
-    pub(crate) account: AccountOptions,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct AccountOptions {
-    /// The role: administrator, service (can read, and save running configurations) or reader [default: reader for
-    /// a new account, otherwise unchanged].
-    #[arg(long)]
-    pub(crate) role: Option<Role>,
-    /// Accept a password that is easy to guess.
-    #[arg(long)]
-    pub(crate) force: bool,
-    /// The account name.
-    pub(crate) name: String,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum UsersCommand {
-    /// Create an account.
-    ///
-    /// Prompts for the password on a terminal, and otherwise reads the first line of standard input.
-    #[command(alias = "create", after_help = examples(&[
-        "ecconfigd users add monitoring",
-        "ecconfigd users add --role administrator postmaster",
-    ]))]
-    Add {
-        /// Do nothing if the account exists. Its password is neither read nor changed.
-        #[arg(long)]
-        if_missing: bool,
-        #[command(flatten)]
-        account: AccountOptions,
-    },
-    /// Change an account's role and keep its password.
-    ///
-    /// The change takes effect immediately, on all members of the cluster. The last administrator cannot be demoted.
-    #[command(after_help = examples(&["ecconfigd users set-role postmaster administrator"]))]
-    SetRole {
-        /// The account name.
-        name: String,
-        /// The new role: administrator, service (can read, and save running configurations) or reader.
-        role: Role,
-    },
-    /// Delete an account.
-    ///
-    /// The change takes effect immediately, on all members of the cluster. The last administrator cannot be deleted.
-    #[command(aliases = ["remove", "rm", "del"], after_help = examples(&["ecconfigd users delete monitoring"]))]
-    Delete {
-        /// The account name.
         name: String,
     },
 }
@@ -341,7 +275,7 @@ impl HostCommand {
     pub(crate) fn reads_state(&self) -> bool {
         matches!(
             self,
-            Self::Users { command: None }
+            Self::Users { command: None | Some(AccountCommand::List) }
                 | Self::Members { .. }
                 | Self::Audit { .. }
                 | Self::Token { .. }
@@ -353,6 +287,19 @@ impl HostCommand {
                 | Self::Verify { target: None, .. }
         )
     }
+}
+
+/// Rewrites the examples of the subcommands that are shared with eccfg.
+pub(super) fn with_own_examples(command: clap::Command) -> clap::Command {
+    command.mut_subcommands(|subcommand| {
+        let Some(help) = subcommand.get_after_help().map(ToString::to_string) else {
+            return subcommand;
+        };
+        subcommand.after_help(
+            help.replace("eccfg account", "ecconfigd users")
+                .replace("eccfg token", "ecconfigd token"),
+        )
+    })
 }
 
 fn name_and_address(text: &str) -> Result<(String, String), &'static str> {

@@ -18,10 +18,7 @@ use ecconfigd_base::layout::Layout;
 use self::extra::ExtraArgs;
 use super::failure::Failure;
 
-pub(crate) use self::commands::{
-    AccountOptions, HostCommand, MembersCommand, NotifyCommand, PasswdOptions, TokenCommand,
-    UsersCommand,
-};
+pub(crate) use self::commands::{HostCommand, MembersCommand, NotifyCommand};
 pub(crate) use self::subversion::{
     ConversionOptions, ImportOptions, SecretsAction, TakeoverOptions,
 };
@@ -42,7 +39,7 @@ const WITHOUT_JSON: [&str; 1] = ["export-svn"];
 #[derive(Debug, Parser)]
 #[command(name = "ecconfigd", version = ecconfigd_base::version::full(), args_override_self = true)]
 #[command(after_help = after_help())]
-#[command(mut_subcommands = |command| json::with_format_option(command, &WITHOUT_JSON))]
+#[command(mut_subcommands = |command| json::with_format_option(commands::with_own_examples(command), &WITHOUT_JSON))]
 pub(crate) struct Args {
     /// Log verbosity from 0 to 7: 3 errors, 4 warnings, 5 notices such as commits, 6 requests, 7 debug output. The
     /// packaged service uses 5.

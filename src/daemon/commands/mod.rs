@@ -3,7 +3,7 @@
 mod audit;
 mod backup;
 mod check;
-pub(super) mod create_token;
+mod credentials;
 mod export_svn;
 mod import_svn;
 mod local_server;
@@ -12,13 +12,14 @@ mod nagios;
 mod ping;
 mod takeover;
 mod test_notification;
-mod users;
 
 use std::process::ExitCode;
 
 use ecconfigd_base::state_format;
+use ecconfigd_eccfg::{AccountCommand, TokenCreateOptions, TokensCommand};
 
-use super::args::{Args, HostCommand, MembersCommand, NotifyCommand, TokenCommand, UsersCommand};
+use self::credentials::HostService;
+use super::args::{Args, HostCommand, MembersCommand, NotifyCommand};
 use super::failure::Failure;
 use super::start::state_directory;
 
@@ -45,17 +46,12 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
         state_format::check(layout)?;
     }
     let result = match command {
-        HostCommand::Passwd(options) => users::passwd(args, options),
-        HostCommand::Users { command: Some(UsersCommand::Add { account, if_missing }), .. } => {
-            users::add(args, account, *if_missing)
+        HostCommand::Passwd { create, options } => {
+            credentials::passwd(args, options.clone(), *create)
         }
-        HostCommand::Users { command: Some(UsersCommand::SetRole { name, role }), .. } => {
-            users::set_role(args, name, *role)
+        HostCommand::Users { command } => {
+            command.clone().unwrap_or(AccountCommand::List).run(&mut HostService(args), false)
         }
-        HostCommand::Users { command: Some(UsersCommand::Delete { name }), .. } => {
-            users::delete(args, name)
-        }
-        HostCommand::Users { .. } => users::users(layout),
         HostCommand::Members { command: Some(MembersCommand::Admit { name, key }), .. } => {
             members::admit(args, name, key)
         }
@@ -78,13 +74,18 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
             export_svn::run(layout, name, *after, *secrets)
         }
         HostCommand::Takeover(options) => takeover::run(args, options),
-        HostCommand::Token { command: Some(TokenCommand::Revoke { node }), .. } => {
-            create_token::revoke(args, node)
+        HostCommand::Token { command: Some(command), .. } => {
+            command.clone().run(&mut HostService(args), false)
         }
-        HostCommand::Token { node: Some(node), subcluster, valid_for, .. } => {
-            create_token::token(args, node, subcluster.as_deref(), *valid_for)
+        HostCommand::Token { command: None, node, subcluster, expires } => {
+            let options = TokenCreateOptions {
+                node: node.clone(),
+                subclusters: Vec::from_iter(subcluster.clone()),
+                expires: *expires,
+                ..TokenCreateOptions::default()
+            };
+            TokensCommand::Create(options).run(&mut HostService(args), false)
         }
-        HostCommand::Token { .. } => create_token::list(args),
         HostCommand::Notify(NotifyCommand::Test { name }) => test_notification::send(layout, name),
         HostCommand::Audit { options, subcluster } => {
             audit::audit(args, options, subcluster.clone())

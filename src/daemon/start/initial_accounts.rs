@@ -52,7 +52,7 @@ pub(crate) fn create_accounts(layout: &Layout) -> Result<(), Failure> {
             None => generated_password(&layout.initial_passwords(), name)?,
         };
         let hash = accounts::hash_password(&password)?;
-        accounts.insert(name.to_owned(), StoredAccount { role: Role::default_for(name), hash });
+        accounts.insert(name.to_owned(), StoredAccount::supplied(Role::default_for(name), hash)?);
         tracing::info!(account = name, "created account {name}");
     }
     AccountsFile::of(layout).write(&accounts)?;

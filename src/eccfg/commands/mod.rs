@@ -4,7 +4,7 @@ pub mod audit;
 mod change;
 mod helper;
 mod inspect;
-mod nodes;
+pub mod nodes;
 mod promote;
 mod proposals;
 mod pull;
@@ -13,7 +13,6 @@ mod scheduled;
 mod secret;
 mod setup;
 mod subcluster;
-mod token;
 mod watch;
 
 use ecconfigd_agent::report_end_of_conflict;
@@ -38,6 +37,7 @@ use crate::cli::selection::SubclusterPair;
 use crate::cli::time::resolve_time;
 use crate::commit::signer::Signer;
 use crate::connection::own_subcluster;
+use crate::credentials::{run_account_command, run_token_command};
 use crate::history::reversal::Extent;
 use crate::login::privileges::drop_privileges;
 use crate::session::Session;
@@ -107,7 +107,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         }
         EccfgCommand::Access(AccessCommand::Explain(options)) => access::explain(session, &options),
         EccfgCommand::Audit(options) => audit::run(session, &options),
-        EccfgCommand::Account(command) => setup::account::run(session, &command),
+        EccfgCommand::Account(command) => run_account_command(session, command),
         EccfgCommand::Info => info::run(session),
         EccfgCommand::Diff(options) => match compare::subclusters(session, &options) {
             Some(pair) => compare::run(session, &options, &pair),
@@ -159,7 +159,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Overlay(options) => copy_directory::run(session, &options, ExtraFiles::Keep),
         EccfgCommand::Put(options) => put::run(session, &options, &files.source),
         EccfgCommand::Secret(command) => secret::run(session, &command, files),
-        EccfgCommand::Token(command) => token::run(session, command),
+        EccfgCommand::Token(command) => run_token_command(session, command),
         EccfgCommand::Trust(options) => trust::run(session, &options, files),
         EccfgCommand::StorePassword => password::store(session),
         EccfgCommand::Passwd => password::change(session),

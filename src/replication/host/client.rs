@@ -100,6 +100,14 @@ impl HostClient {
         self.call(HostRequest::Submit(command.into()), CHANGE_TIMEOUT)
     }
 
+    /// Makes all other members apply the committed changes. Returns the names of those that did not confirm it.
+    ///
+    /// # Errors
+    /// If the server does not respond.
+    pub fn propagate(&self) -> Result<Vec<String>, HostError> {
+        self.call(HostRequest::Propagate, REQUEST_TIMEOUT)
+    }
+
     /// Commits a history from Subversion as one entry.
     ///
     /// # Errors

@@ -14,7 +14,7 @@ use crate::member::Member;
 use crate::membership::admit;
 use crate::proposal::submit;
 use crate::sync::accounts;
-use crate::{AuditLog, Error, Log, Submission, is_clustered};
+use crate::{AuditLog, CredentialLog, Error, Log, Submission, is_clustered};
 
 /// Each variant belongs to a method of [`super::HostClient`].
 #[derive(Serialize, Deserialize)]
@@ -26,6 +26,7 @@ pub(crate) enum HostRequest {
     Time,
     Cut,
     Submit(Box<Command>),
+    Propagate,
     Import(ImportedHistory),
     Admit { name: String, key: String },
     Remove { name: String },
@@ -97,6 +98,7 @@ pub(crate) async fn execute(
         HostRequest::Audit(query) => {
             task::spawn_blocking(move || encode(Ok(AuditLog::of(&log).query(&query)))).await?
         }
+        HostRequest::Propagate => encode(Ok(CredentialLog::of(&log).propagate().await)),
         HostRequest::Time => encode(Ok(local.now())),
         HostRequest::Cut => {
             task::spawn_blocking(move || encode(Ok(Cut::of_running(&local)?))).await?

@@ -280,11 +280,12 @@ impl std::fmt::Debug for StateStore {
 
 #[cfg(test)]
 mod tests {
-    use ecconfigd_accounts::{AccountChange, Role, StoredAccount};
+    use ecconfigd_accounts::{AccountEdit, AccountId, Rights, StoredAccount};
     use ecconfigd_git::protocol::Id;
     use ecconfigd_git::refs::RefUpdate;
     use ecconfigd_state::{
-        Command, NodeKey, NodeKeyChange, Operation, Origin, RefTransaction, apply_command,
+        ANY_KEY, Command, Credential, JoinToken, JoinTokenChange, NodeKeyChange, NodeRegistration,
+        Operation, Origin, RefTransaction, apply_command,
     };
 
     use super::*;
@@ -301,9 +302,14 @@ mod tests {
     }
 
     fn account(name: &str, exists: bool) -> Command {
-        let record = || StoredAccount { role: Role::Reader, hash: String::new() };
-        let (from, account) = ((!exists).then(record), exists.then(record));
-        Command::ChangeAccount(AccountChange { name: name.into(), from, account })
+        let account =
+            StoredAccount { id: AccountId(1), rights: Rights::ALL, password: None, demotions: 0 };
+        let change = if exists {
+            AccountEdit::Create(account).plan(name, None)
+        } else {
+            AccountEdit::Delete { revokes_nodes: false }.plan(name, Some(&account))
+        };
+        Command::ChangeAccount(change.unwrap())
     }
 
     /// Commands that change each table and undo some of the changes.
@@ -324,25 +330,27 @@ mod tests {
             Command::AnnounceMember { key: "key".into(), id: 7 },
             change_default(Operation::Pin { node: "m1".into() }),
             account("auditor", true),
-            Command::ChangeNodeKeys(NodeKeyChange::AddToken {
+            Command::ChangeJoinTokens(JoinTokenChange::Create {
                 hash: "abcd".into(),
-                node: "mta7".into(),
-                by: "root".into(),
-                until: 2,
-            }),
-            Command::ChangeNodeKeys(NodeKeyChange::Register {
-                key: "key".into(),
-                registration: NodeKey {
+                token: JoinToken {
                     node: "mta7".into(),
-                    subcluster: None,
-                    by: "admin".into(),
-                    when: 1,
-                    revoked: None,
+                    subcluster: "default".into(),
+                    parent: Credential::Server,
+                    by: "root".into(),
+                    expires: 2,
+                    used_by: None,
                 },
-                replaces: None,
-                token: Some("abcd".into()),
             }),
-            Command::ChangeNodeKeys(NodeKeyChange::Revoke { node: "mta7".into(), when: 1 }),
+            Command::ChangeNodeKeys(NodeKeyChange::Register(NodeRegistration {
+                key: "key".into(),
+                node: "mta7".into(),
+                subcluster: None,
+                replaces: None,
+            })),
+            Command::ChangeNodeKeys(NodeKeyChange::Revoke {
+                node: "mta7".into(),
+                key: Some(ANY_KEY.into()),
+            }),
             change_default(Operation::EndConflict),
             account("editor", false),
             change_default(Operation::Resume { node: "m1".into() }),

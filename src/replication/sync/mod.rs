@@ -2,7 +2,7 @@
 //! keys, the private keys for secrets and, on a standalone server, manually changed repositories.
 
 pub(crate) mod accounts;
-pub(crate) mod api_tokens;
+pub(crate) mod credentials;
 pub(crate) mod initial_state;
 pub(crate) mod key_file;
 pub(crate) mod node_keys;

@@ -15,12 +15,10 @@ use crate::member::Member;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The content of the file.
+/// The content of the file. Join tokens are omitted, because they may be used after the copy was written.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CredentialsCopy {
-    #[serde(flatten)]
     pub(crate) node_keys: NodeKeys,
-    #[serde(default, skip_serializing_if = "ApiTokens::is_empty")]
     pub(crate) api_tokens: ApiTokens,
 }
 
@@ -62,14 +60,10 @@ pub(crate) fn write_copy(path: &Path, keys: &CredentialsCopy) -> io::Result<()> 
 }
 
 /// The keys in the copy. The result is empty if the copy is missing or damaged, and nodes must then register again.
-/// Join tokens are omitted, because they may have been used since the copy was written. Blocks.
+/// Blocks.
 pub(crate) fn read_copy(path: &Path) -> CredentialsCopy {
     let read = std::fs::read(path).and_then(|text| Ok(serde_json::from_slice(&text)?));
-    let without_join_tokens = |copy: CredentialsCopy| CredentialsCopy {
-        node_keys: copy.node_keys.without_tokens(),
-        ..copy
-    };
-    read.map(without_join_tokens).unwrap_or_else(|error: io::Error| {
+    read.unwrap_or_else(|error: io::Error| {
         if error.kind() != io::ErrorKind::NotFound {
             tracing::error!(
                 "cannot read the node keys in {}: {error}; to register the nodes again, run `eccfg register` on each",

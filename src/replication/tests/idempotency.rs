@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use ecconfigd_accounts::{self as accounts, AccountChange, Role};
+use ecconfigd_accounts::{AccountEdit, Password, Role, StoredAccount};
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{Applied, Author, Head, RefUpdate, Store};
@@ -143,25 +143,16 @@ async fn change_based_on_an_old_revision_is_rejected() {
 #[tokio::test]
 async fn resubmitted_password_change_does_not_undo_a_later_one() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
-    let account = |salt: &str| {
-        let hash = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
-        let hash = format!("$argon2id$v=19$m=19456,t=2,p=1${salt}${hash}");
-        Some(accounts::StoredAccount { role: Role::Reader, hash })
+    let old = StoredAccount::supplied(Role::Reader, "old".into()).unwrap();
+    let create = AccountEdit::Create(old.clone()).plan("editor", None).unwrap();
+    let set_password = |hash: &str| {
+        let edit =
+            AccountEdit::SetPassword { password: Password::set_by_root(hash.into()), role: None };
+        edit.plan("editor", Some(&old)).unwrap()
     };
-    let [old, mine, newer] =
-        ["b2xkb2xkb2xkb2xkb2xkbw", "bWluZW1pbmVtaW5lbWluZQ", "bmV3ZXJuZXdlcm5ld2VybmU"]
-            .map(account);
-    let change = |from: &Option<accounts::StoredAccount>, to: &Option<accounts::StoredAccount>| {
-        Command::ChangeAccount(AccountChange {
-            name: "editor".into(),
-            from: from.clone(),
-            account: to.clone(),
-        })
-    };
-    let log =
-        [change(&None, &old), change(&old, &mine), change(&mine, &newer), change(&old, &mine)];
-    apply_commands(&mut machine, log.into_iter()).await;
-    assert_eq!(machine.state.current().accounts.get("editor").cloned(), newer);
+    let log = [create, set_password("mine"), set_password("newer"), set_password("mine")];
+    apply_commands(&mut machine, log.into_iter().map(Command::ChangeAccount)).await;
+    assert_eq!(machine.state.current().accounts.get("editor").unwrap().hash(), Some("newer"));
 }
 
 /// Applies the changes, simulates a restart, and replays the last `again` of them. Returns their results and the

@@ -90,6 +90,8 @@ pub(crate) enum Route {
     AccountRole(String),
     /// `/accounts/NAME/password`: its password.
     AccountPassword(String),
+    /// `/accounts/NAME/impact`: what removing it would end.
+    AccountImpact(String),
     /// `/members`: the cluster's members.
     Members,
     /// `/members/NAME`: one member.

@@ -4,12 +4,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ecconfigd_api::{Done, RegisteredKey};
+use ecconfigd_control::credentials::join_tokens;
 use ecconfigd_control::node_keys::{self, NodeKeyRequest};
-use ecconfigd_control::{App, Caller, Error, join_token};
+use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::ConnectedClient;
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Actor;
-use ecconfigd_replication::NodeKey;
 use headers::authorization::{Authorization, Bearer};
 use headers::{HeaderMap, HeaderMapExt};
 use hyper::{Method, Request, Response, StatusCode};
@@ -22,9 +22,7 @@ pub(crate) fn list(app: &App, caller: &Caller) -> Response<Body> {
     let state = app.log.state();
     let keys = state.node_keys.valid().map(|(_, key)| key.clone());
     let keys = keys.filter(|key| caller.sees(key.own_subcluster()));
-    let listed =
-        |NodeKey { node, subcluster, by, when, .. }| RegisteredKey { node, subcluster, by, when };
-    let mut keys: Vec<_> = keys.map(listed).collect();
+    let mut keys: Vec<_> = keys.map(RegisteredKey::from).collect();
     keys.sort_by(|a, b| a.node.cmp(&b.node));
     json::respond(StatusCode::OK, &keys)
 }
@@ -69,6 +67,6 @@ pub(crate) async fn register_with_token(
     let route = Route::parse(uri.path(), uri.query()).map_err(|_| Error::Unauthorized)?;
     let Route::NodeKey(wanted) = &route else { return Err(Error::Unauthorized) };
     app.authorize(Actor::TokenHolder, route.action(request.method())?)?;
-    join_token::register(app, token, wanted, client.key().map(|key| &**key), address).await?;
+    join_tokens::register(app, token, wanted, client.key().map(|key| &**key), address).await?;
     Ok(json::respond(StatusCode::OK, &Done {}))
 }

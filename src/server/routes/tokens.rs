@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use ecconfigd_api::Done;
-use ecconfigd_api::query::decode;
-use ecconfigd_control::{App, Caller, Error, join_token, tokens};
+use ecconfigd_api::REVOKE_NODES;
+use ecconfigd_api::query::{decode, flag};
+use ecconfigd_control::credentials::{api_tokens, execute, join_tokens, query};
+use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use hyper::header::{CACHE_CONTROL, HeaderValue};
@@ -19,6 +20,8 @@ pub(crate) enum TokensRoute {
     List,
     /// `/tokens/ID`
     One(String),
+    /// `/tokens/ID/impact`
+    Impact(String),
     /// `/join-tokens`
     JoinList,
     /// `/join-tokens/NODE`
@@ -32,7 +35,10 @@ impl TokensRoute {
         Ok(match path.split_once('/') {
             None if path == "tokens" => Some(Self::List),
             None if path == "join-tokens" => Some(Self::JoinList),
-            Some(("tokens", id)) => Some(Self::One(decode(id)?)),
+            Some(("tokens", below)) => Some(match below.strip_suffix("/impact") {
+                Some(id) => Self::Impact(decode(id)?),
+                None => Self::One(decode(below)?),
+            }),
             Some(("join-tokens", node)) => Some(Self::JoinOf(decode(node)?)),
             _ => None,
         })
@@ -42,7 +48,7 @@ impl TokensRoute {
 /// Creates, lists or revokes tokens.
 ///
 /// # Errors
-/// Those of the functions in [`tokens`] and [`join_token`].
+/// Those of the functions in [`api_tokens`] and [`join_tokens`].
 pub(crate) async fn handle(
     app: &Arc<App>,
     route: TokensRoute,
@@ -51,19 +57,32 @@ pub(crate) async fn handle(
 ) -> Result<Response<Body>, Error> {
     Ok(match (route, request.method().clone()) {
         (TokensRoute::List, Method::POST) => {
-            created(&tokens::create(app, caller, json::read(app, caller, request).await?).await?)
+            let wanted = json::read(app, caller, request).await?;
+            created(&execute(app, caller, |planner| api_tokens::create(planner, wanted)).await?)
         }
-        (TokensRoute::List, _) => ok(&tokens::list(app, caller).await),
-        (TokensRoute::One(id), Method::DELETE) => ok(&tokens::revoke(app, caller, &id).await?),
-        (TokensRoute::One(id), _) => ok(&tokens::find(app, caller, &id).await?),
+        (TokensRoute::List, _) => {
+            ok(&query(app, caller, |planner| Ok(api_tokens::list(planner))).await?)
+        }
+        (TokensRoute::One(id), Method::DELETE) => {
+            let revokes_nodes = flag(request.uri().query(), REVOKE_NODES)?;
+            ok(&execute(app, caller, move |planner| {
+                api_tokens::revoke(planner, &id, revokes_nodes)
+            })
+            .await?)
+        }
+        (TokensRoute::One(id), _) => ok(&api_tokens::look_up(app, caller, id).await?),
+        (TokensRoute::Impact(id), _) => {
+            ok(&query(app, caller, move |planner| api_tokens::impact(planner, &id)).await?)
+        }
         (TokensRoute::JoinList, Method::POST) => {
             let wanted = json::read(app, caller, request).await?;
-            created(&join_token::create(app, caller, &wanted).await?)
+            created(&join_tokens::create_for(app, caller, wanted).await?)
         }
-        (TokensRoute::JoinList, _) => ok(&join_token::list(app, caller).await),
+        (TokensRoute::JoinList, _) => {
+            ok(&query(app, caller, |planner| Ok(join_tokens::list(planner))).await?)
+        }
         (TokensRoute::JoinOf(node), _) => {
-            join_token::revoke(app, caller, &node).await?;
-            ok(&Done {})
+            ok(&execute(app, caller, move |planner| join_tokens::revoke(planner, &node)).await?)
         }
     })
 }

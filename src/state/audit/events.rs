@@ -1,19 +1,19 @@
 //! How the audit log describes each command. The submitting member puts the text into the entry, so members of
 //! different versions still write the same records.
 
+use std::collections::BTreeSet;
+
+use ecconfigd_accounts::{AccountChange, AccountEdit, SubclusterScope};
 use ecconfigd_api::AuditAction;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_git::refs::{BOOT, RefUpdate};
 use serde::{Deserialize, Serialize};
 
-use crate::secret_keys::PROPOSALS;
+use crate::credentials::waiting::{APPROVALS, PROPOSALS};
 use crate::{
-    ApiTokenChange, Authority, Command, NodeKeyChange, Operation, Origin, RefTransaction,
-    SecretKeyChange, SecretKeyOperation, State, SubclusterChange,
+    ApiTokenChange, Authority, Command, JoinTokenChange, NodeKey, NodeKeyChange, Operation, Origin,
+    RefTransaction, SecretKeyChange, SecretKeyOperation, State, SubclusterChange,
 };
-
-/// The prefix of the references in which the server stores the approvals and the schedule of a proposal.
-const APPROVALS: &str = "refs/heads/approvals/";
 
 /// The part of an audit record that says what was done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +60,43 @@ pub fn describe(state: &State, command: &Command, intent: Vec<AuditEvent>) -> Ve
         _ if events.is_empty() => events.extend(of_command(state, command)),
         _ => {}
     }
+    events.extend(of_revoked_nodes(state, command));
     events
+}
+
+/// One event for each node key that ends together with something else.
+fn of_revoked_nodes(state: &State, command: &Command) -> Vec<AuditEvent> {
+    let revoked = |reason: &str, is_revoked: &dyn Fn(&NodeKey) -> bool| {
+        let keys = state.node_keys.valid().filter(|(_, key)| is_revoked(key));
+        Vec::from_iter(keys.map(|(_, key)| {
+            let what = format!("revoked the key of node {}, {reason}", key.node);
+            AuditEvent::in_subcluster(AuditAction::Node, key.own_subcluster(), what)
+        }))
+    };
+    match command {
+        Command::ChangeAccount(AccountChange {
+            name,
+            edit: AccountEdit::Delete { revokes_nodes: true },
+            ..
+        }) => {
+            revoked(&format!("which {name} registered"), &|key| key.creator.accounts.contains(name))
+        }
+        Command::ChangeApiTokens(ApiTokenChange::Revoke { ids, revokes_nodes: true }) => {
+            let reason = format!("which token {} registered", common_name(state, ids));
+            let ids = state.api_tokens.namesakes(ids);
+            revoked(&reason, &|key| key.creator.is_among_tokens(&ids))
+        }
+        Command::ChangeSubclusters { changes, .. } => match &changes[..] {
+            [SubclusterChange { subcluster, change: Operation::Create(created), .. }]
+                if created.origin != Some(Origin::Undeleted) =>
+            {
+                let reason = format!("which belonged to the deleted subcluster {subcluster}");
+                revoked(&reason, &|key| key.own_subcluster() == subcluster)
+            }
+            _ => Vec::new(),
+        },
+        _ => Vec::new(),
+    }
 }
 
 fn of_command(state: &State, command: &Command) -> Option<AuditEvent> {
@@ -83,6 +119,7 @@ fn of_command(state: &State, command: &Command) -> Option<AuditEvent> {
         }
         Command::ChangeAccount(change) => AuditEvent::new(AuditAction::Account, change.to_string()),
         Command::ChangeNodeKeys(change) => of_node(state, change),
+        Command::ChangeJoinTokens(change) => of_join_token(change),
         Command::ChangeApiTokens(change) => {
             AuditEvent::new(AuditAction::Token, of_token(state, change)?)
         }
@@ -166,52 +203,67 @@ fn of_update(subcluster: &str, transaction: &RefTransaction, update: &RefUpdate)
 fn of_token(state: &State, change: &ApiTokenChange) -> Option<String> {
     Some(match change {
         ApiTokenChange::Create { id, token } => {
-            let scope = match &token.subclusters[..] {
-                [] => "all subclusters".to_owned(),
-                names => format!("limited to {}", names.join(" ")),
-            };
+            let mut facts = vec![token.rights.role.to_string()];
+            facts.push(match &token.rights.subclusters {
+                SubclusterScope::All => SubclusterScope::All.to_string(),
+                limited => format!("limited to {limited}"),
+            });
+            facts.extend(token.is_login.then(|| "login".to_owned()));
+            facts.extend(token.permissions.iter().map(ToString::to_string));
+            let facts = facts.join(", ");
             let until = format_utc("%F %R", token.expires);
-            format!(
-                "created token {}/{} ({}, {scope}, until {until} UTC, ID {id})",
-                token.account, token.name, token.role
-            )
+            let name = format!("{}/{}", token.account, token.name);
+            format!("created token {name} ({facts}, until {until} UTC, ID {id})")
         }
-        ApiTokenChange::Revoke { id } => match state.api_tokens.get(id) {
-            Some(token) => format!("revoked token {}/{}", token.account, token.name),
-            None => format!("revoked token {id}"),
-        },
+        ApiTokenChange::LogOut { id }
+            if state.api_tokens.get(id).is_some_and(|token| token.is_login) =>
+        {
+            format!("logged out of token {}", token_name(state, id))
+        }
+        ApiTokenChange::LogOut { id } => format!("revoked token {}", token_name(state, id)),
+        ApiTokenChange::Revoke { ids, .. } => format!("revoked token {}", common_name(state, ids)),
         ApiTokenChange::RecordUse { .. } => return None,
     })
 }
 
-fn of_node(state: &State, change: &NodeKeyChange) -> AuditEvent {
-    let in_subcluster =
-        |subcluster: &str, what| AuditEvent::in_subcluster(AuditAction::Node, subcluster, what);
-    let revoked_tokens =
-        |node| AuditEvent::new(AuditAction::Node, format!("revoked the tokens for node {node}"));
+fn common_name(state: &State, ids: &BTreeSet<String>) -> String {
+    let known = ids.iter().find(|id| state.api_tokens.get(id).is_some());
+    known.or(ids.first()).map(|id| token_name(state, id)).unwrap_or_default()
+}
+
+fn token_name(state: &State, id: &str) -> String {
+    let token = state.api_tokens.get(id);
+    token.map_or_else(|| id.to_owned(), |token| format!("{}/{}", token.account, token.name))
+}
+
+fn of_join_token(change: &JoinTokenChange) -> AuditEvent {
     match change {
-        NodeKeyChange::Register { registration, token: Some(_), .. } => {
-            in_subcluster(registration.own_subcluster(), "registered itself with a token".into())
+        JoinTokenChange::Create { token, .. } => {
+            let subcluster = &token.subcluster;
+            let what =
+                format!("created a token for node {} in subcluster {subcluster}", token.node);
+            AuditEvent::in_subcluster(AuditAction::Node, subcluster, what)
         }
-        NodeKeyChange::Register { registration, .. } => in_subcluster(
-            registration.own_subcluster(),
-            format!("registered node {}", registration.node),
-        ),
-        NodeKeyChange::Revoke { node, .. } => {
-            match state.node_keys.valid().find(|(_, key)| key.node == *node) {
-                Some((_, key)) => {
-                    in_subcluster(key.own_subcluster(), format!("revoked the key of node {node}"))
-                }
-                None => revoked_tokens(node),
+        JoinTokenChange::Revoke { node } => revoked_tokens(node),
+    }
+}
+
+fn revoked_tokens(node: &str) -> AuditEvent {
+    AuditEvent::new(AuditAction::Node, format!("revoked the tokens for node {node}"))
+}
+
+fn of_node(state: &State, change: &NodeKeyChange) -> AuditEvent {
+    match change {
+        NodeKeyChange::Register(registration) => {
+            let what = format!("registered node {}", registration.node);
+            AuditEvent::in_subcluster(AuditAction::Node, registration.own_subcluster(), what)
+        }
+        NodeKeyChange::Revoke { node, .. } => match state.node_keys.of_node(node) {
+            Some((_, key)) => {
+                let what = format!("revoked the key of node {node}");
+                AuditEvent::in_subcluster(AuditAction::Node, key.own_subcluster(), what)
             }
-        }
-        NodeKeyChange::RevokeTokens { node } => revoked_tokens(node),
-        NodeKeyChange::AddToken { hash, node, .. } => {
-            let (_, subcluster) = hash.split_once('/').unwrap_or_default();
-            in_subcluster(
-                subcluster,
-                format!("created a token for node {node} in subcluster {subcluster}"),
-            )
-        }
+            None => revoked_tokens(node),
+        },
     }
 }

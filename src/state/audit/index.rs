@@ -136,7 +136,7 @@ impl AuditIndex {
                 serial,
                 when: time,
                 who: authority.who.clone(),
-                account: authority.credential.account().map(str::to_owned),
+                account: authority.account.clone(),
                 credential: authority.credential.to_string(),
                 from: authority.from.clone(),
                 action: event.action,

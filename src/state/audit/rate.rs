@@ -6,10 +6,10 @@ use ecconfigd_accounts::Role;
 use ecconfigd_api::AuditAction;
 use serde::{Deserialize, Serialize};
 
-use crate::secret_keys::PROPOSALS;
+use crate::credentials::waiting::PROPOSALS;
 use crate::{
-    ApiTokenChange, Command, Credential, LogRequest, NodeKeyChange, Rejection, State, StateTable,
-    SubclusterChange,
+    ApiTokenChange, Authority, Command, Credential, JoinTokenChange, LogRequest, NodeKeyChange,
+    Rejection, State, StateTable, SubclusterChange,
 };
 
 /// A token bucket.
@@ -23,8 +23,7 @@ struct Rate {
 const HIGH: Rate = Rate { burst: 10_000, interval: 1 };
 const LOW: Rate = Rate { burst: 200, interval: 60 };
 
-/// The buckets of recent senders, by [`crate::Authority::who`]. A token does not share its account's, so it cannot lock
-/// its owner out.
+/// The buckets of recent senders, by [`bucket_name`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AuditRates(pub(crate) StateTable<Bucket>);
 
@@ -48,7 +47,7 @@ pub(crate) fn charge(state: &mut State, request: &LogRequest, now: i64) -> Resul
     let mut counts = BTreeMap::new();
     for (sender, _) in request.attributed_events() {
         let (_, count) = counts
-            .entry(&sender.who)
+            .entry(bucket_name(sender))
             .or_insert_with(|| (rate_of(state, &sender.credential, request), 0));
         *count += 1;
     }
@@ -59,14 +58,23 @@ pub(crate) fn charge(state: &mut State, request: &LogRequest, now: i64) -> Resul
     buckets.retain(|bucket| bucket.debt_at(now) > 0);
     for (who, (rate, count)) in counts {
         let Some(rate) = rate else { continue };
-        let debt = buckets.get(who).map_or(0, |bucket| bucket.debt_at(now));
+        let debt = buckets.get(&who).map_or(0, |bucket| bucket.debt_at(now));
         let excess = debt - (rate.burst - 1) * rate.interval;
         if excess > 0 {
-            return Err(Rejection::TooFrequent { who: who.clone(), seconds: excess });
+            return Err(Rejection::TooFrequent { who, seconds: excess });
         }
-        buckets.insert(who.clone(), Bucket { updated: now, debt: debt + count * rate.interval });
+        buckets.insert(who, Bucket { updated: now, debt: debt + count * rate.interval });
     }
     Ok(())
+}
+
+/// An account's tokens share a bucket, so that a new one brings no new allowance. Its password has another, so that a
+/// token cannot lock its owner out.
+fn bucket_name(sender: &Authority) -> String {
+    match (&sender.credential, &sender.account) {
+        (Credential::ApiToken(_), Some(account)) => format!("the tokens of {account}"),
+        _ => sender.who.clone(),
+    }
 }
 
 /// `None` for whatever may be needed in an emergency: commits, approvals, cancellations, rollout commands, revocations,
@@ -76,9 +84,9 @@ fn rate_of(state: &State, credential: &Credential, request: &LogRequest) -> Opti
         // The node has these secrets already. The member that sent them has limited the rate.
         Credential::NodeKey(_) if request.command == Command::RecordAudit => return None,
         Credential::NodeKey(_) => return Some(HIGH),
-        other => other.account()?,
+        other => state.account_of(other)?,
     };
-    let role = state.accounts.get(account)?.role;
+    let role = state.accounts.get(account)?.rights.role;
     let is_limited = match &request.command {
         Command::ChangeSubclusters { changes, .. } => {
             let mut updates = changes
@@ -91,9 +99,8 @@ fn rate_of(state: &State, credential: &Credential, request: &LogRequest) -> Opti
         }
         Command::ChangeAccount(change) => change.name == account && change.sets_password(),
         Command::ChangeApiTokens(ApiTokenChange::Create { .. })
-        | Command::ChangeNodeKeys(
-            NodeKeyChange::Register { .. } | NodeKeyChange::AddToken { .. },
-        )
+        | Command::ChangeJoinTokens(JoinTokenChange::Create { .. })
+        | Command::ChangeNodeKeys(NodeKeyChange::Register(_))
         | Command::RecordAudit => true,
         _ => false,
     };
@@ -108,7 +115,7 @@ mod tests {
     use crate::{AuditEvent, Authority, RequestId};
 
     fn request(account: &str, command: Command) -> LogRequest {
-        let credential = Credential::Password { account: account.into(), generation: 0 };
+        let credential = Credential::Password { account: account.into(), id: 0 };
         let authority = Authority::new(account, "192.0.2.1", credential);
         LogRequest {
             id: RequestId::default(),
@@ -123,7 +130,7 @@ mod tests {
         let mut state = State::default();
         state.accounts.insert(
             "admin".into(),
-            StoredAccount { role: Role::Administrator, hash: String::new() },
+            StoredAccount::supplied(Role::Administrator, String::new()).unwrap(),
         );
         let command = Command::ChangeSubclusters {
             changes: Vec::new(),
@@ -163,7 +170,7 @@ mod tests {
         for name in ["guest", "auditor"] {
             state
                 .accounts
-                .insert(name.into(), StoredAccount { role: Role::Reader, hash: String::new() });
+                .insert(name.into(), StoredAccount::supplied(Role::Reader, String::new()).unwrap());
         }
         let flood = request("guest", Command::RecordAudit);
         for _ in 0..LOW.burst {
@@ -174,7 +181,10 @@ mod tests {
         batch.events[0].sender = Some(flood.authority.clone());
         charge(&mut state, &batch, 59).unwrap_err();
         charge(&mut state, &request("auditor", Command::RecordAudit), 59).unwrap();
-        let revocation = Command::ChangeApiTokens(ApiTokenChange::Revoke { id: "a".into() });
+        let revocation = Command::ChangeApiTokens(ApiTokenChange::Revoke {
+            ids: ["a".into()].into(),
+            revokes_nodes: false,
+        });
         charge(&mut state, &request("guest", revocation), 59).unwrap();
         charge(&mut state, &flood, 60).unwrap();
         charge(&mut state, &flood, 60).unwrap_err();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ecconfigd_accounts::{AccountChange, Role, StoredAccount};
+use ecconfigd_accounts::{AccountChange, AccountEdit};
 use ecconfigd_api::Event;
 use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_git::protocol::Id;
@@ -12,6 +12,7 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::{option, strategy::LazyJust};
 
+use super::fixtures::{administrator, api_token, join_token, registration, with_accounts};
 use crate::*;
 
 const SUBCLUSTERS: &[&str] = &["global", "west", "west-2"];
@@ -64,35 +65,55 @@ fn subcluster_change() -> impl Strategy<Value = SubclusterChange> {
     })
 }
 
-fn node_key_change() -> impl Strategy<Value = NodeKeyChange> {
-    // The last timestamp is late enough for tokens and revoked keys to expire.
-    let when = || select(&[0_i64, 100, 10_000_000][..]);
+fn node_command() -> impl Strategy<Value = Command> {
     let word = || one_of(WORDS);
-    let replaces = option::of(one_of(&["a", ANY_KEY]));
+    let key = || option::of(one_of(&["a", ANY_KEY]));
     prop_oneof![
-        (word(), word(), when(), replaces, option::of(word())).prop_map(
-            |(key, node, when, replaces, token)| {
-                let registration =
-                    NodeKey { node, subcluster: None, by: "root".into(), when, revoked: None };
-                NodeKeyChange::Register { key, registration, replaces, token }
-            }
-        ),
-        (word(), when()).prop_map(|(node, when)| NodeKeyChange::Revoke { node, when }),
-        word().prop_map(|node| NodeKeyChange::RevokeTokens { node }),
-        (word(), word(), when()).prop_map(|(hash, node, when)| {
-            NodeKeyChange::AddToken { hash, node, by: "root".into(), until: when + 50 }
+        (word(), word(), key()).prop_map(|(key, node, replaces)| {
+            let registration = NodeRegistration { replaces, ..registration(&key, &node) };
+            Command::ChangeNodeKeys(NodeKeyChange::Register(registration))
+        }),
+        (word(), key())
+            .prop_map(|(node, key)| Command::ChangeNodeKeys(NodeKeyChange::Revoke { node, key })),
+        word().prop_map(|node| Command::ChangeJoinTokens(JoinTokenChange::Revoke { node })),
+        (word(), word()).prop_map(|(hash, node)| {
+            let token = JoinToken { expires: 50, ..join_token(&Credential::Server, &node) };
+            Command::ChangeJoinTokens(JoinTokenChange::Create { hash, token })
         }),
     ]
 }
 
-fn api_token_change() -> impl Strategy<Value = crate::ApiTokenChange> {
-    (0..3, one_of(WORDS), one_of(WORDS), select(&[0_i64, 50, 10_000][..])).prop_map(
+fn api_token_change() -> impl Strategy<Value = ApiTokenChange> {
+    (0..4, one_of(WORDS), one_of(WORDS), select(&[0_i64, 50, 10_000][..])).prop_map(
         |(kind, id, name, when)| match kind {
-            0 => crate::api_tokens::tests::create(&id, &name, when),
-            1 => crate::ApiTokenChange::Revoke { id },
-            _ => crate::ApiTokenChange::RecordUse { id, when },
+            0 => {
+                let token = ApiToken {
+                    parent: Credential::Server,
+                    created: when,
+                    expires: when + 100,
+                    ..api_token(&with_accounts(&["a"]), "a", &name)
+                };
+                ApiTokenChange::Create { id, token: token.into() }
+            }
+            1 => ApiTokenChange::Revoke { ids: [id].into(), revokes_nodes: true },
+            2 => ApiTokenChange::LogOut { id },
+            _ => ApiTokenChange::RecordUse { id, when },
         },
     )
+}
+
+fn account_change() -> impl Strategy<Value = AccountChange> {
+    (one_of(WORDS), any::<bool>()).prop_map(|(name, is_new)| {
+        let account = administrator(0, &name);
+        if is_new {
+            return AccountChange { name, from: None, edit: AccountEdit::Create(account) };
+        }
+        AccountChange {
+            name,
+            from: Some(account),
+            edit: AccountEdit::Delete { revokes_nodes: true },
+        }
+    })
 }
 
 fn secret_key_change() -> impl Strategy<Value = SecretKeyChange> {
@@ -124,8 +145,6 @@ fn outbox_change() -> impl Strategy<Value = OutboxChange> {
 }
 
 fn command() -> impl Strategy<Value = Command> {
-    let account =
-        || option::of(one_of(WORDS).prop_map(|hash| StoredAccount { role: Role::Reader, hash }));
     let member = prop_oneof![
         (one_of(HOSTS), one_of(WORDS)).prop_map(|(name, key)| Command::AdmitMember { name, key }),
         one_of(HOSTS).prop_map(|name| Command::RemoveMember { name }),
@@ -139,10 +158,8 @@ fn command() -> impl Strategy<Value = Command> {
             let (refs, overrides) = ([(BOOT.into(), boot)].into(), Overrides::default());
             Command::AdoptRepository { subcluster, refs, overrides }
         }),
-        2 => (one_of(WORDS), account(), account()).prop_map(|(name, from, account)| {
-            Command::ChangeAccount(AccountChange { name, from, account })
-        }),
-        4 => node_key_change().prop_map(Command::ChangeNodeKeys),
+        2 => account_change().prop_map(Command::ChangeAccount),
+        4 => node_command(),
         3 => api_token_change().prop_map(Command::ChangeApiTokens),
                 4 => secret_key_change().prop_map(Command::ChangeSecretKeys),
         3 => outbox_change().prop_map(Command::ChangeNotifications),

@@ -1,4 +1,5 @@
 //! Properties of random logs.
 
 mod commands;
+pub(crate) mod fixtures;
 mod requests;

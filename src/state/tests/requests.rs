@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use ecconfigd_accounts::{AccountChange, Role, StoredAccount, salt_of};
+use ecconfigd_accounts::{AccountEdit, Password, Rights, Role};
 use ecconfigd_api::AuditRecord;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
@@ -11,6 +11,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
+use super::fixtures::{administrator, api_token, password, registration};
 use crate::*;
 
 const ACCOUNTS: &[&str] = &["admin", "postmaster"];
@@ -56,6 +57,7 @@ enum Step {
 #[derive(Clone)]
 struct Login {
     credential: Credential,
+    rights: Rights,
     needs: Vec<String>,
     expires: i64,
 }
@@ -93,13 +95,12 @@ fn facts(state: &State) -> Facts {
         facts.insert(format!("boot/{name}"), state.value_of(name, BOOT).to_string());
     }
     for (name, account) in state.accounts.iter() {
-        facts.insert(format!("role/{name}"), account.role.to_string());
-        facts.insert(format!("password/{name}"), hash(salt_of(&account.hash).unwrap()));
-        facts.insert(format!("hash/{name}"), account.hash.clone());
+        facts.insert(format!("role/{name}"), account.rights.role.to_string());
+        facts.insert(format!("password/{name}"), account.hash().unwrap().to_owned());
     }
-    facts.extend(
-        state.api_tokens.iter().map(|(id, token)| (format!("token/{id}"), token.salt.clone())),
-    );
+    // Each token is named after the password that has created it.
+    let tokens = state.api_tokens.iter().filter(|(id, _)| has_intact_chain(state, id));
+    facts.extend(tokens.map(|(id, token)| (format!("token/{id}"), token.hash.clone())));
     facts.extend(state.node_keys.valid().map(|(id, _)| ("node".to_owned(), id.clone())));
     facts.extend(
         state
@@ -111,36 +112,23 @@ fn facts(state: &State) -> Facts {
     facts
 }
 
-fn hash(salt: &str) -> String {
-    format!("$argon2id${salt}$output")
-}
-
 /// Everybody whom a member with this state lets in.
 fn logins(state: &State) -> Vec<Login> {
-    let mut logins =
-        vec![Login { credential: Credential::Host, needs: Vec::new(), expires: i64::MAX }];
-    for (name, account) in state.accounts.iter() {
-        let needs = vec![format!("role/{name}"), format!("hash/{name}")];
-        for (id, token) in state
-            .api_tokens
-            .iter()
-            .filter(|(_, token)| Some(&*token.salt) == salt_of(&account.hash))
-        {
-            let credential =
-                Credential::ApiToken { id: id.clone(), account: name.clone(), role: account.role };
-            let needs = vec![format!("role/{name}"), format!("token/{id}")];
-            logins.push(Login { credential, needs, expires: token.expires });
-        }
-        let credential =
-            Credential::Password { account: name.clone(), generation: account.generation() };
-        logins.push(Login { credential, needs, expires: i64::MAX });
+    let login = |credential, needs, expires| {
+        let rights = state.rights_of(&credential, 0).unwrap();
+        Login { credential, rights, needs, expires }
+    };
+    let mut logins = vec![login(Credential::Host, Vec::new(), i64::MAX)];
+    for (name, _) in state.accounts.iter() {
+        let needs = vec![format!("role/{name}"), format!("password/{name}")];
+        logins.push(login(password(state, name), needs, i64::MAX));
+    }
+    for (id, token) in state.api_tokens.iter().filter(|(id, _)| has_intact_chain(state, id)) {
+        let needs = vec![format!("role/{}", token.account), format!("token/{id}")];
+        logins.push(login(Credential::ApiToken(id.clone()), needs, token.expires));
     }
     for (id, _) in state.node_keys.valid() {
-        logins.push(Login {
-            credential: Credential::NodeKey(id.clone()),
-            needs: vec!["node".into()],
-            expires: i64::MAX,
-        });
+        logins.push(login(Credential::NodeKey(id.clone()), vec!["node".into()], i64::MAX));
     }
     logins
 }
@@ -148,7 +136,14 @@ fn logins(state: &State) -> Vec<Login> {
 type Plan = (Command, Vec<(String, Option<String>)>);
 
 /// The command for a wish, and what it is meant to do. `number` is unique.
-fn plan(state: &State, wish: Wish, name: &str, number: u8, now: i64) -> Option<Plan> {
+fn plan(
+    state: &State,
+    sender: &Credential,
+    wish: Wish,
+    name: &str,
+    number: u8,
+    now: i64,
+) -> Option<Plan> {
     let unique = number.to_string();
     let author = Author { who: "admin".into(), from: "here".into(), when: now };
     let from = state.accounts.get(name).cloned();
@@ -170,15 +165,16 @@ fn plan(state: &State, wish: Wish, name: &str, number: u8, now: i64) -> Option<P
         };
         (command, vec![(format!("boot/{subcluster}"), Some(new.to_string()))])
     };
-    let set_account = |account: Option<StoredAccount>| {
-        let (role, hash) =
-            account.clone().map(|account| (account.role.to_string(), account.hash)).unzip();
-        let command = Command::ChangeAccount(AccountChange {
-            name: name.into(),
-            from: from.clone(),
-            account,
-        });
-        (command, vec![(format!("role/{name}"), role), (format!("password/{name}"), hash)])
+    let edit_account = |edit: AccountEdit| {
+        let change = edit.plan(name, from.as_ref()).ok()?;
+        let account = change.planned();
+        let role = account.as_ref().map(|account| account.rights.role.to_string());
+        let mut sets = vec![(format!("role/{name}"), role)];
+        if !matches!(change.edit, AccountEdit::SetRights(_)) {
+            let hash = account.and_then(|account| Some(account.password?.hash));
+            sets.push((format!("password/{name}"), hash));
+        }
+        Some((Command::ChangeAccount(change), sets))
     };
     let set_key = |recipient: String, operation, fact| {
         let sets = vec![(format!("key/{recipient}"), fact)];
@@ -195,58 +191,50 @@ fn plan(state: &State, wish: Wish, name: &str, number: u8, now: i64) -> Option<P
     Some(match wish {
         Wish::Commit => commit("west"),
         Wish::ChangeRules => commit("global"),
+        Wish::SetPassword if from.is_none() => {
+            edit_account(AccountEdit::Create(administrator(number.into(), &unique)))?
+        }
         Wish::SetPassword => {
-            set_account(Some(StoredAccount { role: Role::Administrator, hash: hash(&unique) }))
+            let password = Password::set_by_root(unique);
+            edit_account(AccountEdit::SetPassword { password, role: Some(Role::Administrator) })?
         }
         Wish::SetRole(role) => {
-            let (command, mut sets) = set_account(Some(StoredAccount { role, ..from.clone()? }));
-            sets.retain(|(fact, _)| fact.starts_with("role/"));
-            (command, sets)
+            edit_account(AccountEdit::SetRights(Rights { role, ..Rights::ALL }))?
         }
-        Wish::DeleteAccount => set_account(None),
+        Wish::DeleteAccount => edit_account(AccountEdit::Delete { revokes_nodes: false })?,
         Wish::CreateToken => {
-            let salt = salt_of(&from?.hash)?.to_owned();
-            let sets = vec![(format!("token/{unique}"), Some(salt.clone()))];
+            let Credential::Password { account, .. } = sender else { return None };
+            let hash = state.accounts.get(account)?.hash()?.to_owned();
+            let sets = vec![(format!("token/{unique}"), Some(hash.clone()))];
             let token = ApiToken {
-                hash: unique.clone(),
-                account: name.into(),
-                salt,
-                name: unique.clone(),
-                role: Role::Administrator,
-                subclusters: Vec::new(),
+                hash,
                 created: now,
                 expires: now + TOKEN_LIFETIME,
-                last_used: None,
+                ..api_token(state, account, &unique)
             };
-            (Command::ChangeApiTokens(ApiTokenChange::Create { id: unique, token }), sets)
-        }
-        Wish::RevokeToken => {
-            let (id, _) = state.api_tokens.iter().next()?;
             (
-                Command::ChangeApiTokens(ApiTokenChange::Revoke { id: id.clone() }),
-                vec![(format!("token/{id}"), None)],
+                Command::ChangeApiTokens(ApiTokenChange::Create {
+                    id: unique,
+                    token: token.into(),
+                }),
+                sets,
             )
         }
+        Wish::RevokeToken => {
+            let (id, _) = state.api_tokens.iter().find(|(id, _)| has_intact_chain(state, id))?;
+            let change = ApiTokenChange::Revoke { ids: [id.clone()].into(), revokes_nodes: false };
+            (Command::ChangeApiTokens(change), vec![(format!("token/{id}"), None)])
+        }
         Wish::RegisterNode => {
-            let registration = NodeKey {
-                node: "mta1".into(),
-                subcluster: None,
-                by: "admin".into(),
-                when: now,
-                revoked: None,
-            };
-            let change = NodeKeyChange::Register {
-                key: unique.clone(),
-                registration,
-                replaces: Some(ANY_KEY.into()),
-                token: None,
-            };
+            let replaces = Some(ANY_KEY.into());
+            let registration = NodeRegistration { replaces, ..registration(&unique, "mta1") };
+            let change = NodeKeyChange::Register(registration);
             (Command::ChangeNodeKeys(change), vec![("node".into(), Some(unique))])
         }
-        Wish::RevokeNode => (
-            Command::ChangeNodeKeys(NodeKeyChange::Revoke { node: "mta1".into(), when: now }),
-            vec![("node".into(), None)],
-        ),
+        Wish::RevokeNode => {
+            let change = NodeKeyChange::Revoke { node: "mta1".into(), key: Some(ANY_KEY.into()) };
+            (Command::ChangeNodeKeys(change), vec![("node".into(), None)])
+        }
         Wish::RotateKey => {
             let replaces = keys.first().map(|(recipient, _)| recipient.clone());
             set_key(unique, SecretKeyOperation::Create { replaces }, Some(String::new()))
@@ -266,10 +254,7 @@ impl Cluster {
             state.set_subcluster(name, &Refs::new(), Overrides::default());
         }
         for name in ACCOUNTS {
-            state.accounts.insert(
-                (*name).into(),
-                StoredAccount { role: Role::Administrator, hash: hash(name) },
-            );
+            state.accounts.insert((*name).into(), administrator(0, name));
         }
         let expected = facts(&state);
         let log = View { index: 0, state };
@@ -297,10 +282,19 @@ impl Cluster {
     fn send(&mut self, member: usize, logins: &[Login], wish: Wish, account: &str) {
         let View { index, state } = &self.members[member];
         let number = self.sent.len() as u8 + 1;
-        let Some((command, sets)) = plan(state, wish, account, number, self.now) else { return };
+        let Some((command, sets)) =
+            plan(state, &logins[0].credential, wish, account, number, self.now)
+        else {
+            return;
+        };
         let mut authority =
             Authority::new(number.to_string(), "here", logins[0].credential.clone());
-        authority.relies_on = logins[1..].iter().map(|login| login.credential.clone()).collect();
+        authority.rights = Some(logins[0].rights.clone());
+        let grant = |login: &Login| Grant {
+            credential: login.credential.clone(),
+            rights: login.rights.clone(),
+        };
+        authority.relies_on = logins[1..].iter().map(grant).collect();
         authority.rules = Some(state.rules_generation());
         let mut needs = facts(state);
         needs.retain(|fact, _| {
@@ -336,11 +330,6 @@ impl Cluster {
                 sent.sets
                     .iter()
                     .for_each(|(fact, value)| set_fact(&mut self.expected, fact, value.clone()));
-                // A demotion may store another hash of the same password.
-                if let Command::ChangeAccount(AccountChange { name, .. }) = &sent.request.command {
-                    let stored = state.accounts.get(name).map(|account| account.hash.clone());
-                    set_fact(&mut self.expected, &format!("hash/{name}"), stored);
-                }
             }
             (None, Outcome::AlreadyApplied) => panic!("the first attempt was taken for a retry"),
             (None, Outcome::Rejected(reason)) => {
@@ -354,10 +343,13 @@ impl Cluster {
                 if let (Rejection::StaleAccount(name), Command::ChangeAccount(change)) =
                     (reason, &sent.request.command)
                 {
-                    let planned = change.from.as_ref().map(|from| from.role.to_string());
+                    let kind = |account: &ecconfigd_accounts::StoredAccount| {
+                        (account.id, account.rights.role)
+                    };
+                    let current = self.log.state.accounts.get(name).map(kind);
                     assert_ne!(
-                        before.get(&format!("role/{name}")),
-                        planned.as_ref(),
+                        current,
+                        change.from.as_ref().map(kind),
                         "a new password blocked it"
                     );
                 }
@@ -380,11 +372,16 @@ impl Cluster {
     }
 }
 
+/// False for a token that has ended with its password, and is only kept for the nodes that it has registered.
+fn has_intact_chain(state: &State, id: &str) -> bool {
+    state.rights_of(&Credential::ApiToken(id.to_owned()), i64::MIN).is_some()
+}
+
 fn set_fact(facts: &mut Facts, fact: &str, value: Option<String>) {
     let old = facts.remove(fact);
     // Tokens end with their password.
     if fact.starts_with("password/") && old != value {
-        facts.retain(|other, salt| !other.starts_with("token/") || Some(hash(salt)) != old);
+        facts.retain(|other, hash| !other.starts_with("token/") || Some(&*hash) != old.as_ref());
     }
     facts.extend(value.map(|value| (fact.to_owned(), value)));
 }

@@ -57,6 +57,8 @@ class Administrator(threading.Thread):
         self.failures = []
         cluster.create_subcluster(SUBCLUSTER)
         self._create_account(REVIEWER[0], member=0)
+        # Until the reviewer has set its own password, it counts as the administrator who created it.
+        self._send(Attempt("account", None), "PUT", "/password", {"password": PASSWORD}, REVIEWER, member=0)
 
     def run(self):
         rounds = [self._end_credential, self._approve_and_reject, self._destroy_key]

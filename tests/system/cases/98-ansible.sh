@@ -54,7 +54,7 @@ play() { # LOG
 }
 # The revisions, the tokens, and the processes that a restart would replace.
 state() {
-    at cm1 sh_in_host "cat /var/ecconfigd/repo/*/refs/heads/boot && $ecconfigd token list"
+    at cm1 sh_in_host "cat /var/ecconfigd/repo/*/refs/heads/boot && $ecconfigd token list --nodes"
     at cm1 unit MainPID
     at cm2 unit MainPID
     at mta1 unit MainPID eccfg-watch.service

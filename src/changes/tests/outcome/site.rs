@@ -20,14 +20,17 @@ use ecconfigd_fleet::rollout::{
 };
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::access::Actor;
 use ecconfigd_policy::approval::ChangeProposal;
-use ecconfigd_policy::proposal::{PatchDigest, Reviewed};
+use ecconfigd_policy::proposal::{PatchDigest, People, Reviewed};
 use ecconfigd_policy::roles::PushRights;
 use ecconfigd_policy::{ChangeSource, authorize_deletion};
 use ecconfigd_repository::{
     Author, BOOT, Head, Quarantine, RefUpdate, RemovedRepository, SubclusterName, browse,
 };
-use ecconfigd_state::{DeletedSubcluster, Operation, RefTransaction, State, SubclusterChange};
+use ecconfigd_state::{
+    Credential, DeletedSubcluster, Operation, RefTransaction, State, SubclusterChange, Submitter,
+};
 use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Signature, Time, TreeWalkMode, TreeWalkResult};
 use tempfile::TempDir;
@@ -237,7 +240,10 @@ impl TestSite {
             return None;
         }
         let Review { halves, facts, .. } = self.review(name)?;
-        facts.authorize_approval(APPROVER, read.commit, Reviewed::Digest(&read.digest)).ok()?;
+        let people = People { settings: &Default::default(), account: &|_| None };
+        facts
+            .authorize_approval(APPROVER, read.commit, Reviewed::Digest(&read.digest), people)
+            .ok()?;
         let (boot, pack) = prepare::merge(&halves[0], &author(APPROVER), self.dir.path()).ok()?;
         let proposal =
             ChangeProposal { approved_by: vec![APPROVER.into()], ..halves[0].proposal.clone() };
@@ -272,7 +278,7 @@ impl TestSite {
         let force_invalid = Some("urgent");
         let pusher = Pusher {
             account,
-            token: None,
+            actor: Actor::Root,
             rights: PushRights::All,
             force_invalid,
             source,
@@ -282,7 +288,10 @@ impl TestSite {
         if validation.unwrap().has_rejection() {
             return None;
         }
-        let records = |command| proposals::records(&subcluster, pack, command, account, None, None);
+        let credential = Credential::Password { account: account.to_owned(), id: 0 };
+        let submitter = Submitter { account: account.to_owned(), credential };
+        let records =
+            |command| proposals::records(&subcluster, pack, command, &submitter, false, None, None);
         let records = commands.iter().flat_map(|command| records(command).unwrap());
         let updates = commands.iter().cloned().chain(records);
         let updates = updates.map(|RefCommand { name, old, new }| RefUpdate { name, old, new });

@@ -2,7 +2,8 @@
 
 use ecconfigd_api::{CreatedToken, MAX_TOKEN_DAYS, TokenRequest};
 use ecconfigd_base::time::unix_now;
-use ecconfigd_control::{Error, tokens};
+use ecconfigd_control::Error;
+use ecconfigd_control::credentials::{api_tokens, execute};
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository as repository;
@@ -10,7 +11,7 @@ use hyper::Response;
 use tokio::runtime::Handle;
 
 use super::ROWS_PER_PAGE;
-use super::tokens::{facts, table};
+use super::tokens::{facts, list, table};
 use crate::html::{ButtonStyle, Card, HtmlForm, Page, Paragraph, Phrase, Preformatted, Tone};
 use crate::parameters::url;
 use crate::visit::Visit;
@@ -21,7 +22,7 @@ const LIFETIMES: [u64; 4] = [7, 30, 90, MAX_TOKEN_DAYS];
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let mut page = heading(visit);
-    add_tokens(visit, &mut page);
+    add_tokens(visit, &mut page)?;
     Ok(page)
 }
 
@@ -37,9 +38,9 @@ fn heading(visit: &Visit) -> Page {
     page
 }
 
-fn add_tokens(visit: &Visit, page: &mut Page) {
+fn add_tokens(visit: &Visit, page: &mut Page) -> Result<(), Error> {
     let (app, caller) = (&visit.app, &visit.visitor.caller);
-    let mut own = Handle::current().block_on(tokens::list(app, caller));
+    let mut own = list(visit)?;
     own.retain(|token| token.account == caller.account.name);
     // Not paginated: after a failed POST, the links would contain the form's password.
     let omitted = (own.len() > ROWS_PER_PAGE).then_some("To see the rest, run eccfg token list.");
@@ -58,6 +59,7 @@ fn add_tokens(visit: &Visit, page: &mut Page) {
         let note = "A token outlives this session, so creating one requires your password.";
         page.add(Card::new("Create a token").with(Paragraph::muted(note)).with(form(visit)));
     }
+    Ok(())
 }
 
 fn form(visit: &Visit) -> HtmlForm {
@@ -87,7 +89,7 @@ pub(crate) fn create_token(visit: &Visit) -> Result<Response<Body>, Error> {
         Err(error) if error.is_unexpected() => return Err(error),
         Err(error) => {
             page.fail(error.status(), &error.public());
-            add_tokens(visit, &mut page);
+            add_tokens(visit, &mut page)?;
         }
     }
     Ok(visit.respond(&page))
@@ -99,12 +101,11 @@ fn create(visit: &Visit) -> Result<CreatedToken, Error> {
         return Err(Error::Forbidden("incorrect password\nnote: no token was created".into()));
     }
     let name = value("name").trim();
-    // Names are unique, but only among valid tokens. This also covers a token that has been revoked since.
-    let shown = value("shown").parse().unwrap_or(0);
-    let is_resubmitted = visit.app.log.state().api_tokens.iter().any(|(_, token)| {
-        token.account == caller.account.name && token.name == name && token.created >= shown
-    });
-    if is_resubmitted {
+    // The browser repeats the password when the page is reloaded, and the token may have been revoked since.
+    let form = visit
+        .state
+        .tag("token form", &format!("{} {} {name}", caller.account.name, value("shown")));
+    if visit.state.is_used(&form) {
         return Err(repository::Error::BadRef(format!(
             "token {name} has already been created, and cannot be shown again\n\
              hint: if you did not copy it, revoke it and create another"
@@ -117,8 +118,12 @@ fn create(visit: &Visit) -> Result<CreatedToken, Error> {
         role: given("role"),
         subclusters: Vec::from_iter(given("s")),
         expires_in: visit.parameters.number("days")?.map(|days| days * DAY),
+        ..TokenRequest::default()
     };
-    Handle::current().block_on(tokens::create(&visit.app, caller, request))
+    let creation = execute(&visit.app, caller, |planner| api_tokens::create(planner, request));
+    let created = Handle::current().block_on(creation)?;
+    visit.state.mark_used(form);
+    Ok(created)
 }
 
 fn secret_card(CreatedToken { token, status }: &CreatedToken) -> Card {

@@ -1,26 +1,24 @@
 //! All accounts and their API tokens.
 
 use ecconfigd_api::AccountStatus;
-use ecconfigd_control::login::management;
-use ecconfigd_control::{Error, tokens};
+use ecconfigd_control::{Error, credentials};
 use ecconfigd_policy::access::Action;
-use tokio::runtime::Handle;
 
 use super::ROWS_PER_PAGE;
-use super::tokens::table;
+use super::tokens::{list, table};
 use crate::html::{Card, HtmlTable, Page, Paragraph, Phrase};
 use crate::pages::phrases::ago;
 use crate::visit::Visit;
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let (app, caller) = (&visit.app, &visit.visitor.caller);
-    let accounts = management::list(app);
+    let accounts = credentials::accounts::list(app);
     let (shown, links) = visit.paged(accounts.len(), ROWS_PER_PAGE);
     let accounts = &accounts[shown];
     let row = |account: &AccountStatus| {
         [
             Phrase::strong(&account.name),
-            account.role.as_str().into(),
+            account.describe_role().into(),
             account.last_login.map_or(Phrase::muted("never"), |time| ago(time.cast_signed())),
             account.last_login_from.map(Phrase::muted).unwrap_or_default(),
         ]
@@ -32,7 +30,7 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     page.add(HtmlTable::new(head, accounts.iter().map(row)));
     page.add(links);
     if caller.may(app, Action::ReadAllTokens) {
-        let mut all = Handle::current().block_on(tokens::list(app, caller));
+        let mut all = list(visit)?;
         all.retain(|token| accounts.iter().any(|account| account.name == token.account));
         let next = "Users create tokens on their own account page, or with eccfg token create.";
         let omitted =

@@ -1,8 +1,9 @@
 //! Showing and revoking API tokens.
 
-use ecconfigd_api::TokenStatus;
+use ecconfigd_api::{RevocationImpact, TokenStatus};
 use ecconfigd_base::time::{duration, unix_now, utc};
-use ecconfigd_control::{Error, tokens};
+use ecconfigd_control::Error;
+use ecconfigd_control::credentials::{api_tokens, execute, query};
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
 use hyper::Response;
@@ -23,7 +24,7 @@ fn values(token: &TokenStatus) -> [Phrase; 5] {
     // Rounded, so that a new token for 90 days does not show 89.
     let remaining = (token.expires - unix_now()).max(0).cast_unsigned().next_multiple_of(60);
     [
-        token.role.as_str().into(),
+        token.describe_role().into(),
         if token.subclusters.is_empty() {
             "All".into()
         } else {
@@ -31,8 +32,23 @@ fn values(token: &TokenStatus) -> [Phrase; 5] {
         },
         ago(token.created),
         token.last_used.map_or(Phrase::muted("never"), ago),
-        Phrase::time(&format!("in {}", duration(remaining)), &utc(token.expires)),
+        if token.valid {
+            Phrase::time(&format!("in {}", duration(remaining)), &utc(token.expires))
+        } else {
+            Phrase::muted("ended")
+        },
     ]
+}
+
+/// The tokens that the visitor may see.
+pub(super) fn list(visit: &Visit) -> Result<Vec<TokenStatus>, Error> {
+    Handle::current()
+        .block_on(query(&visit.app, &visit.visitor.caller, |planner| Ok(api_tokens::list(planner))))
+}
+
+fn impact_facts(impact: &RevocationImpact) -> FactList {
+    let facts = impact.ended().into_iter().chain(impact.remaining());
+    FactList::new(facts.map(|(label, text)| (label, Phrase::from(text))))
 }
 
 pub(super) fn facts(token: &TokenStatus) -> FactList {
@@ -69,17 +85,30 @@ pub(super) fn table(visit: &Visit, all: &[TokenStatus]) -> HtmlTable {
 }
 
 pub(crate) fn confirm_revocation(visit: &Visit) -> Result<Page, Error> {
-    let found = tokens::find(&visit.app, &visit.visitor.caller, visit.parameters.get("id"));
-    let token = Handle::current().block_on(found)?;
+    let Visit { app, visitor, .. } = visit;
+    let id = visit.parameters.get("id").to_owned();
+    let token =
+        Handle::current().block_on(api_tokens::look_up(app, &visitor.caller, id.clone()))?;
+    let impact = query(app, &visitor.caller, move |planner| api_tokens::impact(planner, &id));
+    let impact = Handle::current().block_on(impact)?;
     let back = url(list_of(visit, &token), &[]);
     let mut page = Page::new(format!("Revoke token {}/{}?", token.account, token.name));
     page.breadcrumbs = vec![Phrase::link(&token.account, back.clone()), "Revoke token".into()];
-    let form = HtmlForm::post("revoke-token", &visit.visitor.token).hidden("id", &token.id);
+    let mut form = HtmlForm::post("revoke-token", &visit.visitor.token).hidden("id", &token.id);
+    if !impact.nodes.is_empty() {
+        form = form.select(
+            "nodes",
+            "Its nodes",
+            "",
+            [("", "Keep their keys"), ("revoke", "Revoke their keys")],
+        );
+    }
     let form = form.button(ButtonStyle::Destructive, "", "Revoke token");
     let effect = "Everything that uses this token loses access immediately. This cannot be undone.";
     page.add(
         Card::new("")
             .with(facts(&token))
+            .with(impact_facts(&impact))
             .with(Paragraph::of(effect))
             .with(ButtonRow::confirm(form, back)),
     );
@@ -87,7 +116,11 @@ pub(crate) fn confirm_revocation(visit: &Visit) -> Result<Page, Error> {
 }
 
 pub(crate) fn revoke(visit: &Visit) -> Result<Response<Body>, Error> {
-    let revocation = tokens::revoke(&visit.app, &visit.visitor.caller, visit.parameters.get("id"));
+    let id = visit.parameters.get("id").to_owned();
+    let revokes_nodes = visit.parameters.get("nodes") == "revoke";
+    let revocation = execute(&visit.app, &visit.visitor.caller, move |planner| {
+        api_tokens::revoke(planner, &id, revokes_nodes)
+    });
     let revocation = Handle::current().block_on(revocation)?;
     let (token, missed) = (&revocation.status, revocation.missed.join(", "));
     let mut page = Page::new(format!("Revoked token {}/{}", token.account, token.name));

@@ -20,7 +20,7 @@ use ecconfigd_base::help::{examples, exit_status};
 use ecconfigd_base::json;
 
 pub use self::access::{AccessCommand, ExplainOptions};
-pub use self::account::AccountCommand;
+pub use self::account::{AccountCommand, NewAccountOptions, PasswordOptions, RevocationOptions};
 pub use self::change::{
     AcceptedSide, AddOptions, CherryPickOptions, CommitOptions, CommitWaitOptions,
     CopyDirectoryOptions, DeployOptions, PutOptions, ResolveOptions, RestoreOptions, UndoOptions,
@@ -454,7 +454,8 @@ pub enum EccfgCommand {
     Access(AccessCommand),
     /// List, create, change and remove accounts.
     ///
-    /// Changes need the password of an administrator whom no writers rule restricts. A token is not enough.
+    /// Changes need the password of an administrator whom no writers rule restricts. A token is not enough. On a
+    /// server, root needs no account: without --username, this runs `ecconfigd users`.
     #[command(after_help = examples(&["eccfg account list", "eccfg account add --role administrator postmaster"]))]
     #[command(subcommand, aliases = ["accounts", "user", "users"])]
     Account(AccountCommand),
@@ -471,6 +472,8 @@ pub enum EccfgCommand {
     #[command(subcommand)]
     Secret(SecretCommand),
     /// Manage the tokens of CI jobs, scripts and new nodes.
+    ///
+    /// On a server, root needs no account: without --username, this runs `ecconfigd token`.
     #[command(alias = "tokens", after_help = examples(&[
         "eccfg token create ci --subcluster west",
         "eccfg token revoke ci",

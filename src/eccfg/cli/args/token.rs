@@ -1,25 +1,30 @@
-//! The arguments of `eccfg token`.
+//! The arguments of `eccfg token` and `ecconfigd token`.
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, Subcommand};
 use ecconfigd_accounts::Role;
-use ecconfigd_api::MAX_TOKEN_DAYS;
+use ecconfigd_api::{MAX_TOKEN_DAYS, TokenPermission};
 use ecconfigd_base::help::examples;
 use ecconfigd_base::time::parse_lifetime;
 
-#[derive(Debug, Subcommand)]
+use super::RevocationOptions;
+
+/// What to do with the tokens.
+#[derive(Clone, Debug, Subcommand)]
 pub enum TokensCommand {
     /// Create a token for CI, or to add a node without a password.
     ///
-    /// With NAME, creates an API token that acts for your account, in eccfg (ECCFG_TOKEN), as git's password or as a
-    /// bearer token. This requires your password. The token never has more rights than your account, cannot approve
-    /// proposals, and ends when your password changes.
+    /// With NAME, creates an API token, which works in eccfg (ECCFG_TOKEN), as git's password and as a bearer token.
+    /// It can read, commit and control rollouts, within the rights of its account. It cannot approve proposals.
+    /// Creating it requires your password, and it ends when that changes.
     ///
     /// With --node, creates a join token, and shows the `eccfg bootstrap` command to run on the new node. It can be
     /// used once.
     ///
     /// Prints only the token on standard output. It cannot be shown again.
     #[command(alias = "add", after_help = examples(&[
-        "eccfg token create ci --subcluster west",
+        "eccfg token create deploy --account ci --subcluster west",
+        "eccfg token create provisioning --account ci --allow register-nodes",
         "eccfg token create monitoring --role reader --expires 365d",
         "eccfg token create --node mta3 --subcluster west",
     ]))]
@@ -29,30 +34,35 @@ pub enum TokensCommand {
     /// An administrator whom no writers rule restricts sees the tokens of all accounts.
     #[command(alias = "ls", after_help = examples(&["eccfg token list", "eccfg token list --nodes"]))]
     List {
-        /// List the unused join tokens of nodes instead of API tokens.
+        /// List only the unused join tokens of nodes. Without it, JSON output has only the API tokens.
         #[arg(long)]
         nodes: bool,
     },
     /// Revoke a token on all servers.
     ///
-    /// Revoking an API token requires your password. Exits with status 1 if a server could not be reached, which
-    /// accepts the token for reading until it reconnects.
+    /// First shows what ends with an API token, the nodes that it has registered, and the secrets that it could read.
+    /// Revoking one requires your password. Fails if a server could not be reached, which accepts the token for reading
+    /// until it reconnects.
     #[command(aliases = ["delete", "remove", "rm"], after_help = examples(&[
-        "eccfg token revoke ci",
-        "eccfg token revoke postmaster/laptop",
+        "eccfg token revoke ci/deploy",
+        "eccfg token revoke --revoke-nodes ci/provisioning",
         "eccfg token revoke --node mta3",
     ]))]
     #[command(group = ArgGroup::new("token").args(["name", "node"]).required(true))]
     Revoke {
-        /// API token to revoke, as NAME, ACCOUNT/NAME or ID.
+        /// API token to revoke, as NAME, ACCOUNT/NAME or ID. If no API token has this name, the node of a join token.
         name: Option<String>,
         /// Revoke the unused join tokens of this node. If it has a key, that stays valid.
-        #[arg(long, value_name = "NAME")]
+        #[arg(long, value_name = "NAME", conflicts_with = "revoke_nodes")]
         node: Option<String>,
+        /// How to treat what depends on it.
+        #[command(flatten)]
+        options: RevocationOptions,
     },
 }
 
-#[derive(Debug, Args)]
+/// The properties of a new token.
+#[derive(Clone, Debug, Default, Args)]
 #[command(group = ArgGroup::new("token").args(["name", "node"]).required(true))]
 pub struct TokenCreateOptions {
     /// Name of the new API token, such as ci.
@@ -60,10 +70,18 @@ pub struct TokenCreateOptions {
     /// Create a join token for this node instead of an API token.
     #[arg(long, alias = "node-name", value_name = "NAME")]
     pub node: Option<String>,
-    /// Limit the API token to this subcluster, and to reading global. Can be repeated [default: all]. With --node, the
-    /// subcluster to join [default: the node's current one, or default].
+    /// Limit the API token to this subcluster, and to reading global. Can be repeated [default: as its account]. With
+    /// --node, the subcluster to join [default: the node's current one, or default].
     #[arg(id = "subcluster", long = "subcluster", alias = "clustername", value_name = "NAME")]
     pub subclusters: Vec<String>,
+    /// Create the API token for this account without a password [default: your own account].
+    #[arg(long, value_name = "NAME", conflicts_with = "node")]
+    pub account: Option<String>,
+    /// Grant the API token a permission. Can be repeated. A node can read the secrets of its subcluster and of global,
+    /// so register-nodes gives those too.
+    #[arg(long = "allow", value_name = "PERMISSION", conflicts_with = "node")]
+    #[arg(value_parser = permissions())]
+    pub permissions: Vec<TokenPermission>,
     /// Limit the API token to a role: administrator (can deploy), service or reader [default: your account's].
     #[arg(long, value_name = "ROLE", conflicts_with = "node")]
     pub role: Option<Role>,
@@ -71,4 +89,9 @@ pub struct TokenCreateOptions {
     #[arg(long, aliases = ["ttl", "expires-in"], value_name = "TIME")]
     #[arg(value_parser = |text: &str| parse_lifetime(text, MAX_TOKEN_DAYS))]
     pub expires: Option<u64>,
+}
+
+fn permissions() -> impl TypedValueParser<Value = TokenPermission> {
+    let names = TokenPermission::ALL.map(TokenPermission::as_str);
+    PossibleValuesParser::new(names).try_map(|name| name.parse::<TokenPermission>())
 }

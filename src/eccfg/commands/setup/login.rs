@@ -2,7 +2,7 @@
 
 use std::slice;
 
-use ecconfigd_api::{ErrorCode, MAX_TOKEN_NAME, OWN_TOKEN, TokenRequest};
+use ecconfigd_api::{ErrorCode, MAX_TOKEN_NAME, TokenRequest};
 use ecconfigd_base::json;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_client::{Remote, sanitize};
@@ -39,20 +39,18 @@ pub fn log_in(session: &Session, options: &LoginOptions, files: CallerFiles) -> 
         error @ Error::NoPassword { .. } => with_own_hints(error),
         error => error,
     })?;
-    let (account, name) = (session.author(), token_name());
-    let tokens = remote.tokens().list()?;
-    let old = tokens.iter().find(|old| old.account == account && old.name == name);
-    let is_replacement = old.map(|old| remote.tokens().revoke(&old.id)).transpose()?.is_some();
-    let created = remote.tokens().create(&TokenRequest { name, ..TokenRequest::default() })?;
+    let account = session.author();
+    let request = TokenRequest { name: token_name(), login: true, ..TokenRequest::default() };
+    let created = remote.tokens().create(&request)?;
     session.learn_members(&mut remote);
     // Loaded again, because a token is deleted when the server's key changes.
     let previous = StoredLogin::load(&session.layout)?;
     StoredLogin { account: account.to_owned(), token: created.token }.save(&session.layout)?;
     directory.set_default_server(Some(server))?;
     // It may belong to another account, or have the previous name of this machine.
-    if let Some(previous) = previous.filter(|old| old.account != account || !is_replacement) {
+    if let Some(previous) = previous {
         remote.log_in(&api_token::stored_credentials(user, &previous));
-        if let Err(error) = remote.tokens().revoke(OWN_TOKEN) {
+        if let Err(error) = remote.tokens().log_out() {
             tracing::debug!("cannot revoke the previous token: {error}");
         }
     }
@@ -128,6 +126,6 @@ pub fn log_out(session: &Session, options: &LogoutOptions) -> Result<(), Error> 
 
 fn revoke(session: &Session, user: &UserContext, login: &StoredLogin) -> Result<(), Error> {
     session.log_in_as(api_token::stored_credentials(user, login));
-    let revoke = |remote: &mut Remote| Ok(remote.tokens().revoke(OWN_TOKEN)?);
+    let revoke = |remote: &mut Remote| Ok(remote.tokens().log_out()?);
     session.with_failover(&session.servers(None)?, LoginAs::Caller, revoke).map(drop)
 }

@@ -1,6 +1,5 @@
 //! Commands that connect a node or a user to its servers.
 
-pub mod account;
 pub mod bootstrap;
 pub mod checkout;
 mod cluster_boot_file;

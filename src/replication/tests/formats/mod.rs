@@ -54,7 +54,7 @@ fn entries_round_trip() {
     ENTRIES.lines().for_each(|line| assert_eq!(rewritten::<Proposal>(line), line));
     let kinds: HashSet<_> =
         entries(ENTRIES).iter().map(|entry| discriminant(&entry.request.command)).collect();
-    assert_eq!(kinds.len(), 14);
+    assert_eq!(kinds.len(), 15);
 }
 
 #[test]

@@ -67,6 +67,7 @@ impl Route {
                 _ => only("GET, HEAD, POST", method, Action::ManageAccounts),
             },
             Self::Account(_) => only("DELETE", method, Action::ManageAccounts),
+            Self::AccountImpact(_) => get(Action::ManageAccounts),
             Self::AccountRole(_) | Self::AccountPassword(_) => {
                 only("PUT", method, Action::ManageAccounts)
             }
@@ -86,6 +87,7 @@ impl Route {
             Self::Tokens(TokensRoute::One(_)) => {
                 only("GET, HEAD, DELETE", method, Action::ReadOwnTokens)
             }
+            Self::Tokens(TokensRoute::Impact(_)) => get(Action::ReadOwnTokens),
             Self::Tokens(TokensRoute::JoinList) => {
                 only("GET, HEAD, POST", method, Action::ManageJoinTokens)
             }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
-use ecconfigd_accounts::Role;
+use ecconfigd_accounts::{Role, SubclusterScope};
 use ecconfigd_policy::access::{Actor, authorize};
 use ecconfigd_policy::tokens::TokenLimits;
 use ecconfigd_settings::{ActiveSettings, Settings};
@@ -21,13 +21,13 @@ const RULES: &str = r#"
 const ACTORS: [Actor<'_>; 9] = [
     Actor::Anonymous(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST)),
     Actor::TokenHolder,
-    Actor::Account { name: "monitoring", role: Role::Reader },
-    Actor::Account { name: "ecuser", role: Role::Service },
+    Actor::account("monitoring", Role::Reader),
+    Actor::account("ecuser", Role::Service),
     Actor::Node { name: "mta1", subcluster: "east" },
     Actor::Node { name: "mta2", subcluster: "west" },
-    Actor::Account { name: "easterner", role: Role::Administrator },
-    Actor::Account { name: "westerner", role: Role::Administrator },
-    Actor::Account { name: "admin", role: Role::Administrator },
+    Actor::account("easterner", Role::Administrator),
+    Actor::account("westerner", Role::Administrator),
+    Actor::account("admin", Role::Administrator),
 ];
 
 /// `x` means allowed. GET includes HEAD, and ANY all methods. A URL rejects the methods that it has no row for.
@@ -62,6 +62,7 @@ const TABLE: &str = "
       - - x - - - x x x  POST    /tokens
       - - x x - - x x x  GET     /tokens/self
       - - x x - - x x x  DELETE  /tokens/self
+      - - x x - - x x x  GET     /tokens/self/impact
       - - - - - - x x x  GET     /join-tokens
       - - - - - - x x x  POST    /join-tokens
       - - - - - - x x x  DELETE  /join-tokens/mta2
@@ -70,6 +71,7 @@ const TABLE: &str = "
       - - - - - - x x x  GET     /accounts
       - - - - - - - - x  POST    /accounts
       - - - - - - - - x  DELETE  /accounts/netops
+      - - - - - - - - x  GET     /accounts/netops/impact
       - - - - - - - - x  PUT     /accounts/netops/role
       - - - - - - - - x  PUT     /accounts/netops/password
 
@@ -168,12 +170,23 @@ fn every_actor_may_make_exactly_the_listed_requests() {
 }
 
 #[test]
-fn token_of_another_subcluster_is_denied_every_request_that_names_west() {
+fn credential_of_another_subcluster_is_denied_every_request_that_names_west() {
     let active = ActiveSettings { settings: Settings::default(), problem: None };
-    let (role, subclusters) = (Role::Administrator, &["east".to_owned()]);
-    let limits = TokenLimits { account: "admin", name: "ci", role, subclusters };
-    let may =
-        |action| authorize(Actor::ApiToken { limits, of_account: role }, action, &active).is_ok();
+    let role = Role::Administrator;
+    let subclusters = &SubclusterScope::from_list(vec!["east".to_owned()]);
+    let permissions = &BTreeSet::new();
+    let limits = TokenLimits {
+        account: "admin",
+        name: "laptop",
+        is_login: true,
+        permissions,
+        creator: None,
+    };
+    let actors = [
+        Actor::ApiToken { limits, role, subclusters },
+        Actor::Account { name: "admin", role, subclusters },
+    ];
+    let may = |action| actors.iter().any(|actor| authorize(*actor, action, &active).is_ok());
     // Removing a node is authorized by the subcluster that it is in, not by a parameter.
     let is_removal = |method: &str, url: &str| method == "DELETE" && url.starts_with("/nodes/");
     let rows = rows().filter(|(_, method, url)| url.contains("west") && !is_removal(method, url));

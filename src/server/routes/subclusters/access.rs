@@ -35,8 +35,9 @@ pub(super) async fn get(
     app.subcluster(caller, name.clone()).await?;
     let shared = app.clone();
     let work = move || {
-        let role = shared.accounts.get(&account).map(|account| account.role);
-        active_settings(&shared.store).map(|active| explain(&active, &account, role, &name, &path))
+        let rights = shared.accounts.get(&account).map(|account| account.rights);
+        active_settings(&shared.store)
+            .map(|active| explain(&active, &account, rights.as_ref(), &name, &path))
     };
     Ok(json::respond(StatusCode::OK, &app.pools.reads.run_for(caller, work).await??))
 }

@@ -75,7 +75,7 @@ impl StatusQuery {
         request: Box<Request<RequestBody>>,
     ) -> Result<Response<Body>, Error> {
         let (mut names, headers) = (self.names, request.headers());
-        if names.is_empty() && caller.token.as_ref().is_some_and(|it| it.limits().is_confined()) {
+        if names.is_empty() && caller.actor().is_confined() {
             let visible = app.store.names().into_iter().filter(|name| caller.sees(name.as_str()));
             // Naming `global` keeps the list from being empty, which would mean all.
             names = visible.map(|name| name.to_string()).chain([GLOBAL.to_owned()]).collect();

@@ -20,7 +20,7 @@
 
     - name: Create a token for the node
       ansible.builtin.command: >-
-        {{ ecconfigd_program }} token --format json --ttl 10m
+        {{ ecconfigd_program }} token --format json --expires 10m
         --node {{ ansible_facts.hostname }} --subcluster {{ ecconfigd_subcluster }}
       delegate_to: "{{ ecconfigd_primary }}"
       throttle: 1

@@ -1,33 +1,35 @@
-//! Changes to the API tokens, and the confirmation that a revocation has reached the other members.
+//! Changes to credentials, and the confirmation that a revocation has reached the other members.
 
 use std::time::Duration;
 
-use ecconfigd_state::{ApiTokenChange, Command};
+use ecconfigd_state::Command;
 
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::transport::{CATCH_UP, LinkPurpose};
 use crate::{Error, Log, Submission};
+
 /// How long a member has to confirm that it is up to date.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The log's operations on API tokens.
+/// The log's operations on credentials.
 #[derive(Clone, Copy)]
-pub struct ApiTokenLog<'a>(&'a Log);
+pub struct CredentialLog<'a>(&'a Log);
 
-impl<'a> ApiTokenLog<'a> {
-    /// The API tokens of this log.
+impl<'a> CredentialLog<'a> {
+    /// The credentials of this log.
     pub fn of(log: &'a Log) -> Self {
         Self(log)
     }
 
-    /// Submits a change, and returns when this member has applied it.
+    /// Submits a small change, and returns when this member has applied it. It needs neither a worker thread nor free
+    /// disk space beyond the log's reserve, so that an intruder cannot block a revocation by using those up.
     ///
     /// # Errors
     /// If the change is rejected, or there is no quorum.
-    pub async fn change(self, submission: Submission, change: ApiTokenChange) -> Result<(), Error> {
+    pub async fn submit(self, submission: Submission, command: Command) -> Result<(), Error> {
         let member: &Member = &self.0.member;
-        member.until_stopped(submit(member, submission, Command::ChangeApiTokens(change))).await
+        member.until_stopped(submit(member, submission, command)).await
     }
 
     /// Makes all other members apply the committed changes. Returns the names of those that did not confirm it.

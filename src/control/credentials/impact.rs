@@ -1,0 +1,192 @@
+//! What ends with an account, a password or a token, and what does not.
+
+use std::collections::BTreeSet;
+
+use ecconfigd_accounts::Rights;
+use ecconfigd_api::{ReadableSecrets, RegisteredKey, RevocationImpact};
+use ecconfigd_changes::{proposals, secrets};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::access::{self, Action, Actor};
+use ecconfigd_repository::BOOT;
+use ecconfigd_settings::ActiveSettings;
+use ecconfigd_state::{ApiToken, Command, Credential, NodeKey, Outcome, State, apply_command};
+
+use super::CredentialPlanner;
+use crate::Error;
+use crate::login::token::limits_of;
+
+/// Maximum number of paths that are listed for each subcluster.
+const MAX_PATHS: usize = 100;
+
+/// The credential that ends.
+pub(super) enum EndingCredential {
+    Account {
+        name: String,
+    },
+    /// A token and its namesakes.
+    Token {
+        ids: BTreeSet<String>,
+    },
+}
+
+/// The impact of a command that has not been committed yet.
+pub(super) struct Forecast {
+    pub impact: RevocationImpact,
+    subject: EndingCredential,
+    /// The keys of the subject's nodes that had been revoked before.
+    revoked_keys: BTreeSet<String>,
+}
+
+impl Forecast {
+    /// Applies the command to a copy of the state, so that the result cannot differ from what the log does. Blocks.
+    ///
+    /// # Errors
+    /// If the command would be rejected.
+    pub(super) fn of(
+        planner: &CredentialPlanner<'_>,
+        command: &Command,
+        subject: EndingCredential,
+    ) -> Result<Self, Error> {
+        let CredentialPlanner { state: before, now, .. } = *planner;
+        let (after, outcome, _) = apply_command(before, 0, command);
+        if let Outcome::Rejected(rejection) = outcome {
+            return Err(Error::RejectedCommand(rejection));
+        }
+        let ends = |credential: &Credential| {
+            before.rights_of(credential, now).is_some()
+                && after.rights_of(credential, now).is_none()
+        };
+        let mut impact = RevocationImpact::default();
+        for (id, token) in before.api_tokens.iter() {
+            if ends(&Credential::ApiToken(id.clone()))
+                && !matches!(&subject, EndingCredential::Token { ids } if ids.contains(id))
+            {
+                impact.tokens.push(format!("{}/{}", token.account, token.name));
+            }
+        }
+        impact.tokens.sort();
+        let join_tokens = before.unused_join_tokens(now);
+        let join_tokens =
+            join_tokens.filter(|(hash, _)| ends(&Credential::JoinToken((*hash).clone())));
+        impact.join_tokens = BTreeSet::from_iter(join_tokens.map(|(_, token)| token.node.clone()))
+            .into_iter()
+            .collect();
+        for subcluster in before.subcluster_names().filter(|name| planner.actor.sees(name)) {
+            for change in before.waiting_changes(subcluster) {
+                let parent = &change.submitter.credential;
+                let is_alive = |state: &State| state.rights_as_parent(parent, now).is_some();
+                if change.is_open && is_alive(before) && !is_alive(&after) {
+                    impact.changes.push(format!("{subcluster}/{}", change.name));
+                }
+            }
+            if let EndingCredential::Account { name } = &subject {
+                let refs = before.refs_of(subcluster).unwrap_or_default();
+                let approved = proposals::approved_by(refs.keys().map(String::as_str), name);
+                impact
+                    .approvals
+                    .extend(approved.iter().map(|proposal| format!("{subcluster}/{proposal}")));
+            }
+        }
+        if let EndingCredential::Account { name } = &subject {
+            let others = before.accounts.iter().filter(|(other, _)| *other != name);
+            let derived =
+                others.filter(|(_, other)| other.ancestors().any(|ancestor| ancestor == name));
+            impact.accounts = derived.map(|(name, _)| name.clone()).collect();
+        }
+        impact.secrets = readable_secrets(planner, &subject);
+        let revoked = subject.keys(before).filter(|(_, key)| key.revoked.is_some());
+        let revoked_keys = revoked.map(|(id, _)| id.clone()).collect();
+        let mut forecast = Self { impact, subject, revoked_keys };
+        forecast.list_nodes(before);
+        Ok(forecast)
+    }
+
+    /// The impact after the commit. An intruder may have registered another node in the meantime.
+    pub(super) fn confirm(mut self, state: &State) -> RevocationImpact {
+        self.list_nodes(state);
+        self.impact
+    }
+
+    fn list_nodes(&mut self, state: &State) {
+        let keys = self.subject.keys(state).filter(|(id, _)| !self.revoked_keys.contains(*id));
+        self.impact.nodes = keys.map(|(_, key)| RegisteredKey::from(key.clone())).collect();
+        self.impact.nodes.sort_by(|first, second| first.node.cmp(&second.node));
+    }
+}
+
+impl EndingCredential {
+    /// The keys of the nodes that the subject has registered, including revoked ones.
+    fn keys<'a>(&'a self, state: &'a State) -> impl Iterator<Item = (&'a String, &'a NodeKey)> {
+        state.node_keys.iter().filter(move |(_, key)| match self {
+            Self::Account { name } => key.creator.accounts.contains(name),
+            Self::Token { ids } => key.creator.is_among_tokens(ids),
+        })
+    }
+
+    /// Whether whoever has the subject may also have this token.
+    fn holds(&self, token_id: &str, token: &ApiToken) -> bool {
+        match self {
+            Self::Account { name } => token.account == *name || token.other_creator() == Some(name),
+            Self::Token { ids } => ids.contains(token_id),
+        }
+    }
+}
+
+/// The subclusters whose secrets the subject can read, or any of the nodes that it has registered or can register.
+fn readable_subclusters(
+    planner: &CredentialPlanner<'_>,
+    subject: &EndingCredential,
+) -> BTreeSet<String> {
+    let CredentialPlanner { state, now, .. } = *planner;
+    // Invalid settings deny everything now, but did not before.
+    let unrestricted = ActiveSettings::default();
+    let settings = if planner.settings.is_locked() { &unrestricted } else { planner.settings };
+    let mut readable = BTreeSet::new();
+    let mut add_readable_by = |actor: Actor<'_>| {
+        for name in state.subcluster_names() {
+            let may = |action| access::authorize(actor, action, settings).is_ok();
+            if may(Action::RegisterNode(name)) {
+                readable.extend([name.clone(), GLOBAL.to_owned()]);
+            } else if may(Action::ReadSecrets(name)) {
+                readable.insert(name.clone());
+            }
+        }
+    };
+    if let EndingCredential::Account { name } = subject
+        && let Some(account) = state.accounts.get(name).filter(|account| account.password.is_some())
+    {
+        let Rights { role, subclusters } = &account.rights;
+        add_readable_by(Actor::Account { name, role: *role, subclusters });
+    }
+    for (id, token) in state.api_tokens.iter().filter(|(id, token)| subject.holds(id, token)) {
+        // A token that has expired could read them before.
+        let rights = state.rights_of(&Credential::ApiToken(id.clone()), now);
+        let Rights { role, subclusters } = rights.as_ref().unwrap_or(&token.rights);
+        add_readable_by(Actor::ApiToken { limits: limits_of(token), role: *role, subclusters });
+    }
+    for (_, key) in subject.keys(state) {
+        readable.extend([key.own_subcluster().to_owned(), GLOBAL.to_owned()]);
+    }
+    readable
+}
+
+fn readable_secrets(
+    planner: &CredentialPlanner<'_>,
+    subject: &EndingCredential,
+) -> Vec<ReadableSecrets> {
+    let mut all = Vec::new();
+    for subcluster in readable_subclusters(planner, subject) {
+        let commit = planner.state.value_of(&subcluster, BOOT);
+        if commit.is_zero() || !planner.actor.sees(&subcluster) {
+            continue;
+        }
+        // A damaged repository must not block a revocation.
+        let found = secrets::all_on_disk(&planner.repositories.join(&subcluster), commit).ok();
+        let count = found.as_ref().map(|paths| paths.len());
+        let paths = found.unwrap_or_default().into_keys().take(MAX_PATHS).collect();
+        if count != Some(0) {
+            all.push(ReadableSecrets { subcluster, count, paths });
+        }
+    }
+    all
+}

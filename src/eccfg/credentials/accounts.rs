@@ -1,0 +1,245 @@
+//! Lists, creates, changes and removes accounts.
+
+use ecconfigd_accounts::{self as accounts, Role, check_name, check_new_name, read_new_password};
+use ecconfigd_api::{
+    AccountRoleRequest, AccountStatus, AccountUpdate, NewAccountRequest, PasswordResetRequest,
+};
+use ecconfigd_base::json;
+use ecconfigd_base::time::format_utc;
+
+use super::{
+    CredentialService, clean, confirm_revocation, print_aftermath, print_facts, print_table,
+    require_confirmed,
+};
+use crate::Error;
+use crate::cli::args::{AccountCommand, NewAccountOptions, PasswordOptions, RevocationOptions};
+use crate::output::Output;
+
+impl AccountCommand {
+    /// Runs the command and prints its result.
+    ///
+    /// # Errors
+    /// Those of the service, or if the user declines or enters no password.
+    pub fn run<S: CredentialService>(
+        self,
+        service: &mut S,
+        is_quiet: bool,
+    ) -> Result<(), S::Error> {
+        let output = Output::new(is_quiet);
+        match self {
+            Self::List => list(service, output),
+            Self::Add(options) => add(service, output, options),
+            Self::Role { name, role, subclusters, all_subclusters } => {
+                let request =
+                    AccountRoleRequest { role: role.to_string(), subclusters, all_subclusters };
+                set_role(service, output, &name, request)
+            }
+            Self::Password(options) => set_password(service, output, options),
+            Self::Remove { name, options } => remove(service, output, &name, options),
+        }
+    }
+}
+
+fn list<S: CredentialService>(service: &mut S, output: Output) -> Result<(), S::Error> {
+    let accounts = service.accounts()?;
+    let row = |account: &AccountStatus| {
+        vec![
+            account.name.clone(),
+            account.describe_role(),
+            account
+                .last_login
+                .map_or("never".into(), |time| format_utc("%F %R", time.cast_signed())),
+            account.last_login_from.map_or("-".into(), |address| address.to_string()),
+        ]
+    };
+    let heading = ["NAME", "ROLE", "LAST LOGIN (UTC)", "FROM"];
+    print_table(output, &accounts, &heading, row, "There are no accounts.");
+    let administrators =
+        accounts.iter().filter(|account| account.role == Role::Administrator.as_str());
+    for account in administrators
+        .filter(|account| !account.password_known_to.is_empty() && !json::is_requested())
+    {
+        output.note(format_args!(
+            "{} may know the password of {}, so they count as one person for approvals",
+            clean(&account.password_known_to.join(" and ")),
+            clean(&account.name),
+        ));
+    }
+    Ok(())
+}
+
+fn add<S: CredentialService>(
+    service: &mut S,
+    output: Output,
+    options: NewAccountOptions,
+) -> Result<(), S::Error> {
+    let name = &options.name;
+    check_new_name(name).map_err(usage)?;
+    // Nobody should type a password for nothing.
+    if (options.if_missing || output.can_prompt() || service.own_account().is_none())
+        && let Some(existing) = service.accounts()?.iter().find(|account| account.name == *name)
+    {
+        check_existing(existing, &options)?;
+        output.info(format_args!("Account {name} already exists."));
+        return Ok(());
+    }
+    let request = NewAccountRequest {
+        name: name.clone(),
+        role: options.role.map(|role| role.to_string()),
+        subclusters: options.subclusters,
+        password: if options.no_password { None } else { Some(new_password(name)?) },
+        no_password: options.no_password,
+    };
+    let update = service.create_account(request, options.force)?;
+    record(&update);
+    output.info(format_args!(
+        "Created account {name} with the role {}.",
+        clean(&update.describe_role())
+    ));
+    if options.no_password {
+        output.info(format_args!(
+            "To create a token for it, run `eccfg token create deploy --account {name}`."
+        ));
+    } else if options.role.is_none() && update.role.as_deref() == Some(Role::Reader.as_str()) {
+        output
+            .info(format_args!("To let it commit, run `eccfg account role {name} administrator`."));
+    }
+    Ok(())
+}
+
+/// Accepts an existing account only with `--if-missing`, and only if it has the requested rights.
+fn check_existing(existing: &AccountStatus, options: &NewAccountOptions) -> Result<(), Error> {
+    let name = &options.name;
+    if !options.if_missing {
+        return Err(usage(accounts::Error::Exists(name.clone())));
+    }
+    let role = options.role.map_or(existing.role.clone(), |role| role.to_string());
+    let wanted = accounts::SubclusterScope::from_list(options.subclusters.clone()).to_list();
+    let subclusters = wanted.or(existing.subclusters.clone());
+    if role == existing.role && subclusters == existing.subclusters {
+        return Ok(());
+    }
+    let limits: String =
+        options.subclusters.iter().map(|name| format!(" --subcluster {name}")).collect();
+    let wanted = AccountStatus { role: role.clone(), subclusters, ..existing.clone() };
+    Err(Error::usage(
+        format!(
+            "account \"{name}\" already exists with the role {}, not {}",
+            clean(&existing.describe_role()),
+            clean(&wanted.describe_role())
+        ),
+        [&format!("to change it, run `eccfg account role {name} {}{limits}`", clean(&role))],
+    ))
+}
+
+fn set_role<S: CredentialService>(
+    service: &mut S,
+    output: Output,
+    name: &str,
+    request: AccountRoleRequest,
+) -> Result<(), S::Error> {
+    check_name(name).map_err(usage)?;
+    let update = service.set_role(name, request)?;
+    record(&update);
+    let role = clean(&update.describe_role());
+    match &update.previous_role {
+        _ if !update.changed => {
+            output.info(format_args!("Account {name} already has the role {role}."))
+        }
+        Some(previous) if update.previous_role != update.role => {
+            output.info(format_args!(
+                "Changed the role of {name} from {} to {role}.",
+                clean(previous)
+            ));
+        }
+        _ if update.subclusters.is_none() => {
+            output.info(format_args!("Account {name} is now {role} of all subclusters."))
+        }
+        _ => output.info(format_args!("Account {name} is now {role}.")),
+    }
+    warn_about_missed(output, &update);
+    Ok(())
+}
+
+fn set_password<S: CredentialService>(
+    service: &mut S,
+    output: Output,
+    options: PasswordOptions,
+) -> Result<(), S::Error> {
+    let PasswordOptions { name, role, force } = options;
+    check_name(&name).map_err(usage)?;
+    let request = PasswordResetRequest {
+        password: new_password(&name)?,
+        role: role.map(|role| role.to_string()),
+    };
+    let update = service.set_password(&name, request, force)?;
+    record(&update);
+    let role = role.map(|role| format!(" and its role to {role}")).unwrap_or_default();
+    output.info(format_args!("Set the password of account {name}{role}."));
+    let impact = update.impact.unwrap_or_default();
+    json::set("impact", &impact);
+    print_facts(output, &[impact.ended(), impact.remaining()].concat());
+    if !impact.nodes.is_empty() || !impact.accounts.is_empty() {
+        output.info(
+            "If the old password was stolen, remove the nodes and accounts that you do not know.",
+        );
+    }
+    Ok(())
+}
+
+fn remove<S: CredentialService>(
+    service: &mut S,
+    output: Output,
+    name: &str,
+    options: RevocationOptions,
+) -> Result<(), S::Error> {
+    check_name(name).map_err(usage)?;
+    confirm_revocation(
+        output,
+        &format!("Removing account {name}"),
+        &service.account_impact(name)?,
+        options,
+    )?;
+    let update = service.remove_account(name, options.revoke_nodes)?;
+    record(&update);
+    match update.previous_role {
+        Some(_) => output.info(format_args!("Removed account {name}.")),
+        None => output.info(format_args!("Account {name} was already removed.")),
+    }
+    warn_about_missed(output, &update);
+    print_aftermath(output, &update.impact.unwrap_or_default(), options);
+    Ok(())
+}
+
+fn warn_about_missed(output: Output, update: &AccountUpdate) {
+    if let Err(error) = require_confirmed(
+        &format!("account {} has lost access", clean(&update.name)),
+        &update.missed,
+    ) {
+        output.warn(error.with_hints());
+    }
+}
+
+/// Adds the result to the JSON document.
+fn record(update: &AccountUpdate) {
+    json::changed(update.changed);
+    json::set("name", &update.name);
+    json::set("role", &update.role);
+    json::set("previous_role", &update.previous_role);
+    json::set("subclusters", &update.subclusters);
+}
+
+fn usage(error: accounts::Error) -> Error {
+    Error::usage(error, [])
+}
+
+fn new_password(name: &str) -> Result<String, Error> {
+    match read_new_password(name).map_err(Error::file("standard input".as_ref()))? {
+        None => Err(Error::usage("the passwords do not match\nnote: nothing was changed", [])),
+        Some(password) if password.is_empty() => Err(Error::usage(
+            "no new password was given",
+            ["without a terminal, pass it on standard input"],
+        )),
+        Some(password) => Ok(password),
+    }
+}

@@ -1,0 +1,252 @@
+//! Creates, lists and revokes API tokens, and the join tokens of new nodes.
+
+use ecconfigd_api::{
+    CreatedToken, JoinTokenRequest, JoinTokenStatus, TokenRequest, TokenRevocation, TokenStatus,
+};
+use ecconfigd_base::json;
+use ecconfigd_base::time::format_utc;
+use ecconfigd_momentum::masking::mask;
+
+use super::{
+    CredentialService, ServerIdentity, clean, confirm_revocation, print_aftermath, print_table,
+    require_confirmed,
+};
+use crate::Error;
+use crate::cli::args::{RevocationOptions, TokenCreateOptions, TokensCommand};
+use crate::output::Output;
+
+impl TokensCommand {
+    /// Runs the command and prints its result.
+    ///
+    /// # Errors
+    /// Those of the service, or if the user declines, or a member has not confirmed a revocation.
+    pub fn run<S: CredentialService>(
+        self,
+        service: &mut S,
+        is_quiet: bool,
+    ) -> Result<(), S::Error> {
+        let output = Output::new(is_quiet);
+        match self {
+            Self::Create(options) => match options.node.clone() {
+                Some(node) => create_for_node(service, output, node, options),
+                None => create(service, output, options),
+            },
+            Self::List { nodes: false } => list(service, output),
+            Self::List { nodes: true } => {
+                service.join_tokens().map(|tokens| print_join_tokens(output, &tokens))
+            }
+            Self::Revoke { node: Some(node), .. } => revoke_for_node(service, output, &node),
+            Self::Revoke { name, options, .. } => {
+                revoke(service, output, &name.unwrap_or_default(), options)
+            }
+        }
+    }
+}
+
+fn create<S: CredentialService>(
+    service: &mut S,
+    output: Output,
+    options: TokenCreateOptions,
+) -> Result<(), S::Error> {
+    let ServerIdentity { address, fingerprint, key } = service.server()?;
+    let fingerprint = key.unwrap_or(fingerprint);
+    let created = service.create_token(TokenRequest {
+        name: options.name.unwrap_or_default(),
+        account: options.account,
+        login: false,
+        permissions: options.permissions,
+        role: options.role.map(|role| role.to_string()),
+        subclusters: options.subclusters,
+        expires_in: options.expires,
+    })?;
+    if json::is_requested() {
+        print_change(&created, [("server", address), ("fingerprint", fingerprint)]);
+        return Ok(());
+    }
+    let CreatedToken { token, status } = &created;
+    output.print(clean(token));
+    let mut rights = match status.subclusters.len() {
+        0 => format!("{} of all subclusters", status.role),
+        _ => format!("{} of {}", status.role, status.subclusters.join(", ")),
+    };
+    rights.extend(status.permissions.iter().map(|permission| format!(", {permission}")));
+    let text = format!(
+        "Created token {} for {} ({}), valid until {} UTC.\n\
+         It cannot be shown again. To use it, set these variables for eccfg:\n    \
+         ECCFG_SERVER={address}\n    \
+         ECCFG_FINGERPRINT={fingerprint}\n    \
+         ECCFG_TOKEN=(the token; store it as a secret)\n\
+         git accepts it as the password. To revoke it, run `eccfg token revoke {}`.",
+        clean(&status.name),
+        clean(&status.account),
+        clean(&rights),
+        format_utc("%F %R", status.expires),
+        clean(&name_for(service, status)),
+    );
+    explain(output, &text);
+    Ok(())
+}
+
+fn create_for_node<S: CredentialService>(
+    service: &mut S,
+    output: Output,
+    node: String,
+    mut options: TokenCreateOptions,
+) -> Result<(), S::Error> {
+    if options.subclusters.len() > 1 {
+        return Err(
+            Error::usage("a node joins only one subcluster", ["pass `--subcluster` once"]).into()
+        );
+    }
+    let request = JoinTokenRequest {
+        node,
+        subcluster: options.subclusters.pop(),
+        expires_in: options.expires,
+    };
+    let created = service.create_join_token(request)?;
+    let ServerIdentity { address, fingerprint, .. } = service.server()?;
+    // Scripts log standard error, so the token must appear only in the document.
+    if json::is_requested() {
+        let command = created.bootstrap_command(&address, &fingerprint);
+        print_change(
+            &created,
+            [("server", address), ("fingerprint", fingerprint), ("command", command)],
+        );
+        return Ok(());
+    }
+    output.print(clean(&created.token));
+    explain(output, &created.instructions(&address, &fingerprint));
+    Ok(())
+}
+
+/// Prints instructions on standard error, so that a script can capture the token alone.
+fn explain(output: Output, text: &str) {
+    if !output.is_quiet {
+        output.error_text(&ecconfigd_base::print::for_terminal(text.as_bytes()));
+    }
+}
+
+fn print_change<const N: usize>(response: &impl serde::Serialize, fields: [(&str, String); N]) {
+    let mut document = serde_json::json!(response);
+    document["changed"] = true.into();
+    fields.into_iter().for_each(|(name, value)| document[name] = value.into());
+    json::print(&document);
+}
+
+fn list<S: CredentialService>(service: &mut S, output: Output) -> Result<(), S::Error> {
+    let tokens = service.tokens()?;
+    let row = |token: &TokenStatus| {
+        vec![
+            name_for(service, token),
+            token.role.clone(),
+            if token.subclusters.is_empty() { "(all)".into() } else { token.subclusters.join(",") },
+            if token.valid { format_utc("%F", token.expires) } else { "ended".into() },
+            token.last_used.map_or("never".into(), |time| format_utc("%F %R", time)),
+        ]
+    };
+    let heading = ["NAME", "ROLE", "SUBCLUSTERS", "EXPIRES", "LAST USED (UTC)"];
+    print_table(output, &tokens, &heading, row, "There are no API tokens.");
+    if json::is_requested() {
+        return Ok(());
+    }
+    for token in tokens.iter().filter(|token| !token.login && !token.permissions.is_empty()) {
+        let permissions =
+            Vec::from_iter(token.permissions.iter().map(|permission| permission.as_str()));
+        output.print(format_args!(
+            "{} may also {}.",
+            clean(&name_for(service, token)),
+            permissions.join(" and ")
+        ));
+    }
+    if tokens.iter().any(|token| !token.valid) {
+        output.print("An ended token is listed while nodes, join tokens or changes that it has created exist.");
+    }
+    // Not everybody may list them.
+    if let Some(for_nodes) = service.join_tokens().ok().filter(|tokens| !tokens.is_empty()) {
+        output.print("");
+        print_join_tokens(output, &for_nodes);
+    }
+    Ok(())
+}
+
+fn print_join_tokens(output: Output, tokens: &[JoinTokenStatus]) {
+    let row = |JoinTokenStatus { node, subcluster, by, expires }: &JoinTokenStatus| {
+        vec![node.clone(), subcluster.clone(), format_utc("%F %R", *expires), by.clone()]
+    };
+    let heading = ["NODE", "SUBCLUSTER", "EXPIRES (UTC)", "BY"];
+    print_table(output, tokens, &heading, row, "There are no unused join tokens.");
+}
+
+fn full_name(token: &TokenStatus) -> String {
+    format!("{}/{}", token.account, token.name)
+}
+
+/// The shortest name by which this user can refer to the token.
+fn name_for(service: &impl CredentialService, token: &TokenStatus) -> String {
+    if service.own_account() == Some(&token.account) {
+        token.name.clone()
+    } else {
+        full_name(token)
+    }
+}
+
+fn revoke<S: CredentialService>(
+    service: &mut S,
+    output: Output,
+    name: &str,
+    options: RevocationOptions,
+) -> Result<(), S::Error> {
+    let tokens = service.tokens()?;
+    let is_meant = |token: &&TokenStatus| {
+        token.id == name || full_name(token) == name || name_for(service, token) == name
+    };
+    let Some(token) = tokens.iter().find(is_meant) else {
+        let is_for_node = |token: &JoinTokenStatus| token.node.eq_ignore_ascii_case(name);
+        let is_unambiguous = tokens.iter().all(|token| token.name != name);
+        if is_unambiguous
+            && service.join_tokens().is_ok_and(|tokens| tokens.iter().any(is_for_node))
+        {
+            return revoke_for_node(service, output, name);
+        }
+        return Err(no_such_token(&tokens, name).into());
+    };
+    let name = clean(&full_name(token));
+    confirm_revocation(
+        output,
+        &format!("Revoking token {name}"),
+        &service.token_impact(&token.id)?,
+        options,
+    )?;
+    let TokenRevocation { status, impact, missed } =
+        service.revoke_token(&token.id, options.revoke_nodes)?;
+    json::changed(true);
+    json::set("token", &status);
+    if missed.is_empty() {
+        output.info(format_args!("Revoked token {name} on all servers."));
+    }
+    print_aftermath(output, &impact, options);
+    Ok(require_confirmed(&format!("token {name} was revoked"), &missed)?)
+}
+
+fn revoke_for_node<S: CredentialService>(
+    service: &mut S,
+    output: Output,
+    node: &str,
+) -> Result<(), S::Error> {
+    service.revoke_join_tokens(node)?;
+    json::changed(true);
+    output.info(format_args!("Revoked the unused tokens for node {node}."));
+    Ok(())
+}
+
+fn no_such_token(tokens: &[TokenStatus], name: &str) -> Error {
+    let hint = match tokens.iter().find(|token| token.name == name) {
+        Some(other) => format!(
+            "to revoke that of another account, run `eccfg token revoke {}`",
+            clean(&full_name(other))
+        ),
+        None => "to list the tokens, run `eccfg token list`".to_owned(),
+    };
+    // The argument may be the secret itself.
+    Error::refused(format!("you have no token named {}", mask(name)), [&hint])
+}
