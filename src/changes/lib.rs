@@ -41,6 +41,6 @@ pub use push_rules::{
     entry_rejection_reason, is_ordinary_ref, is_signed_payload_stored, measure_running,
     validate_joint_push, validate_push,
 };
-pub use secret_copies::PossibleCopies;
+pub use secret_copies::{PossibleCopies, check_existing_links};
 pub use settings::{active_settings, may_change_rules, settings_on_disk};
 pub use store::ConfigStore;

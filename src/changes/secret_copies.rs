@@ -2,8 +2,11 @@
 //!
 //! Such a pusher may add what they have encrypted themselves, and put back what a revision had at the same path. An age
 //! file does not say who created it, so it counts as the pusher's own unless the repository has it at another path.
+//!
+//! They may add a symbolic link only if it leads directly to an ordinary file, whether or not there are secrets yet.
+//! Such a link must go on leading to one, so any other link in a revision was added by somebody who may read secrets.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use ecconfigd_api::ErrorCode;
 use ecconfigd_base::secret_path;
@@ -12,10 +15,11 @@ use ecconfigd_momentum::{MAX_DEPTH, path_obstacle};
 use ecconfigd_repository::tree_walk::differing_entries;
 use ecconfigd_repository::{Quarantine, Store, Subcluster};
 use ecconfigd_secrets::{CiphertextId, MAX_CIPHERTEXT_BYTES};
-use git2::{ErrorClass, FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
+use git2::{ErrorClass, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::secrets::{
-    ChangeWalker, Error, VisitedFile, is_tree, quoted, rejection, visit_pushed, with_repository,
+    ChangeWalker, Error, VisitedFile, is_link, is_tree, pushed_steps, quoted, rejection,
+    visit_pushed, with_repository,
 };
 
 const COPY_HINT: &str = "if you have the contents, run `eccfg secret add --from SOURCE FILE`";
@@ -31,6 +35,10 @@ struct Placement {
 impl Placement {
     fn of(path: &str, entry: &TreeEntry<'_>) -> Self {
         Self { path: path.to_owned(), blob: entry.id(), is_link: is_link(entry) }
+    }
+
+    fn is_in(&self, root: &Tree<'_>) -> bool {
+        root.get_path(self.path.as_ref()).is_ok_and(|entry| Self::of(&self.path, &entry) == *self)
     }
 }
 
@@ -72,13 +80,13 @@ impl PossibleCopies {
         }
     }
 
-    /// Whether there is nothing to check.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    /// Whether the push adds an encrypted file that could be a copy.
+    pub fn has_secrets(&self) -> bool {
+        self.0.keys().any(|file| !file.is_link)
     }
 
-    /// Checks the files of a push to `subcluster`. `protected` names the subclusters whose secrets its nodes have, and
-    /// the pusher may not read. Blocks.
+    /// Checks the files of a push to `subcluster`. `protected` names the subclusters whose secrets its nodes have or
+    /// will have, and the pusher may not read. Blocks.
     ///
     /// # Errors
     /// [`Error::Invalid`] with the name of a file that needs the right to read secrets.
@@ -87,13 +95,16 @@ impl PossibleCopies {
         store: &Store,
         subcluster: &Subcluster,
         protected: &[String],
+        has_keys: impl Fn(&str) -> bool,
     ) -> Result<(), Error> {
-        with_repository(subcluster, |repository| self.remove_restored(subcluster, repository))?;
-        if self.is_empty() {
-            return Ok(());
+        if !self.0.is_empty() {
+            with_repository(subcluster, |repository| self.remove_restored(subcluster, repository))?;
         }
         for owner in protected {
             self.check_links(owner)?;
+            if !self.has_secrets() || !has_keys(owner) {
+                continue;
+            }
             if owner == subcluster.name().as_str() {
                 self.check_against_own(subcluster)?;
             } else {
@@ -150,7 +161,10 @@ impl PossibleCopies {
                 break;
             }
             ChangeWalker::new(repository).between(later, commit, &mut |file| {
-                if self.0.remove(&Placement::of(file.path, file.entry)).is_some() {
+                let placement = Placement::of(file.path, file.entry);
+                // Anybody may have added a link that led to an ordinary file at the time.
+                if self.0.contains_key(&placement) && exposure_of(repository, file)?.is_some() {
+                    self.0.remove(&placement);
                     remaining = remaining.saturating_sub(1);
                 }
                 Ok(())
@@ -181,24 +195,107 @@ fn exposure_of(repository: &Repository, file: &VisitedFile<'_>) -> Result<Option
 /// Whether the link at `path` leads straight to a file in `root`. A plaintext is in no tree, a directory can get a
 /// secret later, and only the node knows where another link or a path outside the repository leads.
 fn leads_to_ordinary_file(root: &Tree<'_>, path: &str, target: &[u8]) -> bool {
-    let Ok(mut target) = str::from_utf8(target) else { return false };
+    direct_target(path, target).is_some_and(|target| has_ordinary_file(root, &target))
+}
+
+fn has_ordinary_file(root: &Tree<'_>, path: &str) -> bool {
+    root.get_path(path.as_ref()).is_ok_and(|entry| !is_tree(&entry) && !is_link(&entry))
+}
+
+/// The path in the repository that the link at `path` names, if that follows from their text alone.
+fn direct_target(path: &str, target: &[u8]) -> Option<String> {
+    let mut target = str::from_utf8(target).ok()?;
     let mut names: Vec<&str> = path.split('/').collect();
     names.pop();
     while let Some((first @ ("." | ".."), rest)) = target.split_once('/') {
-        if first == ".." && names.pop().is_none() {
-            return false;
+        if first == ".." {
+            names.pop()?;
         }
         target = rest;
     }
     names.push(target);
     let resolved = names.join("/");
     // This rules out an absolute target and any further `..`.
-    path_obstacle(resolved.as_bytes()).is_none()
-        && root.get_path(resolved.as_ref()).is_ok_and(|entry| !is_tree(&entry) && !is_link(&entry))
+    path_obstacle(resolved.as_bytes()).is_none().then_some(resolved)
 }
 
-fn is_link(entry: &TreeEntry<'_>) -> bool {
-    entry.filemode() == i32::from(FileMode::Link)
+/// Rejects a push that takes the ordinary file away from an unchanged link. A secret, or a directory or a link that
+/// leads to one, could otherwise take its place. Blocks.
+///
+/// # Errors
+/// [`Error::Invalid`] with the name of the link, or if the repository cannot be read.
+pub fn check_existing_links(
+    subcluster: &Subcluster,
+    quarantine: Option<&Quarantine>,
+    commands: &[RefCommand],
+) -> Result<(), Error> {
+    let check = |repository: &Repository| {
+        let steps = pushed_steps(subcluster, repository, commands, true)?;
+        let mut walker = ChangeWalker::new(repository);
+        let mut links = None;
+        for &(old, new) in steps.iter().filter(|(old, _)| !old.is_zero()) {
+            let new_root = repository.find_commit(new)?.tree()?;
+            // Comparing backward visits what the step removes.
+            walker.between(new, old, &mut |file| {
+                if is_tree(file.entry)
+                    || is_link(file.entry)
+                    || has_ordinary_file(&new_root, file.path)
+                {
+                    return Ok(());
+                }
+                let by_target = match &mut links {
+                    Some(known) => known,
+                    unknown => unknown.insert(links_by_target(repository, &steps)?),
+                };
+                let is_unchanged =
+                    |link: &&Placement| link.is_in(file.root) && link.is_in(&new_root);
+                let Some(link) = by_target.get(file.path).into_iter().flatten().find(is_unchanged)
+                else {
+                    return Ok(());
+                };
+                let reason = format!(
+                    "is a symbolic link to {}, which this change removes or replaces",
+                    quoted(file.path)
+                );
+                Err(rejection(
+                    ErrorCode::Rejected,
+                    &link.path,
+                    &reason,
+                    "remove or change the link in the same commit; you can add it again afterward",
+                ))
+            })?;
+        }
+        Ok(())
+    };
+    match quarantine {
+        Some(quarantine) => check(&quarantine.repository(subcluster)?),
+        None => with_repository(subcluster, check),
+    }
+}
+
+/// The links in the old commits of these steps, and some others, by their direct targets.
+fn links_by_target(
+    repository: &Repository,
+    steps: &[(Oid, Oid)],
+) -> Result<HashMap<String, Vec<Placement>>, Error> {
+    let mut walker = ChangeWalker::new(repository);
+    let mut links = BTreeSet::new();
+    let mut previous = Oid::ZERO_SHA1;
+    for &(commit, _) in steps.iter().filter(|(old, _)| !old.is_zero()) {
+        walker.between(previous, commit, &mut |file| {
+            links.extend(is_link(file.entry).then(|| Placement::of(file.path, file.entry)));
+            Ok(())
+        })?;
+        previous = commit;
+    }
+    let mut by_target: HashMap<String, Vec<Placement>> = HashMap::new();
+    for link in links {
+        if let Some(target) = direct_target(&link.path, repository.find_blob(link.blob)?.content())
+        {
+            by_target.entry(target).or_default().push(link);
+        }
+    }
+    Ok(by_target)
 }
 
 /// `None` if no server would decrypt the blob.
@@ -322,6 +419,7 @@ fn is_malformed(error: &git2::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use ecconfigd_secrets::SecretKey;
+    use git2::FileMode;
 
     use super::*;
 

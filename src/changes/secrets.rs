@@ -182,27 +182,38 @@ pub(crate) fn visit_pushed(
     visit: &mut Visitor<'_>,
 ) -> Result<(), Error> {
     let mut walk = ChangeWalker::new(repository);
+    let steps = pushed_steps(subcluster, repository, commands, each_revision)?;
+    steps.into_iter().try_for_each(|(old, new)| walk.between(old, new, visit))
+}
+
+/// The pairs of an old and a new commit that [`visit_pushed`] compares. The old one may be zero.
+pub(crate) fn pushed_steps(
+    subcluster: &Subcluster,
+    repository: &Repository,
+    commands: &[RefCommand],
+    each_revision: bool,
+) -> Result<Vec<(Oid, Oid)>, Error> {
+    let mut steps = Vec::new();
     for command in commands.iter().filter(|command| may_add_secrets(command)) {
         let old = Oid::from(command.old);
         let tip = Oid::from(command.new);
         if command.name != BOOT {
-            let base = base_of(subcluster, repository, &subcluster.snapshot(), tip)?;
-            walk.between(base, tip, visit)?;
+            steps.push((base_of(subcluster, repository, &subcluster.snapshot(), tip)?, tip));
             continue;
         }
         // A merge can bring back the files of an older revision, so the net change is checked too.
-        walk.between(old, tip, visit)?;
+        steps.push((old, tip));
         let mut next = Some(tip).filter(|_| each_revision);
         let is_new = |id: &Oid| *id != old && subcluster.revision_number(*id).is_none();
         while let Some(commit) = next.filter(is_new) {
             next = repository.find_commit(commit)?.parent_ids().next();
             let parent = next.unwrap_or(Oid::ZERO_SHA1);
             if (parent, commit) != (old, tip) {
-                walk.between(parent, commit, visit)?;
+                steps.push((parent, commit));
             }
         }
     }
-    Ok(())
+    Ok(steps)
 }
 
 /// Whether [`check_push`] examines this command.
@@ -237,7 +248,7 @@ fn check_names(subcluster: &str, file: &VisitedFile<'_>) -> Result<(), Error> {
     if file.siblings.get_name_bytes(plain_name).is_some() {
         return both(plain);
     }
-    if file.entry.filemode() == i32::from(FileMode::Link) {
+    if is_link(file.entry) {
         return Err(invalid(path, "is a symbolic link, but is named like a secret", RENAME_HINT));
     }
     let reason = if secret_path::decrypted(plain_name).is_some() {
@@ -558,6 +569,10 @@ impl VisitedFile<'_> {
 
 pub(crate) fn is_tree(entry: &TreeEntry<'_>) -> bool {
     entry.kind() == Some(ObjectType::Tree)
+}
+
+pub(crate) fn is_link(entry: &TreeEntry<'_>) -> bool {
+    entry.filemode() == i32::from(FileMode::Link)
 }
 
 type Visitor<'v> = dyn FnMut(&VisitedFile<'_>) -> Result<(), Error> + 'v;

@@ -396,6 +396,8 @@ pub(crate) fn commit(
     let Administrator { app, caller } = administrator;
     let extra_approvals =
         extra_approvals(&app.log.state(), &active_settings(&app.store)?.settings, review);
+    let proposer = review.submitter.as_ref().map(|submitter| submitter.credential.clone());
+    let options = &PushOptions { proposer, ..options.clone() };
     let mut prepared = Vec::new();
     for half in &review.halves {
         let proposal = ChangeProposal {

@@ -149,6 +149,63 @@ fn only_readers_of_secrets_give_one_another_name() {
 }
 
 #[test]
+fn link_to_an_ordinary_file_never_comes_to_lead_to_a_secret() {
+    let (server, lists) = with_partial_writer();
+    let link = |target: &str| symlink(target, lists.path.join("footer")).unwrap();
+    link("a.key");
+    assert_rejected(&lists, "boot", "could lead to a secret");
+    lists.push_file("a.key", "clear");
+    link("a.key");
+    let proposed = lists.commit("Add a footer");
+    succeeds(lists.git(&["push", "origin", "HEAD:refs/heads/proposals/footer"]));
+
+    let admin = server.git().clone_of("default");
+    let secret = encrypt(&create_key(server.curl(KEYS), None), "private");
+    fs::remove_file(admin.path.join("a.key")).unwrap();
+    admin.push_file("a.key.age", &secret);
+    let approval = server
+        .curl("/subclusters/default/proposals/footer")
+        .json("POST", json!({ "commit": proposed }));
+    assert_problem(approval, "invalid-secret", "could lead to a secret");
+
+    for command in [&["fetch"][..], &["reset", "--hard", "origin/boot"], &["rm", "a.key.age"]] {
+        succeeds(lists.git(command));
+    }
+    link("a.key");
+    lists.push_file("a.key", "dummy");
+    succeeds(admin.git(&["pull"]));
+    for clone in [&lists, &admin] {
+        fs::remove_file(clone.path.join("a.key")).unwrap();
+        clone.write("a.key.age", &secret);
+        assert_rejected(clone, "boot", r#""footer" is a symbolic link to "a.key""#);
+    }
+    fs::remove_file(lists.path.join("a.key")).unwrap();
+    lists.write("a.key/inner", "a directory can get a secret");
+    assert_rejected(&lists, "boot", r#""footer" is a symbolic link to "a.key""#);
+    succeeds(lists.git(&["rm", "footer", "a.key"]));
+    lists.push_file("a.key.age", &secret);
+    link("a.key");
+    assert_rejected(&lists, "boot", "could lead to a secret");
+
+    // Anybody can revert the removal of a link that a reader has added, or of its secret.
+    succeeds(admin.git(&["pull"]));
+    symlink("a.key", admin.path.join("alias")).unwrap();
+    admin.push_file("note", "with a link");
+    for path in ["alias", "a.key.age"] {
+        for command in [
+            &["pull"][..],
+            &["rm", path],
+            &["commit", "-m", "Remove"],
+            &["push"],
+            &["revert", "--no-edit", "HEAD"],
+            &["push"],
+        ] {
+            succeeds(lists.git(command));
+        }
+    }
+}
+
+#[test]
 fn writer_of_a_whole_subcluster_cannot_give_a_secret_of_global_another_name() {
     let server = Server::start();
     let create = ["passwd", "--create", "--force", "--role", "administrator", "lists"];

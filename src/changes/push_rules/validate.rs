@@ -55,8 +55,6 @@ pub struct PushValidation {
     pub forced: Option<String>,
     /// The generation of the rules that were applied, if any were.
     pub rules: Option<u64>,
-    /// Whether the files come from a proposal, so that the pusher is not their author.
-    pub is_from_proposal: bool,
 }
 
 impl PushValidation {
@@ -121,9 +119,7 @@ pub fn validate_push(
             false => reject("duplicate ref in push"),
         });
         let verdicts = verdicts.collect::<Result<_, _>>()?;
-        let is_from_proposal = matches!(pusher.source, ChangeSource::Approved(_));
-        let mut validation =
-            PushValidation { verdicts, rules, is_from_proposal, ..Default::default() };
+        let mut validation = PushValidation { verdicts, rules, ..Default::default() };
         validator.check_files(commands, None, &mut validation)?;
         Ok(validation)
     };
@@ -177,7 +173,6 @@ pub fn validate_joint_push(
     let mut validations = [first?, second?].map(|verdict| PushValidation {
         verdicts: vec![verdict],
         rules,
-        is_from_proposal: matches!(halves[0].pusher.source, ChangeSource::Approved(_)),
         ..Default::default()
     });
     // The trees of a rejected half may be unsafe to read.

@@ -69,7 +69,6 @@ struct Pushed<'a> {
     rules: Option<u64>,
     /// Whether a file that is named like a secret may have changed.
     may_change_secrets: bool,
-    is_from_proposal: bool,
     options: &'a PushOptions,
     /// The other subcluster of a joint push.
     joint_with: Option<&'a str>,
@@ -95,7 +94,6 @@ impl<'a> Pushed<'a> {
             forced,
             rules: validation.rules,
             may_change_secrets,
-            is_from_proposal: validation.is_from_proposal,
             options,
             joint_with: None,
         }
@@ -480,10 +478,12 @@ impl Push<'_> {
                 needed =
                     secrets::check_push(self.app, self.subcluster, pushed.quarantine, commands)?;
             }
-            // A proposal was checked with its author's rights. Those of the approver must not count.
-            if !pushed.is_from_proposal {
-                secrets::check_copies(self, pushed.quarantine, commands)?;
-            }
+            secrets::check_copies(
+                self,
+                pushed.options.proposer.as_ref(),
+                pushed.quarantine,
+                commands,
+            )?;
             Ok(needed)
         };
         let checked = check();

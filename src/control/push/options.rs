@@ -6,6 +6,7 @@ use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::schedule::Schedule;
 use ecconfigd_replication::Submission;
 use ecconfigd_settings::MAX_BAKE;
+use ecconfigd_state::Credential;
 
 /// Maximum length of a reason, in characters. The reason is stored with the revision.
 const MAX_REASON: usize = 200;
@@ -24,6 +25,8 @@ pub struct PushOptions {
     pub(crate) at: Option<i64>,
     /// The schedule that this push carries out. Clients cannot set it.
     pub(crate) deploys: Option<Schedule>,
+    /// The credential that has proposed the files that this push deploys. Clients cannot set it.
+    pub(crate) proposer: Option<Credential>,
     /// Replaces the caller's plain submission for a push that the server has prepared. Clients cannot set it.
     pub(crate) submission: Option<Submission>,
     /// A warning line for each unknown option.

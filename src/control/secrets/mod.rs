@@ -13,14 +13,14 @@ use ecconfigd_changes::prepare::OverlaidSecrets;
 use ecconfigd_changes::proposals::{Review, ShownPatch};
 use ecconfigd_changes::secrets;
 use ecconfigd_changes::secrets::{LiveSecret, SubclusterKeys};
-use ecconfigd_changes::{PossibleCopies, active_settings};
+use ecconfigd_changes::{PossibleCopies, active_settings, check_existing_links};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action};
 use ecconfigd_replication::{Freshness, Keyring};
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Quarantine, Subcluster};
-use ecconfigd_state::{AuditEvent, Command, Rejection, SecretKeyRecord};
+use ecconfigd_state::{AuditEvent, Command, Credential, Rejection, SecretKeyRecord};
 use tokio::runtime::Handle;
 
 use self::node_reads::NodeRead;
@@ -349,26 +349,35 @@ pub(crate) fn check_push(
     checked
 }
 
-/// Checks that a push gives no secret another name, unless the pusher may read it anyway. Blocks.
+/// Checks that a push gives no secret another name, unless its author may read it anyway. The author is `proposer` if
+/// the push deploys a proposal, because the rights of an approver must not count. Blocks.
 ///
 /// # Errors
 /// [`Error::Secret`] with the name of the file.
 pub(crate) fn check_copies(
     &Push { app, subcluster, caller }: &Push<'_>,
+    proposer: Option<&Credential>,
     quarantine: Option<&Quarantine>,
     commands: &[RefCommand],
 ) -> Result<(), Error> {
-    let protected = unreadable_on_nodes(app, caller, subcluster.name().as_str())?;
+    let ended = || Error::RejectedCommand(Rejection::SupportingCredentialEnded);
+    let author = proposer
+        .map(|parent| Caller::acting_for(app, parent, caller.client).ok_or_else(ended))
+        .transpose()?;
+    let name = subcluster.name().as_str();
+    check_existing_links(subcluster, quarantine, commands)?;
+    let protected = unreadable_on_nodes(app, author.as_ref().unwrap_or(caller), name)?;
     if protected.is_empty() {
         return Ok(());
     }
     let copies = PossibleCopies::find(subcluster, quarantine, commands)?;
-    if copies.is_empty() {
-        return Ok(());
+    if copies.has_secrets() {
+        // The original may have been pushed through another member a moment ago.
+        Keyring::of(&app.log).catch_up_blocking()?;
     }
-    // The original may have been pushed through another member a moment ago.
-    Keyring::of(&app.log).catch_up_blocking()?;
-    Ok(copies.check(&app.store, subcluster, &protected)?)
+    let state = app.log.state();
+    let has_keys = |owner: &str| !state.secret_keys.of(owner).is_empty();
+    Ok(copies.check(&app.store, subcluster, &protected, has_keys)?)
 }
 
 /// The subclusters whose secrets the caller may not read, and that share a node's working copy with the subcluster
@@ -384,7 +393,7 @@ fn unreadable_on_nodes(app: &App, caller: &Caller, name: &str) -> Result<Vec<Str
     }
     let mut unreadable = Vec::new();
     for owner in owners {
-        if !state.secret_keys.of(owner).is_empty() && !may_read(app, caller, owner)? {
+        if !may_read(app, caller, owner)? {
             unreadable.push(owner.to_owned());
         }
     }
