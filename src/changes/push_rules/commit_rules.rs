@@ -6,7 +6,8 @@ use ecconfigd_git::commit_signature::{CommitSignature, signed_payload};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::{ConfigChange, NewSubcluster, PolicyRejection};
 use ecconfigd_repository::{
-    Error, Quarantine, Subcluster, SubclusterName, changed_between, changed_paths, new_objects,
+    Error, Quarantine, RemovedRepository, Subcluster, SubclusterName, changed_between,
+    changed_paths, new_objects,
 };
 use ecconfigd_settings::ActiveSettings;
 use ecconfigd_state::Origin;
@@ -64,8 +65,8 @@ fn is_reused(
     Ok(SignedCommit::read(repository, change.commit)?.is_stored(store))
 }
 
-/// Whether any subcluster has this pushed commit, or another one with the same signed payload, even if its branch has
-/// been deleted. Blocks.
+/// Whether any subcluster has this pushed commit, or another one with the same signed payload, even if its branch or
+/// its subcluster has been deleted. Blocks.
 ///
 /// # Errors
 /// If the pushed commit cannot be read.
@@ -102,7 +103,12 @@ impl SignedCommit {
         let has_payload = |subcluster: &Subcluster| {
             subcluster.read(|repository| self.is_in(repository)).unwrap_or(false)
         };
+        // Deleting an unprotected subcluster must not make its commits look new.
+        let was_deleted = |removed: &RemovedRepository| {
+            removed.open(store).is_ok_and(|subcluster| has_payload(&subcluster))
+        };
         store.opened_subclusters().iter().any(|subcluster| has_payload(subcluster))
+            || self.payload.is_some() && RemovedRepository::all(store.dir()).iter().any(was_deleted)
     }
 
     fn is_in(&self, repository: &Repository) -> Result<bool, Error> {
