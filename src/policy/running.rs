@@ -1,8 +1,8 @@
 //! How much nodes may store on the `running` branch.
 //!
-//! Its history cannot be rewritten, so a limit on the total would one day stop a node permanently. What is limited is the
-//! size of the newest commit, and how fast the history grows. Nodes with keys have allowances of their own, which the
-//! shared password cannot use up.
+//! Its history cannot be rewritten, so a limit on the total would one day stop a node permanently. What is limited is
+//! the size of the newest commit, and how fast the history grows. Nodes with keys have allowances of their own, which
+//! the shared password cannot use up.
 
 use std::collections::HashMap;
 
@@ -12,8 +12,8 @@ use ecconfigd_api::{ErrorCode, Problem};
 pub const MAX_NODE_FILES: usize = 100;
 /// Maximum total size of those files, in bytes.
 const MAX_NODE_BYTES: u64 = 16 << 20;
-/// The size of the top-level tree object, in bytes, above which nodes without a key cannot add a directory. Every change
-/// stores that object again, at the cost of its sender.
+/// The size of the top-level tree object, in bytes, above which nodes without a key cannot add a directory. Every
+/// change stores that object again, at the cost of its sender.
 const MAX_ROOT_BYTES: usize = 512 << 10;
 /// The least that a change counts for, in bytes, because each one creates files on the server.
 const MIN_CHARGE: u64 = 4 << 10;
@@ -144,7 +144,7 @@ impl RunningBudget {
         Ok(charge)
     }
 
-    /// Returns the charge of a change that was not committed.
+    /// Returns the charge of a change that an outage has kept out of the log.
     pub fn refund(&mut self, charge: RunningCharge) {
         for (allowance, bytes) in charge.0 {
             if let Some(used) = self.used.get_mut(&allowance) {

@@ -362,6 +362,7 @@ impl Push<'_> {
         let charge = self.charge_running(commands, pushed.quarantine)?;
         let result =
             self.app.log.propose(submission, &entry, pushed.quarantine).map_err(Error::from);
+        // The log keeps the pack of a rejected change, so only an outage, which no sender can cause, is free.
         if let Some(charge) = charge
             && matches!(
                 result,
