@@ -55,7 +55,8 @@ impl Redactor {
 
     /// Masks the node's secrets, and any private key or password option.
     pub fn redact(&self, text: &[u8]) -> Vec<u8> {
-        self.redact_secrets(&mask_bytes(text))
+        // Masking only the password in a secret's value would keep the rest from being recognized.
+        mask_bytes(&self.redact_secrets(text)).into()
     }
 
     /// Masks only the node's secrets.
@@ -113,7 +114,10 @@ fn confidential_parts(line: &[u8]) -> Vec<&[u8]> {
     // The words of a comment are not values.
     if !line.starts_with(b"# ") {
         for quote in [b'"', b'\''] {
-            parts.extend(line.split(|&byte| byte == quote).skip(1).step_by(2));
+            let mut previous = 0;
+            let is_delimiter =
+                move |&byte: &u8| std::mem::replace(&mut previous, byte) != b'\\' && byte == quote;
+            parts.extend(line.split(is_delimiter).skip(1).step_by(2));
         }
         for rest in line.split(|byte| b"=:".contains(byte)).skip(1) {
             let mut words = rest.split(|byte| b" \t\"';,()@&{}".contains(byte));
@@ -121,10 +125,43 @@ fn confidential_parts(line: &[u8]) -> Vec<&[u8]> {
             parts.extend(words.find(|word| !word.is_empty()));
         }
         parts.extend(line.rsplit(u8::is_ascii_whitespace).next().filter(is_unquoted));
+        parts.extend(assigned_values(line));
     }
     let is_syntax = |part: &[u8]| part.iter().all(|byte| b" \t\"'(){}[];,#".contains(byte));
     parts.retain(|part| !is_syntax(part) && !KEYWORDS.contains(part));
     parts
+}
+
+/// The words and strings after a line's first `=`, as the mail server reads them, except for the names of further
+/// options. It may print each on a line of its own.
+fn assigned_values(line: &[u8]) -> Vec<&[u8]> {
+    let is_separator = |byte: &u8| b" \t=(),;{}".contains(byte);
+    let mut values = Vec::new();
+    let mut rest = line.splitn(2, |byte| *byte == b'=').nth(1).unwrap_or_default();
+    while let Some(start) = rest.iter().position(|byte| !is_separator(byte)) {
+        rest = &rest[start..];
+        if let Some(string) = rest.strip_prefix(b"\"") {
+            let length = string_length(string);
+            values.push(&string[..length]);
+            rest = string.get(length + 1..).unwrap_or_default();
+            continue;
+        }
+        let (word, after) = rest.split_at(rest.iter().position(is_separator).unwrap_or(rest.len()));
+        // Base64 ends with the same sign.
+        let is_name = after.starts_with(b" =") || after.starts_with(b"=\"");
+        values.extend((!is_name).then_some(word));
+        rest = after;
+    }
+    values
+}
+
+/// The number of bytes before the quote that ends a string.
+fn string_length(text: &[u8]) -> usize {
+    let mut length = 0;
+    while length < text.len() && text[length] != b'"' {
+        length += if text[length] == b'\\' { 2 } else { 1 };
+    }
+    length.min(text.len())
 }
 
 #[cfg(test)]
@@ -155,6 +192,20 @@ mod tests {
         let text = "token = \"two words\"\ncannot log in with x9!k or s3cr3t\nother = true\n";
         let expected = "token = \"*\"\ncannot log in with * or *\nother = true\n";
         assert_eq!(redacted(secret, text), expected);
+    }
+
+    #[test]
+    fn values_of_lists_and_of_stanzas_on_one_line_are_redacted() {
+        let secret = r#"api { keys = ( first second ) user = mta@relay quoted = "x\"y" other = "two words" }"#;
+        let text = r#"keys = ( "first" "second" ) user = "mta@relay" other = "two words""#;
+        assert_eq!(redacted(secret, text), r#"keys = ( "*" "*" ) user = "*" other = "*""#);
+    }
+
+    #[test]
+    fn password_in_a_url_does_not_hide_the_rest_of_a_secret() {
+        let line = b"uri = \"https://mta:password@relay/private-path\"";
+        let redacted = Redactor::new(&[line.to_vec()], &[]).redact(&[b"  ", &line[6..]].concat());
+        assert!(!String::from_utf8(redacted).unwrap().contains("private-path"));
     }
 
     #[test]
