@@ -35,6 +35,7 @@ mod node;
 mod node_keys;
 mod node_secrets;
 mod obstacles;
+mod offboarding;
 mod older_revisions;
 mod passwords;
 mod probe;

@@ -1,0 +1,198 @@
+//! What ends with an account or a token, and what counts as a second person.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::fixture::{Clone, Server, fails, run_with_input, scratch_dir, succeeds};
+use crate::machine::{ECCFG, Machine};
+use crate::signatures::key;
+
+const CONTRACTOR: &str = "-u contractor -p secret";
+
+/// Runs eccfg as root on the server, without an account.
+fn as_root(server: &Server, line: &str) -> std::process::Output {
+    let mut command = Command::new(ECCFG);
+    run_with_input(command.arg("--root").arg(&server.root).args(line.split(' ')), "secret\n")
+}
+
+fn clone_with(server: &Server, account: &str, password: &str) -> Clone {
+    server
+        .git()
+        .at(format!("https://{account}:{password}@{}/config", server.address))
+        .clone_of("default")
+}
+
+fn propose(clone: &Clone, name: &str) {
+    succeeds(clone.git(&["reset", "--hard", "origin/boot"]));
+    clone.write(name, "x\n");
+    clone.commit("Add a file");
+    succeeds(clone.git(&["push", "origin", &format!("HEAD:refs/heads/proposals/{name}")]));
+}
+
+#[test]
+fn removing_an_account_shows_and_ends_all_that_it_has_created() {
+    let server = Server::start();
+    succeeds(as_root(
+        &server,
+        "account add --role administrator --subcluster default --force contractor",
+    ));
+    server
+        .git()
+        .clone_of("global")
+        .push_file("ecconfigd.conf", "approval { required = 2  paths = ( relay ) }\n");
+    let node = Machine::named(&server, "mta1");
+    node.write("dkim.key", "private\n");
+    node.ok(&format!("secret add {}", node.conf.join("dkim.key").display()));
+    node.ok("commit -m Key");
+    let token = node.ok(&format!("{CONTRACTOR} -q token create deploy --allow register-nodes"));
+    let own_node = Machine::new(&server);
+    own_node.bootstrap(&format!("{CONTRACTOR} --node-name mta7"));
+    node.ok(&format!("{CONTRACTOR} -q token create --node mta9"));
+    propose(&clone_with(&server, "contractor", token.trim()), "own");
+    propose(&server.git().clone_of("default"), "relay");
+    node.ok(&format!("{CONTRACTOR} approve relay"));
+    assert!(
+        node.fails(3, &format!("{CONTRACTOR} audit")).contains("the account is limited to default")
+    );
+
+    let (code, shown) = node.interact("account remove contractor", &[("(y/n) ", "n")]);
+    assert_eq!(code, Some(1), "{shown}");
+    for fact in [
+        "Ends the API tokens contractor/deploy",
+        "Ends the join tokens for mta9",
+        "Ends the waiting changes default/own",
+        "Ends the approvals of default/relay",
+        "Has registered the nodes mta7",
+        "Could read the secrets dkim.key in default",
+    ] {
+        assert!(shown.lines().any(|line| line.trim() == fact), "{fact}: {shown}");
+    }
+    own_node.ok("pull --auto");
+
+    let removed = succeeds(as_root(&server, "account rm --revoke contractor --format json"));
+    assert_eq!(
+        serde_json::from_str::<Value>(&removed).unwrap()["impact"]["nodes"][0]["node"],
+        "mta7"
+    );
+    assert!(own_node.fails(3, "pull --auto").contains("was revoked"));
+    node.ok("pull --auto");
+    assert!(node.ok("audit").contains("revoked the key of node mta7, which contractor registered"));
+    // A namesake inherits nothing.
+    succeeds(as_root(&server, "account add --role administrator --force contractor"));
+    assert_eq!(server.curl("/tokens").send().json(), json!([]));
+    assert_eq!(server.curl("/join-tokens").send().json(), json!([]));
+    assert!(node.fails(1, "approve own").contains("is no longer valid"));
+    assert_eq!(
+        server.curl("/subclusters/default/proposals/relay").send().json()["approved_by"],
+        json!([])
+    );
+}
+
+#[test]
+fn one_person_cannot_approve_through_a_program_or_a_second_account() {
+    let server = Server::start();
+    let directory = scratch_dir();
+    let (private_key, public_key) = key(directory.path(), "contractor", "ed25519");
+    succeeds(as_root(&server, "account add --role administrator --force contractor"));
+    succeeds(as_root(&server, "account add --role administrator --no-password ci"));
+    let token = succeeds(as_root(&server, "token create deploy --account ci"));
+    let deputy = json!({ "name": "deputy", "role": "administrator", "password": "plum-Kettle-7-orbit-Wren" });
+    server.curl("/accounts").json("POST", deputy).json();
+    let rules = format!(
+        "approval \"default\" {{ required = 1 }}\nsigner \"contractor\" {{ keys = ( \"{public_key}\" ) }}\n"
+    );
+    server.git().clone_of("global").push_file("ecconfigd.conf", rules);
+    let node = Machine::of(&server);
+    let revision = server.revision("default");
+
+    let program = clone_with(&server, "ci", token.trim());
+    propose(&program, "unsigned");
+    assert!(node.warns("approve unsigned").contains("needs one more approval"));
+    let denial = node.fails(1, "-u deputy -p plum-Kettle-7-orbit-Wren approve unsigned");
+    assert!(denial.contains("deputy and admin count as one person"), "{denial}");
+    assert_eq!(server.revision("default"), revision);
+    node.warns(&format!("{CONTRACTOR} approve unsigned"));
+    assert_eq!(server.revision("default"), revision + 1);
+
+    for (name, value) in
+        [("gpg.format", "ssh"), ("user.signingKey", &private_key), ("commit.gpgSign", "true")]
+    {
+        succeeds(program.git(&["config", name, value]));
+    }
+    propose(&program, "signed");
+    assert!(
+        node.fails(1, &format!("{CONTRACTOR} approve signed")).contains("contractor is an author")
+    );
+    node.ok("approve signed");
+    assert_eq!(server.revision("default"), revision + 2);
+
+    // The signer has meant this commit for a subcluster, which the approver then deletes.
+    succeeds(program.git(&["fetch"]));
+    succeeds(program.git(&["reset", "--hard", "origin/boot"]));
+    program.write("draft", "x\n");
+    program.commit("Try something");
+    server.curl("/subclusters/test").method("PUT").json();
+    succeeds(program.git(&["push", &server.git().url("test"), "HEAD:refs/heads/draft"]));
+    server.curl("/subclusters/test").method("DELETE").json();
+    succeeds(program.git(&["push", "origin", "HEAD:refs/heads/proposals/replayed"]));
+    node.warns("approve replayed");
+    assert_eq!(server.revision("default"), revision + 2);
+
+    node.ok("account role deputy reader");
+    let denial = fails(as_root(&server, "account role deputy administrator"));
+    assert!(denial.contains("`ecconfigd passwd --role administrator deputy`"), "{denial}");
+}
+
+#[test]
+fn thief_cannot_put_a_node_out_of_reach() {
+    const PASSWORD: &str = "plum-Kettle-7-orbit-Wren";
+    let server = Server::start();
+    succeeds(as_root(&server, "account add --role administrator --force contractor"));
+    let send = |user: &str, method: &str, path: &str, body: Value| {
+        server.curl_anonymous(path).args(["--user", user]).json(method, body).json()
+    };
+    let add_node = |user: &str, name: &str| {
+        let token = send(user, "POST", "/join-tokens", json!({ "node": name }));
+        let node = Machine::new(&server);
+        node.bootstrap(&format!("--node-name {name} --token {}", token["token"].as_str().unwrap()));
+        node
+    };
+
+    // By logging out.
+    let login =
+        send("contractor:secret", "POST", "/tokens", json!({ "name": "laptop", "login": true }));
+    let login = format!("contractor:{}", login["token"].as_str().unwrap());
+    let node = add_node(&login, "mta7");
+    send(&login, "DELETE", "/tokens/self", json!({}));
+    assert!(succeeds(as_root(&server, "token list")).contains("  ended  "));
+    succeeds(as_root(&server, "token revoke --revoke-nodes contractor/laptop"));
+    node.fails(3, "pull --auto");
+
+    // By acting through other accounts, and covering the tracks.
+    let create = |user: &str, name: &str| {
+        send(
+            user,
+            "POST",
+            "/accounts",
+            json!({ "name": name, "role": "administrator", "password": PASSWORD }),
+        );
+        let user = format!("{name}:{PASSWORD}");
+        send(&user, "PUT", "/password", json!({ "password": PASSWORD }));
+        user
+    };
+    let first = create("contractor:secret", "first");
+    let second = create(&first, "second");
+    let node = add_node(&first, "mta8");
+    send(&second, "DELETE", "/accounts/first", json!({}));
+    send(&second, "DELETE", "/accounts/contractor", json!({}));
+    create(&second, "contractor");
+    assert!(
+        succeeds(as_root(&server, "account password --force contractor"))
+            .contains("Has registered the nodes mta8")
+    );
+    send(&second, "DELETE", "/accounts/contractor", json!({}));
+    let removed = succeeds(as_root(&server, "account remove --revoke-nodes contractor"));
+    assert!(removed.contains("The accounts second stay valid."), "{removed}");
+    node.fails(3, "pull --auto");
+}
