@@ -53,6 +53,7 @@ mod single_file;
 mod small_packs;
 mod snapshots;
 mod state_format;
+mod stolen_credentials;
 mod subclusters;
 mod traffic;
 mod tree_check;

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Follows the compromise recovery steps in docs/security.md on three hosts: rotates every member's key and
-# every password while clients keep reading.
+# every password, and ends what the intruder has created, while clients keep reading.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/members.sh
@@ -31,6 +31,21 @@ is_rejected() { # ACCOUNT PASSWORD
     local code
     code=$(PASSWORD=$2 curl_as "$1" "$server/config/" --output /dev/null --write-out '%{http_code}' 2>/dev/null || true)
     [ "$code" = 401 ]
+}
+# A user's own machine. Its root directory has neither a node nor a server.
+on_laptop() { # ARGUMENTS…
+    in_host env HOME=/root/laptop /opt/msys/ecelerity/bin/eccfg --root /root/laptop "$@"
+}
+# The intruder's machines have their own root directories.
+add_node() { # NAME TOKEN
+    in_host env ECCFG_TOKEN="$2" /opt/msys/ecelerity/bin/eccfg --root "/root/$1" bootstrap --node-name "$1" \
+        --fingerprint "$(fingerprint)" localhost:2027
+}
+node_keys() {
+    curl_as admin "$server/node-keys" | grep -o '"node": *"[^"]*"' | cut -d '"' -f 4 | paste -sd ' '
+}
+new_token() { # ACCOUNT URL JSON
+    curl_as "$1" --header 'Content-Type: application/json' --data "$3" "$server/$2" | sed -n 's/.*"token": *"\([^"]*\)".*/\1/p'
 }
 pulls() {
     in_host /opt/msys/ecelerity/bin/eccfg pull --auto
@@ -67,6 +82,16 @@ check "cm1's node pulls" at cm1 pulls
 
 check "the intruder creates an account" at cm2 set_password intruder evil --force --role administrator
 check_within 10 "all servers accept that account" at cm3 logs_in intruder evil
+join_token() { # NODE
+    PASSWORD=evil at cm2 new_token intruder join-tokens "{\"node\": \"$1\"}"
+}
+check "the intruder adds a node" at cm2 add_node evil1 "$(join_token evil1)"
+spare_token=$(join_token evil2)
+laptop_token=$(at cm2 new_token admin tokens '{"name": "postmaster@laptop", "login": true}')
+check "the intruder adds a node from a stolen laptop" at cm2 add_node evil3 "$laptop_token"
+check_equal "cm1 cm2 cm3 evil1 evil3" "$(at cm2 node_keys)" "the intruder's nodes have keys"
+check "an administrator logs in on another laptop" at cm1 on_laptop login --username admin --password "$secret" \
+    --fingerprint "$(at cm1 fingerprint)" cm1
 check "the intruder admits a server" at cm1 admit_rogue_server
 at cm3 steal_key
 check "the intruder has cm3's key" at cm1 opens_with_stolen_key
@@ -74,7 +99,7 @@ check "the intruder commits" at cm1 change "of the intruder"
 
 blocks=$WORK/break-in-$$
 read_blocks security.md "After a break-in"
-check_equal 7 "$(find "$blocks" -type f | wc -l)" "docs/security.md has the expected command blocks"
+check_equal 9 "$(find "$blocks" -type f | wc -l)" "docs/security.md has the expected command blocks"
 read_continuously &
 clients=$!
 
@@ -107,7 +132,11 @@ fill_in_fingerprint 4 "$(at cm1 fingerprint)"
 check "cm1's node trusts the new key" at cm1 block 4
 check "cm1's node pulls" at cm1 pulls
 
-check "change the passwords" at cm2 block 5 "$new_secret" "$new_secret" "$new_secret-2" "$new_secret-2"
+check "revoke the stolen laptop" at cm2 block 5 y
+last_output_has 'Has registered the nodes evil3' >"$WORK/impact" || true
+check "its node was listed" test -s "$WORK/impact"
+check "the laptop's token is rejected" at cm1 is_rejected admin "$laptop_token"
+check "change the passwords" at cm2 block 6 y "$new_secret" "$new_secret" "$new_secret-2" "$new_secret-2"
 for host in cm1 cm2 cm3; do
     check_within 10 "$host accepts the new admin password" at "$host" logs_in admin "$new_secret"
     check_within 10 "$host accepts the new ecuser password" at "$host" logs_in ecuser "$new_secret-2"
@@ -115,9 +144,15 @@ for host in cm1 cm2 cm3; do
     check "$host rejects the intruder" at "$host" is_rejected intruder evil
 done
 PASSWORD=$new_secret
-check "cm1's node stores the new password" at cm1 block 6 "$new_secret-2"
+check_equal "cm1 cm2 cm3" "$(at cm2 node_keys)" "only the intruder's nodes have lost their keys"
+check_code 3 "the intruder's spare join token is rejected" at cm2 add_node evil2 "$spare_token"
+check "cm1's node stores the new password" at cm1 block 7 "$new_secret-2"
 check "cm1's node pulls with it" at cm1 pulls
-check "review the changes" at cm1 block 7 "$new_secret" "$new_secret"
+fill_in_fingerprint 8 "$(at cm1 fingerprint)"
+sed -i 's|^eccfg|HOME=/root/laptop /opt/msys/ecelerity/bin/eccfg --root /root/laptop|' "$blocks/08"
+check "the other laptop logs in again" at cm1 block 8 "$new_secret"
+check "it works with the new key" at cm1 on_laptop token list
+check "review the changes" at cm1 block 9 "$new_secret" "$new_secret"
 last_output_has 'of the intruder' >"$WORK/log" || true
 check "the log shows the intruder's commit" test -s "$WORK/log"
 touch "$WORK/clients-end"
