@@ -64,7 +64,8 @@ impl Redactor {
         if self.withholds_everything && !text.is_empty() {
             return WITHHELD.into();
         }
-        let (mut redacted, mut hidden_until) = (Vec::with_capacity(text.len()), 0);
+        let mut redacted = Vec::with_capacity(text.len());
+        let mut hidden_until = 0;
         for (position, &byte) in text.iter().enumerate() {
             let end = self.end_of_match(text, position);
             match end {
@@ -80,8 +81,9 @@ impl Redactor {
     /// The end of the longest part of a secret that starts here.
     fn end_of_match(&self, text: &[u8], start: usize) -> Option<usize> {
         let (before, rest) = text.split_at(start);
-        let is_word =
-            |byte: Option<&u8>| byte.is_some_and(|&it| it.is_ascii_alphanumeric() || it == b'_');
+        let is_word = |byte: Option<&u8>| {
+            byte.is_some_and(|&byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        };
         let first = rest.first_chunk::<MIN_BYTES>()?;
         let current = self.current.get(first).into_iter().flatten();
         let current = current.filter(|part| rest.starts_with(part)).map(Vec::len);

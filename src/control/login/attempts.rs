@@ -269,7 +269,9 @@ mod tests {
     fn without_a_free_slot_every_password_gets_the_same_response() {
         // An address is not yet throttled while its first guesses are being checked.
         for server in [Server::default(), Server::throttled(&["postmaster"])] {
-            let (being_checked, outdated, new) = (0, 100, 101);
+            let being_checked = 0;
+            let outdated = 100;
+            let new = 101;
             server.throttle.failed(HERE, tag(outdated));
             let mut held = server.guess("postmaster", 0..MAX_DELAYED);
             for password in [CORRECT, being_checked, outdated, new] {

@@ -334,9 +334,12 @@ impl Reports {
         let candidates =
             self.by_sender.values().filter(|received| received.from == from && !received.has_key);
         let mut candidates: Vec<_> = candidates
-            .map(|received| match received.seen < offline {
-                true => (None, received.seen, received.sender()),
-                false => (Some(Reverse(received.since)), Timestamp::default(), received.sender()),
+            .map(|received| {
+                if received.seen < offline {
+                    (None, received.seen, received.sender())
+                } else {
+                    (Some(Reverse(received.since)), Timestamp::default(), received.sender())
+                }
             })
             .collect();
         candidates.sort_unstable();
