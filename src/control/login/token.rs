@@ -95,21 +95,22 @@ pub async fn log_in(
     let is_same =
         |caller: &Caller| caller.token.as_ref().is_some_and(|token| token.stored.hash == hash);
     let authenticate = || caller_of(app, id, client).filter(is_same);
-    let is_valid = || authenticate().is_some();
-    if !is_valid() {
-        let (throttle, tag) = (&app.logins.throttle, Sha256::digest(secret).into());
+    let mut caller = authenticate();
+    if caller.is_none() {
+        let throttle = &app.logins.throttle;
+        let tag = Sha256::digest(secret).into();
         if throttle.was_rejected(client, &tag) {
             return Err(Error::InvalidToken);
         }
         let _share = app.quotas.requests.take(client, bytes())?;
         // Spawned, so that a canceled request still ends its delay.
         tokio::spawn(delay(app.clone(), client)).await.map_err(|_| Error::Panicked)??;
-        if !is_valid() {
+        caller = authenticate();
+        if caller.is_none() {
             super::reject_login(app, "an API token", client, tag);
-            return Err(Error::InvalidToken);
         }
     }
-    let caller = authenticate().ok_or(Error::InvalidToken)?;
+    let caller = caller.ok_or(Error::InvalidToken)?;
     super::check_shared_password(&app.settings(), &caller.account)?;
     app.logins.last.note(&caller.account.name, client);
     record_use(app, id);
