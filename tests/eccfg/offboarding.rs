@@ -196,3 +196,20 @@ fn thief_cannot_put_a_node_out_of_reach() {
     assert!(removed.contains("The accounts second stay valid."), "{removed}");
     node.fails(3, "pull --auto");
 }
+
+#[test]
+fn thief_cannot_hide_readable_secrets_by_deleting_the_account() {
+    let server = Server::start();
+    succeeds(as_root(&server, "account add --role administrator --force contractor"));
+    server.curl("/subclusters/west").method("PUT").json();
+    let node = Machine::named(&server, "mta1");
+    node.write("dkim.key", "private\n");
+    node.ok(&format!("secret add {}", node.conf.join("dkim.key").display()));
+    node.ok("commit -m Key");
+    Machine::new(&server).bootstrap(&format!("{CONTRACTOR} --node-name mta7 --clustername west"));
+    let thief = server.curl_anonymous("/accounts/contractor").args(["--user", "contractor:secret"]);
+    thief.json("DELETE", json!({})).json();
+
+    let removed = succeeds(as_root(&server, "account remove --revoke-nodes contractor"));
+    assert!(removed.contains("Could read the secrets dkim.key in default"), "{removed}");
+}

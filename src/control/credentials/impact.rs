@@ -138,6 +138,10 @@ fn readable_subclusters(
     subject: &EndingCredential,
 ) -> BTreeSet<String> {
     let CredentialPlanner { state, now, .. } = *planner;
+    // The rights of a deleted account are unknown, so it may have read everything.
+    if matches!(subject, EndingCredential::Account { name } if state.accounts.get(name).is_none()) {
+        return state.subcluster_names().cloned().collect();
+    }
     // Invalid settings deny everything now, but did not before.
     let unrestricted = ActiveSettings::default();
     let settings = if planner.settings.is_locked() { &unrestricted } else { planner.settings };
