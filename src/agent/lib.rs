@@ -60,4 +60,4 @@ pub use report::{
 };
 pub use state::AgentState;
 pub use update::UpdateMode;
-pub use watch::{NewHost, Shutdown, watch};
+pub use watch::{NewHost, Shutdown, jitter, watch};

@@ -90,7 +90,7 @@ fn revision_numbers(
         return None;
     }
     let history = revisions(repository, target).ok()?;
-    // The head may be a local commit that the server has rebased, in which case its parent is a revision.
+    // After a commit on top of revisions that this node has not pulled, the head is local, and its parent is a revision.
     let mut local = first_parents(repository, head).into_iter().flatten().flatten().take(2);
     let distance = local.find_map(|commit| history.iter().position(|other| *other == commit));
     let distance = distance.filter(|distance| *distance > 0);

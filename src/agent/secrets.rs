@@ -59,7 +59,7 @@ pub fn needed_now<'a>(
 ) -> Result<Vec<NeededSecrets<'a>>, Error> {
     let heads: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
     let mut needed = needed_for(context, working_copy, &heads)?;
-    // After a commit that the server has rebased, the head is a placeholder that no server knows.
+    // After a commit on top of revisions that were not pulled, the head is a placeholder that no server knows.
     for NeededSecrets { checkout, commit, secrets } in &mut needed {
         let files = checkout.files(checkout.upstream())?;
         let is_upstream = |secret: &UncachedSecret| {

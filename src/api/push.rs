@@ -51,35 +51,25 @@ impl Problem {
     }
 }
 
-/// A line on the progress band of a successful push. Its wording is part of the protocol.
+/// The line on the progress band that reports the revision of a successful push. Its wording is part of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PushNotice {
-    /// The push became this revision.
-    Committed(u64),
-    /// Other commits arrived first, so the server rebased the pushed commit. Holds the new commit ID.
-    Rebased(Id),
+pub struct PushNotice {
+    /// The revision that the push has become.
+    pub revision: u64,
 }
 
 impl PushNotice {
     /// Parses a progress line. Returns `None` if it is not a notice.
     pub fn parse(line: &str) -> Option<Self> {
-        // Compares text: these two lines are wire format, and the second is the original's documented output.
-        match line.strip_prefix("Rebased as ") {
-            Some(id) => Id::from_hex(id.as_bytes()).map(Self::Rebased),
-            None => {
-                let number = line.strip_prefix("Committed revision ")?.strip_suffix('.')?;
-                number.parse().ok().map(Self::Committed)
-            }
-        }
+        // Compares text: this line is wire format, and the original's documented output.
+        let number = line.strip_prefix("Committed revision ")?.strip_suffix('.')?;
+        Some(Self { revision: number.parse().ok()? })
     }
 }
 
 impl fmt::Display for PushNotice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Committed(revision) => write!(f, "Committed revision {revision}."),
-            Self::Rebased(commit) => write!(f, "Rebased as {commit}"),
-        }
+        write!(f, "Committed revision {}.", self.revision)
     }
 }
 

@@ -152,12 +152,10 @@ fn push_rejection_code_does_not_depend_on_the_detail() {
 
 #[test]
 fn push_notices_keep_their_wording() {
-    let rebased = format!("Rebased as {}", "1".repeat(40));
-    assert_eq!(PushNotice::parse("Committed revision 47."), Some(PushNotice::Committed(47)));
-    for line in ["Committed revision 47.", &rebased] {
-        assert_eq!(PushNotice::parse(line).unwrap().to_string(), line);
-    }
-    assert_eq!(PushNotice::parse("Rebased as usual"), None);
+    let notice = PushNotice { revision: 47 };
+    assert_eq!(notice.to_string(), "Committed revision 47.");
+    assert_eq!(PushNotice::parse("Committed revision 47."), Some(notice));
+    assert_eq!(PushNotice::parse("Committed revision 47 of global."), None);
 }
 
 #[test]

@@ -32,8 +32,6 @@ pub struct Remote {
     pub(crate) client: HttpClient,
     /// Git push options to send with each push.
     pub push_options: Vec<String>,
-    /// Whether the server may rebase a pushed commit onto newer ones.
-    pub may_rebase: bool,
 }
 
 impl Remote {
@@ -47,7 +45,6 @@ impl Remote {
         Ok(Self {
             client: HttpClient::connect(&addresses, tls, &RESTART_RETRY_DELAYS)?,
             push_options: Vec::new(),
-            may_rebase: false,
         })
     }
 

@@ -38,7 +38,6 @@ use crate::limits::{
 use crate::login::{AccountStore, Logins};
 use crate::members::MemberListWatch;
 use crate::node_reports::NodeReports;
-use crate::push::CommitQueues;
 use crate::rollouts::PlannerLink;
 use crate::saved_files::SaveQueue;
 use crate::secrets::SecretReads;
@@ -77,8 +76,6 @@ pub struct App {
     pub(crate) reviews: RecentReviews,
     /// The secrets that this member has sent to nodes.
     pub(crate) secret_reads: SecretReads,
-    /// Serializes the commits to each subcluster.
-    pub commit_queues: CommitQueues,
     /// A copy for readers that must not block. It can be stale, so changes are authorized with [`active_settings`].
     pub(crate) settings: watch::Sender<Arc<ActiveSettings>>,
     /// Signals a change of the `nodes` or `rollout` stanzas in `settings`, on which assignments depend.
@@ -207,7 +204,6 @@ impl App {
             running_budget: parking_lot::Mutex::default(),
             reviews: RecentReviews::default(),
             secret_reads: SecretReads::new(layout),
-            commit_queues: CommitQueues::default(),
             settings: watch::Sender::new(settings),
             settings_changed: Arc::default(),
             planner: PlannerLink::new(&log),

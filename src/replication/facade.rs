@@ -347,11 +347,6 @@ impl Log {
         }
     }
 
-    /// Yields to members whose last commit to the subcluster's live branch lost a race. Blocks.
-    pub fn yield_to_waiting_members(&self, subcluster: &str) {
-        self.member.machine.fairness.wait(subcluster, &self.member.name);
-    }
-
     /// Waits until local readers see every change that any member has acknowledged.
     ///
     /// # Errors

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::Instant;
 
 use crate::fixture::{Options, Server, eventually, fails, scratch_dir, succeeds, text};
 use crate::machines::Machines;
@@ -13,7 +14,12 @@ struct Node(PathBuf);
 impl Node {
     /// Bootstraps a node that trusts only the first member.
     fn bootstrap(machines: &Machines, root: &Path, name: &str) -> Self {
-        let (node, server) = (Self(root.to_owned()), machines.all[0].running());
+        Self::bootstrap_through(machines, 0, root, name)
+    }
+
+    fn bootstrap_through(machines: &Machines, member: usize, root: &Path, name: &str) -> Self {
+        let node = Self(root.to_owned());
+        let server = machines.all[member].running();
         let fingerprint = ecconfigd_tls::fingerprint(&server.state("apache")).unwrap().to_string();
         let mut command = node.eccfg(&["-u", "admin", "-p", &machines.password, "bootstrap"]);
         command.args(["--node-name", name, "--fingerprint", &fingerprint]);
@@ -162,4 +168,38 @@ fn login_works_on_the_other_members() {
     (0..3).for_each(|number| machines.catch_up(number));
     machines.kill(0);
     eventually("another member responds", || eccfg("subcluster clusters").status.success());
+}
+
+#[test]
+fn twenty_concurrent_commits_through_three_members_each_become_one_revision() {
+    const COMMITTERS: usize = 20;
+    let machines = Machines::cluster(3);
+    let dir = scratch_dir();
+    let file = |number: usize| format!("default/{number}.conf");
+    let bootstrap = |number: usize| {
+        let name = format!("node{number}");
+        let node = Node::bootstrap_through(&machines, number % 3, &dir.path().join(&name), &name);
+        fs::write(node.etc("conf").join(file(number)), "# new\n").unwrap();
+        node
+    };
+    let nodes: Vec<Node> = (0..COMMITTERS).map(bootstrap).collect();
+    let commit = ["-u", "admin", "-p", &machines.password, "commit", "--add-all", "-m", "New"];
+    let start = |node: &Node| {
+        node.eccfg(&commit).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    };
+    let started = Instant::now();
+    let children: Vec<Child> = nodes.iter().map(start).collect();
+    let outputs: Vec<String> =
+        children.into_iter().map(|child| succeeds(child.wait_with_output().unwrap())).collect();
+    println!("{COMMITTERS} commits took {:?}", started.elapsed());
+
+    for revision in 2..=COMMITTERS + 1 {
+        let line = format!("Committed revision {revision}.");
+        assert_eq!(outputs.iter().filter(|output| output.contains(&line)).count(), 1, "{line}");
+    }
+    machines.catch_up(0);
+    for number in 0..COMMITTERS {
+        assert_eq!(machines.read(0, &format!("default/boot/{}", file(number))), "# new\n");
+    }
+    machines.assert_same("default");
 }

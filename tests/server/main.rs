@@ -53,7 +53,6 @@ mod power_loss;
 mod problems;
 mod purge;
 mod readme;
-mod rebase;
 mod recurring_trees;
 mod refs;
 mod repack;

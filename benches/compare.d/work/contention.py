@@ -1,7 +1,6 @@
 """Many real eccfg processes commit different files to one subcluster concurrently, through three members."""
 
 import os
-import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -27,7 +26,7 @@ def measure(bench):
     for member in cluster.members:
         bench.stop(member)
     return [Line(f"{count} concurrent eccfg commits to one branch", "/s", len(done) / elapsed, "goal", 200, at_least=1, more_is_better=True),
-            Line("slowest commit relative to the median", "x", max(done) / statistics.median(done), at_most=3),
+            Line("slowest commit", "s", max(done), at_most=30),
             Line("commits that ran out of retries", "", len(times) - len(done), at_most=0),
             Line("CPU of three servers per commit", "ms", cpu / len(done) * 1e3),
             Line("client CPU per commit", "ms", client_cpu / len(done) * 1e3)]

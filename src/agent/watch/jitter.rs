@@ -12,13 +12,13 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// Exponential backoff with jitter.
 #[derive(Default)]
-pub struct RetryDelays {
+pub(super) struct RetryDelays {
     failures: u32,
 }
 
 impl RetryDelays {
     /// The delay after another failure.
-    pub fn next(&mut self) -> Duration {
+    pub(super) fn next(&mut self) -> Duration {
         let limit = Backoff::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY).delay(self.failures);
         self.failures += 1;
         match self.failures {

@@ -3,7 +3,7 @@
 //! It long-polls the server, so it is idle while nothing changes. Each update is the same as `eccfg pull --auto`.
 //! [`jitter`] spreads the requests of many nodes over time.
 
-mod jitter;
+pub mod jitter;
 mod periodic;
 
 use std::convert::Infallible;

@@ -9,7 +9,6 @@ mod imported_history;
 mod merge;
 mod overlay;
 mod pick;
-mod rebase;
 mod saved_files;
 
 pub use self::copy::{copy, restore};
@@ -20,7 +19,6 @@ pub use self::imported_history::{ImportedHistory, import};
 pub use self::merge::merge;
 pub use self::overlay::{OverlaidSecrets, overlay};
 pub use self::pick::{MergedFile, MergedRevision, PickedSecrets, cherry_pick, revert_revision};
-pub use self::rebase::rebase;
 pub use self::saved_files::{PreparedSave, SavedFile, saved_files};
 use ecconfigd_repository::{Quarantine, RefUpdate};
 use ecconfigd_state::RefTransaction;

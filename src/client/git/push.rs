@@ -4,9 +4,7 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::sync::Arc;
 
 use ecconfigd_api::{ErrorCode, Problem, PushNotice};
-use ecconfigd_git::protocol::{
-    Band, Id, PushReport, REBASE_HEADER, RefCommand, SidebandReader, encode_push_head,
-};
+use ecconfigd_git::protocol::{Band, Id, PushReport, RefCommand, SidebandReader, encode_push_head};
 use ecconfigd_momentum::Address;
 use git2::{Oid, Repository, Sort};
 use hyper::Method;
@@ -26,7 +24,6 @@ use crate::{ConnectionError, Error, Remote, ServerRejectionKind, TransferProgres
 
 pub(super) const RECEIVE_PACK_RESULT: &str = "application/x-git-receive-pack-result";
 const HEADERS: StaticHeaders = &[("content-type", "application/x-git-receive-pack-request")];
-const HEADERS_WITH_REBASE: StaticHeaders = &[HEADERS[0], (REBASE_HEADER, "yes")];
 
 impl Remote {
     /// Atomically moves `branch` from `old` to `new` in one request. If `old` is `None`, the branch must not exist yet.
@@ -146,11 +143,7 @@ impl Remote {
     ) -> Result<PushResult, RequestError> {
         let total = update.content.len();
         let mut on_sent = |bytes| progress(TransferProgress::Sending { bytes, total });
-        let headers = if self.may_rebase { HEADERS_WITH_REBASE } else { HEADERS };
-        let request = HttpRequest {
-            headers,
-            ..receive_pack_request(update.subcluster, update.content.clone())
-        };
+        let request = receive_pack_request(update.subcluster, update.content.clone());
         let response = self.client.execute(&request, &mut on_sent)?;
         let (address, newest) = (response.address().clone(), response.revision());
         let reader =
@@ -158,7 +151,7 @@ impl Remote {
         let bands = SidebandReader::new(reader.take(MAX_REPORT_BYTES));
         let report = read_report(bands, &address, progress)?;
         update.check(&report, &address).map_err(RequestError::NotExecuted)?;
-        Ok(PushResult { rebased: report.rebased, ..update.result(report.revision.or(newest)) })
+        Ok(update.result(report.revision.or(newest)))
     }
 
     pub(super) fn outcome_unknown(&self) -> Error {
@@ -241,8 +234,6 @@ pub(super) const BOOT: &str = "boot";
 pub struct PushResult {
     /// The new revision number, or `None` on branches other than `boot`.
     pub revision: Option<u64>,
-    /// The commit that replaced the pushed one, if the server rebased it.
-    pub rebased: Option<Oid>,
 }
 
 pub(super) struct BranchUpdate<'a> {
@@ -257,7 +248,6 @@ pub(super) struct ServerReport {
     pub(super) report: PushReport,
     /// The new revision number, if the server reported it.
     pub(super) revision: Option<u64>,
-    rebased: Option<Oid>,
     /// The `hint:` lines that came with a rejection.
     hints: Vec<String>,
 }
@@ -270,7 +260,8 @@ pub(super) fn read_report(
     progress: &mut dyn FnMut(TransferProgress<'_>),
 ) -> Result<ServerReport, RequestError> {
     let unreadable = |error| RequestError::ConnectionLost(protocol_error(address, error));
-    let (mut report, mut revision, mut rebased) = (Vec::new(), None, None);
+    let mut report = Vec::new();
+    let mut revision = None;
     let mut withheld = Vec::new();
     while let Some((band, content)) = bands.packet().map_err(unreadable)? {
         match band {
@@ -283,13 +274,8 @@ pub(super) fn read_report(
             Band::Progress => {
                 for line in String::from_utf8_lossy(content).lines() {
                     let line = sanitize_line(line);
-                    match PushNotice::parse(&line) {
-                        Some(PushNotice::Rebased(id)) => {
-                            rebased = Some(id.into());
-                            continue;
-                        }
-                        Some(PushNotice::Committed(number)) => revision = Some(number),
-                        None => {}
+                    if let Some(notice) = PushNotice::parse(&line) {
+                        revision = Some(notice.revision);
                     }
                     match line.starts_with("error: ") || line.starts_with("hint: ") {
                         true => withheld.push(line),
@@ -304,7 +290,7 @@ pub(super) fn read_report(
         withheld.drain(..).for_each(|line| progress(TransferProgress::Server(&line)));
     }
     withheld.retain(|line| line.starts_with("hint: "));
-    Ok(ServerReport { report, revision, rebased, hints: withheld })
+    Ok(ServerReport { report, revision, hints: withheld })
 }
 
 impl BranchUpdate<'_> {
@@ -337,6 +323,6 @@ impl BranchUpdate<'_> {
     }
 
     pub(super) fn result(&self, revision: Option<u64>) -> PushResult {
-        PushResult { revision: revision.filter(|_| self.branch == BOOT), rebased: None }
+        PushResult { revision: revision.filter(|_| self.branch == BOOT) }
     }
 }

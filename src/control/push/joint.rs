@@ -33,7 +33,7 @@ struct ReceivedHalf<'a> {
 }
 
 impl JointPush<'_> {
-    /// Processes both pushes and returns their reports, the subcluster's first. Neither is rebased. The pushes are
+    /// Processes both pushes and returns their reports, the subcluster's first. The pushes are
     /// canceled when `is_wanted` returns false, unless they have already been proposed. Blocks.
     ///
     /// # Errors

@@ -5,7 +5,6 @@ mod joint;
 mod log;
 mod notice;
 mod options;
-mod rebase;
 mod report;
 
 use std::collections::{BTreeSet, HashSet};
@@ -39,7 +38,6 @@ pub use self::joint::JointPush;
 pub(crate) use self::notice::BootMove;
 pub use self::notice::RolloutNotice;
 pub use self::options::PushOptions;
-pub use self::rebase::CommitQueues;
 pub use self::report::PushResponse;
 use self::report::{CommandOutcome, hint_lines, other_authors, result};
 use crate::app::App;
@@ -124,7 +122,6 @@ impl Push<'_> {
     pub fn run(
         &self,
         input: impl BufRead,
-        may_rebase: bool,
         is_wanted: &dyn Fn() -> bool,
         on_waiting: impl FnOnce(),
         used_quarantine: &mut Option<Quarantine>,
@@ -170,25 +167,10 @@ impl Push<'_> {
                 validation => validation?,
             };
         validation.findings.text.push_str(&options.unknown.concat());
-        let may_rebase = may_rebase && matches!(validation.verdicts[..], [Verdict::Allowed { .. }]);
-        let rebase =
-            || self.rebase(&request, quarantine.as_ref().filter(|_| may_rebase)?, pusher, &options);
-        if let Some(report) = rebase() {
-            return Ok(report);
-        }
-        if !may_rebase
-            && request.commands.len() == 1
-            && quarantine.iter().all(InlinePack::can_inline)
-        {
+        if request.commands.len() == 1 && quarantine.iter().all(InlinePack::can_inline) {
             on_waiting();
         }
         let outcomes = self.decide(&request, &validation, quarantine.as_ref(), &options);
-        // A commit through another member won the race.
-        if matches!(&outcomes[..], [Err(problem)] if problem.code == ErrorCode::Stale)
-            && let Some(report) = rebase()
-        {
-            return Ok(report);
-        }
         if outcomes.iter().any(Result::is_ok) {
             *used_quarantine = quarantine;
         }

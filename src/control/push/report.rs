@@ -128,7 +128,7 @@ fn committed(
     let mut finished = request.commands.iter().zip(outcomes);
     let boot = finished.find(|(command, _)| command.name == BOOT);
     let Some((_, Ok(Applied { head: Some(head), .. }))) = boot else { return String::new() };
-    let committed = format!("{}\n", PushNotice::Committed(head.revision));
+    let committed = format!("{}\n", PushNotice { revision: head.revision });
     let authors = other_authors.map(|revisions| &revisions.authors);
     let Some(authors) = authors.filter(|authors| !authors.is_empty()) else { return committed };
     let label = if authors.len() == 1 { "Author" } else { "Authors" };

@@ -4,13 +4,13 @@ use ecconfigd_agent::{fetch_commit, request_heads};
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{BootUpdate, ConnectionError, PushResult, Remote, SubclusterHead};
-use ecconfigd_worktree::{BOOT, Checkout, TreeFiles, revisions};
+use ecconfigd_worktree::{BOOT, Checkout, TreeFiles};
 use git2::{ObjectType, Oid};
 
+use super::retry::Retries;
 use super::saved::with_saved_copy;
 use super::{
-    MAX_ATTEMPTS, NewCommit, PushedCommit, create_commit, must_propose, schedule,
-    too_many_attempts, with_progress,
+    NewCommit, PushedCommit, create_commit, must_propose, revision_number, schedule, with_progress,
 };
 use crate::Error;
 use crate::error::CreatedProposal;
@@ -47,7 +47,8 @@ pub fn commit_and_push_both(
 ) -> Result<Option<[PushedCommit; 2]>, Error> {
     let names = checkouts.map(|checkout| checkout.subcluster.as_str());
     remote.check_joint_push_access(names[0])?;
-    for _ in 0..MAX_ATTEMPTS {
+    let mut retries = Retries::new(names.join(" or "));
+    loop {
         let heads = request_heads(remote, &names)?;
         let mut fetch = |half: usize| fetch_head(session, remote, checkouts[half], &heads);
         let (Some(own), Some(global)) = (fetch(0)?, fetch(1)?) else { return Ok(None) };
@@ -78,17 +79,16 @@ pub fn commit_and_push_both(
                 }
                 let pushed = |half: usize, before| {
                     let (commit, revision) = (commits[half].commit, results[half].revision);
-                    PushedCommit { commit, before, revision, is_rebased: false }
+                    PushedCommit { commit, before, revision }
                 };
                 let [own, global] = before;
                 return Ok(Some([pushed(0, own), pushed(1, global)]));
             }
-            Err(client::Error::Stale { .. }) => {}
+            Err(client::Error::Stale { .. }) => retries.back_off()?,
             Err(client::Error::NeedsApproval(_)) => return propose(remote),
             Err(error) => return Err(error.into()),
         }
     }
-    Err(too_many_attempts(&names.join(" or ")))
 }
 
 /// Pushes a commit to a subcluster and one to `global`, in that order. The server applies both or neither. If
@@ -170,10 +170,8 @@ fn find_committed(
             let Some(newest) = fetch_head(session, remote, checkout, &heads)? else {
                 return Ok(None);
             };
-            let all = revisions(&checkout.repository, newest)?;
-            let revision =
-                all.iter().rev().position(|id| *id == commit).map(|index| index as u64 + 1);
-            Ok(revision.is_some().then_some(PushResult { revision, rebased: None }))
+            let revision = revision_number(checkout, newest, commit)?;
+            Ok(revision.is_some().then_some(PushResult { revision }))
         };
     Ok(find(commits[0])?.zip(find(commits[1])?).map(Into::into))
 }

@@ -3,6 +3,7 @@
 pub mod joint;
 pub mod message;
 pub mod next_step;
+mod retry;
 pub mod saved;
 pub mod schedule;
 pub mod signer;
@@ -13,18 +14,16 @@ use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{PushResult, Remote, TransferProgress};
 use ecconfigd_worktree::{BOOT, Checkout, TreeFiles, revisions, write_tree};
-use git2::{Commit, FileMode, Oid, Repository, Signature};
+use git2::{Oid, Signature};
 
 use self::joint::UnpushedCommit;
+use self::retry::{Retries, find_applied};
 use self::saved::with_saved_copy;
 use crate::Error;
 use crate::error::CreatedProposal;
 use crate::output::Output;
 use crate::output::diagnostics::print_server_messages;
 use crate::session::Session;
-
-/// Maximum number of attempts while concurrent commits keep moving the branch.
-const MAX_ATTEMPTS: usize = 20;
 
 /// The branch that holds the saved running configurations.
 pub const RUNNING: &str = "running";
@@ -42,8 +41,6 @@ pub struct PushedCommit {
     pub commit: Oid,
     /// The branch's files before this commit.
     pub before: TreeFiles,
-    /// Whether the server rebased the commit onto newer ones.
-    pub is_rebased: bool,
     /// The revision number. Only commits on [`BOOT`] have one.
     pub revision: Option<u64>,
 }
@@ -59,57 +56,44 @@ pub fn commit_and_push(
     new: &NewCommit<'_>,
     mut edit: impl FnMut(&TreeFiles) -> Result<TreeFiles, Error>,
 ) -> Result<Option<PushedCommit>, Error> {
-    let mut sent = None;
-    for _ in 0..MAX_ATTEMPTS {
+    let checkout = new.checkout;
+    let mut retries = Retries::new(checkout.subcluster.clone());
+    let mut sent: Vec<PushedCommit> = Vec::new();
+    let mut pushed = loop {
         let parent = fetch_branch(session, remote, new)?;
-        let before = new.checkout.files(parent)?;
-        if let Some((sent, newest)) = sent.zip(parent)
-            && remote.may_rebase
-            && let Some((commit, revision)) = find_rebased(&new.checkout.repository, sent, newest)?
-        {
-            new.checkout.set_upstream(newest)?;
-            return Ok(Some(PushedCommit {
-                commit,
-                before,
-                revision: Some(revision),
-                is_rebased: true,
-            }));
+        if let Some(newest) = parent {
+            let commits: Vec<Oid> = sent.iter().map(|sent| sent.commit).collect();
+            let applied = find_applied(&checkout.repository, newest, &commits)?;
+            if let Some(index) = sent.iter().position(|sent| Some(sent.commit) == applied) {
+                let revision = revision_number(checkout, newest, commits[index])?;
+                break PushedCommit { revision, ..sent.swap_remove(index) };
+            }
         }
+        let before = checkout.files(parent)?;
         let files = edit(&before)?;
         if files == before {
             return Ok(None);
         }
         let commit = create_commit(session, new, parent, &files)?;
         match push_commit(session, remote, new, parent, commit) {
-            Ok(PushResult { revision, rebased }) => {
-                let commit = rebased.unwrap_or(commit);
-                // The commit has succeeded either way. If this fetch fails, the next pull repeats it.
-                if new.branch == BOOT
-                    && fetch_commit(session.agent(), remote, new.checkout, commit).is_ok()
-                {
-                    new.checkout.set_upstream(commit)?;
-                }
-                return Ok(Some(PushedCommit {
-                    commit,
-                    before,
-                    revision,
-                    is_rebased: rebased.is_some(),
-                }));
-            }
-            Err(Error::Remote(client::Error::Stale { .. })) => sent = Some(commit),
+            Ok(PushResult { revision }) => break PushedCommit { commit, before, revision },
+            Err(Error::Remote(client::Error::Stale { .. })) => retries.back_off()?,
             Err(error) => return Err(error),
         }
+        sent.push(PushedCommit { commit, before, revision: None });
+    };
+    if new.branch == BOOT {
+        checkout.set_upstream(pushed.commit)?;
+    } else {
+        pushed.revision = None;
     }
-    Err(too_many_attempts(&new.checkout.subcluster))
+    Ok(Some(pushed))
 }
 
-fn too_many_attempts(subcluster: &str) -> Error {
-    Error::refused(
-        format!(
-            "commit aborted after {MAX_ATTEMPTS} attempts: {subcluster} keeps receiving concurrent commits"
-        ),
-        ["try again"],
-    )
+/// The number of a commit among the revisions up to `newest`.
+fn revision_number(checkout: &Checkout, newest: Oid, commit: Oid) -> Result<Option<u64>, Error> {
+    let newest_first = revisions(&checkout.repository, newest)?;
+    Ok(newest_first.iter().rev().position(|id| *id == commit).map(|index| index as u64 + 1))
 }
 
 /// Pushes a commit whose parent is `parent`, as a proposal if it needs approval.
@@ -263,68 +247,4 @@ pub fn create_commit(
 fn signature(author: &str) -> Result<Signature<'static>, Error> {
     let host = nix::unistd::gethostname().unwrap_or_else(|_| "localhost".into());
     Ok(Signature::now(author, &format!("{author}@{}", host.to_string_lossy()))?)
-}
-
-/// Finds the rebased copy of `sent` among the revisions up to `newest`, and returns its commit and number.
-pub fn find_rebased(
-    repository: &Repository,
-    sent: Oid,
-    newest: Oid,
-) -> Result<Option<(Oid, u64)>, Error> {
-    let (sent, all) = (repository.find_commit(sent)?, revisions(repository, newest)?);
-    for (index, &id) in
-        all.iter().enumerate().take_while(|(_, id)| sent.parent_ids().next() != Some(**id))
-    {
-        let other = repository.find_commit(id)?;
-        if other.author() == sent.author()
-            && other.message_bytes() == sent.message_bytes()
-            && changes(repository, &other)? == changes(repository, &sent)?
-        {
-            return Ok(Some((id, (all.len() - index) as u64)));
-        }
-    }
-    Ok(None)
-}
-
-fn changes(
-    repository: &Repository,
-    commit: &Commit<'_>,
-) -> Result<Vec<(Vec<u8>, Oid, FileMode)>, Error> {
-    let before = commit.parents().next().map(|parent| parent.tree()).transpose()?;
-    let diff = repository.diff_tree_to_tree(before.as_ref(), Some(&commit.tree()?), None)?;
-    let files = diff.deltas().map(|delta| delta.new_file());
-    Ok(files
-        .map(|file| (file.path_bytes().unwrap_or_default().to_vec(), file.id(), file.mode()))
-        .collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rebased_commit_is_found_among_unrelated_commits() {
-        let dir = tempfile::tempdir().unwrap();
-        let repository = Repository::init_bare(&dir).unwrap();
-        let author = git2::Signature::now("admin", "admin@localhost").unwrap();
-        let add = |parent: Option<Oid>, name: &str| {
-            let parent = parent.map(|id| repository.find_commit(id).unwrap());
-            let mut tree = repository
-                .treebuilder(parent.as_ref().map(|commit| commit.tree().unwrap()).as_ref())
-                .unwrap();
-            tree.insert(name, repository.blob(b"").unwrap(), 0o100644).unwrap();
-            let tree = repository.find_tree(tree.write().unwrap()).unwrap();
-            repository
-                .commit(None, &author, &author, "Same", &tree, &Vec::from_iter(&parent))
-                .unwrap()
-        };
-        let first = Some(add(None, "a"));
-        let (sent, other) = (add(first, "mine"), add(first, "b"));
-        assert_eq!(find_rebased(&repository, sent, other).unwrap(), None);
-        let rebased = add(Some(other), "mine");
-        assert_eq!(
-            find_rebased(&repository, sent, add(Some(rebased), "c")).unwrap(),
-            Some((rebased, 3))
-        );
-    }
 }

@@ -7,9 +7,6 @@ use super::limits::{
 };
 use super::{Error, Id, Pkt, PktReader, Sideband};
 
-/// The HTTP header that allows the server to rebase the pushed commit. Unlike a push option, it needs no prior request
-/// for the server's capabilities.
-pub const REBASE_HEADER: &str = "x-config-rebase";
 /// The push option that deploys a configuration despite validation errors. Its value is the reason.
 pub const FORCE_INVALID: &str = "force-invalid";
 /// The push option that schedules a new proposal. Its value is an RFC 3339 time.

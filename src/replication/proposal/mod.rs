@@ -2,6 +2,5 @@
 
 pub(super) mod entry;
 pub(crate) mod error;
-pub(super) mod fairness;
 pub(super) mod pending;
 pub(super) mod submit;

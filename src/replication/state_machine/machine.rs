@@ -30,7 +30,6 @@ use super::state_store::StateStore;
 use crate::audit::AuditFiles;
 use crate::log::{CommittedEntries, LeaderAppend, LogStore};
 use crate::proposal::entry::CommandResult;
-use crate::proposal::fairness::FairnessQueue;
 use crate::proposal::pending::PendingProposals;
 use crate::raft::{LogId, MemberInfo, Membership, StorageError, Types};
 use crate::transport::Peers;
@@ -59,7 +58,6 @@ pub(crate) struct StateMachine {
     pub(crate) state: Arc<StateStore>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) pending: Arc<PendingProposals>,
-    pub(crate) fairness: Arc<FairnessQueue>,
     pub(crate) leader_append: Arc<LeaderAppend>,
     pub(crate) committed: CommittedEntries,
     /// Held while an entry is applied, and while a repository is compared with the state.
@@ -88,7 +86,6 @@ impl StateMachine {
             state,
             peers,
             pending: Arc::default(),
-            fairness: Arc::default(),
             leader_append: log.leader_append.clone(),
             committed: log.committed(),
             apply_lock: Arc::default(),
@@ -208,9 +205,6 @@ impl RaftStateMachine<Types> for StateMachine {
                     }
                     let (is_replay, next) = (self.state.may_be_applied(&log_id), &mut state.state);
                     result = self.apply_entry(next, log_id.index, &proposal, is_replay).await;
-                    if !is_replay {
-                        self.fairness.note(&proposal.request.command, &result);
-                    }
                 }
             }
             // An abandoned command must not take effect when the log is replayed.

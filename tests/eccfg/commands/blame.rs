@@ -33,7 +33,7 @@ fn blame_follows_renames_and_marks_local_changes() {
 }
 
 #[test]
-fn rebased_commit_has_the_revision_number_from_the_server() {
+fn commit_behind_the_server_has_the_revision_number_from_the_server() {
     let server = Server::start();
     let (one, two) = (Machine::of(&server), Machine::of(&server));
     one.commit_file("one.conf", "one\n");

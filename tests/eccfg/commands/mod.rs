@@ -8,7 +8,6 @@ mod check;
 mod clone_overlay;
 mod commit;
 mod completion;
-mod concurrent_commits;
 mod cp;
 mod delete;
 mod diff;

@@ -244,8 +244,6 @@ fn commit_checkout(
     let base = checkout.files(Some(working_copy.head(checkout)?))?;
     let edits = store_edits(working_copy, changes)?;
     let new = NewCommit { checkout, branch: BOOT, message };
-    // Unlike a rollback or a copy, this change does not depend on the other files.
-    remote.may_rebase = true;
     let mut is_printed = false;
     let pushed = commit_and_push(session, remote, &new, |newest| {
         let files = apply_edits(session, checkout, &base, newest, &edits)?;
@@ -317,7 +315,7 @@ fn commit_both(
 /// The commit to record as checked out. `None` if others have committed since `base`, because the new commit then
 /// contains files that this node has not pulled.
 fn new_head(pushed: &PushedCommit, base: &TreeFiles) -> Option<Oid> {
-    (pushed.before == *base && !pushed.is_rebased).then_some(pushed.commit)
+    (pushed.before == *base).then_some(pushed.commit)
 }
 
 /// Says nothing during a rollout, when a pull would not get the other changes yet.

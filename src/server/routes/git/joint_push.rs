@@ -27,8 +27,7 @@ pub(crate) fn is_joint(headers: &HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|value| value == JOINT_PUSH_TYPE)
 }
 
-/// Receives both pushes and responds with their status reports. It does not enter the commit queues, because it is
-/// never rebased, and waiting would only make it stale.
+/// Receives both pushes and responds with their status reports.
 ///
 /// # Errors
 /// `forbidden` unless the caller is an administrator. Also fails if the pushes cannot be received. Problems

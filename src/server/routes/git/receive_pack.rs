@@ -7,7 +7,7 @@ use ecconfigd_changes::MAX_FINDINGS;
 use ecconfigd_control::limits::MAX_PUSH_BODY;
 use ecconfigd_control::push::{Push, RolloutNotice};
 use ecconfigd_control::{Caller, Error};
-use ecconfigd_git::protocol::{REBASE_HEADER, Service};
+use ecconfigd_git::protocol::Service;
 use ecconfigd_http::limits::SMALL_RESPONSE;
 use ecconfigd_http::response::{Body, full};
 use ecconfigd_http::{RequestBody, WorkPermit};
@@ -37,9 +37,6 @@ pub(crate) async fn post(
     caller.check_revocation(app)?;
     // Reserved up front, because the report must be sent once the push has been applied.
     let report_share = response_quota.reserve(caller, SMALL_RESPONSE + MAX_FINDINGS)?;
-    let may_rebase = head.headers.contains_key(REBASE_HEADER) && caller.is_administrator();
-    let commit_lock =
-        if may_rebase { app.commit_queues.acquire(subcluster.name()).await } else { None };
     let notice = RolloutNotice::new(app, subcluster.name().as_str());
     let (worker, pusher) = (app.clone(), caller.clone());
     let work = move |sender: Sender<_>, permit: &mut WorkPermit| {
@@ -51,13 +48,9 @@ pub(crate) async fn post(
             }
         };
         let report = match failure {
-            None => push.run(
-                upload.reader(),
-                may_rebase,
-                &|| !sender.is_closed(),
-                on_waiting,
-                &mut used_quarantine,
-            ),
+            None => {
+                push.run(upload.reader(), &|| !sender.is_closed(), on_waiting, &mut used_quarantine)
+            }
             Some(failure) => push.fail(upload.reader(), failure),
         };
         // The client may have disconnected.
@@ -66,8 +59,6 @@ pub(crate) async fn post(
         drop(used_quarantine);
     };
     let report = app.pools.pushes.acquire_for(caller).await?.run_with_permit(work).await??;
-    // The next commit does not have to wait for the planner.
-    drop(commit_lock);
     let report = notice.add_to(app, caller, report).await;
     let mut response = git::service_response(Service::ReceivePack, "result", full(report));
     response.extensions_mut().insert(report_share);
