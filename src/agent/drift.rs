@@ -6,13 +6,11 @@ use std::time::Duration;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_base::time::{timed, unix_now};
 use ecconfigd_client::{RedactedFile, Remote};
-use ecconfigd_git::masked_diff::DiffMask;
+use ecconfigd_git::diff::Diff;
 use ecconfigd_momentum::include_path::IncludeTarget;
 use ecconfigd_validation::{EDITS_FILE, drifted_options};
-use ecconfigd_worktree::{
-    Checkout, LocalChange, TreeFiles, WorkingCopy, WorkingCopyLock, write_tree,
-};
-use git2::{DiffFindOptions, DiffFormat, DiffOptions, ObjectType, Oid, TreeEntry};
+use ecconfigd_worktree::{LocalChange, WorkingCopy, WorkingCopyLock};
+use git2::{ObjectType, Oid, TreeEntry};
 
 use super::redaction::load_redactor;
 use super::report::known_name;
@@ -95,40 +93,11 @@ fn patch(context: Context<'_>) -> Result<RedactedFile, Error> {
     for (number, checkout) in working_copy.checkouts.iter().enumerate() {
         checkout.keep_new_objects_in_memory()?;
         let committed = checkout.files(Some(working_copy.head(checkout)?))?;
-        patch.extend(masked_patch(checkout, &committed, &working_copy.current_files(number)?)?);
+        let current = working_copy.current_files(number)?;
+        let diff = Diff::of_files(&checkout.repository, checkout.prefix, &committed, &current)?;
+        patch.extend(diff.to_bytes());
     }
     Ok(RedactedFile::patch(&patch, &load_redactor(context)?))
-}
-
-/// The patch between two sets of files, with private keys and passwords masked.
-fn masked_patch(
-    checkout: &Checkout,
-    before: &TreeFiles,
-    after: &TreeFiles,
-) -> Result<Vec<u8>, Error> {
-    let repository = &checkout.repository;
-    let changed_tree = |files: &TreeFiles, others: &TreeFiles| {
-        let mut changed = files.clone();
-        changed.retain(|path, version| others.get(path) != Some(version));
-        repository.find_tree(write_tree(repository, &changed)?)
-    };
-    let old = changed_tree(before, after)?;
-    let new = changed_tree(after, before)?;
-    let mut options = DiffOptions::new();
-    options.old_prefix(format!("a/{}", checkout.prefix));
-    options.new_prefix(format!("b/{}", checkout.prefix));
-    let mut diff = repository.diff_tree_to_tree(Some(&old), Some(&new), Some(&mut options))?;
-    diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
-    let mut mask = DiffMask::default();
-    let mut patch = String::new();
-    diff.print(DiffFormat::Patch, |delta, _, line| {
-        if matches!(line.origin(), '+' | '-' | ' ') {
-            patch.push(line.origin());
-        }
-        patch.push_str(&mask.line(repository, &delta, &line));
-        true
-    })?;
-    Ok(patch.into_bytes())
 }
 
 /// Records which options of the running configuration differ from the committed files.

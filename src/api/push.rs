@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use ecconfigd_git::diff::Diff;
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
@@ -231,6 +232,9 @@ pub struct CommitPreview {
     pub warnings: Vec<PatchWarning>,
     /// The effective diff of the subcluster. For a change to `global`, that of each subcluster.
     pub effective: Vec<PreviewedSubcluster>,
+    /// What `patch` was rendered from, for the console.
+    #[serde(skip)]
+    pub diff: Diff,
 }
 
 /// What a commit would mean to the mail servers of one subcluster.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_git::diff::{Diff, PatchNote};
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
@@ -208,6 +209,18 @@ pub struct PatchWarning {
     pub path: Option<String>,
     /// The complete warning, for people.
     pub message: String,
+}
+
+impl PatchWarning {
+    /// A warning for each note of a diff.
+    pub fn all_of(diff: &Diff) -> Vec<Self> {
+        let warning = |note: &PatchNote| Self {
+            code: note.code.to_owned(),
+            path: note.path.clone(),
+            message: note.message.clone(),
+        };
+        diff.notes.iter().map(warning).collect()
+    }
 }
 
 /// The body of `POST /subclusters/NAME/proposals/PROPOSAL`.

@@ -8,6 +8,7 @@ use std::path::Path;
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
+use ecconfigd_git::diff::SecretChange;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::{
     GLOBAL, MAX_DEPTH, checkout_obstacle, is_subversion_metadata, path_obstacle, peers,
@@ -466,13 +467,6 @@ pub fn same(sides: [(&Subcluster, Id, &SubclusterKeys); 2]) -> Result<BTreeSet<S
         same.extend(is_same.then_some(name));
     }
     Ok(same)
-}
-
-/// What a new version of a secret changes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SecretChange {
-    Plaintext,
-    OnlyEncryption,
 }
 
 /// Compares the versions of secrets in one proposal.

@@ -14,6 +14,7 @@ use ecconfigd_changes::proposals::{
     OpenProposal, ProposalHalf, ProposalRefs, Review, ScheduleRefs, propose_again,
 };
 use ecconfigd_changes::{Findings, active_settings, prepare};
+use ecconfigd_git::diff::Diff;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::access::Action;
@@ -116,6 +117,8 @@ pub fn show(
 pub struct ProposalDetails {
     /// The status with the masked patch, but without the short form of the effective diff.
     pub status: ProposalStatus,
+    /// What that patch was rendered from.
+    pub diff: Diff,
     /// The problems that the proposal introduces.
     pub findings: Findings,
     /// The effective diff of each subcluster that the proposal affects.
@@ -145,9 +148,10 @@ pub fn details(
             facts.authorize_approval(&caller.account.name, facts.commits[0], reviewed, people)
         });
     let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
-    let status = status_with_patch(app, caller, &review, true)?;
+    let diff = secrets::compared_patch(app, caller, &review, true)?;
     Ok(ProposalDetails {
-        status,
+        status: status_with_patch(app, caller, &review, &diff)?,
+        diff,
         findings: changes::check_proposal(&app.store, app, &review, caller.actor())?,
         effective: changes::compare_proposal(&app.store, &review, &is_visible),
         rejection: rejection.err().map(|rejection| rejection.to_string()),
@@ -160,7 +164,8 @@ pub(crate) fn show_review(
     review: &Review,
     is_masked: bool,
 ) -> Result<ProposalStatus, Error> {
-    let status = status_with_patch(app, caller, review, is_masked)?;
+    let diff = secrets::compared_patch(app, caller, review, is_masked)?;
+    let status = status_with_patch(app, caller, review, &diff)?;
     let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
     let effective_changes = changes::summarize_proposal(&app.store, review, &is_visible);
     Ok(ProposalStatus { effective_changes, ..status })
@@ -170,22 +175,22 @@ fn status_with_patch(
     app: &App,
     caller: &Caller,
     review: &Review,
-    is_masked: bool,
+    diff: &Diff,
 ) -> Result<ProposalStatus, Error> {
     let state = app.log.state();
     let status = status_of(app, &state, review)?;
-    let mut patch = secrets::compared_patch(app, caller, review, is_masked)?;
+    let mut warnings = PatchWarning::all_of(diff);
     // The approval covers the time, so the reviewer has to see it with the patch.
     if let Some(ScheduleStatus { at, options, cancelled: None }) = &status.schedule {
         let options: String = options.iter().map(|option| format!(", {option}")).collect();
         let message = format!("this change is scheduled for {}{options}", utc(*at));
-        patch.warnings.push(PatchWarning { code: "scheduled".into(), path: None, message });
+        warnings.push(PatchWarning { code: "scheduled".into(), path: None, message });
     }
     let settings = &active_settings(&app.store)?.settings;
     if required_by_rules(settings, review) > 0 && extra_approvals(&state, settings, review) > 0 {
         let message = "this change needs one more approval, because a program submitted it, and its signatures do \
                        not rule out that an approver is behind it";
-        patch.warnings.push(PatchWarning {
+        warnings.push(PatchWarning {
             code: "unknown-author".into(),
             path: None,
             message: message.into(),
@@ -196,9 +201,9 @@ fn status_with_patch(
         app.reviews.record(&caller.account.name, review);
     }
     Ok(ProposalStatus {
-        patch: Some(patch.text),
-        patch_is_whole: Some(patch.is_whole),
-        warnings: patch.warnings,
+        patch: Some(diff.text()),
+        patch_is_whole: Some(!diff.hides_content),
+        warnings,
         ..status
     })
 }

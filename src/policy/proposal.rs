@@ -9,6 +9,7 @@ use std::fmt;
 
 use ecconfigd_accounts::StoredAccount;
 use ecconfigd_git::commit_signature::CommitSignature;
+pub use ecconfigd_git::diff::PatchEntry;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_settings::Settings;
 use sha2::{Digest, Sha256};
@@ -16,17 +17,6 @@ use sha2::{Digest, Sha256};
 use crate::schedule::Schedule;
 use crate::tokens::TokenLimits;
 use crate::{PolicyRejection, signatures};
-
-/// The change to one file.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PatchEntry {
-    /// The path in the repository.
-    pub path: Vec<u8>,
-    /// The blob and mode before the change; `None` if the file is added.
-    pub old: Option<(Id, u32)>,
-    /// The blob and mode after the change; `None` if the file is deleted.
-    pub new: Option<(Id, u32)>,
-}
 
 /// Identifies what a proposal would change, whichever commits and base that results from. Displayed in hexadecimal.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -222,7 +222,9 @@ class Changes(TestCase):
 
         browser = self.browser.press("Log out").log_in("postmaster")
         for page in ["revision?", "files?", "files?path=a.conf&"]:
-            self.assertNotRegex(browser.open(f"/console/{page}s=default").text, "Revert|Cherry|Edit|Rename|Delete|New file")
+            self.assertNotRegex(browser.open(f"/console/{page}s=default").text, "Revert|Cherry|Edit|Rename|Delete")
+            # A diff has these words too, as a label.
+            self.assertNotIn("New file", " ".join(control.text for control in browser.all("a, button")), page)
         cookie = "; ".join(f"{it['name']}={it['value']}" for it in browser.get_cookies())
         form = {"token": browser.all("[name=token]")[0].get_property("value"), "s": "default", "r": 2, "newest": 2,
                 "path": "a.conf", "name": "b", "to": "west", "message": "Why", "do": "commit"}

@@ -6,18 +6,19 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_api::{CommitPreview, EffectiveDiff, PreviewedSubcluster};
+use ecconfigd_api::{CommitPreview, EffectiveDiff, PatchWarning, PreviewedSubcluster};
+use ecconfigd_git::diff::{Audience, DiffBuilder};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::browse::{changed_files, commit_of};
-use ecconfigd_repository::{Error, Quarantine, Subcluster};
+use ecconfigd_repository::{Error, Quarantine, Subcluster, entries_between};
 use ecconfigd_validation::inspect_change;
 use git2::Repository;
 use parking_lot::Mutex;
 
 use super::site_files::{RevisionTree, SiteFiles, with_global};
 use crate::ConfigStore;
-use crate::proposals::{PatchWriter, Review, ShownPatch, entries_between};
+use crate::proposals::Review;
 
 /// Maximum number of subclusters for which a change to `global` is evaluated.
 const MAX_SUBCLUSTERS: usize = 8;
@@ -144,9 +145,9 @@ pub fn preview_commit(
 ) -> Result<CommitPreview, Error> {
     let repository = quarantine.repository(subcluster)?;
     let entries = entries_between(&repository, boot.old.into(), boot.new.into())?;
-    let mut writer = PatchWriter::new(true);
-    entries.iter().try_for_each(|entry| writer.add(&repository, "", entry, None))?;
-    let ShownPatch { text, is_whole, warnings } = writer.finish();
+    let mut builder = DiffBuilder::new(Audience::Reviewer { is_masked: true });
+    entries.iter().try_for_each(|entry| builder.add(&repository, "", entry, None))?;
+    let diff = builder.finish();
     let changes = [RepositoryChange {
         subcluster,
         quarantined: Some(&repository),
@@ -155,7 +156,13 @@ pub fn preview_commit(
         paths: entries.iter().map(|it| String::from_utf8_lossy(&it.path).into()).collect(),
     }];
     let effective = compare_all(store, &changes, is_visible);
-    Ok(CommitPreview { patch: text, patch_is_whole: is_whole, warnings, effective })
+    Ok(CommitPreview {
+        patch: diff.text(),
+        patch_is_whole: !diff.hides_content,
+        warnings: PatchWarning::all_of(&diff),
+        effective,
+        diff,
+    })
 }
 
 fn compare_all(

@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use ecconfigd_git::protocol::RefCommand;
-use ecconfigd_repository::{Author, BOOT, Error, Quarantine, new_objects, signature};
+use ecconfigd_repository::{
+    Author, BOOT, Error, Quarantine, changed_entries, entries_between, new_objects, signature,
+};
 use git2::{Commit, MergeOptions, Oid, Repository};
 
-use crate::proposals::{ProposalHalf, base_of, entries_between, outdated, patch_entries};
+use crate::proposals::{ProposalHalf, base_of, outdated};
 
 /// Prepares exactly one revision, which applies the reviewed patch to the head of the half's snapshot. A single commit
 /// is used as it is, or merged if the head has moved. Several commits are squashed, because the reviewers have seen only
@@ -76,7 +78,7 @@ fn merged_tree(
     )?;
     if !merged.has_conflicts() {
         let tree = merged.write_tree_to(repository)?;
-        if patch_entries(repository, Some(head.id()), Some(tree))? == reviewed {
+        if changed_entries(repository, Some(head.id()), Some(tree))? == reviewed {
             return Ok(tree);
         }
     }

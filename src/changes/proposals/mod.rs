@@ -9,17 +9,13 @@
 //! | `records` | the refs that record who pushed and who approved |
 //! | `schedule` | the refs that record when a scheduled change is due, or why it was cancelled |
 //! | `review` | what a proposal would change now |
-//! | `patch` | shows that to a reviewer |
 
-mod patch;
 mod records;
 mod review;
 mod schedule;
 
-pub(crate) use self::patch::PatchWriter;
-pub use self::patch::ShownPatch;
 pub(crate) use self::records::{APPROVALS, is_proposal_name};
 pub use self::records::{ProposalRefs, approved_by, records};
 pub use self::review::{OpenProposal, ProposalHalf, Review, no_proposal, propose_again};
-pub(crate) use self::review::{base_of, entries_between, outdated, patch_entries};
+pub(crate) use self::review::{base_of, outdated};
 pub use self::schedule::{ScheduleEntry, ScheduleRefs, pending_changes};

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use ecconfigd_git::commit_signature::CommitSignature;
+use ecconfigd_git::diff::{Audience, Diff, DiffBuilder};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::approval::ChangeProposal;
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, ProposalFacts};
 use ecconfigd_repository::browse::author_name;
-use ecconfigd_repository::{ChangedEntry, Error, Snapshot, Store, Subcluster, changed_entries};
+use ecconfigd_repository::{Error, Snapshot, Store, Subcluster, entries_between};
 use ecconfigd_state::Submitter;
 use git2::{ErrorCode, Oid, Repository};
 
-use super::patch::{PatchWriter, ShownPatch};
 use super::records::{ProposalRecord, ProposalRefs, proposal_at, records_of};
 use super::schedule::{ScheduleEntry, ScheduleRefs};
 use crate::secrets::{PlaintextComparer, SubclusterKeys};
@@ -199,19 +199,20 @@ impl Review {
         &self,
         is_masked: bool,
         keys_of: impl Fn(&str) -> SubclusterKeys,
-    ) -> Result<ShownPatch, Error> {
-        let mut writer = PatchWriter::new(is_masked);
+    ) -> Result<Diff, Error> {
+        let mut builder = DiffBuilder::new(Audience::Reviewer { is_masked });
         for (index, (half, entries)) in self.halves.iter().zip(&self.entries).enumerate() {
             // The paths of a joint proposal are those of a working copy.
             let prefix = if index == 0 { "" } else { "global/" };
             let mut secrets = PlaintextComparer::new(keys_of(half.name()));
             half.subcluster.read(|repository| {
-                entries.iter().try_for_each(|entry| {
-                    writer.add(repository, prefix, entry, secrets.compare(repository, entry)?)
-                })
+                for entry in entries {
+                    builder.add(repository, prefix, entry, secrets.compare(repository, entry)?)?;
+                }
+                Ok(())
             })?;
         }
-        Ok(writer.finish())
+        Ok(builder.finish())
     }
 }
 
@@ -372,26 +373,6 @@ pub(crate) fn base_of(
             .filter(|base| subcluster.revision_number(*base).is_some())
             .unwrap_or(Oid::ZERO_SHA1)),
     }
-}
-
-/// The files that differ between two commits, sorted. A zero `old` means the empty tree.
-pub(crate) fn entries_between(
-    repository: &Repository,
-    old: Oid,
-    new: Oid,
-) -> Result<Vec<PatchEntry>, Error> {
-    let tree = |id: Oid| repository.find_commit(id).map(|commit| commit.tree_id());
-    patch_entries(repository, (!old.is_zero()).then(|| tree(old)).transpose()?, Some(tree(new)?))
-}
-
-/// The files that differ between two trees, sorted. `None` is an empty tree.
-pub(crate) fn patch_entries(
-    repository: &Repository,
-    old: Option<Oid>,
-    new: Option<Oid>,
-) -> Result<Vec<PatchEntry>, Error> {
-    let entries = changed_entries(repository, old, new)?.into_iter();
-    Ok(entries.map(|ChangedEntry { path, old, new }| PatchEntry { path, old, new }).collect())
 }
 
 /// The commits up to `tip` that are not in the history of the live configuration.

@@ -56,26 +56,22 @@ pub(crate) struct SourceLines {
 }
 
 impl SourceLine {
-    pub(super) fn numbered(self, number: usize) -> Self {
-        Self { number, ..self }
+    pub(super) fn numbered(self, number: Option<u32>) -> Self {
+        Self { number: number.map_or(self.number, |number| number as usize), ..self }
     }
 }
 
 impl<'a> SourceFile<'a> {
     /// Some lines of a file that are already masked. They get no diagnostics.
-    pub(super) fn excerpt(path: &str, text: &'a str) -> Self {
+    pub(super) fn excerpt(path: &str, text: String) -> Self {
         let has_colors = has_colors(Format::of(path).filter(|_| text.len() <= MAX_PARSED));
-        let tokens = if has_colors { tokens(text) } else { Vec::new() };
-        Self { starts: line_starts(text), tokens, diagnostics: Vec::new(), text: text.into() }
+        let tokens = if has_colors { tokens(&text) } else { Vec::new() };
+        Self { starts: line_starts(&text), tokens, diagnostics: Vec::new(), text: text.into() }
     }
 
-    /// `path` starts with the subcluster's name.
-    pub(crate) fn new(path: &str, text: &'a str) -> Self {
-        Self::with_masked(path, text, mask(text))
-    }
-
-    /// Validates `original`, and shows `text`, which is its masked version.
-    pub(super) fn with_masked(path: &str, original: &str, text: Cow<'a, str>) -> Self {
+    /// Validates `original`, and shows it masked. `path` starts with the subcluster's name.
+    pub(crate) fn new(path: &str, original: &'a str) -> Self {
+        let text = mask(original);
         let format = Format::of(path).filter(|_| original.len() <= MAX_PARSED);
         let diagnostics = format.map(|it| analyze(it, original.as_bytes()).into_own_diagnostics());
         let starts = line_starts(original);

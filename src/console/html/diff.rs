@@ -1,25 +1,37 @@
-//! A diff of two versions of a file: side by side on wide screens, and unified on narrow ones.
+//! Renders a diff: side by side on wide screens, and unified on narrow ones.
 
 use std::ops::Range;
 
 use askama::Template;
-use ecconfigd_momentum::masking::mask_change;
-use ecconfigd_repository::Error;
-use git2::{DiffOptions, Patch};
+use ecconfigd_git::diff::{Diff, DiffLine, FileDiff, Hunk};
 
-use super::code::{SourceFile, SourceLine};
+use super::code::{MAX_LINE, SourceFile, SourceLine};
+use super::{Card, Paragraph, Phrase, Preformatted, Tone};
 
-/// The rows of a diff, which are rendered on demand.
-pub(crate) struct DiffRows<'a> {
-    files: [SourceFile<'a>; 2],
-    rows: Vec<RowIndexes>,
+/// A longer diff is shown as plain text, because the markup of a line is many times its size.
+const MAX_HIGHLIGHTED_LINES: usize = 4_000;
+
+/// A card for each file of a diff. Reviewers approve what they see here, so nothing is ever left out.
+#[derive(Template)]
+#[template(ext = "html", source = "{% for card in cards %}{{ card|safe }}{% endfor %}")]
+pub(crate) struct DiffView {
+    cards: Vec<Card>,
 }
 
-/// The indexes of an old and a new line. A row with neither represents omitted lines.
-#[derive(Clone, Copy, Default)]
-struct RowIndexes {
-    is_changed: bool,
-    lines: [Option<usize>; 2],
+/// The rows of one file's diff, which are rendered on demand.
+pub(crate) struct DiffRows<'a> {
+    /// Starts with the subcluster's name, and selects the syntax.
+    path: String,
+    file: &'a FileDiff,
+    rows: Vec<Row>,
+}
+
+/// The indexes of a hunk, and of an old and a new line in it. A row with neither line represents omitted lines.
+#[derive(Clone, Copy)]
+struct Row {
+    hunk: usize,
+    old: Option<usize>,
+    new: Option<usize>,
 }
 
 #[derive(Template)]
@@ -34,77 +46,117 @@ struct RowIndexes {
 {%- else %}<div class="line">{{ line|safe }}</div>{% endif %}{% endif %}</div>{% endif %}
 {% endfor %}</div>"#
 )]
-pub(super) struct DiffTable {
-    pub(super) rows: Vec<(bool, Option<SourceLine>, Option<SourceLine>)>,
+struct DiffTable {
+    rows: Vec<(bool, Option<SourceLine>, Option<SourceLine>)>,
+}
+
+impl DiffView {
+    pub(crate) fn new(subcluster: &str, diff: &Diff) -> Self {
+        let text = diff.text();
+        if text.lines().count() > MAX_HIGHLIGHTED_LINES
+            || text.lines().any(|line| line.len() > MAX_LINE)
+        {
+            let card = Card::new("Text diff").with(Preformatted { text: text.into() });
+            return Self { cards: vec![card] };
+        }
+        let card =
+            |file: &FileDiff| DiffRows::new(subcluster, file).card(&file.path, 0..usize::MAX);
+        Self { cards: diff.files.iter().map(card).collect() }
+    }
 }
 
 impl<'a> DiffRows<'a> {
-    /// Compares the original texts, and shows them masked.
-    ///
-    /// # Errors
-    /// If libgit2 runs out of memory.
-    pub(crate) fn new(path: &str, old: &'a str, new: &'a str) -> Result<Self, Error> {
-        let patch = Patch::from_buffers(
-            old.as_bytes(),
-            None,
-            new.as_bytes(),
-            None,
-            Some(DiffOptions::new().force_text(true)),
-        )?;
+    pub(crate) fn new(subcluster: &str, file: &'a FileDiff) -> Self {
         let mut rows = Vec::new();
-        for hunk in 0..patch.num_hunks() {
-            rows.extend((hunk > 0).then(RowIndexes::default));
+        for (hunk, Hunk { lines, .. }) in file.hunks.iter().enumerate() {
+            if hunk > 0 {
+                rows.push(Row { hunk, old: None, new: None });
+            }
             // The first removed line that has not been paired with an added line yet.
             let mut unpaired = rows.len();
-            for number in 0..patch.num_lines_in_hunk(hunk)? {
-                let line = patch.line_in_hunk(hunk, number)?;
-                let lines = [line.old_lineno(), line.new_lineno()].map(|it| Some(it? as usize - 1));
-                match line.origin() {
-                    '-' => rows.push(RowIndexes { is_changed: true, lines }),
-                    '+' if unpaired < rows.len() => {
-                        rows[unpaired].lines[1] = lines[1];
-                        unpaired += 1;
-                    }
-                    sign @ ('+' | ' ') => {
-                        rows.push(RowIndexes { is_changed: sign == '+', lines });
-                        unpaired = rows.len();
-                    }
-                    _ => {}
+            for (index, line) in lines.iter().enumerate() {
+                let old = line.old_number.map(|_| index);
+                let new = line.new_number.map(|_| index);
+                if old.is_none() && unpaired < rows.len() {
+                    rows[unpaired].new = new;
+                    unpaired += 1;
+                    continue;
+                }
+                rows.push(Row { hunk, old, new });
+                if new.is_some() {
+                    unpaired = rows.len();
                 }
             }
         }
-        let [before, after] = mask_change(old, new);
-        let files = [(old, before), (new, after)];
-        Ok(Self {
-            files: files.map(|(text, masked)| SourceFile::with_masked(path, text, masked)),
-            rows,
-        })
+        Self { path: format!("{subcluster}/{}", file.path), file, rows }
     }
 
     pub(crate) fn count(&self) -> usize {
         self.rows.len()
     }
 
-    /// Renders a range of rows.
-    pub(crate) fn block(&self, range: Range<usize>) -> impl Template + use<> {
-        let [old, new] = &self.files;
-        let row = |&RowIndexes { is_changed, lines: [before, after] }: &RowIndexes| {
-            let both = before
-                .zip(after)
-                .map(|(before, after)| differing(old.text_of(before), new.text_of(after)));
-            let [removed, added] = both.unwrap_or_default();
-            (
-                is_changed,
-                before.map(|it| old.line(it, removed)),
-                after.map(|it| new.line(it, added)),
-            )
-        };
-        DiffTable { rows: self.rows.iter().take(range.end).skip(range.start).map(row).collect() }
+    /// Renders a range of rows, with the notes about the file.
+    pub(crate) fn card(&self, heading: impl Into<Phrase>, range: Range<usize>) -> Card {
+        let mut card = Card::new(heading);
+        if self.file.is_added {
+            card = card.action(Phrase::muted("New file"));
+        } else if self.file.is_deleted {
+            card = card.action(Phrase::badge(Tone::Warning, "Deleted"));
+        }
+        for note in &self.file.notes {
+            card = card.with(Paragraph::muted(note));
+        }
+        let shown = self.rows.get(range.start..range.end.min(self.count())).unwrap_or_default();
+        if !shown.is_empty() {
+            card = card.with(self.table(shown));
+        }
+        let last_lines = self.file.hunks.last().map_or(&[][..], |hunk| &hunk.lines);
+        for line in last_lines.iter().filter(|line| !line.has_line_feed()) {
+            card = card.with(Paragraph::muted(match (line.old_number, line.new_number) {
+                (_, None) => "The old version has no newline at its end.",
+                (None, _) => "The new version has no newline at its end.",
+                _ => "",
+            }));
+        }
+        card
+    }
+
+    fn table(&self, shown: &[Row]) -> DiffTable {
+        let mut rows = Vec::new();
+        for in_hunk in shown.chunk_by(|row, next| row.hunk == next.hunk) {
+            let lines = &self.file.hunks[in_hunk[0].hunk].lines;
+            let old = self.version(lines, |line| line.old_number);
+            let new = self.version(lines, |line| line.new_number);
+            for row in in_hunk {
+                let [removed, added] = match (row.old, row.new) {
+                    (Some(before), Some(after)) => {
+                        differing(old.text_of(before), new.text_of(after))
+                    }
+                    _ => Default::default(),
+                };
+                let before =
+                    row.old.map(|index| old.line(index, removed).numbered(lines[index].old_number));
+                let after =
+                    row.new.map(|index| new.line(index, added).numbered(lines[index].new_number));
+                rows.push((row.old != row.new, before, after));
+            }
+        }
+        DiffTable { rows }
+    }
+
+    /// One version of a hunk. The lines of the other are empty, so that they cannot affect the syntax highlighting.
+    fn version(
+        &self,
+        lines: &[DiffLine],
+        number: fn(&DiffLine) -> Option<u32>,
+    ) -> SourceFile<'static> {
+        let text = |line: &DiffLine| number(line).map(|_| line.text()).unwrap_or_default() + "\n";
+        SourceFile::excerpt(&self.path, lines.iter().map(text).collect())
     }
 }
 
 /// The byte ranges of two lines that remain after removing their common leading and trailing words.
-pub(super) fn differing(old: &str, new: &str) -> [Range<usize>; 2] {
+fn differing(old: &str, new: &str) -> [Range<usize>; 2] {
     fn words(line: &str) -> impl DoubleEndedIterator<Item = &str> {
         line.split_inclusive(|c: char| !c.is_alphanumeric())
     }
@@ -119,20 +171,43 @@ pub(super) fn differing(old: &str, new: &str) -> [Range<usize>; 2] {
 mod tests {
     use super::*;
 
+    fn html(old: &str, new: &str) -> String {
+        DiffView::new("west", &Diff::of_texts("a b/c.conf", old, new).unwrap()).to_string()
+    }
+
     #[test]
     fn changed_password_is_visible_but_masked_even_in_diagnostics() {
-        let rows = DiffRows::new("default/a.conf", "secret = \"hidden1\"", "secret = \"hidden2");
-        let html = rows.unwrap().block(0..9).to_string();
-        assert!(html.contains("changed") && html.contains("unterminated string"), "{html}");
+        let invalid = "secret = \"hidden2";
+        let mut html = html("secret = \"hidden1\"", invalid);
+        html += &SourceFile::new("default/a.conf", invalid).line(0, 0..0).to_string();
+        assert!(html.contains("changed**") && html.contains("unterminated string"), "{html}");
         assert!(!html.contains("hidden1") && !html.contains("hidden2"), "{html}");
+    }
+
+    #[test]
+    fn content_that_looks_like_a_header_is_shown_with_its_line_number() {
+        let same = "\n".repeat(69);
+        let html =
+            html(&format!("{same}-- before\n"), &format!("{same}++ after\ndiff --git a/x\n"));
+        for text in [">a b/c.conf<", "before", "after", "--git", ">70<", ">71<"] {
+            assert!(html.contains(text), "{text} is missing from {html}");
+        }
+        assert_eq!(html.matches("<section").count(), 1);
+    }
+
+    #[test]
+    fn long_lines_and_long_patches_are_shown_to_their_end() {
+        for filler in ["x".repeat(MAX_LINE), "\n".repeat(MAX_HIGHLIGHTED_LINES)] {
+            assert!(html("", &format!("{filler}last\n")).contains("last"));
+        }
     }
 
     proptest::proptest! {
         #[test]
         fn diff_renders_for_arbitrary_input(old in "[aä“\"#{=<\u{feff} \r\n]{0,40}", new in "[aä“\"#{=<\u{feff} \r\n]{0,40}") {
-            let rows = DiffRows::new("default/a.conf", &old, &new).unwrap();
-            assert_eq!(rows.count() == 0, old == new);
-            assert!(!rows.block(0..usize::MAX).to_string().contains("<a"));
+            let html = html(&old, &new);
+            assert_eq!(html.contains("<del") || html.contains("<ins"), old != new);
+            assert!(!html.contains("<a"));
         }
     }
 }

@@ -10,7 +10,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::Code;
 use ecconfigd_validation::counted;
 
-use crate::html::{Card, HtmlTable, Notice, Page, Paragraph, PatchView, Phrase, Tone};
+use crate::html::{Card, DiffView, HtmlTable, Notice, Page, Paragraph, Phrase, Tone};
 use crate::parameters::url;
 use crate::visit::Visit;
 
@@ -41,7 +41,7 @@ pub(super) fn add_dry_run(page: &mut Page, subcluster: &str, response: &CommitRe
     add_diagnostics(page, &response.diagnostics, &response.messages);
     if let Some(preview) = &response.preview {
         add_effective(page, &preview.effective, None);
-        add_patch(page, subcluster, &preview.patch);
+        page.add(DiffView::new(subcluster, &preview.diff));
         add_patch_warnings(page, &preview.warnings);
     }
 }
@@ -97,11 +97,6 @@ fn diagnostic_row(diagnostic: &CommitDiagnostic) -> [Phrase; 3] {
         Phrase::from(message) + Phrase::marked("detail", &format!("{help}[{code}]")),
         Phrase::typed(format_args!("{file}:{line}")) + subcluster,
     ]
-}
-
-/// Adds a card for each file of a masked patch.
-pub(super) fn add_patch(page: &mut Page, subcluster: &str, patch: &str) {
-    page.add(PatchView::new(subcluster, patch));
 }
 
 /// Adds what the text diff cannot show, or a reader could overlook in it.

@@ -19,7 +19,7 @@ use tokio::runtime::Handle;
 use super::preview;
 use super::proposals::{approvals, badge, due, is_cancelled, may_discard, subject};
 use crate::html::{
-    ButtonRow, ButtonStyle, Card, FactList, HtmlForm, Notice, Page, Paragraph, Phrase,
+    ButtonRow, ButtonStyle, Card, DiffView, FactList, HtmlForm, Notice, Page, Paragraph, Phrase,
     Preformatted, Tone, see_other,
 };
 use crate::parameters::url;
@@ -79,7 +79,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     }
     preview::add_diagnostics(&mut page, &findings.diagnostics, &findings.text);
     preview::add_effective(&mut page, effective, None);
-    preview::add_patch(&mut page, &status.subcluster, status.patch.as_deref().unwrap_or_default());
+    page.add(DiffView::new(&status.subcluster, &details.diff));
     // The buttons come last, so that they cannot be reached without passing the diff and the warnings.
     preview::add_patch_warnings(&mut page, &status.warnings);
     let card = Card::new("Review").with(facts_of(status));
@@ -227,7 +227,7 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
         }
         "approve" => {
             let patch = secrets::compared_patch(app, &administrator.caller, &review, true)?;
-            if let Some(reason) = hidden_content(wanted, &patch.warnings) {
+            if let Some(reason) = hidden_content(wanted, &PatchWarning::all_of(&patch)) {
                 return Err(Error::BadRequest(reason));
             }
             let request =

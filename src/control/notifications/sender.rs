@@ -129,7 +129,7 @@ fn details(app: &App, event: &Event) -> Option<String> {
         return Some(event.nodes.join("\n"));
     };
     let subcluster = app.store.get(event.subcluster.as_deref()?).ok()?;
-    let (patch, is_complete) = browse::patch_between(&subcluster, from, to).ok()?;
-    let rest = if is_complete { "" } else { "\nLarge and binary files are omitted.\n" };
-    Some(format!("{}\n\n{patch}{rest}", browse::revision_info(&subcluster, to).ok()?.message))
+    let entries = browse::changed_entries(&subcluster, from, to).ok()?;
+    let patch = browse::diff(&subcluster, &entries).ok()?.text();
+    Some(format!("{}\n\n{patch}", browse::revision_info(&subcluster, to).ok()?.message))
 }

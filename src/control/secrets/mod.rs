@@ -10,10 +10,11 @@ use ecconfigd_api::{
 };
 use ecconfigd_base::print::printable;
 use ecconfigd_changes::prepare::OverlaidSecrets;
-use ecconfigd_changes::proposals::{Review, ShownPatch};
+use ecconfigd_changes::proposals::Review;
 use ecconfigd_changes::secrets;
 use ecconfigd_changes::secrets::{LiveSecret, SubclusterKeys};
 use ecconfigd_changes::{PossibleCopies, active_settings, check_existing_links};
+use ecconfigd_git::diff::Diff;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action};
@@ -416,7 +417,7 @@ pub fn compared_patch(
     caller: &Caller,
     review: &Review,
     is_masked: bool,
-) -> Result<ShownPatch, Error> {
+) -> Result<Diff, Error> {
     let keys_of = |name: &str| {
         if caller.is_administrator() && may_read(app, caller, name).unwrap_or(false) {
             Keyring::of(&app.log).private_keys(name)

@@ -2,9 +2,9 @@
 
 use ecconfigd_base::json;
 use ecconfigd_base::print::{for_terminal, printable};
-use ecconfigd_git::masked_diff::DiffMask;
+use ecconfigd_git::diff::{Diff, PatchPart};
 use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, write_tree};
-use git2::{Delta, DiffFindOptions, DiffFormat, DiffOptions, DiffStatsFormat, Tree};
+use git2::{Delta, DiffFindOptions, DiffOptions, DiffStatsFormat, Tree};
 use serde_json::Value;
 
 use super::changes::file_json;
@@ -20,8 +20,6 @@ const SUMMARY_WIDTH: usize = 80;
 pub enum PatchFormat {
     /// The changed lines.
     Lines,
-    /// The changed lines, with private keys and passwords masked.
-    MaskedLines,
     /// The number of changed lines.
     Counts,
     /// Only the name and status.
@@ -94,27 +92,32 @@ impl PatchFormat {
             patch.push(&*summary);
             return Ok(patch);
         }
-        let mut mask = (self == Self::MaskedLines).then(DiffMask::default);
-        diff.print(DiffFormat::Patch, |delta, _, line| {
-            let (highlight, sign) = match line.origin() {
-                '+' => (Some(Highlight::Added), "+"),
-                '-' => (Some(Highlight::Removed), "-"),
-                ' ' => (None, " "),
-                'F' => (Some(Highlight::FileHeader), ""),
-                'H' => (Some(Highlight::HunkHeader), ""),
-                _ => (None, ""),
-            };
-            let masked = mask.as_mut().map(|mask| mask.line(repository, &delta, &line));
-            let content = masked.as_ref().map_or(line.content(), String::as_bytes);
-            let text = [sign.as_bytes(), content].concat();
-            match highlight {
-                Some(highlight) => patch.paint(highlight, text),
-                None => patch.push(text),
-            }
-            true
-        })?;
-        Ok(patch)
+        Ok(painted(&Diff::exact(&diff)?))
     }
+}
+
+/// The patch between two sets of files, without secrets, private keys and passwords.
+///
+/// # Errors
+/// [`Error::Worktree`] if a file cannot be read.
+pub fn masked_patch(
+    checkout: &Checkout,
+    before: &TreeFiles,
+    after: &TreeFiles,
+) -> Result<PaintedText, Error> {
+    Ok(painted(&Diff::of_files(&checkout.repository, checkout.prefix, before, after)?))
+}
+
+fn painted(diff: &Diff) -> PaintedText {
+    let mut patch = PaintedText::default();
+    diff.print(|part, text| match part {
+        PatchPart::FileHeader => patch.paint(Highlight::FileHeader, text),
+        PatchPart::HunkHeader => patch.paint(Highlight::HunkHeader, text),
+        PatchPart::Removed => patch.paint(Highlight::Removed, text),
+        PatchPart::Added => patch.paint(Highlight::Added, text),
+        PatchPart::Context => patch.push(text),
+    });
+    patch
 }
 
 /// The `files` of `eccfg diff --format json`. `prefix` is their directory in the working copy.

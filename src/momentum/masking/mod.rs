@@ -59,7 +59,10 @@ fn api_token_ranges(content: &[u8]) -> impl Iterator<Item = Range<usize>> {
 
 /// Replaces each private key and password with [`MASK`]. Pass whole files: a part of a key is not recognized.
 pub fn mask(text: &str) -> Cow<'_, str> {
-    into_text(text, mask_bytes(text.as_bytes()))
+    match mask_bytes(text.as_bytes()) {
+        Cow::Borrowed(_) => Cow::Borrowed(text),
+        Cow::Owned(bytes) => Cow::Owned(String::from_utf8_lossy(&bytes).into_owned()),
+    }
 }
 
 /// Like [`mask`], for content that may not be UTF-8.
@@ -69,15 +72,12 @@ pub fn mask_bytes(content: &[u8]) -> Cow<'_, [u8]> {
 
 /// Masks both versions of a file, and marks the new values so that a change of a password is visible. Compute the diff
 /// from the original versions and show these lines instead: values that trade places look the same here.
-pub fn mask_change<'a>(old: &'a str, new: &'a str) -> [Cow<'a, str>; 2] {
-    let [before, after] = [old, new].map(|text| masked_ranges(text.as_bytes()));
-    let known: HashSet<&[u8]> = before.iter().map(|range| old[range.clone()].as_bytes()).collect();
+pub fn mask_change<'a>(old: &'a [u8], new: &'a [u8]) -> [Cow<'a, [u8]>; 2] {
+    let [before, after] = [old, new].map(masked_ranges);
+    let known: HashSet<&[u8]> = before.iter().map(|range| &old[range.clone()]).collect();
     let label =
         |value: &[u8]| if known.is_empty() || known.contains(value) { MASK } else { CHANGED };
-    [
-        into_text(old, replace(old.as_bytes(), &before, |_| MASK)),
-        into_text(new, replace(new.as_bytes(), &after, label)),
-    ]
+    [replace(old, &before, |_| MASK), replace(new, &after, label)]
 }
 
 /// Masks a finished patch whose files are not available. A hunk may hold only the middle of a key, so this also masks
@@ -135,13 +135,6 @@ fn replace<'a>(
     }
     masked.extend_from_slice(&content[done..]);
     Cow::Owned(masked)
-}
-
-fn into_text<'a>(original: &'a str, masked: Cow<'_, [u8]>) -> Cow<'a, str> {
-    match masked {
-        Cow::Borrowed(_) => Cow::Borrowed(original),
-        Cow::Owned(bytes) => Cow::Owned(String::from_utf8_lossy(&bytes).into_owned()),
-    }
 }
 
 /// The number of leading bytes that satisfy `wanted`.

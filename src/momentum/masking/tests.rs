@@ -133,9 +133,9 @@ fn password_names_hide_no_configuration() {
 
 #[test]
 fn changed_password_is_marked() {
-    let [old, new] = mask_change("secret = a\npwd = b\n", "secret = a\npwd = c\n");
-    assert_eq!(old, "secret = ********\npwd = ********\n");
-    assert_eq!(new, "secret = ********\npwd = **changed**\n");
+    let [old, new] = mask_change(b"secret = a\npwd = b\n", b"secret = a\npwd = c\n");
+    assert_eq!(*old, *b"secret = ********\npwd = ********\n");
+    assert_eq!(*new, *b"secret = ********\npwd = **changed**\n");
 }
 
 #[test]

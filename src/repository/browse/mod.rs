@@ -11,6 +11,7 @@ pub use authors::{author_name, author_of, logged_pushers, matches_account};
 pub use files::{BrowsedPath, MAX_TEXT, content};
 pub use history::{blame, history};
 pub use revision::{
-    RevisionInfo, changed_files, commit_of, content_id, patch_between, revision_info, signature,
+    RevisionInfo, changed_entries, changed_files, commit_of, content_id, diff, revision_info,
+    signature,
 };
 pub use search::{SearchHit, search};

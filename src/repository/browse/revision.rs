@@ -1,13 +1,13 @@
 //! A revision's metadata and diff.
 
 use ecconfigd_git::commit_signature::CommitSignature;
-use ecconfigd_git::masked_diff::DiffMask;
+use ecconfigd_git::diff::{Audience, Diff, PatchEntry};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::masking::mask;
-use git2::{DiffFormat, DiffOptions, ObjectType, Oid, Repository};
+use git2::{ObjectType, Oid};
 
 use super::author_name;
-use crate::objects::changed_paths::changed_between;
+use crate::objects::changed_paths::{changed_between, entries_between};
 use crate::{Error, Subcluster};
 
 /// Maximum length of a displayed commit message, in bytes.
@@ -95,13 +95,26 @@ pub fn content_id(subcluster: &Subcluster, commit: Id, ignored: Option<&str>) ->
     })
 }
 
-/// The masked diff between two revisions, and whether it is complete. Blocks.
+/// Like [`changed_files`], with the exact paths, blobs and modes. Blocks.
 ///
 /// # Errors
 /// Same as [`revision_info`].
-pub fn patch_between(subcluster: &Subcluster, from: u64, to: u64) -> Result<(String, bool), Error> {
-    let (from, to) = (commit_or_zero(subcluster, from)?, commit_of(subcluster, to)?);
-    subcluster.read(|repository| patch(repository, from, to))
+pub fn changed_entries(
+    subcluster: &Subcluster,
+    from: u64,
+    to: u64,
+) -> Result<Vec<PatchEntry>, Error> {
+    let from = commit_or_zero(subcluster, from)?;
+    let to = commit_of(subcluster, to)?;
+    subcluster.read(|repository| entries_between(repository, from, to))
+}
+
+/// The masked diff of some of the [`changed_entries`]. Blocks.
+///
+/// # Errors
+/// If a file cannot be read.
+pub fn diff(subcluster: &Subcluster, entries: &[PatchEntry]) -> Result<Diff, Error> {
+    subcluster.read(|repository| Ok(Diff::of_entries(Audience::Reader, repository, "", entries)?))
 }
 
 /// The commit of a revision.
@@ -116,29 +129,4 @@ pub fn commit_of(subcluster: &Subcluster, number: u64) -> Result<Oid, Error> {
 
 fn commit_or_zero(subcluster: &Subcluster, number: u64) -> Result<Oid, Error> {
     if number == 0 { Ok(Oid::ZERO_SHA1) } else { commit_of(subcluster, number) }
-}
-
-/// Maximum size of a patch, and of a file that is diffed as text, in bytes.
-const MAX_PATCH: usize = 1 << 20;
-
-/// The masked diff from `base`, which may be zero, to `commit`, and whether it is complete.
-fn patch(repository: &Repository, base: Oid, commit: Oid) -> Result<(String, bool), Error> {
-    let tree = |commit: Oid| repository.find_commit(commit)?.tree();
-    let before = (!base.is_zero()).then(|| tree(base)).transpose()?;
-    let after = tree(commit)?;
-    let mut options = DiffOptions::new();
-    options.max_size(MAX_PATCH as i64);
-    let diff = repository.diff_tree_to_tree(before.as_ref(), Some(&after), Some(&mut options))?;
-    let (mut patch, mut is_complete) = (String::new(), true);
-    let mut mask = DiffMask::default();
-    let printed = diff.print(DiffFormat::Patch, |delta, _, line| {
-        patch.extend(Some(line.origin()).filter(|sign| "+- ".contains(*sign)));
-        patch.push_str(&mask.line(repository, &delta, &line));
-        is_complete &= line.origin() != 'B';
-        patch.len() <= MAX_PATCH
-    });
-    match patch.len() > MAX_PATCH {
-        true => Ok((patch, false)),
-        false => Ok(printed.map(|()| (patch, is_complete))?),
-    }
 }

@@ -1,21 +1,10 @@
 //! Lists the files that differ between two trees.
 
-use ecconfigd_git::protocol::Id;
+use ecconfigd_git::diff::PatchEntry;
 use git2::{ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::Error;
 use crate::objects::tree_walk::differing_entries;
-
-/// A file that differs between two trees. The order is that of the paths.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub struct ChangedEntry {
-    /// The path in the repository.
-    pub path: Vec<u8>,
-    /// The blob and the mode before the change, unless the file is new.
-    pub old: Option<(Id, u32)>,
-    /// The blob and the mode after the change, unless the file is deleted.
-    pub new: Option<(Id, u32)>,
-}
 
 /// The paths of all files that differ between two trees, sorted. `None` is an empty tree.
 ///
@@ -29,11 +18,7 @@ pub fn changed_paths(
     old: Option<Oid>,
     new: Option<Oid>,
 ) -> Result<Vec<String>, Error> {
-    let entries = changed_entries(repository, old, new)?.into_iter();
-    let mut paths: Vec<String> =
-        entries.map(|entry| String::from_utf8_lossy(&entry.path).into_owned()).collect();
-    paths.sort_unstable();
-    Ok(paths)
+    changed_entries(repository, old, new).map(paths_of)
 }
 
 /// Like [`changed_paths`], with the exact paths, blobs and modes.
@@ -44,7 +29,7 @@ pub fn changed_entries(
     repository: &Repository,
     old: Option<Oid>,
     new: Option<Oid>,
-) -> Result<Vec<ChangedEntry>, Error> {
+) -> Result<Vec<PatchEntry>, Error> {
     let mut comparison = Comparison { repository, changed: Vec::new() };
     comparison.trees(old, new, b"")?;
     comparison.changed.sort_unstable();
@@ -56,13 +41,32 @@ pub fn changed_entries(
 /// # Errors
 /// If an object cannot be read.
 pub fn changed_between(repository: &Repository, old: Oid, new: Oid) -> Result<Vec<String>, Error> {
+    entries_between(repository, old, new).map(paths_of)
+}
+
+/// Like [`changed_entries`], for two commits. A zero `old` means the empty tree.
+///
+/// # Errors
+/// If an object cannot be read.
+pub fn entries_between(
+    repository: &Repository,
+    old: Oid,
+    new: Oid,
+) -> Result<Vec<PatchEntry>, Error> {
     let tree = |id: Oid| repository.find_commit(id).map(|commit| commit.tree_id());
-    changed_paths(repository, (!old.is_zero()).then(|| tree(old)).transpose()?, Some(tree(new)?))
+    changed_entries(repository, (!old.is_zero()).then(|| tree(old)).transpose()?, Some(tree(new)?))
+}
+
+fn paths_of(entries: Vec<PatchEntry>) -> Vec<String> {
+    let mut paths: Vec<String> =
+        entries.iter().map(|entry| String::from_utf8_lossy(&entry.path).into_owned()).collect();
+    paths.sort_unstable();
+    paths
 }
 
 struct Comparison<'r> {
     repository: &'r Repository,
-    changed: Vec<ChangedEntry>,
+    changed: Vec<PatchEntry>,
 }
 
 impl Comparison<'_> {
@@ -106,7 +110,7 @@ impl Comparison<'_> {
             file.map(|file| (file.id().into(), file.filemode() as u32))
         });
         if old.is_some() || new.is_some() {
-            self.changed.push(ChangedEntry { path, old, new });
+            self.changed.push(PatchEntry { path, old, new });
         }
         Ok(())
     }

@@ -226,7 +226,7 @@ impl TestSite {
         let review = self.review(name)?;
         let commit = review.halves[0].proposal.commit;
         let (files, patch) =
-            (self.files(name, commit), review.patch(false, |_| Default::default()).unwrap().text);
+            (self.files(name, commit), review.patch(false, |_| Default::default()).unwrap().text());
         let paths =
             patch.lines().filter_map(|line| line.strip_prefix("diff --git a/")?.split(' ').next());
         let paths = paths.map(|path| path.strip_prefix("global/").unwrap_or(path));

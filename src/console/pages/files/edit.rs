@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ecconfigd_api::{CommitDiagnostic, ContentEncoding, FileOperation};
 use ecconfigd_changes::NewFiles;
 use ecconfigd_control::Error;
+use ecconfigd_git::diff::Diff;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
@@ -170,8 +171,11 @@ impl<'a> EditSession<'a> {
                       hint: copy your change, then edit the newest version";
         add_failure(&mut self.page, &repository::Error::BadRef(reason.into()).into());
         for (heading, new) in [("Their change", current.text()), ("Your change", text)] {
-            let rows = DiffRows::new(&self.at.title(), self.original.text(), new)?;
-            self.page.section(heading, rows.block(0..ROWS));
+            let diff = Diff::of_texts(&self.path, self.original.text(), new)
+                .map_err(repository::Error::from)?;
+            for file in &diff.files {
+                self.page.add(DiffRows::new(self.at.name, file).card(heading, 0..ROWS));
+            }
         }
         Ok(())
     }

@@ -1,16 +1,15 @@
 //! The changes between two revisions.
 
 use std::ops::Range;
+use std::slice;
 use std::time::{Duration, Instant};
 
 use ecconfigd_control::Error;
-use ecconfigd_repository::{BrowsedPath, browse};
+use ecconfigd_git::diff::PatchEntry;
+use ecconfigd_repository::browse;
 
 use super::breadcrumbs;
-use crate::html::{
-    ButtonStyle, Card, DiffRows, EmptyState, HtmlForm, Page, Paragraph, Phrase, Tone,
-};
-use crate::pages::files::is_secret;
+use crate::html::{ButtonStyle, Card, DiffRows, EmptyState, HtmlForm, Page, Paragraph, Phrase};
 use crate::pages::preview;
 use crate::visit::{BrowsedLocation, Visit};
 
@@ -35,9 +34,10 @@ pub(crate) fn compare(visit: &Visit) -> Result<Page, Error> {
             .field("number", "r", "To revision", at.revision)
             .button(ButtonStyle::Plain, "", "Compare"),
     );
-    match browse::content(&at.subcluster, at.revision, at.path)? {
-        BrowsedPath::Directory(_) => add_changes(visit, &at, from, &mut page)?,
-        _ => page.add(file_card(&at, from, at.path, |count| visit.paged(count, ROWS))?),
+    let entries = browse::changed_entries(&at.subcluster, from, at.revision)?;
+    match entries.iter().find(|entry| String::from_utf8_lossy(&entry.path) == at.path) {
+        Some(entry) => add_file(&at, entry, &mut page, |count| visit.paged(count, ROWS))?,
+        None => add_changes(visit, &at, from, &mut page)?,
     }
     Ok(page)
 }
@@ -49,22 +49,23 @@ pub(super) fn add_changes(
     from: u64,
     page: &mut Page,
 ) -> Result<(), Error> {
-    let mut paths = browse::changed_files(&at.subcluster, from, at.revision)?;
+    let mut entries = browse::changed_entries(&at.subcluster, from, at.revision)?;
     let directory = format!("{}/", at.path);
-    paths.retain(|path| at.path.is_empty() || path.starts_with(&directory));
-    if paths.is_empty() {
+    entries.retain(|entry| at.path.is_empty() || entry.path.starts_with(directory.as_bytes()));
+    if entries.is_empty() {
         page.add(EmptyState::new(
             "No files changed",
             "Compare with an older revision to see changes.",
         ));
         return Ok(());
     }
-    let (shown, links) = visit.paged(paths.len(), FILES);
+    let (shown, links) = visit.paged(entries.len(), FILES);
     if shown.start == 0 && at.path.is_empty() {
         preview::add_revisions(visit, page, at.name, [from, at.revision])?;
     }
     let started = Instant::now();
-    for path in &paths[shown] {
+    for entry in &entries[shown] {
+        let path = &String::from_utf8_lossy(&entry.path);
         let full_diff = format!("{}&from={from}", at.url("compare", path));
         if page.bytes() > MAX_BYTES || started.elapsed() > TIME_LIMIT {
             page.add(Card::new(Phrase::link(format_args!("Changes to {path}"), full_diff)));
@@ -72,45 +73,25 @@ pub(super) fn add_changes(
         }
         let all = |count| Phrase::link(format_args!("All {count} lines"), full_diff.clone());
         let first_rows = |count| (0..ROWS, Paragraph::links((count > ROWS).then(|| all(count))));
-        page.add(file_card(at, from, path, first_rows)?);
+        add_file(at, entry, page, first_rows)?;
     }
     page.add(links);
     Ok(())
 }
 
 /// Given the number of rows, `choose` returns the range to show and the links to the rest.
-fn file_card(
+fn add_file(
     at: &BrowsedLocation<'_>,
-    from: u64,
-    path: &str,
+    entry: &PatchEntry,
+    page: &mut Page,
     choose: impl Fn(usize) -> (Range<usize>, Paragraph),
-) -> Result<Card, Error> {
-    let content = |revision| browse::content(&at.subcluster, revision, path);
-    let (old, new) = (content(from)?, content(at.revision)?);
-    let link = |page| Phrase::link(path, at.url(page, path));
-    let card = Card::new(match (&old, &new) {
-        (_, BrowsedPath::Missing) => link("history") + " " + Phrase::muted("(deleted)"),
-        (BrowsedPath::Missing, _) => link("files") + " " + Phrase::muted("(new)"),
-        _ => link("files"),
-    });
-    if is_secret(path) {
-        let card = card.action(Phrase::badge(Tone::Neutral, "Secret"));
-        return Ok(card.with(Paragraph::muted("The content of a secret is never shown.")));
+) -> Result<(), Error> {
+    for file in &browse::diff(&at.subcluster, slice::from_ref(entry))?.files {
+        let target = if file.is_deleted { "history" } else { "files" };
+        let link = Phrase::link(&file.path, at.url(target, &String::from_utf8_lossy(&entry.path)));
+        let rows = DiffRows::new(at.name, file);
+        let (shown, links) = choose(rows.count());
+        page.add(rows.card(link, shown).with(links));
     }
-    if [&old, &new].iter().any(|file| matches!(file, BrowsedPath::Opaque(..))) {
-        let [before, after] = [&old, &new].map(|file| {
-            if let BrowsedPath::Opaque(_, size) = file { *size } else { file.text().len() }
-        });
-        return Ok(card.with(Paragraph::muted(format!(
-            "Binary or too large to compare: {before} bytes before, {after} bytes after."
-        ))));
-    }
-    let rows = DiffRows::new(&format!("{}/{path}", at.name), old.text(), new.text())?;
-    let (shown, links) = choose(rows.count());
-    Ok(match rows.count() {
-        0 => card.with(Paragraph::muted(
-            "No lines changed. The file mode or bytes that are not UTF-8 may differ.",
-        )),
-        _ => card.with(rows.block(shown)).with(links),
-    })
+    Ok(())
 }

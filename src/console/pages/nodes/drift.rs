@@ -7,7 +7,7 @@ use ecconfigd_repository::{BrowsedPath, MAX_TEXT, PathContent, browse};
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
 use super::machine::NodeMachine;
-use crate::html::{Card, Notice, Page, Paragraph, PatchView, Phrase, Preformatted, Tone};
+use crate::html::{Card, Page, Paragraph, Phrase, Preformatted, Tone};
 use crate::pages::phrases::revision_of;
 use crate::visit::Visit;
 
@@ -31,17 +31,8 @@ pub(super) fn add(visit: &Visit, machine: &NodeMachine<'_>, page: &mut Page) {
     };
     if let Some(files) = &report.edited {
         let patch = saved_file(visit, machine, EDITS_FILE);
-        let heading = "Uncommitted changes";
-        match patch.filter(|patch| !patch.is_empty()) {
-            Some(patch) => {
-                page.add(Notice::new(Tone::Warning, Phrase::strong(heading) + "\n" + files));
-                let patch = mask_patch(&String::from_utf8_lossy(&patch));
-                // The object IDs are the node's, and mean nothing here.
-                let lines = patch.split_inclusive('\n').filter(|line| !line.starts_with("index "));
-                page.add(PatchView::new(machine.subcluster(), &String::from_iter(lines)));
-            }
-            None => page.add(card(heading, files, None)),
-        }
+        let patch = patch.map(|patch| mask_patch(&String::from_utf8_lossy(&patch)));
+        page.add(card("Uncommitted changes", files, patch));
     }
     if let Some(names) = &report.differs {
         let heading = "Committed (-) and running (+) options differ";

@@ -25,7 +25,7 @@ use crate::history::History;
 use crate::history::reversal::changed_files;
 use crate::output::changes::file_json;
 use crate::output::color::PaintedText;
-use crate::output::patch::PatchFormat;
+use crate::output::patch::{PatchFormat, masked_patch};
 use crate::session::Session;
 
 /// A revision of a subcluster.
@@ -196,7 +196,7 @@ impl FileChanges<'_> {
         if is_optional && session.output.is_quiet {
             return Ok(());
         }
-        session.output.print_painted(&self.patch(PatchFormat::MaskedLines)?)?;
+        session.output.print_painted(&masked_patch(self.checkout, self.before, self.after)?)?;
         session
             .output
             .print(format_args!("Files to change in {target} (A added, D deleted, M modified):"));
