@@ -64,7 +64,8 @@ pub fn preview_pull(context: Context<'_>, strategy: MergeStrategy) -> Result<boo
     check(context, &lock, &mut working_copy, &plan)?;
     let before: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
     let new_directory = adds_directory.then_some(node);
-    let change = restart::Change { before, after: targets, new_directory, moment: Moment::now() };
+    let change =
+        restart::FileChange { before, after: targets, new_directory, moment: Moment::now() };
     restart::preview(context, &working_copy, &change);
     Ok(true)
 }

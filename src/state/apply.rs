@@ -6,6 +6,7 @@ use ecconfigd_git::refs::{BOOT, check_ref_names};
 use ecconfigd_momentum::{GLOBAL, is_same_node};
 
 use crate::audit::rate;
+use crate::changes::record_commit;
 use crate::credentials::changes::{self as credentials, release_subcluster_name};
 use crate::credentials::{api_tokens, join_tokens, node_keys, waiting};
 use crate::{
@@ -98,7 +99,7 @@ fn change(
     command: &Command,
 ) -> Result<Vec<Effect>, Rejection> {
     match command {
-        Command::ChangeSubclusters { changes, member, changes_rules } => {
+        Command::ChangeSubclusters { changes, member, changes_rules, options } => {
             let mut names = BTreeSet::new();
             if let Some(second) = changes.iter().find(|change| !names.insert(&change.subcluster)) {
                 return Err(Rejection::RepeatedSubcluster(second.subcluster.clone()));
@@ -106,6 +107,8 @@ fn change(
             for change in changes {
                 change_subcluster(state, change, member, time)?;
             }
+            let options = options.as_deref().cloned().unwrap_or_default();
+            record_commit(state, changes, sender, &options);
             if *changes_rules {
                 state.begin_rules_generation();
             }
@@ -309,6 +312,7 @@ mod tests {
             changes: changes.into(),
             member: "m0".into(),
             changes_rules: false,
+            options: None,
         }
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_accounts::{AccountChange, AccountEdit};
-use ecconfigd_fleet::rollout::TrafficSeries;
+use ecconfigd_fleet::rollout::{ChangeOptions, TrafficSeries};
 use ecconfigd_git::refs::RefNameConflict;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +24,9 @@ pub enum Command {
         member: String,
         /// Whether a commit to `global` changes what anybody may do.
         changes_rules: bool,
+        /// What the author has asked for, if the command moves `boot`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        options: Option<Box<ChangeOptions>>,
     },
     /// Deletes a subcluster.
     DeleteSubcluster {

@@ -9,6 +9,7 @@
 //! | `credentials` | passwords, tokens and node keys, and whether one is valid |
 //! | `command` | the commands in the log, and the reasons for rejecting one |
 //! | `subcluster_change` | the operations on one subcluster, and its overrides |
+//! | `changes` | the record of each change |
 //! | `apply` | what each command does |
 //! | `state`, `table` | the state, and the rows in which it is stored |
 //! | the other files | parts of the state with their own rules |
@@ -23,6 +24,7 @@ mod admissions;
 mod apply;
 mod audit;
 mod authority;
+mod changes;
 mod clock;
 mod command;
 mod credentials;
@@ -42,6 +44,7 @@ pub use admissions::{Admission, Admissions};
 pub use apply::{Effect, apply, apply_command, has_effect};
 pub use audit::{AuditAppend, AuditEvent, AuditFile, AuditIndex, describe};
 pub use authority::{Authority, Grant};
+pub use changes::{Change, ChangeStatus, Changes, MAX_COMMITTED_CHANGES};
 pub use clock::{ClockReadings, ClusterTime, ExpiryClock};
 pub use command::{Command, Outcome, Rejection};
 pub use credentials::api_tokens::{ApiToken, ApiTokenChange, ApiTokenRejection, ApiTokens};
@@ -52,6 +55,7 @@ pub use credentials::node_keys::{
 pub use credentials::waiting::{Submitter, WaitingChange};
 pub use credentials::{Creator, Credential};
 pub use deleted::{DeletedSubcluster, RETENTION_DAYS};
+pub use ecconfigd_fleet::rollout::{ChangeOptions, ChangePart};
 pub use outbox::{Notification, Observation, Outbox, OutboxChange};
 pub use pushers::{MAX_PUSHERS, PUSHER_BYTES, Pushers};
 pub use request::{LogRequest, Outcomes, RequestId};

@@ -205,6 +205,7 @@ mod tests {
             changes: vec![change],
             member: "m0".into(),
             changes_rules: false,
+            options: None,
         }
     }
 

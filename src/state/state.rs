@@ -12,12 +12,13 @@ use crate::secret_keys::SecretKeyTable;
 use crate::table::StoredTable;
 use crate::traffic::TrafficTable;
 use crate::{
-    Admissions, ApiTokens, AuditIndex, DeletedSubcluster, JoinTokens, NodeKeys, Outbox, Outcomes,
-    Overrides, Pushers, StateRow, StateTable,
+    Admissions, ApiTokens, AuditIndex, Changes, DeletedSubcluster, JoinTokens, NodeKeys, Outbox,
+    Outcomes, Overrides, Pushers, StateRow, StateTable,
 };
 
 const EPOCH: &str = "epoch";
 const RULES: &str = "rules";
+const CHANGES: &str = "changes";
 const EXPIRED_HOUR: &str = "expired_hour";
 const HOUR: i64 = 60 * 60;
 
@@ -34,6 +35,8 @@ pub struct State {
     pub(crate) refs: StateTable<Id>,
     /// Only subclusters with overrides have a row.
     overrides: StateTable<Overrides>,
+    /// Which commits belong together, and what their authors have asked for.
+    pub changes: Changes,
     /// The last deletion of each name.
     pub deleted: StateTable<DeletedSubcluster>,
     /// The accounts by name. Each member's accounts file is a copy.
@@ -91,11 +94,12 @@ impl State {
     pub const SECRET_KEYS: &str = "secret_keys";
 
     /// All tables, with their names on disk.
-    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 21] {
+    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 22] {
         [
             ("subclusters", &mut self.subclusters),
             ("refs", &mut self.refs),
             ("overrides", &mut self.overrides),
+            ("committed_changes", &mut self.changes.committed),
             ("deleted", &mut self.deleted),
             (Self::ACCOUNTS, &mut self.accounts),
             (Self::ADMISSIONS, &mut self.admissions.0),
@@ -176,6 +180,16 @@ impl State {
 
     pub(crate) fn begin_rules_generation(&mut self) {
         self.generations.insert(RULES.to_owned(), self.rules_generation() + 1);
+    }
+
+    pub(crate) fn next_change_number(&mut self) -> u64 {
+        self.count(CHANGES)
+    }
+
+    fn count(&mut self, counter: &str) -> u64 {
+        let number = self.generations.get(counter).copied().unwrap_or(0) + 1;
+        self.generations.insert(counter.to_owned(), number);
+        number
     }
 
     /// The Unix time up to which data has expired; 0 before the first log. It is rounded down to the hour, so that

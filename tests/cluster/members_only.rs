@@ -26,7 +26,7 @@ fn client_without_a_certificate_is_rejected() {
 fn password_gives_no_access_to_member_requests() {
     let machines = Machines::cluster(2);
     for path in
-        ["/v5/append", "/v5/vote", "/v5/propose", "/packs/0", "/objects", "/v5/announce", "/lead"]
+        ["/v6/append", "/v6/vote", "/v6/propose", "/packs/0", "/objects", "/v6/announce", "/lead"]
     {
         assert_eq!(machines.curl(0, path).json("POST", "{}").status, 404, "{path}");
     }

@@ -24,7 +24,7 @@ use crate::{AgentEvent, Context, Error};
 const MAX_LISTED: usize = 5;
 
 /// The changes made by an update.
-pub struct Change {
+pub struct FileChange {
     /// The commit of each checkout before the update.
     pub before: Vec<Oid>,
     /// The commit of each checkout after the update.
@@ -50,7 +50,7 @@ pub struct PendingRestart {
 
 /// Records the changes that need a restart, and warns about them unless the node is about to restart the mail server.
 /// A failure here does not fail the update.
-pub fn record(context: Context<'_>, working_copy: &WorkingCopy, change: &Change, warns: bool) {
+pub fn record(context: Context<'_>, working_copy: &WorkingCopy, change: &FileChange, warns: bool) {
     if !context.is_node() {
         return;
     }
@@ -74,7 +74,7 @@ pub fn record(context: Context<'_>, working_copy: &WorkingCopy, change: &Change,
 }
 
 /// Reports the changes that would need a restart after a pull.
-pub fn preview(context: Context<'_>, working_copy: &WorkingCopy, change: &Change) {
+pub fn preview(context: Context<'_>, working_copy: &WorkingCopy, change: &FileChange) {
     if !context.is_node() {
         return;
     }
@@ -94,7 +94,7 @@ pub fn preview(context: Context<'_>, working_copy: &WorkingCopy, change: &Change
 pub fn after_revert(
     context: Context<'_>,
     working_copy: &WorkingCopy,
-    change: &Change,
+    change: &FileChange,
 ) -> Result<Option<PendingRestart>, Error> {
     let pending = PendingRestart::after(context, working_copy, change)?;
     let pending = pending.filter(|pending| !pending.reasons().is_empty());
@@ -150,7 +150,7 @@ impl PendingRestart {
     fn after(
         context: Context<'_>,
         working_copy: &WorkingCopy,
-        change: &Change,
+        change: &FileChange,
     ) -> Result<Option<Self>, Error> {
         let has_options = may_need_restart(working_copy, &change.before, &change.after)?;
         if !has_options && change.new_directory.is_none() || reload_command(context)?.is_none() {
@@ -177,7 +177,7 @@ impl PendingRestart {
         &self,
         context: Context<'_>,
         working_copy: &WorkingCopy,
-        change: &Change,
+        change: &FileChange,
     ) -> Result<Vec<String>, Error> {
         let started_with: Vec<Oid> = self.commits.iter().map(|&id| id.into()).collect();
         let before = CommittedFiles::at(working_copy, &started_with)

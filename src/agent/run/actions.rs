@@ -423,7 +423,7 @@ impl<'a> Execution<'a> {
         &self,
         release: ReleaseId,
         memory: &AgentMemory,
-    ) -> Result<restart::Change, Error> {
+    ) -> Result<restart::FileChange, Error> {
         // A failed trial of the checked-out files has left them in the mail server.
         let has_failed = memory.failures.iter().any(|failed| failed.release == self.current)
             && memory.reload_pending;
@@ -442,7 +442,7 @@ impl<'a> Execution<'a> {
                 && tree.is_ok_and(|tree| tree.get_name(name).is_some())
         };
         let new_directory = node_name(self.update.context)?.filter(is_new);
-        Ok(restart::Change { before, after, new_directory, moment: Moment::now() })
+        Ok(restart::FileChange { before, after, new_directory, moment: Moment::now() })
     }
 
     /// Stores the memory, so that a crash is noticed, and decides whether the trial restarts the mail server.
@@ -450,7 +450,7 @@ impl<'a> Execution<'a> {
         &mut self,
         release: ReleaseId,
         (is_trial, may_restart): (bool, bool),
-        change: &restart::Change,
+        change: &restart::FileChange,
     ) -> Result<Option<PreparedTrial<'a>>, Error> {
         let (context, commands) = (self.update.context, self.commands);
         let Some(mail_server) = &commands.mail_server else { return Ok(None) };

@@ -103,7 +103,7 @@ struct RunEvents {
     baseline: Option<ProbeBaseline>,
     reload_failure: Option<Box<NodeFailure>>,
     /// The update that has yet to be searched for options that need a restart.
-    change: Option<restart::Change>,
+    change: Option<restart::FileChange>,
 }
 
 /// Runs one update. Acquires `lock` before it changes any file.

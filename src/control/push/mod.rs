@@ -31,7 +31,9 @@ use ecconfigd_repository::{
     Applied, BOOT, InlinePack, PackLimits, Quarantine, RUNNING, ReceiveOptions, RefUpdate,
     Subcluster,
 };
-use ecconfigd_state::{AuditEvent, Operation, Origin, RefTransaction, SubclusterChange};
+use ecconfigd_state::{
+    AuditEvent, ChangeOptions, Operation, Origin, RefTransaction, SubclusterChange,
+};
 
 pub use self::commit::{AcceptedCommit, DraftCommit};
 pub use self::joint::JointPush;
@@ -400,6 +402,12 @@ impl Push<'_> {
             pushed.options.submission.clone().unwrap_or_else(|| self.caller.submission());
         // The validation applies all rules again, and may come minutes after the login.
         submission.authority.rules = pushed.rules.or(submission.authority.rules);
+        let options = ChangeOptions {
+            now: pushed.options.now,
+            plan: pushed.options.plan.clone(),
+            ..ChangeOptions::default()
+        };
+        submission.options = Some(options.into());
         submission
     }
 

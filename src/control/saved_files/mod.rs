@@ -213,7 +213,7 @@ impl CommitTask {
             let changed =
                 prepared.changed.iter().map(|&index| (&senders[index], files[index].node.as_str()));
             let intent = describe(subcluster.name().as_str(), prepared.commit, changed);
-            let submission = Submission { authority: joint_authority(&senders), intent, id: None };
+            let submission = Submission { intent, ..joint_authority(&senders).into() };
             Push { app: &app, subcluster: &subcluster, caller: &caller }
                 .commit(&prepared.change, submission)?;
             Ok(Some(prepared.commit))

@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `state` | the replicated state of one subcluster, and the assignment that follows from it |
+//! | `change` | the commits and options of a change, and which other changes those cover |
 //! | `plan` | the waves and limits of a rollout |
 //! | `nodes` | the leader's table of node reports |
 //! | `planner` | one planning step: the inputs, the order of decisions, and the effects |
@@ -15,6 +16,7 @@
 //! | `status` | what a rollout is waiting for |
 //! | `series` | the time series of a rollout's traffic |
 
+mod change;
 mod command;
 mod gates;
 mod nodes;
@@ -28,6 +30,7 @@ mod status;
 mod waves;
 mod windows;
 
+pub use change::{ChangeOptions, ChangePart, CommittedChange, StopId};
 pub use command::{CommandError, PlannerCommand};
 pub use nodes::{MAX_TABLE_SERIES, NodeObservation, NodeTable};
 pub use plan::{Plan, PlanError, PlanRequest, groups_of, has_gates, uses_rollouts};

@@ -79,7 +79,7 @@ async fn import(
         _ => Authority::server(),
     };
     let intent = notes.iter().map(event_of).collect();
-    submit(local, Submission { authority, intent, id: *id }, Command::RecordAudit).await
+    submit(local, Submission { intent, id: *id, ..authority.into() }, Command::RecordAudit).await
 }
 
 fn event_of(note: &AuditNote) -> AuditEvent {

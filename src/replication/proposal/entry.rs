@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, InlinePack};
 use ecconfigd_state::{
-    AuditEvent, Authority, ClusterTime, LogRequest, Rejection, RequestId, SubclusterChange,
+    AuditEvent, Authority, ChangeOptions, ClusterTime, LogRequest, Rejection, RequestId,
+    SubclusterChange,
 };
 use serde::{Deserialize, Serialize};
 
@@ -20,11 +21,14 @@ pub struct Submission {
     pub intent: Vec<AuditEvent>,
     /// Set if the request was received by another member, or has been submitted before.
     pub id: Option<RequestId>,
+    /// What the author has asked for, if the command moves `boot`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub options: Option<Box<ChangeOptions>>,
 }
 
 impl From<Authority> for Submission {
     fn from(authority: Authority) -> Self {
-        Self { authority, intent: Vec::new(), id: None }
+        Self { authority, intent: Vec::new(), id: None, options: None }
     }
 }
 

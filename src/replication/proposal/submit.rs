@@ -48,7 +48,7 @@ pub(crate) fn new_proposal(
     submission: Submission,
     command: Command,
 ) -> io::Result<Proposal> {
-    let Submission { authority, intent, id } = submission;
+    let Submission { authority, intent, id, .. } = submission;
     let id = id.map_or_else(|| new_request_id(local), Ok)?;
     let events = describe(&local.machine.state.current(), &command, intent);
     Ok(Proposal::new(LogRequest { id, authority, events, command }))
@@ -80,6 +80,7 @@ pub(crate) fn propose(
         changes_rules: changes
             .iter()
             .any(|(change, quarantine)| may_change_rules(store, change, *quarantine)),
+        options: submission.options.clone(),
     };
     let mut proposal = new_proposal(local, submission.clone(), command)?;
     let mut large = Vec::new();

@@ -434,6 +434,13 @@ mod tests {
         .0;
         let rows = state.take_changed(&before).unwrap();
         let written: Vec<_> = rows.iter().map(|row| (&*row.table, &*row.key)).collect();
-        assert_eq!(written, [("state", "applied"), ("refs", "default/refs/heads/boot")]);
+        let record = format!("default/{}", "05".repeat(20));
+        let expected = [
+            ("state", "applied"),
+            ("refs", "default/refs/heads/boot"),
+            ("committed_changes", &record),
+            ("generations", "changes"),
+        ];
+        assert_eq!(written, expected);
     }
 }

@@ -34,7 +34,12 @@ pub(crate) fn command(subcluster: &str, change: ecconfigd_state::Operation) -> C
     let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
     let change =
         ecconfigd_state::SubclusterChange { subcluster: subcluster.into(), change, author };
-    Command::ChangeSubclusters { changes: vec![change], member: "m0".into(), changes_rules: false }
+    Command::ChangeSubclusters {
+        changes: vec![change],
+        member: "m0".into(),
+        changes_rules: false,
+        options: None,
+    }
 }
 
 /// Equal commands get the same ID, so the second one is a retry.

@@ -136,6 +136,7 @@ mod tests {
             changes: Vec::new(),
             member: "m0".into(),
             changes_rules: false,
+            options: None,
         };
         let mut push = request("admin", command);
         let events = vec![push.events[0].clone(); HIGH.burst as usize];
@@ -156,6 +157,7 @@ mod tests {
             changes: Vec::new(),
             member: "m0".into(),
             changes_rules: false,
+            options: None,
         };
         let events = vec![read.events[0].clone(); HIGH.burst as usize];
         let saves = LogRequest { command, events, ..read.clone() };

@@ -45,6 +45,7 @@ pub(crate) fn release_subcluster_name(state: &mut State, name: &str, now: i64) {
     state.api_tokens.0.update_all(|token| token.rights.subclusters.remove(name));
     state.api_tokens.0.retain(|token| !token.rights.subclusters.is_empty());
     state.secret_keys.retire(name);
+    state.changes.remove_subcluster(name);
     state.remove_orphaned_tokens();
 }
 

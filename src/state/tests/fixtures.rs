@@ -68,7 +68,7 @@ pub(crate) fn registration(key: &str, node: &str) -> NodeRegistration {
 pub(crate) fn change_west(change: Operation) -> Command {
     let author = Author { who: "admin".into(), from: "here".into(), when: 0 };
     let changes = vec![SubclusterChange { subcluster: "west".into(), change, author }];
-    Command::ChangeSubclusters { changes, member: "m0".into(), changes_rules: false }
+    Command::ChangeSubclusters { changes, member: "m0".into(), changes_rules: false, options: None }
 }
 
 pub(crate) fn create_refs(names: Vec<String>) -> Command {

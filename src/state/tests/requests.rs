@@ -159,6 +159,7 @@ fn plan(
             author: author.clone(),
         }];
         let command = Command::ChangeSubclusters {
+            options: None,
             changes,
             member: "m0".into(),
             changes_rules: subcluster == "global",
