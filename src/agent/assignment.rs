@@ -82,6 +82,7 @@ fn derive(release: Release, memory: &AgentMemory) -> Assignment {
         kind: AssignmentKind::Newest,
         stable: release,
         reverted_at: memory.reverted_at,
+        is_stopped: false,
         attempt: 0,
         traffic_interval: None,
         newest: None,

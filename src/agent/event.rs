@@ -28,6 +28,8 @@ pub enum AgentEvent<'a> {
     SwitchingToOlder { subcluster: &'a str, server: &'a Address },
     /// The node leaves a release whose rollout was stopped.
     RevertingStoppedRollout { subcluster: &'a str },
+    /// A stop holds back revisions that are newer than the node's.
+    HeldBack { subcluster: &'a str },
     /// The files of a stopped release are checked out for editing, and are not loaded.
     EditingStoppedChange { subcluster: &'a str },
     /// The files of a release have been checked out.

@@ -77,6 +77,9 @@ pub struct Assignment {
     /// The generation at which nodes were last told to leave unproven releases; 0 if they never were.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reverted_at: u64,
+    /// Whether a stop holds back newer revisions.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_stopped: bool,
     /// Incremented by `eccfg rollout retry`. A node retries a release that failed in an earlier attempt.
     #[serde(default, skip_serializing_if = "is_default")]
     pub attempt: u32,
@@ -96,11 +99,11 @@ pub struct Assignment {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum AssignmentKind {
-    /// There are no rollouts, so every node runs the newest release.
+    /// The site has no waves, freeze or window and nothing has stopped, so every node runs the newest release.
     Newest,
     /// The node's wave has started, and the rollout is watching the node.
     Wave,
-    /// The release skipped its waves, but is not stable until other subclusters have completed its `global` revision.
+    /// All nodes get the release at once, and it is not stable yet.
     Released,
     /// An administrator has pinned the node.
     Held,

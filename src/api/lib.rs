@@ -61,7 +61,7 @@ pub use probe::ProbeRules;
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};
 pub use push::{
     CommitDiagnostic, CommitOutcome, CommitPreview, CommitRequest, CommitResponse, ContentEncoding,
-    FileOperation, PreviewedSubcluster, PushNotice, ROLLOUT_NOTICE,
+    FileOperation, HELD_BACK_NOTICE, PreviewedSubcluster, PushNotice, ROLLOUT_NOTICE, is_held_back,
 };
 pub use report::{NodeReport, ReloadResult, ReportedSubcluster, Timestamp};
 pub use rollout::{

@@ -20,6 +20,14 @@ const GIT_REASONS: [(ErrorCode, &str); 3] = [
 /// Starts the progress line that tells the author of a push how the change will reach the nodes. All later progress
 /// lines belong to that notice.
 pub const ROLLOUT_NOTICE: &str = "Rollout: ";
+/// The line of that notice for a change that waits behind a stop. Its wording is part of the protocol.
+pub const HELD_BACK_NOTICE: &str =
+    "The change is held back, because an earlier change was stopped.";
+
+/// Whether a rollout notice says that the change waits behind a stop.
+pub fn is_held_back(notice: &str) -> bool {
+    notice.lines().any(|line| line.strip_prefix(ROLLOUT_NOTICE) == Some(HELD_BACK_NOTICE))
+}
 
 impl Problem {
     /// The rejection of a push to a branch that has moved.

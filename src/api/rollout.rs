@@ -8,7 +8,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 
 use crate::gate_text::counted;
-use crate::{GateResult, GateVerdict, NodeFailure, Release, ReleaseId, is_default};
+use crate::{GateResult, GateVerdict, NodeFailure, NumberedCommit, Release, ReleaseId, is_default};
 
 /// The response to `GET` and `POST /subclusters/NAME/rollout`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ pub struct RolloutStatus {
     /// The commit of `revision`.
     #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
     pub commit: Option<Id>,
-    /// The last release whose rollout completed.
+    /// The last release whose rollout completed. In the state `none`, the newest one.
     pub stable: Option<Release>,
     /// The subcluster's revision in `stable`.
     pub completed: Option<u64>,
@@ -36,7 +36,11 @@ pub struct RolloutStatus {
     /// to the settings alone are omitted.
     #[serde(skip_serializing_if = "is_default")]
     pub includes: Vec<IncludedRevision>,
-    /// Why the rollout is stopped, paused, blocked or waiting for a maintenance window, on one line.
+    /// The ID of the newest change that is not assigned to all nodes yet. A commit with `now` has to include it.
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
+    #[serde(skip_serializing_if = "is_default")]
+    pub newest_waiting: Option<Id>,
+    /// Why the rollout is stopped, paused, blocked, restarted too often or waiting for a maintenance window, on one line.
     pub reason: Option<String>,
     /// The current wave, starting at 1; `None` before the first wave and after the last.
     pub wave: Option<usize>,
@@ -44,6 +48,9 @@ pub struct RolloutStatus {
     pub waves: Option<usize>,
     /// All waves with their nodes. Empty if no rollout is in progress, or if the leader cannot be reached.
     pub plan: Vec<WaveStatus>,
+    /// How many times newer changes have sent the rollout back to its first wave.
+    #[serde(skip_serializing_if = "is_default")]
+    pub restarts: u32,
     /// When the rollout started.
     pub started: Option<u64>,
     /// What has to happen next.
@@ -108,6 +115,9 @@ pub struct IncludedRevision {
     pub subcluster: String,
     /// The revision number.
     pub revision: u64,
+    /// The ID of the change that has the revision: the last commit of its first part.
+    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    pub change: Id,
     /// The author's name.
     pub author: String,
     /// The first line of the commit message.
@@ -120,7 +130,7 @@ pub struct IncludedRevision {
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutPhase {
-    /// There are no waves: all nodes get each revision immediately.
+    /// There are no waves and nothing has stopped: all nodes get each revision immediately.
     #[default]
     None,
     /// A wave is in progress or about to start.
@@ -289,6 +299,9 @@ pub enum WaitReason {
 pub struct RolloutStop {
     /// The subcluster whose rollout stopped. If its release changed `global`, the stop applies to all subclusters.
     pub subcluster: String,
+    /// The ID of the newest stopped change, by which a commit names this stop to retry it.
+    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    pub change: Id,
     /// The release that stopped.
     pub release: Release,
     /// The stable release of `subcluster` at that time. The stopped change is the difference between the two.
@@ -456,6 +469,22 @@ impl RolloutWait {
 }
 
 impl RolloutStatus {
+    /// Maximum number of revisions of each repository in [`Self::includes`].
+    pub const MAX_INCLUDES: usize = 20;
+
+    /// How many of the oldest revisions [`Self::includes`] leaves out.
+    pub fn omitted_revisions(&self) -> usize {
+        let Some((stable, newest)) = self.stable.zip(self.queued.or(self.release)) else {
+            return 0;
+        };
+        let omitted = |stable: NumberedCommit, newest: NumberedCommit| {
+            (newest.revision.saturating_sub(stable.revision) as usize)
+                .saturating_sub(Self::MAX_INCLUDES)
+        };
+        let own = if newest.own == newest.global { 0 } else { omitted(stable.own, newest.own) };
+        own + omitted(stable.global, newest.global)
+    }
+
     /// The release that a request for this action must name. `retry` starts the newest release.
     pub fn target(&self, action: RolloutAction) -> Option<ReleaseId> {
         let queued = self.queued.filter(|_| action == RolloutAction::Retry);

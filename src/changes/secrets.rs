@@ -16,7 +16,9 @@ use ecconfigd_momentum::{
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::proposal::PatchEntry;
 use ecconfigd_repository::tree_walk::differing_entries;
-use ecconfigd_repository::{BOOT, Error as RepositoryError, Quarantine, RefValue, Subcluster};
+use ecconfigd_repository::{
+    BOOT, Error as RepositoryError, Quarantine, RefValue, Subcluster, entries_between,
+};
 use ecconfigd_secrets::{MAX_CIPHERTEXT_BYTES, Recipient, SecretError, SecretKey};
 use ecconfigd_settings::SETTINGS_NAME;
 use git2::{FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
@@ -505,6 +507,35 @@ impl PlaintextComparer {
             _ => None,
         })
     }
+}
+
+/// The paths that differ between two commits, without the secrets that have only been encrypted again. A secret that
+/// cannot be decrypted counts as changed. `keys` is called only if a secret differs. Blocks.
+///
+/// # Errors
+/// If a commit cannot be read.
+pub fn changed_plaintexts(
+    subcluster: &Subcluster,
+    from: Id,
+    to: Id,
+    keys: impl FnOnce() -> SubclusterKeys,
+) -> Result<BTreeSet<String>, RepositoryError> {
+    let entries =
+        subcluster.read(|repository| entries_between(repository, from.into(), to.into()))?;
+    let has_secrets = entries.iter().any(|entry| secret_path::decrypted(&entry.path).is_some());
+    let keys = if has_secrets { keys() } else { SubclusterKeys::default() };
+    let mut secrets = PlaintextComparer::new(keys);
+    subcluster.read(|repository| {
+        let mut paths = BTreeSet::new();
+        for entry in &entries {
+            let has_same_mode = entry.old.map(|(_, mode)| mode) == entry.new.map(|(_, mode)| mode);
+            let change = secrets.compare(repository, entry)?;
+            if !has_same_mode || change != Some(SecretChange::OnlyEncryption) {
+                paths.insert(String::from_utf8_lossy(&entry.path).into_owned());
+            }
+        }
+        Ok(paths)
+    })
 }
 
 /// Encrypts secrets of a revision to another recipient. `paths` lack the suffix. Blocks.

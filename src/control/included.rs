@@ -1,18 +1,40 @@
 //! Lists the revisions that a rollout includes.
 
 use ecconfigd_api::{IncludedRevision, RolloutStatus};
+use ecconfigd_base::print::printable;
+use ecconfigd_fleet::rollout::CommittedChange;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::Subcluster;
 use ecconfigd_repository::browse::{changed_files, revision_info};
 use ecconfigd_settings::SETTINGS_NAME;
 
-use crate::App;
+use crate::{App, rollouts};
 
-/// Maximum number of revisions that are read from each repository.
-const MAX_REVISIONS: usize = 20;
+/// The value of [`RolloutStatus::newest_waiting`]. A change that has arrived since `listed` was read is left out, so
+/// that nobody confirms it unseen. Blocks.
+pub fn newest_waiting(app: &App, subcluster: &str, listed: &[IncludedRevision]) -> Option<Id> {
+    let waiting = rollouts::waiting(app, subcluster);
+    let is_listed = |id: &Id| listed.iter().any(|included| included.change == *id);
+    waiting.iter().map(CommittedChange::id).rfind(is_listed)
+}
+
+/// Describes a revision on one line. Blocks.
+pub(crate) fn summary(app: &App, name: &str, commit: Id) -> Option<String> {
+    let subcluster = app.store.get_if_open(name)?.ok()?;
+    let info = revision_info(&subcluster, subcluster.revision_of(commit)?).ok()?;
+    let text = format!(
+        "revision {} of {name} by {}: {}",
+        info.number,
+        app.author(name, &info),
+        info.subject()
+    );
+    Some(printable(text.as_bytes()).to_string())
+}
 
 /// The value of [`RolloutStatus::includes`]. Omits revisions that this member cannot read. Blocks.
 pub fn revisions(app: &App, status: &RolloutStatus) -> Vec<IncludedRevision> {
+    let state = app.log.state();
     let Some((stable, newest)) = status.stable.zip(status.queued.or(status.release)) else {
         return Vec::new();
     };
@@ -21,16 +43,29 @@ pub fn revisions(app: &App, status: &RolloutStatus) -> Vec<IncludedRevision> {
     let mut included = Vec::new();
     for (name, stable, newest) in own.into_iter().chain([(GLOBAL, stable.global, newest.global)]) {
         let Some(Ok(subcluster)) = app.store.get_if_open(name) else { continue };
-        let numbers = (stable.revision + 1..=newest.revision).rev().take(MAX_REVISIONS);
         let numbers =
-            numbers.filter(|number| name != GLOBAL || !is_settings_only(&subcluster, *number));
-        let infos = numbers.filter_map(|number| revision_info(&subcluster, number).ok());
-        included.extend(infos.map(|info| IncludedRevision {
-            subcluster: name.to_owned(),
-            revision: info.number,
-            author: app.author(name, &info),
-            subject: info.subject(),
-        }));
+            (stable.revision + 1..=newest.revision).rev().take(RolloutStatus::MAX_INCLUDES);
+        // The last commit of a change has its record, and comes first here.
+        let mut change = newest.commit;
+        let mut change_base = None;
+        for info in numbers.filter_map(|number| revision_info(&subcluster, number).ok()) {
+            if let Some(record) = state.changes.ending_at(name, info.commit) {
+                change = record.parts[0].commit;
+                change_base = record.part(name).map(|part| part.parent);
+            } else if change_base.is_none_or(|base| base == info.commit) {
+                change = info.commit;
+                change_base = None;
+            }
+            if name != GLOBAL || !is_settings_only(&subcluster, info.number) {
+                included.push(IncludedRevision {
+                    subcluster: name.to_owned(),
+                    revision: info.number,
+                    change,
+                    author: app.author(name, &info),
+                    subject: info.subject(),
+                });
+            }
+        }
     }
     included
 }

@@ -204,7 +204,7 @@ impl AgentRun {
             if seen.epoch == epoch { generation.cmp(&seen.generation) } else { Ordering::Less }
         });
         let (current, release) = (files.current(), assignment.release.id());
-        // Without rollouts, a commit does not start a generation.
+        // The node's own commit may not have reached this server, or its planner.
         let is_behind =
             assignment.kind == AssignmentKind::Newest && files.is_newer(current, release);
         let is_restored = order == Some(Ordering::Less);
@@ -229,7 +229,9 @@ impl AgentRun {
         if is_restored || must_revert && assignment.kind != AssignmentKind::Held {
             memory.reverted_at = assignment.reverted_at;
             let stable = assignment.stable.id();
-            let proven = memory.last_stable.filter(|proven| !files.is_newer(*proven, stable));
+            // Without waves, a node takes every release for stable until it is told otherwise.
+            memory.last_stable.take_if(|release| files.is_newer(*release, stable));
+            let proven = memory.last_stable;
             let must_leave =
                 |other: &ReleaseId| ![Some(release), Some(stable), proven].contains(&Some(*other));
             let unloads =
@@ -372,7 +374,7 @@ impl AgentRun {
         let must_adopt = !is_installed
             && is_usable
             && !keeps_stopped_files
-            && (must_reload || self.must_load(files, outcome));
+            && (must_reload || self.must_load(memory, files, outcome));
         let is_changing = (target != current || must_adopt) && self.blocked != Some(target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
         if is_changing && self.is_retreat(memory, current, target, outcome) {
@@ -505,13 +507,20 @@ impl AgentRun {
     }
 
     /// Whether the mail server has to load files that were committed on this node or fetched for editing. Without
-    /// rollouts it does not, as in the original: the user has usually reloaded it already to test the change.
-    fn must_load(&self, files: &impl NodeFiles, outcome: AgentOutcome) -> bool {
+    /// waves it does not load a commit, as in the original: the user has usually reloaded it already to test the change.
+    fn must_load(
+        &self,
+        memory: &AgentMemory,
+        files: &impl NodeFiles,
+        outcome: AgentOutcome,
+    ) -> bool {
         let is_in_wave = self.assignment.kind == AssignmentKind::Wave;
         // A local commit moves only the repository that it changes, so the files may hold half of a joint commit.
         let is_torn = || files.is_newer(self.assignment.release.id(), files.current());
         match outcome {
-            AgentOutcome::Current => self.assignment.kind != AssignmentKind::Newest,
+            AgentOutcome::Current => {
+                self.assignment.kind != AssignmentKind::Newest || memory.has_unproven_files
+            }
             // A node that is ahead only by a change to the settings counts. Any other change waits for its own rollout.
             AgentOutcome::Ahead => {
                 is_in_wave
@@ -533,16 +542,13 @@ impl AgentRun {
     }
 
     fn has_failed(&self, memory: &AgentMemory, release: ReleaseId) -> bool {
-        let is_retried = |failed: &FailedRelease| {
-            failed.attempt < self.assignment.attempt && self.assignment.kind != AssignmentKind::Held
-        };
-        let mut failures = memory.failures.iter().chain(&memory.past_failures);
-        failures.any(|failed| failed.release == release && !is_retried(failed))
+        memory.unretried_failures(&self.assignment).any(|failed| failed == release)
     }
 
     fn record_failure(&self, memory: &mut AgentMemory, release: ReleaseId) {
-        let Assignment { attempt, generation, stable, .. } = self.assignment;
-        let attempt = if release == stable.id() { EVERY_ATTEMPT } else { attempt };
+        let Assignment { attempt, generation, stable, kind, .. } = self.assignment;
+        let is_stable = release == stable.id() && kind != AssignmentKind::Newest;
+        let attempt = if is_stable { EVERY_ATTEMPT } else { attempt };
         memory.forget(release);
         memory.failures.push(FailedRelease { release, attempt, generation });
         memory.failures.drain(..memory.failures.len().saturating_sub(MAX_FAILURES));
@@ -619,6 +625,27 @@ impl AgentMemory {
     ) -> bool {
         !matches!(assignment.kind, AssignmentKind::Newest | AssignmentKind::Held)
             && files.is_newer(release, assignment.stable.id())
+    }
+
+    /// The previous assignment, if it has failed and `release` differs from it only in the settings. Installing `release` would repeat that
+    /// failure, so the result of the action is [`ActionResult::Rejected`]. The node must have fetched `release`.
+    pub fn failure_with_same_files(
+        &self,
+        assignment: &Assignment,
+        files: &impl NodeFiles,
+        release: ReleaseId,
+    ) -> Option<ReleaseId> {
+        let previous = self.handled?.release;
+        let has_failed = self.unretried_failures(assignment).any(|failed| failed == previous);
+        (has_failed && files.has_same_files(release, previous)).then_some(previous)
+    }
+
+    fn unretried_failures(&self, assignment: &Assignment) -> impl Iterator<Item = ReleaseId> {
+        let is_retried = |failed: &FailedRelease| {
+            failed.attempt < assignment.attempt && assignment.kind != AssignmentKind::Held
+        };
+        let failures = self.failures.iter().chain(&self.past_failures);
+        failures.filter(move |failed| !is_retried(failed)).map(|failed| failed.release)
     }
 
     /// The node's report. It must not be sent during a run.
@@ -719,6 +746,7 @@ mod tests {
             kind: AssignmentKind::Released,
             stable,
             reverted_at: 0,
+            is_stopped: false,
             attempt: 0,
             traffic_interval: None,
             newest: None,

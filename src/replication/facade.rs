@@ -102,6 +102,19 @@ impl Log {
         SharedState(self.member.machine.state.current())
     }
 
+    /// Like [`Self::state`], but includes every entry whose changes readers of the repositories have seen so far.
+    /// Blocks until the entry that is being applied is done.
+    ///
+    /// # Errors
+    /// If the server is stopping.
+    pub fn state_after_current_entry(&self) -> Result<impl Deref<Target = State> + use<>, Error> {
+        let applied = async {
+            drop(self.member.machine.apply_lock.lock().await);
+            Ok(self.state())
+        };
+        self.member.runtime.block_on(self.member.until_stopped(applied))
+    }
+
     /// The time for every decision about expiry and schedules.
     pub fn time(&self) -> ClusterTime {
         clocks::cluster_time(&self.member)

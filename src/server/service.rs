@@ -43,7 +43,7 @@ use crate::routes::{
 };
 
 /// The query parameter that requests a linearizable read, which sees every change acknowledged by any member.
-const CONSISTENT: &str = "consistent";
+pub(crate) const CONSISTENT: &str = "consistent";
 
 /// The API and the console of one server, with the state that only they need.
 pub struct Server {

@@ -50,7 +50,11 @@ fn bit_flip_in_a_followers_last_write_loses_nothing() {
     machines.kill(third);
     let log = file(&machines, other, "log");
     let before = fs::read(&log).unwrap();
-    let commit = machines.git(leader).clone_of("default").push_file("some.conf", "acknowledged\n");
+    let clone = machines.git(leader).clone_of("default");
+    clone.write("some.conf", "acknowledged\n");
+    let commit = clone.commit("Acknowledged");
+    // After a push to `boot`, the last write would be the planner's.
+    succeeds(clone.git(&["push", "origin", "HEAD:refs/heads/topic"]));
     let entry = |content: &[u8]| find(content, &before, commit.trim().as_bytes());
     // The follower responds as soon as the entry is in its WAL.
     eventually("the database has the entry", || entry(&fs::read(&log).unwrap()).is_some());
@@ -64,7 +68,8 @@ fn bit_flip_in_a_followers_last_write_loses_nothing() {
     machines.all[other].running().wait_for_log("writes from the write-ahead log");
     machines.start(third);
     machines.catch_up(other);
-    succeeds(machines.push(other, "default", "other.conf", "after\n"));
+    let after = machines.git(other).clone_of("default");
+    succeeds(after.git(&["push", "origin", "origin/topic:boot"]));
     machines.start(leader);
     assert_all_have(&machines, "acknowledged\n");
 }

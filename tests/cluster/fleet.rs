@@ -132,21 +132,18 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
     let all_at = |nodes: &[Node], content: &str| nodes.iter().all(|node| node.is_at(content));
 
     for (number, sabotage) in ["invalid", "unhealthy", "hangs"].into_iter().enumerate() {
-        let (good, bad) = (format!("good {number}\n"), format!("{sabotage}\n"));
-        push(&machines, number, &good);
-        eventually("all nodes have the good revision", || all_at(&nodes, &good));
-        push(&machines, number, &bad);
-        let have_reverted = |nodes: &[Node]| {
-            let reverts = |node: &Node| node.log().matches("reverted to revision").count();
-            nodes.iter().all(|node| reverts(node) > number)
-        };
-        eventually("all nodes have reverted", || have_reverted(&nodes));
-        assert!(all_at(&nodes, &good), "{sabotage}");
+        let before = if number == 0 { "good\n".to_owned() } else { format!("good {number}\n") };
+        eventually("all nodes have the good revision", || all_at(&nodes, &before));
+        push(&machines, number, &format!("{sabotage}\n"));
+        let stop = wait_for_stop(&machines);
+        eventually("all nodes have reverted", || all_at(&nodes, &before));
+        let reverted = nodes.iter().filter(|node| node.log().contains("reverted to revision"));
+        assert!(2 * reverted.count() > count, "{sabotage}");
+        push_fix(&machines, number, &stop, &format!("good {}\n", number + 1));
     }
 
     // During the health checks, kill a member that some nodes poll, and restart half of the nodes.
-    push(&machines, 1, "good again\n");
-    eventually("all nodes have the good revision", || all_at(&nodes, "good again\n"));
+    eventually("all nodes have the good revision", || all_at(&nodes, "good 3\n"));
     push(&machines, 1, "unhealthy again\n");
     eventually("some nodes try the bad revision", || {
         nodes.iter().any(|node| node.is_at("unhealthy again\n"))
@@ -156,7 +153,26 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
         node.kill();
         node.start();
     }
-    eventually("all nodes have reverted", || all_at(&nodes, "good again\n"));
-    push(&machines, 0, "fixed\n");
+    let stop = wait_for_stop(&machines);
+    eventually("all nodes have reverted", || all_at(&nodes, "good 3\n"));
+    push_fix(&machines, 0, &stop, "fixed\n");
     eventually("all nodes have the fix", || all_at(&nodes, "fixed\n"));
+}
+
+/// Returns the ID of the stopped change.
+fn wait_for_stop(machines: &Machines) -> String {
+    let stopped_change = || {
+        let status = machines.curl(0, "/subclusters/default/rollout").send().json();
+        status["stop"]["change"].as_str().map(str::to_owned)
+    };
+    eventually("the rollout stops", || stopped_change().is_some());
+    stopped_change().unwrap()
+}
+
+fn push_fix(machines: &Machines, member: usize, stop: &str, content: &str) {
+    machines.catch_up(member);
+    let clone = machines.git(member).clone_of("default");
+    clone.write("a.conf", content);
+    clone.commit("Fix a.conf");
+    succeeds(clone.git(&["push", "-o", &format!("retry={stop}")]));
 }

@@ -9,6 +9,33 @@ use crate::machine::Machine;
 const WESTERNER: &str = "-u westerner -p secret";
 
 #[test]
+fn writer_of_one_subcluster_cannot_end_a_stop_of_global() {
+    let server = Server::start();
+    let create = ["passwd", "--create", "--force", "--role", "administrator", "westerner"];
+    succeeds(server.ecconfigd(&create, "secret\n"));
+    let server = server.restart();
+    assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
+    let global = server.git().clone_of("global");
+    let settings = "writers \"*\" { accounts = ( admin ) }\n\
+                    writers \"west/*\" { accounts = ( admin westerner ) }\n\
+                    rollout { waves = ( \"100%\" ) }\n";
+    global.push_file("ecconfigd.conf", settings);
+    let node = Machine::new(&server);
+    node.write_etc("cluster.boot", "cluster_name=west\nnode_name=mta1\n");
+    node.bootstrap("");
+    node.ok("pull --auto");
+    let stopped = global.push_file("shared.conf", "# bad\n");
+    node.ok("rollout abort");
+
+    assert!(node.fails(3, &format!("{WESTERNER} rollout retry")).contains("westerner may not"));
+    node.write("own.conf", "# mine\n");
+    let commit = format!("{WESTERNER} commit --add-all -m Mine --retry {stopped}");
+    assert!(text(&node.run(&commit)).contains("westerner may not"));
+    assert_eq!(server.revision("west"), 1);
+    node.fails(1, "rollout wait");
+}
+
+#[test]
 fn writer_of_one_subcluster_has_no_control_over_the_others() {
     let server = Server::start();
     let create = ["passwd", "--create", "--force", "--role", "administrator", "westerner"];
@@ -35,8 +62,6 @@ fn writer_of_one_subcluster_has_no_control_over_the_others() {
         rollout("default", "promote"),
         rollout("default", "hold"),
         rollout("west", "unhold"),
-        // This would lift a stop of `global`.
-        rollout("west", "retry"),
     ] {
         assert!(reply.status == 403 && reply.text().contains("westerner may not"), "{reply:?}");
     }

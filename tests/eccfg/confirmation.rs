@@ -11,7 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::fixture::{Clone, Random, Server, eventually, rounds, text};
-use crate::machine::Machine;
+use crate::machine::{HealthyPeer, Machine};
 use crate::merge_like_git::random::RandomChoice;
 use crate::update_stages::{UpdateStage, WatchedProcess, without_timeout};
 
@@ -80,6 +80,7 @@ impl Site {
 #[test]
 fn revision_that_fails_to_load_is_reverted_and_not_retried() {
     let site = Site::new(60);
+    let peer = HealthyPeer::of(&site.server);
     site.machine.write("default/mine", "mine\n");
     for (path, other) in [("default/a.conf", "1"), ("default/b.conf", "2")] {
         site.clone.write(path, other);
@@ -106,12 +107,14 @@ fn revision_that_fails_to_load_is_reverted_and_not_retried() {
         assert_eq!(site.pull("--auto").status.code(), Some(0));
     }
     assert_eq!(site.machine.read("default/mine"), "mine\n");
+    peer.pull();
     site.machine.ok("nodes default");
 }
 
 #[test]
 fn revision_is_reverted_if_the_mail_server_is_not_healthy_in_time() {
     let site = Site::new(1);
+    let _peer = HealthyPeer::of(&site.server);
     for (health, reason) in [
         ("if grep sick $runs; then exit 3; fi", "sick"),
         ("if grep -q sick $runs; then sleep 50; fi", "timed out after 1 s"),
@@ -130,6 +133,7 @@ fn revision_is_reverted_if_the_mail_server_is_not_healthy_in_time() {
 #[test]
 fn a_node_that_rejected_the_newest_revision_still_reports_its_health() {
     let site = Site::new(60);
+    let _peer = HealthyPeer::of(&site.server);
     site.clone.push_file("default/a.conf", "refused\n");
     assert_eq!(site.pull("").status.code(), Some(9));
     for (health, is_running) in [("true", true), ("false", false), ("true", true)] {
@@ -186,6 +190,7 @@ fn killed_pull_is_reverted_by_the_next_command_without_a_server() {
 #[test]
 fn node_and_mail_server_agree_after_a_kill_at_any_step() {
     let site = Site::new(1);
+    let peer = HealthyPeer::of(&site.server);
     let mut kills = 0;
     for verdict in ["healthy", "refused"] {
         for step in 1.. {
@@ -196,6 +201,7 @@ fn node_and_mail_server_agree_after_a_kill_at_any_step() {
                 site.clone.write("default/b.conf", &new);
             }
             site.clone.push_file("default/a.conf", &new);
+            peer.pull();
             let reload = site.reload_command();
             let mut pull =
                 WatchedProcess::begin_with(&site.machine, &["pull"], &[("ECCFG_RELOAD", &reload)]);
@@ -221,6 +227,7 @@ fn node_and_slow_mail_server_agree_after_kills_at_random_moments() {
     let rounds = rounds(8, 20);
     let mut random = Random::new();
     let site = Site::new(1);
+    let peer = HealthyPeer::of(&site.server);
     site.healthy_if("sleep 0.02; ! grep -q sick $runs");
     let reload = format!("sleep 0.03; {}; sleep 0.03", site.reload_command());
     let mut outcomes = BTreeMap::new();
@@ -232,6 +239,7 @@ fn node_and_slow_mail_server_agree_after_kills_at_random_moments() {
             site.clone.write("default/b.conf", &new);
         }
         site.clone.push_file("default/a.conf", &new);
+        peer.pull();
         let variables = [("ECCFG_RELOAD", &reload)];
         let mut pull = WatchedProcess::begin_with(&site.machine, &["pull"], &variables);
         pull.wait_for(UpdateStage::Building);

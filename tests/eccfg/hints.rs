@@ -1,7 +1,7 @@
 //! Provokes the common failures, runs the commands in their hints exactly as printed, and checks that they help.
 
 use crate::fixture::{Clone, Server, run_with_input, succeeds, text};
-use crate::machine::Machine;
+use crate::machine::{HealthyPeer, Machine};
 
 /// A file with this content fails the checks that the tests install.
 const POISON: &str = "# poison\n";
@@ -85,6 +85,7 @@ impl Site {
 #[test]
 fn failed_health_check_is_undone_on_all_nodes() {
     let site = Site::failing_on_poison("ECCFG_HEALTH");
+    let peer = HealthyPeer::of(&site.server);
     site.default.push_file("a.conf", POISON);
     let output = site.node.run("pull");
     let expected = format!(
@@ -95,6 +96,7 @@ fn failed_health_check_is_undone_on_all_nodes() {
     );
     assert_eq!(String::from_utf8_lossy(&output.stderr), expected);
     assert_eq!(site.node.fails(9, "pull"), expected, "the stored failure reads the same");
+    peer.remove();
     site.assert_undo_helps(&expected, &["revert-revision 3"]);
 }
 
@@ -163,10 +165,25 @@ fn release_that_changes_both_subclusters_is_undone_in_both() {
 #[test]
 fn rejected_revision_is_retried_after_the_node_is_fixed() {
     let site = Site::failing_on_poison("ECCFG_CHECK");
+    let _peer = HealthyPeer::of(&site.server);
     site.default.push_file("a.conf", POISON);
     let output = site.node.fails(9, "pull");
     site.node.write_etc("environment", "");
     site.node.ok(&hinted(&output, "try it again")[0]);
+    assert_eq!(site.node.read("a.conf"), POISON);
+}
+
+#[test]
+fn revision_that_stopped_on_the_only_node_is_retried_after_the_node_is_fixed() {
+    let site = Site::failing_on_poison("ECCFG_CHECK");
+    site.default.push_file("a.conf", POISON);
+    let output = site.node.fails(9, "pull");
+    site.node.fails(1, "rollout wait");
+    site.node.write_etc("environment", "");
+    assert!(site.node.warns("pull").contains("the rollout of default has stopped"));
+    let refused = site.node.fails(1, &hinted(&output, "try it again")[0]);
+    site.node.ok(&hinted(&refused, "retry it")[0]);
+    site.node.ok("pull");
     assert_eq!(site.node.read("a.conf"), POISON);
 }
 

@@ -30,6 +30,33 @@ pub struct Machine {
     _dir: TempDir,
 }
 
+/// A second node, on which every release works. With it, a failure on the node under test is not that of a majority,
+/// and does not stop the rollout.
+pub struct HealthyPeer(Machine);
+
+impl HealthyPeer {
+    #[track_caller]
+    pub fn of(server: &Server) -> Self {
+        // Lists are sorted by name, and tests look at the first row.
+        let peer = Self(Machine::named(server, "zone2-mta"));
+        peer.0.write_etc("environment", "ECCFG_HEALTH=true\n");
+        peer.pull();
+        peer
+    }
+
+    /// A peer that stays silent for minutes drops out of the count.
+    #[track_caller]
+    pub fn pull(&self) {
+        self.0.ok("pull --auto");
+    }
+
+    /// Leaves the node under test as the only one.
+    #[track_caller]
+    pub fn remove(self) {
+        self.0.ok("nodes remove zone2-mta");
+    }
+}
+
 impl Machine {
     /// A machine without a working copy.
     #[track_caller]

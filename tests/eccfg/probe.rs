@@ -9,7 +9,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::fixture::{Clone, Server, eventually, text};
-use crate::machine::Machine;
+use crate::machine::{HealthyPeer, Machine};
 
 struct Site {
     server: Server,
@@ -64,6 +64,7 @@ const PROBE: &str = r#"probe { accept = ( "in@example.com" ) reject = ( "out@exa
 #[test]
 fn open_relay_is_reverted_unless_the_check_is_removed() {
     let site = Site::new(PROBE);
+    let _peer = HealthyPeer::of(&site.server);
     site.clone.push_file("a.conf", "250 250");
     let output = site.eccfg(&["pull"]).output().unwrap();
     let printed = text(&output);
@@ -75,7 +76,7 @@ fn open_relay_is_reverted_unless_the_check_is_removed() {
     );
 
     site.server.git().clone_of("global").push_file("ecconfigd.conf", "probe { }");
-    assert!(site.eccfg(&["pull"]).output().unwrap().status.success());
+    assert!(site.eccfg(&["pull", "--retry"]).output().unwrap().status.success());
     assert_eq!(site.loaded(), "250 250");
 }
 

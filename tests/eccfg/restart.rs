@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 
-use crate::fixture::{Clone, Server, checked_json, eventually};
+use crate::fixture::{Clone, Server, checked_json, eventually, succeeds};
 use crate::machine::Machine;
 
 const ROOT: &str = "default/ecelerity.conf";
@@ -81,7 +81,11 @@ fn node_restarts_in_its_wave_and_again_when_it_leaves_the_release() {
     clone.push_file(ROOT, with_spool(&machine, "/sick"));
     let failed = format!("SpoolBase = \"/sick\"\n{old_line}\n");
     pull_until(&failed);
-    clone.push_file(ROOT, with_spool(&machine, "/new"));
+    let stopped = format!("retry={}", server.bare("default", &["rev-parse", "boot"]).trim());
+    machine.fails(1, "rollout wait");
+    clone.write(ROOT, with_spool(&machine, "/new"));
+    clone.commit("Use another spool");
+    succeeds(clone.git(&["push", "-o", &stopped]));
     let passed = format!("{failed}SpoolBase = \"/new\"\n");
     pull_until(&passed);
     machine.ok("rollout abort");

@@ -89,7 +89,9 @@ impl Site {
         let (_, runbook) = include_str!("../../docs/rollouts.md").split_once("## Runbook").unwrap();
         let block = runbook.split_once(start).unwrap().1.split("```").nth(1).unwrap();
         let mut printed = String::new();
-        for line in block.strip_prefix("sh\n").unwrap().replace(" 14", " 3").lines() {
+        let stopped = self.server.bare("default", &["rev-parse", "boot"]);
+        let block = block.replace(" 14", " 3").replace("3f2a91c", &stopped[..7]);
+        for line in block.strip_prefix("sh\n").unwrap().lines() {
             let Some(command) = line.strip_prefix("eccfg ") else {
                 assert!(line.starts_with("$EDITOR "), "{line}");
                 assert_eq!(self.files()[1], "bad", "the stopped files are there to edit");
@@ -115,6 +117,48 @@ impl Site {
         }
         printed
     }
+}
+
+#[test]
+fn failed_return_to_the_previous_release_does_not_pass_for_an_undo_later() {
+    let server = Server::start();
+    let node = Machine::named(&server, "mta1");
+    let clone = server.git().clone_of("default");
+    for content in ["# old\n", "# new\n"] {
+        clone.push_file("a.conf", content);
+        node.ok("pull");
+        node.ok("rollout wait");
+    }
+    node.write_etc("environment", "ECCFG_CHECK='! grep -q old $ECCFG_TREE/a.conf'\n");
+    clone.push_file("a.conf", "# old\n");
+    node.fails(9, "pull");
+    node.fails(1, "rollout wait");
+    clone.push_file("job.conf", "# job\n");
+    succeeds(clone.git(&["rm", "job.conf"]));
+    clone.push_file("a.conf", "# old\n");
+    node.fails(1, "rollout wait");
+}
+
+#[test]
+fn stop_of_own_and_global_changes_survives_a_rename_and_ends_by_its_own_id() {
+    let site = Site::new("bake = 600");
+    let global = site.server.git().clone_of("global");
+    succeeds(site.clone.git(&["pull"]));
+    site.clone.push_file("new.conf", "# stopped\n");
+    global.push_file("shared.conf", "# stopped too\n");
+    site.nodes[1].ok("rollout abort");
+    let status = site.status();
+    let id = &status.split_once("commit --retry ").unwrap().1[..7];
+
+    succeeds(site.clone.git(&["mv", "new.conf", "renamed.conf"]));
+    site.clone.commit("Rename");
+    succeeds(site.clone.git(&["push"]));
+    assert!(site.status().contains(&format!("commit --retry {id}")), "{}", site.status());
+
+    global.write("shared.conf", "# fixed\n");
+    global.commit("Fix");
+    succeeds(global.git(&["push", "-o", &format!("retry={id}")]));
+    assert!(!site.status().contains("stopped"), "{}", site.status());
 }
 
 #[test]
@@ -208,14 +252,68 @@ fn aborted_change_can_be_retried() {
 }
 
 #[test]
+fn without_waves_a_change_that_fails_on_most_nodes_stops_until_it_is_retried_by_name() {
+    let site = Site::with_settings("");
+    site.clone.push_file("a.conf", "bad\n");
+    site.pull(0);
+    assert!(site.status().starts_with("Revision 3 is available to all nodes"));
+    site.pull(1);
+    eventually("the rollout stops", || site.status().contains("stopped"));
+    let stopped = site.server.bare("default", &["rev-parse", "boot"]);
+
+    site.clone.write("a.conf", "fixed\n");
+    site.clone.commit("Fix it");
+    assert!(text(&site.clone.git(&["push"])).contains("The change is held back"));
+    site.pull_all();
+    assert_eq!(site.files(), ["first"; 3]);
+
+    site.clone.write("b.conf", "other\n");
+    site.clone.commit("Retry it");
+    let refused = text(&site.clone.git(&["push", "-o", "retry=0123456"]));
+    assert!(refused.contains("cannot retry change 0123456"), "{refused}");
+    succeeds(site.clone.git(&["push", "-o", &format!("retry={stopped:.7}")]));
+    site.pull_all();
+    assert_eq!(site.files(), ["fixed"; 3]);
+}
+
+#[test]
+fn change_to_the_settings_causes_no_reload() {
+    let site = Site::with_settings("");
+    let reloads = site.nodes[0].conf.with_file_name("reloads");
+    let pull = || {
+        let reload = format!(
+            "echo >>'{}'; ! grep -q bad '{}'",
+            reloads.display(),
+            site.nodes[0].conf.join("a.conf").display()
+        );
+        site.nodes[0].eccfg(&["pull", "--auto"]).env("ECCFG_RELOAD", reload).output().unwrap();
+        std::fs::read(&reloads).map_or(0, |lines| lines.len())
+    };
+    let global = site.server.git().clone_of("global");
+    global.push_file("ecconfigd.conf", "nodes { confirm = 2 }\n");
+    assert_eq!(pull(), 0);
+    assert_eq!(site.nodes[0].read("global/ecconfigd.conf"), "nodes { confirm = 2 }\n");
+
+    site.clone.push_file("a.conf", "bad\n");
+    let with_revert = pull();
+    global.push_file("ecconfigd.conf", "nodes { confirm = 1 }\n");
+    assert_eq!(pull(), with_revert, "the node loaded the files again that had failed on it");
+}
+
+#[test]
 fn freeze_holds_back_everything_but_an_undo_and_now() {
     let site = Site::new("bake = 3600 freeze = yes");
     site.nodes[0].commit_file("a.conf", "second\n");
     site.pull(1);
     assert_eq!(site.files()[1], "first");
     assert!(site.status().starts_with("Rollout of revision 3 is frozen.\n"), "{}", site.status());
-    site.nodes[0].write("a.conf", "urgent\n");
-    site.nodes[0].ok("commit --now -m Urgent");
+    let waiting = format!("{:.7}", site.server.bare("default", &["rev-parse", "boot"]));
+    site.clone.git(&["pull"]);
+    site.clone.write("a.conf", "urgent\n");
+    site.clone.commit("Urgent");
+    let refused = text(&site.clone.git(&["push", "-o", "now"]));
+    assert!(refused.contains(&format!("{waiting} revision 3 of default by admin")), "{refused}");
+    succeeds(site.clone.git(&["push", "-o", "now", "-o", &format!("include={waiting}")]));
     site.pull_all();
     assert_eq!(site.files(), ["urgent"; 3]);
     assert!(site.nodes[0].ok("rollback --yes 2").contains("skips the waves"));

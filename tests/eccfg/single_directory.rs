@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 
 use crate::fixture::{Clone, Server, succeeds, text};
-use crate::machine::Machine;
+use crate::machine::{HealthyPeer, Machine};
 use crate::tree_check::check_with;
 use crate::update_stages::WatchedProcess;
 
@@ -102,11 +102,13 @@ fn edits_in_the_outgoing_directory_are_carried_over() {
 
 #[test]
 fn pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
-    let (_server, clone, machine) = site("default");
+    let (server, clone, machine) = site("default");
+    let peer = HealthyPeer::of(&server);
     for (verdict, code) in [("unchecked", 0), ("broken", 9)] {
         for step in 1.. {
             let (old, new) = (content(&machine), format!("{verdict} {step}"));
             publish(&clone, &new);
+            peer.pull();
             let mut pull = WatchedProcess::begin(&machine, &["pull"]);
             let is_finished = !pull.wait_for_changes(step);
             pull.child.kill().unwrap();

@@ -5,7 +5,7 @@
 use std::fmt::Write;
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::machine::{HealthyPeer, Machine};
 
 /// Commands run on one machine, with their output.
 struct Transcript<'a> {
@@ -89,6 +89,7 @@ fn pull_conflicts_and_failures() {
     let mut server = Server::start();
     let clone = server.git().clone_of("default");
     let machine = Machine::named(&server, "mta1");
+    let _peer = HealthyPeer::of(&server);
     let mut transcript = Transcript::of(&machine);
     clone.push_file("a.conf", "one\n");
     transcript.run(&["pull --dry-run", "pull", "pull --auto"]);

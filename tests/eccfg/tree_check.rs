@@ -6,7 +6,7 @@ use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 
 use crate::fixture::{Clone, Server, private_mounts, scaled, scratch_dir, shortened, text};
-use crate::machine::{ECCFG, Machine};
+use crate::machine::{ECCFG, HealthyPeer, Machine};
 
 /// Configures a check that rejects files containing `broken`, plus further settings.
 pub fn check_with(machine: &Machine, command: &str, settings: &str) {
@@ -88,7 +88,8 @@ fn manual_pull_logs_a_rejection_to_the_journal() {
 
 #[test]
 fn rejected_revision_is_retried_on_request_or_with_a_newer_one() {
-    let (_server, clone, machine) = site();
+    let (server, clone, machine) = site();
+    let peer = HealthyPeer::of(&server);
     check_with(&machine, "", "");
     clone.push_file("x.conf", "broken\n");
     machine.fails(9, "pull --auto");
@@ -108,6 +109,7 @@ fn rejected_revision_is_retried_on_request_or_with_a_newer_one() {
     clone.push_file("x.conf", "2\n");
     assert!(machine.ok("pull --auto").contains("U    x.conf\n"));
     assert_eq!(machine.reloads(), 1);
+    peer.pull();
     machine.ok("nodes default");
 
     clone.push_file("x.conf", "broken\n");
@@ -121,7 +123,8 @@ fn rejected_revision_is_retried_on_request_or_with_a_newer_one() {
 
 #[test]
 fn single_file_update_is_checked_with_the_full_tree_and_swaps_only_that_file() {
-    let (_server, clone, machine) = site();
+    let (server, clone, machine) = site();
+    let _peer = HealthyPeer::of(&server);
     let record = machine.root.join("files");
     let list_files = format!("(cd \"$ECCFG_TREE\"; find . ! -type d >'{}');", record.display());
     check_with(&machine, &list_files, "");
@@ -198,7 +201,8 @@ fn rejected_local_commit_is_neither_recommended_nor_reloaded_after_a_failed_upda
 
 #[test]
 fn failed_live_check_reverts_and_keeps_concurrent_edits() {
-    let (_server, clone, machine) = site();
+    let (server, clone, machine) = site();
+    let _peer = HealthyPeer::of(&server);
     let edit = "cd \"$ECCFG_TREE\"; cp old new; echo late >>new; mv new old; echo late >late; \
                 rm gone; echo late >>new.conf;";
     check_with(&machine, edit, "ECCFG_CHECK_LIVE=yes");
@@ -232,7 +236,8 @@ fn failed_live_check_reverts_and_keeps_concurrent_edits() {
 
 #[test]
 fn failed_live_check_of_a_single_file_reverts_only_that_file() {
-    let (_server, clone, machine) = site();
+    let (server, clone, machine) = site();
+    let _peer = HealthyPeer::of(&server);
     let lines = "1\n2\n3\n4\n5\n6\n7\n8\n9\n";
     clone.push_file("x.conf", lines);
     machine.ok("pull");
@@ -262,7 +267,8 @@ fn failed_live_check_of_a_single_file_reverts_only_that_file() {
 
 #[test]
 fn validate_config_is_the_default_check_and_runs_on_live_files() {
-    let (_server, clone, machine) = site();
+    let (server, clone, machine) = site();
+    let _peer = HealthyPeer::of(&server);
     let program = machine.root.join("opt/msys/ecelerity/bin/validate_config");
     fs::create_dir_all(program.parent().unwrap()).unwrap();
     let install_check = |words: &str, code: u8| {
@@ -348,7 +354,8 @@ fn rejected_revision_can_be_rolled_back_here_with_yes() {
 
 #[test]
 fn rejected_files_can_be_pulled_to_fix_them() {
-    let (_server, clone, machine) = site();
+    let (server, clone, machine) = site();
+    let peer = HealthyPeer::of(&server);
     check_with(&machine, "", "");
     clone.push_file("x.conf", "broken\n");
     machine.fails(9, "pull");
@@ -358,6 +365,7 @@ fn rejected_files_can_be_pulled_to_fix_them() {
     assert_eq!((machine.read("x.conf"), machine.reloads()), ("broken\n".into(), 0));
     machine.commit_file("x.conf", "corrected\n");
     machine.ok("pull");
+    peer.pull();
     machine.ok("nodes default");
 }
 

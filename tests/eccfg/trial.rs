@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::fixture::{Server, text};
-use crate::machine::Machine;
+use crate::machine::{HealthyPeer, Machine};
 use crate::tree_check::check_with;
 use crate::update_stages::WatchedProcess;
 
@@ -54,6 +54,7 @@ fn kill_at_each_step(paths: &[&str]) {
     };
     publish("0");
     let machine = Machine::of(&server);
+    let peer = HealthyPeer::of(&server);
     check_with(&machine, "", LIVE);
     let mut kills = 0;
     for verdict in ["fine", "broken"] {
@@ -61,6 +62,7 @@ fn kill_at_each_step(paths: &[&str]) {
             let old = content(&machine, paths);
             let new = format!("{verdict} {step}");
             publish(&new);
+            peer.pull();
             machine.write("default/mine", &new);
             let mut pull = WatchedProcess::begin(&machine, &["pull"]);
             let has_exited = !pull.wait_for_changes(step);

@@ -48,7 +48,12 @@ class Rollouts(TestCase):
         self.assertIn("the rollout has changed", browser.press("Promote").text)
         self.assertEqual(self.status()["completed"], 2)
         self.assertIn("Unseen", browser.open(PAGE).press("Promote").text)
-        self.assertIn("promoted by admin", browser.press("Promote").text)
+        self.assertIn("Waiting for mta1, mta2", browser.press("Promote").text)
+        self.assertEqual(self.status()["completed"], 2)
+        environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": "true", "ECCFG_HEALTH": "true"}
+        self.server.eccfg(self.server.root / "mta1", "pull", "--auto", env=environment)
+        until("half of the nodes have confirmed the release", lambda: self.status()["state"] == "complete")
+        self.assertIn("promoted by admin", browser.open(PAGE).text)
         self.assertEqual([self.status()["completed"], self.buttons(browser)], [4, []])
         self.assertIn("Nothing to promote", browser.open("/console/promote?s=default").text)
 

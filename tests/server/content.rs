@@ -421,6 +421,8 @@ fn bytes(id: &str) -> Vec<u8> {
 /// All files in the repository and the spool directory, with their sizes.
 fn stored_files(server: &Server) -> BTreeMap<PathBuf, u64> {
     let mut found = files(&server.repository("default"));
+    // A commit to `global` changes the rollout state of every subcluster.
+    found.retain(|path, _| !path.ends_with("ecconfigd-orders.json"));
     found.extend(files(&server.state("tmp")));
     found
 }

@@ -391,7 +391,7 @@ fn count_leftovers(dir: PathBuf) -> usize {
         let name = found.file_name().unwrap().to_str().unwrap();
         let is_leftover = name.starts_with("incoming-")
             || name.ends_with(".lock")
-            || name.ends_with(".json")
+            || name.ends_with(".json") && name != "ecconfigd-orders.json"
             || name.starts_with(".tmp");
         usize::from(is_leftover) + count_leftovers(found)
     });

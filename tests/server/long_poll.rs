@@ -39,11 +39,11 @@ fn long_poll_ignores_unrelated_changes() {
     let server = Server::start();
     let (global, default) = (server.git().clone_of("global"), server.git().clone_of("default"));
     let mut waiting = LongPoll::start(&server, "?name=default");
-    global.push_file("a.conf", "a\n");
+    succeeds(global.git(&["push", "--quiet", "origin", "boot:topic"]));
     succeeds(default.git(&["push", "--quiet", "origin", "boot:topic"]));
     // The poll wakes up for the other branch, but not for the other subcluster.
-    server.wait_for_log_times("waiting for a change", 2);
-    assert_eq!(server.log().matches("waiting for a change").count(), 2);
+    server.wait_for_log("keeps waiting");
+    assert_eq!(server.log().matches("keeps waiting").count(), 1);
     assert!(!waiting.has_response());
     default.push_file("a.conf", "a\n");
     assert_eq!(waiting.response().json()[0]["revision"], 2);

@@ -94,17 +94,28 @@ fn push_tells_its_author_how_the_change_reaches_the_nodes() {
     let changed = command("promote", &first);
     assert_eq!(changed.status, 409);
     expect(String::from_utf8(changed.body).unwrap(), &[r#""code":"rollout-changed""#]);
-    assert_eq!(command("abort", &status(&server)["release"]).json()["state"], "stopped");
+    let aborted = command("abort", &status(&server)["release"]).json();
+    assert_eq!(aborted["state"], "stopped");
     let printed = push(&clone, "b.conf", "b\n", &["-o", "now"]);
     expect(printed, &["is held back", "aborted by admin", "eccfg rollout retry"]);
     assert_eq!(assignment(&server, "mta1")["newest"]["is_stopped"], true);
-    let printed = push(&clone, "a.conf", "c\n", &["-o", "now"]);
+    let retry = format!("retry={}", aborted["stop"]["change"].as_str().unwrap());
+    let printed = push(&clone, "a.conf", "c\n", &["-o", &retry]);
     expect(printed, &["in waves", "this also rolls out revision 4"]);
     assert_eq!(assignment(&server, "mta2")["release"]["own"]["revision"], 1);
-    let printed = push(&clone, "c.conf", "c\n", &["-o", "now"]);
+    let include = format!("include={}", clone.rev("HEAD"));
+    let printed = push(&clone, "c.conf", "c\n", &["-o", "now", "-o", &include]);
     expect(printed, &["All nodes", "warning: this also rolls out revision 5"]);
     assert_eq!(assignment(&server, "mta2")["release"]["own"]["revision"], 6);
 
+    push(&clone, "a.conf", "unconfirmed\n", &[]);
+    let printed = push(&clone, "a.conf", "c\n", &[]);
+    assert!(!printed.contains("Rollout:"), "all nodes have these files: {printed}");
+    for node in ["mta1", "mta2"] {
+        let confirmation = format!("{POLL}&{}", report_query(&server, node, "release", None));
+        assert_eq!(server.curl_as("ecuser", &confirmation).method("POST").status, 200);
+    }
+    eventually("the release is stable", || status(&server)["state"] == "complete");
     push(&clone, "a.conf", "d\n", &[]);
     expect(push(&clone, "a.conf", "c\n", &[]), &["skips the waves"]);
     let history = server.curl(&format!("{ROLLOUT}/history")).send().text();
@@ -113,8 +124,8 @@ fn push_tells_its_author_how_the_change_reaches_the_nodes() {
     push(&clone, "a.conf", "e\n", &[]);
     push(&clone, "b.conf", "e\n", &[]);
     let printed = push(&clone, "a.conf", "c\n", &[]);
-    assert!(!printed.contains("rolls out revision 9"), "the push has undone it: {printed}");
-    expect(printed, &["also rolls out revision 10"]);
+    assert!(!printed.contains("rolls out revision 11"), "the push has undone it: {printed}");
+    expect(printed, &["also rolls out revision 12"]);
 }
 
 #[test]
@@ -217,7 +228,7 @@ fn undeleted_subcluster_keeps_its_stop_and_holds() {
     assert_eq!(state()["state"], "stopped");
 
     // The stop of a change to `global` ends while the subcluster is deleted.
-    west.push_file("a.conf", "b\n");
+    command(json!({ "command": "retry", "release": id(&state()["release"]) }));
     global.push_file("b.conf", "b\n");
     report(&server, "mta1", Some(&status(&server)["release"]));
     eventually("the change to global stops", || state()["state"] == "stopped");

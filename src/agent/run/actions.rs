@@ -155,6 +155,21 @@ impl<'a> Execution<'a> {
         if !self.prepare(release)? {
             return Ok(ActionResult::Blocked);
         }
+        let files = CheckedOutFiles(self.working_copy, self.current);
+        if let Some(failed) =
+            before.failure_with_same_files(&self.response.assignment, &files, release)
+            && let Some(cause) = self.state.cause(failed).cloned()
+        {
+            self.note_failure(release, &cause);
+            return Ok(ActionResult::Rejected);
+        }
+        // The mail server does not read the settings, so a change to them alone needs no reload.
+        let is_loaded = before.installed == Some(self.current) || !self.state.has_rollouts;
+        let is_settings_only = is_loaded
+            && !before.reload_pending
+            && !self.working_copy.is_moving()
+            && files.has_same_files(release, self.current);
+        let is_trial = is_trial && !is_settings_only;
         self.record_restart(true);
         let (previous, mut change) = (self.current, self.change_to(release, before)?);
         let prepared = self.prepare_trial(release, (is_trial, may_restart), &change)?;
@@ -193,7 +208,7 @@ impl<'a> Execution<'a> {
         if !updated.files.is_empty() {
             (self.events.is_checked, self.events.reload_failure) = (true, None);
             return Ok(ActionResult::Installed {
-                needs_reload: !is_trial && self.update.reloads(),
+                needs_reload: !is_trial && !is_settings_only && self.update.reloads(),
             });
         }
         if before.installed == Some(previous)

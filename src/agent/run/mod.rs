@@ -124,6 +124,20 @@ pub fn execute(
     if lock.is_none() && (!is_settled || state.memory.trial.is_some()) {
         return Ok(RunEnd::Overtaken);
     }
+    let assigned = response.assignment.release.id();
+    let mut failures = state.memory.failures.iter().chain(&state.memory.past_failures);
+    let can_retry = failures.any(|failed| failed.release == assigned);
+    if update.mode.retries_rejected && response.assignment.is_stopped && !can_retry {
+        let subcluster = &working_copy.checkouts[0].subcluster;
+        return Err(Error::refused(
+            format!(
+                "cannot retry on this node alone, because the rollout of {subcluster} has stopped"
+            ),
+            [&format!(
+                "to retry it on all nodes, run `eccfg rollout retry --subcluster {subcluster}`"
+            )],
+        ));
+    }
     let (commands, invalid) = match NodeCommands::of(update, working_copy) {
         Ok(commands) => (commands, None),
         Err(error) => (NodeCommands::default(), Some(error)),
@@ -473,9 +487,13 @@ impl Execution<'_> {
         {
             self.report_revisions();
         }
+        let subcluster = &self.working_copy.checkouts[0].subcluster;
+        // A node that has just reverted has already said why.
+        let is_idle = !self.events.has_acted && !self.update.mode.is_automatic;
         if outcome == AgentOutcome::Editing {
-            let subcluster = &self.working_copy.checkouts[0].subcluster;
             context.emit(AgentEvent::EditingStoppedChange { subcluster });
+        } else if is_idle && self.response.assignment.is_stopped {
+            context.emit(AgentEvent::HeldBack { subcluster });
         }
         if self.commands.mail_server.is_some() {
             self.state.warned_of_no_reload = false;

@@ -119,6 +119,7 @@ mod tests {
             from: None,
             has_key,
             is_namesake: false,
+            fetched: None,
         }
     }
 

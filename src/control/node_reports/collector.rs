@@ -165,6 +165,7 @@ mod tests {
             from: Some(from.parse().unwrap()),
             has_key: false,
             is_namesake: false,
+            fetched: None,
         }
     }
 

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use ecconfigd_api::{NodeReport, Timestamp};
+use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 /// Identifies a node. The name is not enough, because a cloned machine may still have the original's name.
@@ -38,6 +39,9 @@ pub struct ReceivedReport {
     /// second machine with the same name, which must be listed, but cannot speak for the node in a rollout.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_namesake: bool,
+    /// The commit that the node has fetched since this report, if any.
+    #[serde(skip)]
+    pub(super) fetched: Option<Id>,
 }
 
 impl ReceivedReport {

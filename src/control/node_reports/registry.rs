@@ -20,6 +20,7 @@ use ecconfigd_api::{NodeReport, Timestamp};
 use ecconfigd_base::files;
 use ecconfigd_fleet::OFFLINE_AFTER;
 use ecconfigd_fleet::rollout::NodeObservation;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_http::network;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -55,7 +56,7 @@ struct Reports {
     series: VecDeque<(Sender, Timestamp)>,
     clock: Clock,
     warning: LimitWarning,
-    /// `None` while the planner needs no reports.
+    /// `None` while there is no leader to send them to.
     unsent: Option<UnsentReports>,
 }
 
@@ -88,7 +89,15 @@ impl NodeRegistry {
     fn store(&self, mut report: NodeReport, client: IpAddr, has_key: bool, is_namesake: bool) {
         let (now, from) = (clock::now(), Some(network(client)));
         report.parts.iter_mut().for_each(|part| part.since = now);
-        let received = ReceivedReport { report, seen: now, since: now, from, has_key, is_namesake };
+        let received = ReceivedReport {
+            report,
+            seen: now,
+            since: now,
+            from,
+            has_key,
+            is_namesake,
+            fetched: None,
+        };
         let mut reports = self.lock();
         let before = reports.by_sender.get(&received.sender());
         if is_namesake && before.is_some_and(|before| !before.is_namesake) {
@@ -100,6 +109,18 @@ impl NodeRegistry {
         drop(reports);
         self.is_unsaved.store(true, Ordering::Relaxed);
         self.changed.notify_one();
+    }
+
+    /// Notes that a node has fetched a commit with its key. If it then falls silent, that commit may be the cause.
+    pub fn note_fetch(&self, node: &str, commit: Id) {
+        let Reports { by_sender, unsent, .. } = &mut *self.lock();
+        let same_name = by_sender.range_mut(Sender::first_of(node)..);
+        for (_, received) in same_name.take_while(|(sender, _)| sender.node == node) {
+            received.fetched = Some(commit);
+            if let Some(unsent) = unsent {
+                unsent.add(node, false);
+            }
+        }
     }
 
     /// Removes a node's reports, from the file too: after a crash, no later report would correct them. Returns whether
@@ -199,7 +220,8 @@ fn observe(reports: &BTreeMap<Sender, ReceivedReport>, node: &str) -> Option<Nod
     let same_name = same_name.take_while(|(sender, _)| sender.node == node);
     let same_name = same_name.filter(|(_, received)| !received.is_namesake);
     let (_, latest) = same_name.max_by_key(|(_, received)| received.seen)?;
-    NodeObservation::new(&latest.report, latest.seen, latest.has_key)
+    let observation = NodeObservation::new(&latest.report, latest.seen, latest.has_key)?;
+    Some(NodeObservation { fetched: latest.fetched, ..observation })
 }
 
 impl Reports {
@@ -413,7 +435,15 @@ mod tests {
         let (node, parts) = (node.into(), Vec::new());
         let report = NodeReport { node, parts, ..NodeReport::default() };
         let from = Some(IpAddr::V4(Ipv4Addr::new(192, 0, 2, from)));
-        ReceivedReport { report, seen, since: seen, from, has_key: false, is_namesake: false }
+        ReceivedReport {
+            report,
+            seen,
+            since: seen,
+            from,
+            has_key: false,
+            is_namesake: false,
+            fetched: None,
+        }
     }
 
     fn registry() -> NodeRegistry {

@@ -296,7 +296,12 @@ impl PendingCommit<'_> {
             None => {
                 let pushed = Pushed::new(Some(&self.quarantine), validation, &self.options);
                 self.push.entry(&[command], pushed)?;
-                rollouts::check_plan(app, subcluster.name().as_str(), self.options.plan.as_ref())?;
+                rollouts::change_options(
+                    app,
+                    caller,
+                    &[subcluster.name().as_str()],
+                    &self.options,
+                )?;
             }
         }
         let is_visible = |name: &str| caller.may(app, Action::ReadFiles(name));

@@ -145,9 +145,9 @@ impl JointPush<'_> {
         let [own, global] = halves.map(|(push, commands, pushed)| push.entry(commands, pushed));
         let entries = [own?, global?];
         let mut submission = self.own.submission(halves[0].2);
+        submission.options = self.own.change_options(halves[0].1, halves[0].2)?.map(Box::new);
         for (push, commands, pushed) in halves {
             submission.intent.extend(push.describe_options(commands, pushed.options));
-            push.before_proposal(commands, pushed)?;
         }
         let changes = [0, 1].map(|half| (&entries[half], halves[half].2.quarantine));
         let mut applied = self.own.app.log.propose_all(submission, &changes)?;

@@ -19,7 +19,6 @@ use ecconfigd_changes as changes;
 use ecconfigd_changes::{
     OtherAuthorRevisions, PreparedChange, PushValidation, Pusher, Verdict, proposals, validate_push,
 };
-use ecconfigd_fleet::rollout::PushIntent;
 use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::approval::PROPOSALS;
@@ -340,8 +339,8 @@ impl Push<'_> {
     /// Updates the references of all commands atomically.
     fn propose(&self, commands: &[RefCommand], pushed: Pushed<'_>) -> Result<Applied, Error> {
         let entry = self.entry(commands, pushed)?;
-        self.before_proposal(commands, pushed)?;
         let mut submission = self.submission(pushed);
+        submission.options = self.change_options(commands, pushed)?.map(Box::new);
         submission.intent.extend(self.describe_options(commands, pushed.options));
         let charge = self.charge_running(commands, pushed.quarantine)?;
         let result =
@@ -382,19 +381,22 @@ impl Push<'_> {
         Ok(Some(budget.charge(subcluster, &change, sender, has_key, now)?))
     }
 
-    /// Prepares the rollout of a new revision. A joint push calls this for each half.
-    fn before_proposal(&self, commands: &[RefCommand], pushed: Pushed<'_>) -> Result<(), Error> {
-        if let Some(boot) = commands.iter().find(|command| command.name == BOOT) {
-            let (now, plan) = (pushed.options.now, pushed.options.plan.clone());
-            let intent = PushIntent { after: boot.old, commit: boot.new, now, plan };
-            rollouts::announce(
-                self.app,
-                self.submission(pushed).authority,
-                self.subcluster.name().as_str(),
-                intent,
-            )?;
+    /// Checks the rollout options of a push that moves `boot`, and returns them as they are recorded.
+    fn change_options(
+        &self,
+        commands: &[RefCommand],
+        pushed: Pushed<'_>,
+    ) -> Result<Option<ChangeOptions>, Error> {
+        if commands.iter().all(|command| command.name != BOOT) {
+            return Ok(None);
         }
-        Ok(())
+        let name = self.subcluster.name().as_str();
+        // Nobody can be asked when a scheduled change is due. The planner then keeps the waves of the other changes.
+        if pushed.options.now && pushed.options.deploys.is_none() {
+            rollouts::included_change(self.app, name, pushed.options)?;
+        }
+        let subclusters: Vec<&str> = [name].into_iter().chain(pushed.joint_with).collect();
+        rollouts::change_options(self.app, self.caller, &subclusters, pushed.options).map(Some)
     }
 
     fn submission(&self, pushed: Pushed<'_>) -> Submission {
@@ -402,12 +404,6 @@ impl Push<'_> {
             pushed.options.submission.clone().unwrap_or_else(|| self.caller.submission());
         // The validation applies all rules again, and may come minutes after the login.
         submission.authority.rules = pushed.rules.or(submission.authority.rules);
-        let options = ChangeOptions {
-            now: pushed.options.now,
-            plan: pushed.options.plan.clone(),
-            ..ChangeOptions::default()
-        };
-        submission.options = Some(options.into());
         submission
     }
 

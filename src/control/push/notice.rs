@@ -2,27 +2,24 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ecconfigd_api::{
-    IncludedRevision, NumberedCommit, ROLLOUT_NOTICE, Release, RolloutOutcome, RolloutPhase,
-    RolloutStatus, RolloutStop, WaitReason,
+    HELD_BACK_NOTICE, IncludedRevision, NumberedCommit, ROLLOUT_NOTICE, Release, RolloutOutcome,
+    RolloutPhase, RolloutStatus, RolloutStop, WaitReason,
 };
 use ecconfigd_base::print::printable;
-use ecconfigd_fleet::rollout::add_window;
+use ecconfigd_fleet::rollout::{MAX_RESTARTS, add_window, is_frozen};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{Applied, BOOT, Head, Subcluster, browse};
+use ecconfigd_repository::{Applied, BOOT, Head, Subcluster, SubclusterName, browse};
 use ecconfigd_settings::SETTINGS_NAME;
-use tokio::time::timeout;
 
 use super::PushResponse;
-use crate::changes::ChangeListener;
-use crate::rollouts::{SubclusterRollout, local_status, restrict_stop, state_of, time_zones};
+use crate::rollouts::{
+    SubclusterRollout, local_status, planned, restrict_stop, state_of, time_zones,
+};
 use crate::{App, Caller, included, node_reports};
 
-/// How long a push waits for the leader to plan its rollout.
-const PLANNER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of subclusters, and of included revisions, that get a line each.
 const MAX_LINES: usize = 5;
 
@@ -59,8 +56,10 @@ impl BootMove {
 pub struct RolloutNotice {
     /// The subcluster that receives the push. For a joint push, the one that is not `global`.
     subcluster: String,
-    /// The stable release before the push; `None` if nodes run the newest one.
+    /// The release that all nodes were assigned before the push.
     stable: Option<Release>,
+    /// Whether no earlier change was waiting before the push.
+    was_settled: bool,
 }
 
 /// What the planner did with a commit in one subcluster.
@@ -70,6 +69,8 @@ enum Delivery {
     Undo,
     /// Holds the subcluster and the state of its maintenance window, if that can delay a wave.
     Waves(Option<(String, String)>),
+    /// Holds the subcluster, and how often newer changes have restarted its first wave.
+    Restarted(String, u32),
     Frozen(String),
     /// Holds the subcluster, when its maintenance window opens, and whether `promote` would act on this change.
     AwaitsWindow(String, String, bool),
@@ -83,12 +84,13 @@ enum Delivery {
 }
 
 impl RolloutNotice {
-    /// Records the stable release of `subcluster`.
+    /// Records what all nodes are assigned in `subcluster`.
     pub fn new(app: &App, subcluster: &str) -> Self {
         let state = state_of(app, subcluster);
-        let proven = state.proven_global().filter(|_| subcluster == GLOBAL);
-        let stable = proven.map(|global| Release { own: global, global }).or(state.stable());
-        Self { subcluster: subcluster.to_owned(), stable }
+        let proven =
+            state.proven_global().filter(|_| subcluster == GLOBAL && !state.follows_newest());
+        let stable = proven.map(|global| Release { own: global, global }).or(state.released());
+        Self { subcluster: subcluster.to_owned(), stable, was_settled: state.follows_newest() }
     }
 
     /// Waits up to two seconds for the planner, and returns the response with the notice. This member then serves the
@@ -110,26 +112,23 @@ impl RolloutNotice {
         caller: &Caller,
         moves: Vec<BootMove>,
     ) -> Option<String> {
-        if moves.is_empty() || !state_of(app, &self.subcluster).is_managed() {
+        if moves.is_empty() {
             return None;
         }
         // After a timeout, the notice says that the rollout has not started.
-        let _ = timeout(PLANNER_TIMEOUT, self.planned(app, &moves)).await;
+        let is_planned = planned(app, &self.subcluster).await;
+        let follows_newest = |name: &SubclusterName| state_of(app, name.as_str()).follows_newest();
+        let is_immediate = match self.subcluster.as_str() {
+            GLOBAL => app.store.names().iter().all(follows_newest),
+            name => state_of(app, name).follows_newest(),
+        };
+        if is_planned && is_immediate && self.was_settled {
+            return None;
+        }
         let (worker, reader) = (app.clone(), caller.clone());
         let describe = move || self.describe(&worker, &reader, moves);
         // The commit has succeeded, so a busy server only omits the notice.
         app.pools.reads.run_for(caller, describe).await.ok()?
-    }
-
-    async fn planned(&self, app: &App, moves: &[BootMove]) {
-        loop {
-            let mut changes = ChangeListener::new(app, &[self.subcluster.clone(), GLOBAL.into()]);
-            let planned = state_of(app, &self.subcluster).last_planned();
-            if planned.is_none_or(|release| moves.iter().all(|moved| moved.is_in(release))) {
-                return;
-            }
-            changes.changed().await;
-        }
     }
 
     /// Blocks.
@@ -152,11 +151,28 @@ impl RolloutNotice {
                 deliveries.push(delivery);
             }
         }
+        // The commit has restored some of the stopped files, and so has nothing to roll out.
+        if deliveries == [Delivery::Immediate] && status.stop.is_some() {
+            let name = &self.subcluster;
+            return Some(format!(
+                "{ROLLOUT_NOTICE}The rollout of {name} is still stopped, because of other changes.\n\
+                 hint: to see them, run `eccfg rollout --subcluster {name}`\n"
+            ));
+        }
         let includes = match &deliveries[..] {
             [] | [Delivery::Undo | Delivery::HeldBack(_) | Delivery::Unplanned] => Vec::new(),
             _ => self.includes(app, &status, &moves),
         };
-        Some(render(&self.subcluster, &deliveries, &includes)).filter(|text| !text.is_empty())
+        let mut text = render(&self.subcluster, &deliveries, &includes);
+        let is_joint = moves.len() > 1;
+        if is_joint
+            && matches!(deliveries[..], [Delivery::HeldBack(_)])
+            && state_of(app, GLOBAL).own_stops().next().is_none()
+        {
+            let note = "note: other subclusters are not stopped, and get its half in global\n";
+            text.insert_str(text.find('\n').map_or(0, |end| end + 1), note);
+        }
+        Some(text).filter(|text| !text.is_empty())
     }
 
     /// The revisions from before the push that were not stable, and now reach the nodes with it. Blocks.
@@ -243,11 +259,16 @@ fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Del
     add_window(&mut timed, Some(&rollout.state), rules, node_reports::now());
     let window = timed.window.filter(|window| !window.is_open || window.closes.is_some());
     let is_closed = window.as_ref().is_some_and(|window| !window.is_open);
-    let is_frozen = settings.rollout.of(name).is_frozen;
+    let changes_global = moves.iter().any(|moved| moved.subcluster == GLOBAL)
+        || rollout
+            .state
+            .released()
+            .is_some_and(|released| released.global != rollout.newest.global);
+    let is_frozen = is_frozen(settings, name, changes_global);
     Some(match (rollout.stop(), status.state) {
         _ if !rollout.state.last_planned().is_none_or(has_moves) => Delivery::Unplanned,
         _ if is_undo => Delivery::Undo,
-        _ if rollout.state.stable().is_none_or(has_moves) => Delivery::Immediate,
+        _ if rollout.state.released().is_none_or(has_moves) => Delivery::Immediate,
         (Some(stop), _)
             if has_moves(stop.release)
                 && [&*stop.subcluster, GLOBAL].contains(&&*moves[0].subcluster) =>
@@ -260,7 +281,10 @@ fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Del
         (None, RolloutPhase::Running) if is_closed && (is_candidate || !is_frozen) => {
             Delivery::AwaitsWindow(name.clone(), window?.summary(), is_candidate)
         }
-        (None, RolloutPhase::Running) if is_candidate => {
+        (None, RolloutPhase::Running) if is_candidate && status.restarts >= MAX_RESTARTS => {
+            Delivery::Restarted(name.clone(), status.restarts)
+        }
+        (None, RolloutPhase::Running) if is_candidate || !is_frozen => {
             Delivery::Waves(window.map(|window| (name.clone(), window.summary())))
         }
         (None, _) => Delivery::Frozen(name.clone()),
@@ -288,6 +312,14 @@ fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Str
                 details.extend(window.iter().map(note));
                 format!("The change will roll out in waves. To follow it, {}.", command("", subcluster))
             }
+            Delivery::Restarted(name, times) => {
+                details.push(format!(
+                    "warning: newer changes have restarted the first wave of {name} {times} times, so none has got past it"
+                ));
+                hints.push("to let this rollout finish, stop committing or set `freeze = yes` in global/ecconfigd.conf".into());
+                hints.push(format!("to release it to all nodes now, {}", command("promote ", name)));
+                format!("The change will roll out in waves. To follow it, {}.", command("", subcluster))
+            }
             Delivery::Frozen(name) => format!(
                 "Rollouts of {name} are frozen. Other nodes will get the change when the freeze is lifted."
             ),
@@ -296,12 +328,14 @@ fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Str
                 format!("The rollout of {name} is {reason}. Other nodes will get the change when it resumes.")
             }
             Delivery::HeldBack(stop) => {
-                let RolloutStop { subcluster: name, release, .. } = stop;
+                let RolloutStop { subcluster: name, release, change, .. } = stop;
                 details.push(format!("warning: the rollout of {release} in {name} has stopped ({})", stop.reason()));
-                details.push("note: a commit that reverts or fixes the stopped change starts a new rollout".into());
+                details.push(format!(
+                    "note: it waits until somebody reverts or retries change {change:.7}"
+                ));
                 hints.push(format!("to see the stopped change and how to revert it, {}", command("", name)));
-                hints.push(format!("to roll out both changes as they are, {}", command("retry ", name)));
-                "The change is held back, because an earlier change was stopped.".to_owned()
+                hints.push(format!("if this commit fixes it, or to roll out both as they are, {}", command("retry ", name)));
+                HELD_BACK_NOTICE.to_owned()
             }
             Delivery::Stopped(stop) => {
                 details.push(format!("warning: {}", stop.reason()));

@@ -1,7 +1,10 @@
-//! Push options: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…`, `-o bake=…` and `-o at=…`.
+//! Push options: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…`, `-o bake=…`, `-o include=…`,
+//! `-o retry=…` and `-o at=…`.
 
 use ecconfigd_fleet::rollout::PlanRequest;
-use ecconfigd_git::protocol::{AT, BAKE, FORCE_INVALID, NOW, RefCommand, WAVES};
+use ecconfigd_git::protocol::{
+    AT, BAKE, FORCE_INVALID, INCLUDE, Id, NOW, RETRY, RefCommand, WAVES,
+};
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::schedule::Schedule;
 use ecconfigd_replication::Submission;
@@ -21,6 +24,12 @@ pub struct PushOptions {
     pub(crate) now: bool,
     /// A rollout plan that overrides the settings.
     pub(crate) plan: Option<PlanRequest>,
+    /// The abbreviated ID of the newest waiting change that `now` and `plan` also cover.
+    pub(crate) include: Option<String>,
+    /// The abbreviated ID of the stopped change to retry.
+    pub(crate) retry: Option<String>,
+    /// The changes that this one undoes, as the server has established. Clients cannot set it.
+    pub(crate) reverts: Vec<Id>,
     /// The time for which the change is scheduled, in Unix seconds.
     pub(crate) at: Option<i64>,
     /// The schedule that this push carries out. Clients cannot set it.
@@ -46,6 +55,8 @@ impl PushOptions {
                 (FORCE_INVALID, text) => read.force_invalid = Some(reason(text)?),
                 (WAVES, text) => read.plan.get_or_insert_default().waves = waves(text)?,
                 (BAKE, text) => read.plan.get_or_insert_default().bake = Some(bake(text)?),
+                (INCLUDE, text) => read.include = Some(change_id(INCLUDE, text)?),
+                (RETRY, text) => read.retry = Some(change_id(RETRY, text)?),
                 (AT, text) => read.at = Some(time(text)?),
                 (name, _) => read.unknown.push(unknown(name)),
             }
@@ -53,6 +64,15 @@ impl PushOptions {
         // It would also override errors that appear later, and that nobody has seen.
         if read.at.is_some() && read.force_invalid.is_some() {
             return Err(format!("{AT} cannot be combined with {FORCE_INVALID}"));
+        }
+        // Only a person who is there can end a stop.
+        if read.at.is_some() && read.retry.is_some() {
+            return Err(format!("{AT} cannot be combined with {RETRY}"));
+        }
+        if read.now && read.retry.is_some() {
+            return Err(format!(
+                "{NOW} cannot be combined with {RETRY}, because a retry starts at the first wave"
+            ));
         }
         match read.now && read.plan.is_some() {
             true => Err(format!("{NOW} cannot be combined with {WAVES} or {BAKE}")),
@@ -111,6 +131,17 @@ fn time(text: &str) -> Result<i64, String> {
     })
 }
 
+fn change_id(option: &str, text: &str) -> Result<String, String> {
+    let is_hexadecimal = text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if is_hexadecimal && (7..=40).contains(&text.len()) {
+        return Ok(text.to_ascii_lowercase());
+    }
+    Err(format!(
+        "{option} requires the ID of a change, such as {option}=3f2a91c\n\
+         hint: to see the IDs, run `eccfg rollout`"
+    ))
+}
+
 fn reason(text: &str) -> Result<String, String> {
     let reason = text.replace(char::is_control, " ").trim().to_owned();
     match reason.chars().count() {
@@ -141,7 +172,7 @@ fn unknown(name: &str) -> String {
     let name: String = name.chars().take(40).collect();
     format!(
         "warning: ignoring unknown push option {name:?} (supported: {FORCE_INVALID}=REASON, {NOW}, \
-         {WAVES}=LIST, {BAKE}=SECONDS, {AT}=TIME)\n\
+         {WAVES}=LIST, {BAKE}=SECONDS, {INCLUDE}=ID, {RETRY}=ID, {AT}=TIME)\n\
          "
     )
 }

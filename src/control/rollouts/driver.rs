@@ -4,14 +4,12 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_fleet::rollout::uses_rollouts;
 use tokio::sync::mpsc::Receiver;
 use tokio::task::{self, JoinError};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::requests::{PlannerJob, PlannerRequest, PlannerResponse, RETRY_INTERVAL};
 use super::step::{LeaderState, PendingRequests};
-use super::view::is_managed;
 use crate::app::App;
 use crate::changes::ChangeListener;
 use crate::limits::MAX_PLANNER_REQUESTS;
@@ -40,11 +38,6 @@ pub(crate) async fn drive(app: Arc<App>) {
     }
 }
 
-/// Whether a planning step could change anything without a command.
-pub(super) fn has_work(app: &App) -> bool {
-    uses_rollouts(&app.settings().settings) || is_managed(app)
-}
-
 /// Plans after each commit, command and changed report. Returns if the system clock is stepped.
 async fn lead(app: &Arc<App>, queue: &mut Receiver<PlannerJob>) {
     let mut leader = LeaderState::default();
@@ -69,14 +62,9 @@ async fn lead(app: &Arc<App>, queue: &mut Receiver<PlannerJob>) {
         if leader.has_clock_stepped() {
             return;
         }
-        leader.collect_reports(is_managed(app));
         let (requests, has_news) = sort_jobs(&mut leader, jobs);
         is_due |= due.is_some_and(|due| has_news || due <= Instant::now());
         if requests.is_empty() && !is_due {
-            continue;
-        }
-        if requests.is_empty() && !has_work(app) {
-            due = None;
             continue;
         }
         // A request must see every acknowledged commit, and a new leader everything that its predecessor decided.

@@ -3,12 +3,16 @@
 //! | file | contents |
 //! |---|---|
 //! | `view` | assignments and status from this member's copy of the state |
+//! | `consent` | checks what the author of a commit asks of its rollout |
+//! | `change_log` | the recorded changes, as the planner reads them |
 //! | `requests` | the requests to the leader |
 //! | `reports` | how changed node reports get into the leader's table |
 //! | `driver` | when the leader plans |
 //! | `step` | one planning step: its inputs, and storing and logging its result |
 //! | `series` | storing and reading the time series of rollouts with gates |
 
+mod change_log;
+mod consent;
 mod driver;
 mod reports;
 mod requests;
@@ -22,22 +26,22 @@ use ecconfigd_api::{
     AuditAction, ErrorCode, Problem, RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus,
     RolloutStop,
 };
-use ecconfigd_changes::active_settings;
 use ecconfigd_fleet::rollout::{
-    CommandError, NodeObservation, PlannerCommand, PushIntent, RolloutState, uses_rollouts,
+    CommandError, NodeObservation, PlannerCommand, retried_subclusters, stop_to_retry,
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication as replication;
 use ecconfigd_replication::{LeaderCallError, Submission};
 use ecconfigd_repository as repository;
-use ecconfigd_state::{AuditEvent, Authority};
+use ecconfigd_state::AuditEvent;
 use tokio::time::{sleep, timeout};
 
 use self::requests::{CommandRequest, PlannerRequest, PlannerResponse, RETRY_INTERVAL};
 use crate::app::App;
 use crate::{Caller, Error};
 
+pub(crate) use self::consent::{change_options, included_change, waiting};
 pub(crate) use self::driver::drive;
 pub(crate) use self::reports::send_reports;
 pub(crate) use self::requests::PlannerLink;
@@ -45,7 +49,7 @@ pub(crate) use self::series::store_series;
 pub use self::series::traffic;
 pub(crate) use self::view::time_zones;
 pub use self::view::{
-    SubclusterRollout, assignment, history, local_status, local_statuses, state_of,
+    SubclusterRollout, assignment, history, local_status, local_statuses, planned, state_of,
 };
 
 /// After this time without a response from the leader, the status has no nodes and deadlines.
@@ -55,7 +59,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 pub async fn status(app: &App, subcluster: &str) -> RolloutStatus {
     let request = async {
         loop {
-            let term = app.planner.leader.term().filter(|_| driver::has_work(app))?;
+            let term = app.planner.leader.term()?;
             let request = PlannerRequest::Status(subcluster.to_owned());
             match app.planner.send(term, request, STATUS_TIMEOUT).await.ok()? {
                 PlannerResponse::Status(status) => return Some(*status),
@@ -176,9 +180,8 @@ fn directed_by(app: &App, command: &PlannerCommand) -> Vec<String> {
         PlannerCommand::Control { subcluster, action, .. } => {
             directed_by_action(app, subcluster, *action)
         }
-        PlannerCommand::Hold { subcluster, .. } | PlannerCommand::Announce { subcluster, .. } => {
-            vec![subcluster.clone()]
-        }
+        PlannerCommand::Hold { subcluster, .. } => vec![subcluster.clone()],
+        PlannerCommand::Plan => Vec::new(),
         PlannerCommand::Unhold { node } => held_in(app, node),
     }
 }
@@ -186,11 +189,14 @@ fn directed_by(app: &App, command: &PlannerCommand) -> Vec<String> {
 fn directed_by_action(app: &App, subcluster: &str, action: RolloutAction) -> Vec<String> {
     match action {
         RolloutAction::Pause | RolloutAction::Abort => Vec::new(),
-        // Without a stop of its own, a retry lifts the stop of `global` for all subclusters.
-        RolloutAction::Retry
-            if state_of(app, subcluster).stop(&RolloutState::default()).is_none() =>
-        {
-            vec![subcluster.to_owned(), GLOBAL.to_owned()]
+        RolloutAction::Retry => {
+            let states = view::states(app);
+            let stop = stop_to_retry(&states, subcluster);
+            let mut names =
+                stop.map(|stop| retried_subclusters(&states, &stop)).unwrap_or_default();
+            names.retain(|name| name != subcluster);
+            names.insert(0, subcluster.to_owned());
+            names
         }
         _ => vec![subcluster.to_owned()],
     }
@@ -200,54 +206,6 @@ fn directed_by_action(app: &App, subcluster: &str, action: RolloutAction) -> Vec
 pub(crate) fn held_in(app: &App, node: &str) -> Vec<String> {
     let names = app.store.names().into_iter().map(|name| name.to_string());
     names.filter(|name| state_of(app, name).is_held(node)).collect()
-}
-
-/// Precedes every move of `boot`. It stores the commit's options, and pins all nodes if the commit is the first that
-/// needs a rollout. Blocks.
-///
-/// # Errors
-/// If the settings cannot be read, the requested plan is invalid, or the leader cannot commit the change.
-pub(crate) fn announce(
-    app: &App,
-    authority: Authority,
-    subcluster: &str,
-    intent: PushIntent,
-) -> Result<(), Error> {
-    check_plan(app, subcluster, intent.plan.as_ref())?;
-    let settings = &active_settings(&app.store)?.settings;
-    // The first revision of a subcluster has nothing to fall back to.
-    let Some(SubclusterRollout { state, .. }) = SubclusterRollout::of(app, subcluster) else {
-        return Ok(());
-    };
-    let is_stored =
-        app.log.state().overrides_of(subcluster).rollout.is_some_and(|it| it.is_managed());
-    let is_needed = intent.plan.is_some()
-        || intent.now && state.is_managed()
-        // The options of an earlier, failed push of this commit must not apply to this one.
-        || state.has_intent(intent.commit)
-        || uses_rollouts(settings) && !is_stored;
-    if !is_needed {
-        return Ok(());
-    }
-    run(
-        app,
-        authority.into(),
-        PlannerCommand::Announce { subcluster: subcluster.to_owned(), intent },
-    )
-}
-
-/// Checks the custom waves of a push against the settings. Blocks.
-///
-/// # Errors
-/// [`repository::Error::BadRef`] if they are invalid.
-pub(crate) fn check_plan(
-    app: &App,
-    subcluster: &str,
-    plan: Option<&ecconfigd_fleet::rollout::PlanRequest>,
-) -> Result<(), repository::Error> {
-    let Some(plan) = plan else { return Ok(()) };
-    let checked = plan.validate(&active_settings(&app.store)?.settings, subcluster);
-    checked.map(drop).map_err(|error| repository::Error::BadRef(error.to_string()))
 }
 
 /// Releases a node if it is held. Blocks.

@@ -13,9 +13,7 @@ use ecconfigd_replication::LeaderTerm;
 use tokio::time::{Instant, sleep};
 
 use super::requests::{PlannerRequest, PlannerResponse};
-use super::view::is_managed;
 use crate::app::App;
-use crate::changes::ChangeListener;
 use crate::limits::{MAX_PLANNED_NODES, NODE_REPORT_TTL};
 use crate::node_reports::ReportBatch;
 
@@ -29,17 +27,15 @@ const FIRST_BATCH_TIMEOUT: Duration = Duration::from_secs(3);
 const LAST_BATCH_TIMEOUT: Duration = Duration::from_secs(30);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Sends this member's reports to the leader whenever the planner needs them.
+/// Sends this member's reports to whichever member is the leader.
 pub(crate) async fn send_reports(app: Arc<App>) {
     let leader = &app.planner.leader;
     loop {
-        // Subscribe before reading, so that no change is missed in between.
-        let mut changes = ChangeListener::new(&app, &[]);
         let term = leader.term();
         let session = async {
-            match term.filter(|_| is_managed(&app)) {
+            match term {
                 Some(term) => send_until_declined(&app, term).await,
-                None => changes.changed().await,
+                None => std::future::pending().await,
             }
         };
         tokio::select! {
@@ -53,7 +49,7 @@ pub(crate) async fn send_reports(app: Arc<App>) {
 async fn send_until_declined(app: &App, term: LeaderTerm) {
     let registry = &app.nodes.local;
     registry.start_tracking();
-    while is_managed(app) {
+    loop {
         let batch = registry.take_changes();
         let is_last = batch.is_last;
         let response =

@@ -9,8 +9,8 @@ use ecconfigd_base::events;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::{SnapshotOverrides, active_settings};
 use ecconfigd_fleet::rollout::{
-    NodeTable, Planner, PlannerCommand, PlannerInput, PlannerStep, RepositoryHead, RolloutEvent,
-    RolloutState, RolloutStates, TimeZones, TrafficRecorder, awaits_window,
+    Planner, PlannerCommand, PlannerInput, PlannerStep, RepositoryHead, RolloutEvent, RolloutState,
+    RolloutStates, TimeZones, TrafficRecorder, awaits_window,
 };
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -23,6 +23,7 @@ use ecconfigd_state::{Operation, Rejection, State, SubclusterChange};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::change_log::RecordedChanges;
 use super::reports::CollectedReports;
 use super::requests::{CommandRequest, PlannerResponse};
 use super::view;
@@ -55,8 +56,7 @@ impl PendingRequests {
 pub(super) struct LeaderState {
     planner: Planner,
     traffic: TrafficRecorder,
-    /// `None` while there are no rollouts.
-    reports: Option<CollectedReports>,
+    reports: CollectedReports,
     /// The last head of each subcluster, so that its content is read once.
     heads: BTreeMap<String, RepositoryHead>,
     /// One moment on both clocks. The planner's time follows the monotonic one.
@@ -84,7 +84,7 @@ impl Default for LeaderState {
         Self {
             planner: Planner::default(),
             traffic: TrafficRecorder::default(),
-            reports: None,
+            reports: CollectedReports::default(),
             heads: BTreeMap::new(),
             started: (Instant::now(), node_reports::now()),
             is_rolling_out: false,
@@ -109,15 +109,10 @@ impl LeaderState {
         self.planner = Planner::default();
     }
 
-    /// Starts or stops accepting reports.
-    pub(super) fn collect_reports(&mut self, is_needed: bool) {
-        self.reports = is_needed.then(|| self.reports.take().unwrap_or_default());
-    }
-
     /// See [`CollectedReports::record`].
     pub(super) fn record(&mut self, member: &str, batch: ReportBatch, at: Instant) -> Option<bool> {
         let arrived = self.time_of(at);
-        self.reports.as_mut()?.record(member, batch, arrived)
+        self.reports.record(member, batch, arrived)
     }
 
     /// Executes the commands, takes a step, and reports the status. Returns whether time or reports can require
@@ -129,7 +124,7 @@ impl LeaderState {
         for _ in 0..MAX_STEPS {
             let result = self.step(app, None, Submission::by_server(), &mut requests.statuses);
             match &result {
-                Err(error) if !self.is_failing => {
+                Err(error) if !self.is_failing && !app.drain.is_requested() => {
                     tracing::warn!("cannot advance the rollouts, will retry: {error}");
                 }
                 _ => {}
@@ -193,17 +188,17 @@ impl LeaderState {
             return Ok(StepResult::Outdated);
         }
         let states = self.read_subclusters(app, &snapshots);
-        let (members, state) = (app.planner.leader.member_keys(), app.log.state());
-        if let Some(reports) = &mut self.reports {
-            let revoked = state.node_keys.revoked_nodes();
-            revoked.into_iter().for_each(|node| reports.remove_revoked(node));
+        let members = app.planner.leader.member_keys();
+        // A commit appears in its repository first, and without its record it would seem to have no options.
+        let state = app.log.state_after_current_entry()?;
+        for node in state.node_keys.revoked_nodes() {
+            self.reports.remove_revoked(node);
         }
         let mut zones = self.read_zones(settings);
         // The planner runs on this host's clock, and a wrong one must not open a maintenance window.
         if !app.log.time().confirms(unix_now()) {
             zones.clear();
         }
-        let (reports, no_nodes) = (self.reports.as_ref(), NodeTable::default());
         let input = PlannerInput {
             now: self.time_of(Instant::now()),
             epoch: state.epoch(),
@@ -211,12 +206,12 @@ impl LeaderState {
             heads: &self.heads,
             settings,
             zones: &zones,
-            nodes: reports.map_or(&no_nodes, |reports| &reports.nodes),
-            has_asked_all_members: reports.is_some_and(|reports| reports.has_asked(&members)),
-            has_heard_all_members: reports.is_some_and(|reports| reports.has_heard(&members)),
+            nodes: &self.reports.nodes,
+            has_asked_all_members: self.reports.has_asked(&members),
+            has_heard_all_members: self.reports.has_heard(&members),
             keys: &count_keys(&state, &states),
             requires_keys: state.node_keys.valid().next().is_some(),
-            changed_files: &|name, from, to| changed_files(app, name, from, to),
+            log: &RecordedChanges { app, changes: &state.changes },
         };
         let PlannerStep { changes, events } = match command {
             None => self.planner.step(&input),
@@ -300,13 +295,6 @@ fn content(app: &App, name: &str, commit: Id) -> Option<Id> {
     content.inspect_err(|error| tracing::debug!("cannot read {commit} of {name}: {error}")).ok()
 }
 
-/// Blocks.
-fn changed_files(app: &App, name: &str, from: Id, to: Id) -> Option<BTreeSet<String>> {
-    let subcluster = app.store.get_if_open(name)?.ok()?;
-    let (from, to) = (subcluster.revision_of(from)?, subcluster.revision_of(to)?);
-    Some(browse::changed_files(&subcluster, from, to).ok()?.into_iter().collect())
-}
-
 /// See [`PlannerInput::keys`].
 fn count_keys(state: &State, states: &RolloutStates) -> BTreeMap<String, usize> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
@@ -385,11 +373,19 @@ fn log_event(name: &str, event: &RolloutEvent) {
                  `eccfg rollout status --subcluster {name}`",
             );
         }
+        // Every commit of a site without waves ends this way, and has been logged already.
+        RolloutEvent::Stable(release, RolloutOutcome::Immediate) => {
+            let (revision, release) = describe(release);
+            tracing::debug!(
+                subcluster = name,
+                revision,
+                "rollout of {release} is complete (without waves)"
+            );
+        }
         RolloutEvent::Stable(release, outcome) => {
             let (revision, release) = describe(release);
             let how = match outcome {
                 RolloutOutcome::Promoted => " (promoted)",
-                RolloutOutcome::Immediate => " (without waves)",
                 RolloutOutcome::Undo => " (without waves, because it restores stable files)",
                 _ => "",
             };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ecconfigd_api::{
     AssignedSettings, Assignment, NewestRelease, NumberedCommit, Release, RolloutRecord,
@@ -16,8 +17,13 @@ use ecconfigd_fleet::rollout::{
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::Snapshot;
 use ecconfigd_settings::Settings;
+use tokio::time::timeout;
 
 use crate::app::App;
+use crate::changes::ChangeListener;
+
+/// How long a request waits for the leader to plan the newest revisions.
+const PLANNER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One subcluster's rollout state and newest release, read together with those of `global`.
 pub struct SubclusterRollout {
@@ -25,6 +31,8 @@ pub struct SubclusterRollout {
     pub newest: Release,
     /// The subcluster's state, or a stand-in with only stable revisions until the leader has stored one.
     pub state: Arc<RolloutState>,
+    /// Whether the planner has stored a stable release.
+    pub(super) is_stored: bool,
     global: Arc<RolloutState>,
     epoch: u64,
     settings: AssignedSettings,
@@ -51,6 +59,11 @@ impl SubclusterRollout {
         Some(Self {
             newest: newest(own, global)?,
             state: state(own, global)?,
+            is_stored: own
+                .overrides()
+                .rollout
+                .as_ref()
+                .is_some_and(|state| state.stable().is_some()),
             global: state(global, global)?,
             epoch: app.log.state().epoch(),
             settings: AssignedSettings {
@@ -64,8 +77,10 @@ impl SubclusterRollout {
 
     /// The release that a node of this subcluster should run.
     pub fn assignment(&self, node: &str, wants_newest: bool) -> Assignment {
-        let newest = || NewestRelease { release: self.newest, is_stopped: self.stop().is_some() };
+        let is_stopped = self.stop().is_some();
+        let newest = || NewestRelease { release: self.newest, is_stopped };
         Assignment {
+            is_stopped,
             epoch: self.epoch,
             newest: wants_newest.then(newest),
             settings: Some(self.settings.clone()),
@@ -75,9 +90,7 @@ impl SubclusterRollout {
 
     /// The assignment without the parts that only the node itself needs. Does not allocate.
     pub(crate) fn bare_assignment(&self, node: &str) -> Assignment {
-        // A subcluster that was deleted before rollouts began has no stable release until the planner's next step.
-        let global = self.global.proven_global().unwrap_or(self.newest.global);
-        self.state.assignment(node, Release { global, ..self.newest })
+        self.state.assignment(node, self.newest)
     }
 
     /// The stop that holds back the newest release.
@@ -145,12 +158,38 @@ pub(crate) fn time_zones(settings: &Settings) -> TimeZones {
     names.filter_map(|name| Some((name.clone(), time_zone(name)?))).collect()
 }
 
-/// Whether the planner assigns the releases of any subcluster, and therefore needs the nodes' reports.
-pub(super) fn is_managed(app: &App) -> bool {
-    let snapshots = app.store.snapshots();
-    let mut states =
-        snapshots.iter().filter_map(|(_, snapshot)| snapshot.overrides().rollout.as_ref());
-    states.any(|state| state.is_managed())
+/// The stored state of each readable subcluster.
+pub(super) fn states(app: &App) -> RolloutStates {
+    let stored = |(name, snapshot): (String, Arc<Snapshot>)| {
+        Some((name, snapshot.overrides().rollout.as_deref()?.clone()))
+    };
+    snapshots(app).into_iter().filter_map(stored).collect()
+}
+
+/// Waits until the planner has seen the revisions of a subcluster that this member has now, so that assignments
+/// reflect them. Returns false if that takes too long.
+pub async fn planned(app: &App, subcluster: &str) -> bool {
+    let Some(awaited) = SubclusterRollout::of(app, subcluster).map(|rollout| rollout.newest) else {
+        return true;
+    };
+    let is_planned = |rollout: SubclusterRollout| {
+        let Some(planned) = rollout.state.last_planned().filter(|_| rollout.is_stored) else {
+            return true;
+        };
+        planned.own.revision >= awaited.own.revision
+            && planned.global.revision >= awaited.global.revision
+    };
+    let wait = async {
+        loop {
+            // Subscribe before reading, so that no change is missed in between.
+            let mut changes = ChangeListener::new(app, &[subcluster.to_owned(), GLOBAL.to_owned()]);
+            if SubclusterRollout::of(app, subcluster).is_none_or(is_planned) {
+                return;
+            }
+            changes.changed().await;
+        }
+    };
+    timeout(PLANNER_TIMEOUT, wait).await.is_ok()
 }
 
 /// The readable subclusters, with either all or none of each log entry.
@@ -170,6 +209,6 @@ fn state(own: &Snapshot, global: &Snapshot) -> Option<Arc<RolloutState>> {
     if let Some(stored) = &own.overrides().rollout {
         return Some(stored.clone());
     }
-    let proven_global = global.overrides().rollout.as_ref().and_then(|state| state.proven_global());
-    Some(Arc::new(RolloutState::provisional(newest(own, global)?, proven_global)))
+    let global_state = global.overrides().rollout.as_deref();
+    Some(Arc::new(RolloutState::provisional(newest(own, global)?, global_state)))
 }

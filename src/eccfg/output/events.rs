@@ -28,6 +28,10 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
             "reverting the update of {subcluster} on this node because its rollout was stopped\n\
              hint: to see why, run `eccfg rollout status --subcluster {subcluster}`"
         )),
+        AgentEvent::HeldBack { subcluster } => output.warn(format_args!(
+            "newer revisions are held back, because the rollout of {subcluster} has stopped\n\
+             hint: to see why, run `eccfg rollout status --subcluster {subcluster}`"
+        )),
         AgentEvent::EditingStoppedChange { subcluster } => output.warn(format_args!(
             "these files contain a stopped change, so the mail server was not reloaded\n\
              note: they are checked out so that you can fix them and commit the fix\n\

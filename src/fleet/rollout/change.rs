@@ -1,7 +1,12 @@
 //! What the planner knows about a change: its commits, what its author has asked for, and which other changes that
 //! covers.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use ecconfigd_api::ReleaseId;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_settings::SETTINGS_NAME;
 use serde::{Deserialize, Serialize};
 
 use super::plan::PlanRequest;
@@ -56,4 +61,140 @@ pub struct CommittedChange {
     pub parts: Vec<ChangePart>,
     /// What its author has asked for.
     pub options: ChangeOptions,
+}
+
+/// The recorded changes and the contents of the repositories.
+pub trait ChangeLog {
+    /// The changes that took a repository from the commit `base` to the commit `head`, oldest first.
+    fn changes(&self, subcluster: &str, base: Id, head: Id) -> Vec<CommittedChange>;
+
+    /// The paths that differ between two commits, or `None` if they cannot be read. Secrets compare by plaintext.
+    fn changed_files(&self, subcluster: &str, from: Id, to: Id) -> Option<BTreeSet<String>>;
+
+    /// The new path of each file that was renamed between two commits, or `None` if they cannot be read.
+    fn renames(&self, _subcluster: &str, _from: Id, _to: Id) -> Option<BTreeMap<String, String>> {
+        Some(BTreeMap::new())
+    }
+}
+
+impl CommittedChange {
+    /// The commit by which users name the change.
+    pub fn id(&self) -> Id {
+        self.parts.first().map_or(Id::ZERO, |part| part.commit)
+    }
+
+    pub(super) fn has_part_in(&self, subcluster: &str) -> bool {
+        self.parts.iter().any(|part| part.subcluster == subcluster)
+    }
+
+    /// Whether one of these commits ends a part of the change.
+    pub fn is_among(&self, commits: &[Id]) -> bool {
+        self.parts.iter().any(|part| commits.contains(&part.commit))
+    }
+
+    /// Such a change has taken effect when it was committed, so it belongs to no rollout.
+    pub(super) fn is_settings_only(&self, log: &dyn ChangeLog) -> bool {
+        let [part] = &self.parts[..] else { return false };
+        part.subcluster == GLOBAL
+            && log
+                .changed_files(GLOBAL, part.parent, part.commit)
+                .is_some_and(|files| files.iter().eq([SETTINGS_NAME]))
+    }
+}
+
+/// The changes by which a release of a subcluster differs from an earlier one, oldest first.
+pub(super) fn between(
+    log: &dyn ChangeLog,
+    subcluster: &str,
+    base: ReleaseId,
+    release: ReleaseId,
+) -> Vec<CommittedChange> {
+    let mut changes = log.changes(GLOBAL, base.global, release.global);
+    if subcluster != GLOBAL {
+        changes.extend(log.changes(subcluster, base.own, release.own));
+        changes.sort_by_key(|change| change.number);
+        // Both repositories list a joint change.
+        changes.dedup();
+    }
+    changes
+}
+
+/// The commits of the changes that one of these has reverted, unless that one was reverted in turn.
+pub(super) fn reverted(changes: &[CommittedChange]) -> Vec<Id> {
+    let mut reverted = Vec::new();
+    for change in changes.iter().rev() {
+        if !change.is_among(&reverted) {
+            reverted.extend(&change.options.reverts);
+        }
+    }
+    reverted
+}
+
+/// What the authors of a candidate's changes have asked for.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Requests {
+    /// Whether every change may skip the waves, a freeze and the maintenance windows.
+    pub(super) is_urgent: bool,
+    /// The distinct plans of the changes. There is at least one.
+    pub(super) plans: Vec<PlanRequest>,
+}
+
+impl Requests {
+    /// `changes` are those that a candidate of `subcluster` takes to its nodes, oldest first. `now` counts only on
+    /// the ones in `arrived`, which have just been committed: it is consent to a deployment at that moment.
+    pub(super) fn of(
+        log: &dyn ChangeLog,
+        subcluster: &str,
+        mut changes: Vec<CommittedChange>,
+        arrived: &[CommittedChange],
+    ) -> Self {
+        let is_now = |change: &CommittedChange| change.options.now && arrived.contains(change);
+        let has_override =
+            |change: &CommittedChange| is_now(change) || change.options.plan.is_some();
+        let by_settings = Self { is_urgent: false, plans: vec![PlanRequest::default()] };
+        let reverted = reverted(&changes);
+        changes.retain(|change| !change.is_among(&reverted));
+        if !changes.iter().any(has_override) {
+            return by_settings;
+        }
+        let mut requests = Self { is_urgent: true, plans: Vec::new() };
+        while let Some(change) = changes.pop() {
+            if change.is_settings_only(log) {
+                continue;
+            }
+            requests.is_urgent &= is_now(&change);
+            let plan = change.options.plan.clone().unwrap_or_default();
+            if !requests.plans.contains(&plan) {
+                requests.plans.push(plan);
+            }
+            let included = change.options.includes.filter(|_| has_override(&change));
+            let newest = changes.iter().rfind(|other| other.is_among(included.as_slice()));
+            if let Some(newest) = newest.map(|newest| newest.number) {
+                // The author was shown what waits in the subcluster of the change, or else the changes to `global`.
+                let was_shown = |other: &CommittedChange| match &*change.parts[0].subcluster {
+                    GLOBAL => subcluster == GLOBAL || !other.has_part_in(subcluster),
+                    own => own == subcluster,
+                };
+                changes.retain(|other| other.number > newest || !was_shown(other));
+            }
+        }
+        if requests.plans.is_empty() { by_settings } else { requests }
+    }
+}
+
+/// Every range of revisions is one change, whose files cannot be read.
+#[cfg(test)]
+pub(super) struct Unrecorded;
+
+#[cfg(test)]
+impl ChangeLog for Unrecorded {
+    fn changes(&self, subcluster: &str, parent: Id, commit: Id) -> Vec<CommittedChange> {
+        let parts = vec![ChangePart { subcluster: subcluster.to_owned(), parent, commit }];
+        let change = CommittedChange { number: 0, parts, options: ChangeOptions::default() };
+        Vec::from_iter((parent != commit).then_some(change))
+    }
+
+    fn changed_files(&self, _: &str, _: Id, _: Id) -> Option<BTreeSet<String>> {
+        None
+    }
 }

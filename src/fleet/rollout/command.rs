@@ -5,9 +5,10 @@ use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
 use super::planner::Draft;
-use super::releases::{self, StopCause};
-use super::state::{PushIntent, Stage, Track};
+use super::releases::{add_tracks, ensure_rollout};
+use super::state::Stage;
 use super::status::{participants, status_of};
+use super::stops::{self, StopCause, stop_to_retry};
 
 /// Maximum number of held nodes in a subcluster.
 const MAX_HELD: usize = 1000;
@@ -39,13 +40,8 @@ pub enum PlannerCommand {
         /// The node's name.
         node: String,
     },
-    /// Precedes a push to `boot`. It stores the commit's options, and pins all nodes if the commit needs a rollout.
-    Announce {
-        /// The subcluster that receives the push.
-        subcluster: String,
-        /// The commit and its options.
-        intent: PushIntent,
-    },
+    /// Gives each subcluster that has no stable release its newest one, so that the next commit gets a rollout.
+    Plan,
 }
 
 /// Why the planner rejected a command.
@@ -102,9 +98,7 @@ pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result
             }
             result?;
         }
-        PlannerCommand::Announce { subcluster, intent } => {
-            releases::announce(draft, subcluster, intent)
-        }
+        PlannerCommand::Plan => add_tracks(draft),
     }
     Ok(())
 }
@@ -138,7 +132,7 @@ fn control(
     names.retain(|name| action.applies_to(status(name).state));
     if subcluster == GLOBAL {
         // Only `global` was named, so the command must not release a subcluster's own stopped or unproven changes.
-        let track = |name: &str| draft.states.get(name)?.track.as_ref();
+        let track = |name: &str| draft.track(name);
         // A frozen subcluster may also be rolling out an older revision than the one that was named.
         let named = track(GLOBAL)
             .map(|track| track.rollout.as_ref().map_or(track.newest, |rollout| rollout.candidate));
@@ -151,10 +145,10 @@ fn control(
                             .rollout
                             .as_ref()
                             .map_or(track.newest, |rollout| rollout.candidate);
-                        promoted.own.content == track.own.head.content
+                        promoted.own.content == track.stable.own.content
                             && Some(promoted.global.content) == named
                     }
-                    RolloutAction::Retry => track.stop.is_none(),
+                    RolloutAction::Retry => track.stops.is_empty(),
                     _ => true,
                 })
         });
@@ -171,30 +165,26 @@ fn control(
             RolloutAction::Pause => set_paused(draft, name, Some(by)),
             RolloutAction::Resume => set_paused(draft, name, None),
             RolloutAction::Abort => {
-                releases::stop(draft, name, StopCause::Aborted { by: by.to_owned() })
+                stops::stop(draft, name, StopCause::Aborted { by: by.to_owned() })
             }
             RolloutAction::Promote => promote(draft, name, by),
-            RolloutAction::Retry => retry(draft, name),
+            RolloutAction::Retry => {
+                // A stop that has arisen in this very step is not one that the administrator has seen.
+                let stop = stop_to_retry(input.states, name);
+                stops::retry(
+                    draft,
+                    &stop.ok_or(CommandError::WrongPhase(action, RolloutPhase::Running))?,
+                );
+            }
             RolloutAction::Hold | RolloutAction::Unhold => {}
         }
     }
     Ok(())
 }
 
-fn track<'a>(draft: &'a mut Draft<'_>, name: &str) -> Option<&'a mut Track> {
-    draft.states.get_mut(name)?.track.as_mut()
-}
-
-/// Makes a frozen release the candidate.
-fn ensure_rollout(draft: &mut Draft<'_>, name: &str) {
-    if track(draft, name).is_some_and(|track| track.rollout.is_none()) {
-        releases::start(draft, name, false);
-    }
-}
-
 fn set_paused(draft: &mut Draft<'_>, name: &str, by: Option<&str>) {
     let generation = draft.state(name).next_generation();
-    let Some(track) = track(draft, name) else { return };
+    let Some(track) = draft.track_mut(name) else { return };
     track.paused_by = by.map(str::to_owned);
     // Reports from before or during the pause are not fresh.
     if let Some(rollout) = &mut track.rollout
@@ -207,25 +197,9 @@ fn set_paused(draft: &mut Draft<'_>, name: &str, by: Option<&str>) {
 fn promote(draft: &mut Draft<'_>, name: &str, by: &str) {
     ensure_rollout(draft, name);
     draft.state(name).next_generation();
-    let Some(track) = track(draft, name) else { return };
+    let Some(track) = draft.track_mut(name) else { return };
     track.paused_by = None;
     if let Some(rollout) = &mut track.rollout {
-        rollout.stage = Stage::Released { promoted_by: Some(by.to_owned()) };
-    }
-}
-
-/// Lifts the subcluster's own stop, or else the stop of `global`, which lets all subclusters start again.
-fn retry(draft: &mut Draft<'_>, name: &str) {
-    let has_own_stop =
-        name != GLOBAL && track(draft, name).is_some_and(|track| track.stop.is_some());
-    let holder = if has_own_stop { name } else { GLOBAL };
-    if track(draft, holder).and_then(|track| track.stop.take()).is_none() {
-        return;
-    }
-    for (other, state) in &mut draft.states {
-        if other == name || !has_own_stop {
-            state.attempt += 1;
-            state.next_generation();
-        }
+        rollout.release_to_all(Some(by.to_owned()));
     }
 }

@@ -9,7 +9,8 @@ use ecconfigd_api::{GateVerdict, NodeSample, Timestamp, WaveVerdict};
 use ecconfigd_settings::InconclusivePolicy;
 
 use super::plan::GatePlan;
-use super::progress::{NEXT_POLL, NodeProgress, Progress};
+use super::plan::NEXT_POLL;
+use super::progress::{NodeProgress, Progress};
 use super::state::{Rollout, Stage};
 use crate::canary::{self, MAX_NODES, NodeSeries};
 
@@ -140,7 +141,9 @@ fn comparison<'a>(
     // A node that is ahead has the change too, which would make its effect look like an outage.
     let is_ahead = |node: &NodeProgress<'a>| {
         let current = node.node.agent.as_ref().map(|agent| agent.current);
-        rollout.releases().any(|release| Some(release) == current)
+        current.is_some_and(|current| {
+            current == rollout.candidate.id() || rollout.has_superseded(current)
+        })
     };
     let pending = select(&|node| node.progress == Progress::Pending && !is_ahead(node));
     if !pending.is_empty() {

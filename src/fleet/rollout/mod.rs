@@ -7,8 +7,10 @@
 //! | `plan` | the waves and limits of a rollout |
 //! | `nodes` | the leader's table of node reports |
 //! | `planner` | one planning step: the inputs, the order of decisions, and the effects |
-//! | `releases` | when a rollout starts, stops and completes, across subclusters |
+//! | `releases` | when a rollout starts and completes, across subclusters |
+//! | `stops` | what a stop holds back, and what ends it |
 //! | `waves` | when a wave reaches more nodes, and when it passes |
+//! | `majority` | when a release that all nodes get at once is confirmed, and when it has failed |
 //! | `windows` | whether a maintenance window is open, and when that changes |
 //! | `gates` | whose traffic is compared, and what the verdict does to a wave |
 //! | `progress` | whether a node counts, and whether it has confirmed or failed |
@@ -19,6 +21,7 @@
 mod change;
 mod command;
 mod gates;
+mod majority;
 mod nodes;
 mod plan;
 mod planner;
@@ -27,15 +30,17 @@ mod releases;
 mod series;
 mod state;
 mod status;
+mod stops;
 mod waves;
 mod windows;
 
-pub use change::{ChangeOptions, ChangePart, CommittedChange, StopId};
+pub use change::{ChangeLog, ChangeOptions, ChangePart, CommittedChange, StopId};
 pub use command::{CommandError, PlannerCommand};
 pub use nodes::{MAX_TABLE_SERIES, NodeObservation, NodeTable};
-pub use plan::{Plan, PlanError, PlanRequest, groups_of, has_gates, uses_rollouts};
-pub use planner::{ChangedFiles, Planner, PlannerInput, PlannerStep, RolloutEvent};
+pub use plan::{Plan, PlanError, PlanRequest, groups_of, has_gates, is_frozen};
+pub use planner::{Planner, PlannerInput, PlannerStep, RolloutEvent};
 pub use series::{StoredSeries, TrafficRecorder, TrafficSeries};
-pub use state::{PushIntent, ReleaseHeads, RepositoryHead, RolloutState, RolloutStates};
-pub use status::{add_window, replicated_status};
+pub use state::{ReleaseHeads, RepositoryHead, RolloutState, RolloutStates};
+pub use status::{MAX_RESTARTS, add_window, replicated_status, waiting_changes};
+pub use stops::{retried_subclusters, stop_to_retry};
 pub use windows::{TimeZones, awaits_window};

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
 use ecconfigd_api::{AgentReport, NodeFailure, NodeReport, Timestamp, TrafficReport};
+use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +28,9 @@ pub struct NodeObservation {
     pub seen: Timestamp,
     /// Whether the report was authenticated with the node's key.
     pub has_key: bool,
+    /// The commit that the node has fetched since this report, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fetched: Option<Id>,
     /// `None` if the report lacks it. Such a node does not count.
     pub agent: Option<AgentReport>,
     /// Whether updates reload a mail server.
@@ -51,6 +55,7 @@ impl NodeObservation {
             subcluster: own.or(report.parts.first())?.subcluster.clone(),
             seen,
             has_key,
+            fetched: None,
             agent: report.agent.as_deref().copied(),
             has_mail_server: !report.no_reload,
             needs_restart: report.restart.is_some(),
@@ -65,7 +70,7 @@ impl NodeObservation {
         self.traffic.as_deref().filter(|traffic| traffic.intervals.len() > 1)
     }
 
-    /// Whether the observations differ at most in their time and traffic, which change with every report and need no
+    /// Whether the observations differ at most in their time, fetch and traffic, which change all the time and need no
     /// immediate planning step.
     pub fn has_same_status(&self, other: &Self) -> bool {
         let Self {
@@ -73,6 +78,7 @@ impl NodeObservation {
             subcluster,
             seen: _,
             has_key,
+            fetched: _,
             agent,
             has_mail_server,
             needs_restart,

@@ -10,14 +10,17 @@ use ecconfigd_settings::{
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use super::nodes::NodeTable;
 use crate::canary::GateThresholds;
 
 /// Seconds allowed for a node in addition to its mail server's timeouts. The node's check may take half of this time.
 const NODE_TIMEOUT: u32 = 60;
+/// A node without a long poll polls within this time.
+pub(super) const NEXT_POLL: Duration = Duration::from_secs(120);
 /// How many traffic reports per second a rollout may request from the nodes of one subcluster.
 const MAX_TRAFFIC_RATE: usize = 200;
 
-/// The waves of a rollout and the conditions that stop it. Fixed when the rollout starts.
+/// The waves of a rollout and the conditions that stop it. While it is in progress, they only become stricter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     /// The last wave is always 100%. Empty if the release goes to all nodes at once.
@@ -118,6 +121,48 @@ impl Plan {
         }
     }
 
+    /// A plan that is as careful as both, for a rollout in `subcluster` whose first `started` waves cannot change.
+    pub(crate) fn strictest(
+        self,
+        other: Self,
+        started: usize,
+        nodes: &NodeTable,
+        subcluster: &str,
+    ) -> Self {
+        if self.waves.is_empty() || other.waves.is_empty() {
+            return if self.waves.is_empty() { other } else { self };
+        }
+        let size = |wave: &Wave| wave.size(nodes, subcluster);
+        let mut waves = self.waves[..started].to_vec();
+        let mut own = self.waves[started..].iter().peekable();
+        let mut others = other.waves.iter().peekable();
+        while let Some(next) = own.peek() {
+            let smaller = others.next_if(|other| size(other) < size(next));
+            let wave = smaller.or_else(|| own.next()).filter(|wave| !waves.contains(wave));
+            waves.extend(wave.cloned());
+        }
+        Self {
+            waves,
+            bake: self.bake.max(other.bake),
+            max_failed: self.max_failed.min(other.max_failed),
+            at_once: self.at_once.min(other.at_once),
+            // A node that is given longer to become healthy must not time out meanwhile.
+            node_timeout: self.node_timeout.max(other.node_timeout),
+            reverts_on_failure: self.reverts_on_failure || other.reverts_on_failure,
+            gates: [self.gates, other.gates].into_iter().flatten().reduce(GatePlan::strictest),
+        }
+    }
+
+    /// How long a node that holds a long poll may take to respond to an assignment.
+    pub(crate) fn watching_timeout(&self) -> Duration {
+        Duration::from_secs(self.node_timeout.into())
+    }
+
+    /// Like [`Self::watching_timeout`], for a node that polls by timer.
+    pub(crate) fn polling_timeout(&self) -> Duration {
+        self.watching_timeout() + NEXT_POLL
+    }
+
     /// Requests traffic reports less often if this many nodes would overload the servers.
     pub(crate) fn scaled_to(mut self, nodes: usize) -> Self {
         if let Some(gates) = &mut self.gates {
@@ -140,6 +185,22 @@ impl GatePlan {
             on_inconclusive: rollout.on_inconclusive,
             traffic_interval: (bake / 15).clamp(2, 30),
         })
+    }
+
+    fn strictest(self, other: Self) -> Self {
+        let policies = [self.on_inconclusive, other.on_inconclusive];
+        let by_strictness = [InconclusivePolicy::Stop, InconclusivePolicy::Pause];
+        let on_inconclusive = by_strictness.into_iter().find(|policy| policies.contains(policy));
+        Self {
+            is_enforced: self.is_enforced || other.is_enforced,
+            rejected: self.rejected.min(other.rejected),
+            deferred: self.deferred.min(other.deferred),
+            failed: self.failed.min(other.failed),
+            min_messages: self.min_messages.max(other.min_messages),
+            wait: self.wait.max(other.wait),
+            on_inconclusive: on_inconclusive.unwrap_or(InconclusivePolicy::Continue),
+            traffic_interval: self.traffic_interval,
+        }
     }
 
     pub(crate) fn thresholds(&self) -> GateThresholds {
@@ -192,14 +253,13 @@ pub fn has_gates(settings: &Settings, subcluster: &str) -> bool {
 }
 
 /// Whether a freeze holds back a release. A freeze of `global` applies to every release that changes it.
-pub(crate) fn is_frozen(settings: &Settings, subcluster: &str, changes_global: bool) -> bool {
+pub fn is_frozen(settings: &Settings, subcluster: &str, changes_global: bool) -> bool {
     settings.rollout.of(subcluster).is_frozen
         || changes_global && settings.rollout.of(GLOBAL).is_frozen
 }
 
-/// Whether any subcluster has waves, windows or a freeze. All subclusters then get their releases from the planner,
-/// because they share `global`.
-pub fn uses_rollouts(settings: &Settings) -> bool {
+/// Whether any subcluster has waves, windows or a freeze.
+pub(crate) fn delays_releases(settings: &Settings) -> bool {
     let applies = |rollout: &RolloutSettings| {
         rollout.is_frozen || !rollout.waves.is_empty() || !rollout.windows.is_empty()
     };
@@ -240,6 +300,17 @@ impl Wave {
                 };
                 patterns.iter().filter(may_match).any(|pattern| glob::matches(pattern, node))
             }
+        }
+    }
+
+    /// Orders waves: by how many nodes of a subcluster they cover, and then by their percentage, so 100% is the last.
+    fn size(&self, nodes: &NodeTable, subcluster: &str) -> (usize, u8) {
+        let nodes = nodes.of(subcluster);
+        match self {
+            Self::Percent(percent) => {
+                ((nodes.len() * usize::from(*percent)).div_ceil(100), *percent)
+            }
+            Self::Group { .. } => (nodes.filter(|(_, node)| self.admits(&node.node)).count(), 0),
         }
     }
 
@@ -288,6 +359,27 @@ mod tests {
         let west = plan("west", false);
         assert_eq!(names(&west), ["100%"]);
         assert_eq!((west.max_failed, west.at_once, west.reverts_on_failure), (2, 5, false));
+    }
+
+    #[test]
+    fn strictest_plan_adds_smaller_waves_but_keeps_those_that_have_started() {
+        let settings = Settings::parse(FILE).unwrap();
+        let requested = |waves: &[&str], bake| {
+            let waves = waves.iter().map(ToString::to_string).collect();
+            Plan::new(&settings, "west", false, &PlanRequest { waves, bake: Some(bake) })
+        };
+        let strictest = |started| {
+            let own = requested(&["20%"], 600);
+            own.strictest(requested(&["5%", "50%"], 1), started, &NodeTable::default(), "west")
+        };
+        assert_eq!(names(&strictest(0)), ["5%", "20%", "50%", "100%"]);
+        assert_eq!(names(&strictest(1))[0], "20%");
+        assert_eq!(strictest(0).bake, 600);
+
+        let without_waves = plan("lab", false);
+        let combined =
+            without_waves.strictest(plan("east", false), 0, &NodeTable::default(), "east");
+        assert_eq!(names(&combined), ["canary", "10%", "100%"]);
     }
 
     #[test]

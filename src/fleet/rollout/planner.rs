@@ -1,23 +1,19 @@
 //! One planning step. The leader runs it after every commit, report and command, and at least once a second.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use ecconfigd_api::{Release, RolloutOutcome, RolloutStatus, RolloutStop, Timestamp, WaveVerdict};
-use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::Settings;
 
+use super::change::ChangeLog;
 use super::command::{self, CommandError, PlannerCommand};
 use super::nodes::NodeTable;
 use super::progress::NodeProgress;
-use super::state::{ReleaseHeads, RepositoryHead, RolloutState, RolloutStates};
+use super::state::{ReleaseHeads, RepositoryHead, RolloutState, RolloutStates, Track};
 use super::waves::{self, WaveTimers};
 use super::windows::TimeZones;
-use super::{releases, status};
-
-/// Returns the paths that differ between two commits of a repository, or `None` if it cannot be read. It is only
-/// called when a commit follows a stop.
-pub type ChangedFiles<'a> = &'a dyn Fn(&str, Id, Id) -> Option<BTreeSet<String>>;
+use super::{majority, releases, status, stops};
 
 /// Everything that a planning step depends on.
 #[derive(Clone, Copy)]
@@ -45,8 +41,8 @@ pub struct PlannerInput<'a> {
     pub keys: &'a BTreeMap<String, usize>,
     /// Whether any node has a key. Reports without one then do not count.
     pub requires_keys: bool,
-    /// Compares commits.
-    pub changed_files: ChangedFiles<'a>,
+    /// The changes up to `heads`.
+    pub log: &'a dyn ChangeLog,
 }
 
 impl PlannerInput<'_> {
@@ -125,7 +121,7 @@ impl Planner {
     ) -> Result<PlannerStep, CommandError> {
         let mut draft = self.catch_up(input);
         command::execute(&mut draft, command)?;
-        releases::start_waiting(&mut draft, &BTreeSet::new());
+        releases::start_waiting(&mut draft);
         self.advance(&mut draft);
         Ok(draft.finish())
     }
@@ -146,10 +142,11 @@ impl Planner {
         self.timers
             .retain(|name, _| draft.states.get(name).and_then(RolloutState::rollout).is_some());
         for name in draft.names() {
-            if let Some(failures) =
-                waves::failures(&mut draft, &name, self.timers.entry(name.clone()).or_default())
-            {
-                releases::stop(&mut draft, &name, failures);
+            let timers = self.timers.entry(name.clone()).or_default();
+            let failures = waves::failures(&mut draft, &name, timers)
+                .or_else(|| majority::count(&mut draft, &name, timers));
+            if let Some(failures) = failures {
+                stops::stop(&mut draft, &name, failures);
             }
         }
         releases::follow_commits(&mut draft);
@@ -160,8 +157,10 @@ impl Planner {
         if draft.input.has_asked_all_members {
             for name in draft.names() {
                 let timers = self.timers.entry(name.clone()).or_default();
-                if let Some(cause) = waves::advance(draft, &name, timers) {
-                    releases::stop(draft, &name, cause);
+                let cause = waves::advance(draft, &name, timers)
+                    .or_else(|| majority::count(draft, &name, timers));
+                if let Some(cause) = cause {
+                    stops::stop(draft, &name, cause);
                 }
             }
         }
@@ -178,6 +177,14 @@ impl Draft<'_> {
 
     pub(super) fn state(&mut self, subcluster: &str) -> &mut RolloutState {
         self.states.entry(subcluster.to_owned()).or_default()
+    }
+
+    pub(super) fn track(&self, subcluster: &str) -> Option<&Track> {
+        self.states.get(subcluster)?.track.as_ref()
+    }
+
+    pub(super) fn track_mut(&mut self, subcluster: &str) -> Option<&mut Track> {
+        self.states.get_mut(subcluster)?.track.as_mut()
     }
 
     fn finish(mut self) -> PlannerStep {

@@ -10,8 +10,6 @@ use super::planner::PlannerInput;
 use super::state::{Rollout, RolloutState, Stage};
 use crate::OFFLINE_AFTER;
 
-/// A node without a long poll polls within this time.
-pub(super) const NEXT_POLL: Duration = Duration::from_secs(120);
 /// Maximum length of a failure reason, in characters. It is limited because it is stored in the replicated state.
 const MAX_REASON: usize = 300;
 
@@ -112,8 +110,7 @@ fn progress(
     // A failure counts before the node's wave too, and on an earlier candidate, whose change this one contains.
     let has_failed = agent.failed.is_some_and(|failed| {
         candidates.contains(&failed.release) && failed.attempt >= state.attempt
-            || failed.generation >= rollout.generation
-                && rollout.superseded.contains(&failed.release)
+            || failed.generation >= rollout.generation && rollout.has_superseded(failed.release)
     });
     if has_failed && handled.is_some() {
         return Progress::Failed;
@@ -162,22 +159,33 @@ impl NodeProgress<'_> {
         matches!(self.progress, Progress::Updating | Progress::Unverified)
     }
 
-    /// How long the node may take to respond to an assignment, and how long it may be silent.
     pub(super) fn timeout(&self, rollout: &Rollout) -> Duration {
-        Duration::from_secs(rollout.plan.node_timeout.into())
-            + if self.is_watching { Duration::ZERO } else { NEXT_POLL }
+        if self.is_watching {
+            rollout.plan.watching_timeout()
+        } else {
+            rollout.plan.polling_timeout()
+        }
     }
 
     pub(super) fn failure(&self, rollout: &Rollout) -> FailedNode {
-        let NodeObservation { node, error, failure, .. } = self.node;
-        let (reason, failure) = match (self.progress, failure, error) {
-            (Progress::TimedOut, ..) => {
-                (format!("no healthy report within {} s", self.timeout(rollout).as_secs()), None)
-            }
-            (_, Some(details), _) => (details.reason(), failure.clone()),
-            (_, _, Some(error)) => (error.clone(), None),
-            _ => ("update failed".to_owned(), None),
-        };
-        FailedNode { node: node.clone(), reason: shorten(&reason, MAX_REASON), failure }
+        failure_of(self.node, rollout, self.progress == Progress::TimedOut)
     }
+}
+
+/// How long a node may take to respond to an assignment, and how long it may be silent.
+pub(super) fn timeout_of(node: &NodeObservation, rollout: &Rollout) -> Duration {
+    let is_watching = node.agent.is_some_and(|agent| agent.updates == UpdateMethod::Watch);
+    if is_watching { rollout.plan.watching_timeout() } else { rollout.plan.polling_timeout() }
+}
+
+/// Describes a node that has reported a failure, or has missed its deadline.
+pub(super) fn failure_of(node: &NodeObservation, rollout: &Rollout, is_silent: bool) -> FailedNode {
+    let failure = node.failure.clone().filter(|_| !is_silent);
+    let reason = if is_silent {
+        format!("no healthy report within {} s", timeout_of(node, rollout).as_secs())
+    } else {
+        let reported = failure.as_ref().map(|failure| failure.reason()).or(node.error.clone());
+        reported.unwrap_or_else(|| "update failed".to_owned())
+    };
+    FailedNode { node: node.node.clone(), reason: shorten(&reason, MAX_REASON), failure }
 }

@@ -1,393 +1,344 @@
-//! When a rollout starts, stops and completes.
+//! When a rollout starts and completes.
 //!
 //! A candidate is always the newest revision of a subcluster together with the newest revision of `global`. That is
-//! the only combination that was validated, and it cannot contain half of a commit. The one exception is an undo,
-//! which replaces its half of the stable release.
+//! the only combination that was validated, and it cannot contain half of a change.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use ecconfigd_api::{FailedNode, ReleaseId, RolloutOutcome, RolloutStop, Timestamp, WaveVerdict};
+use ecconfigd_api::RolloutOutcome;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_settings::{SETTINGS_NAME, Settings};
+use ecconfigd_settings::Settings;
 
-use super::plan::{Plan, PlanRequest, is_frozen, uses_rollouts};
+use super::change::{self, CommittedChange, Requests};
+use super::plan::{Plan, PlanRequest, delays_releases, is_frozen};
 use super::planner::{Draft, PlannerInput, RolloutEvent};
-use super::state::{
-    Census, PushIntent, ReleaseHeads, Rollout, RolloutState, RolloutStates, Stage, Stop, Track,
-};
-use super::windows;
+use super::state::{Census, ReleaseHeads, RepositoryHead, Rollout, RolloutStates, Stage, Track};
+use super::{stops, windows};
 
-/// Maximum number of superseded candidates whose failures stop a rollout.
-const MAX_SUPERSEDED: usize = 16;
-
-/// Why a rollout stops.
-pub(super) enum StopCause {
-    Aborted { by: String },
-    Failed { count: usize, nodes: Vec<FailedNode> },
-    Gates(WaveVerdict),
-}
-
-/// Handles new revisions and new settings.
+/// Handles new changes and new settings.
 pub(super) fn follow_commits(draft: &mut Draft<'_>) {
-    manage(draft);
-    let fixed = lift_stops(draft);
-    spread_global_stop(draft);
-    let shared = take_intents(draft, GLOBAL);
+    // Until its first commit, a site without waves has nothing to plan or to store.
+    if delays_releases(draft.input.settings) || draft.track(GLOBAL).is_some() {
+        add_tracks(draft);
+    }
     if let Some(head) = draft.input.heads.get(GLOBAL).copied()
-        && let Some(track) = &mut draft.state(GLOBAL).track
+        && let Some(track) = draft.track_mut(GLOBAL)
         && track.proven.is_restored_by(head)
     {
         track.proven.advance(head);
     }
-    let mut urgent = BTreeSet::new();
+    let mut arrivals = BTreeMap::new();
     for name in draft.names() {
-        let own = if name == GLOBAL { shared.clone() } else { take_intents(draft, &name) };
-        let Some(newest) = draft.input.newest(&name) else { continue };
-        let Some(track) = &mut draft.state(&name).track else { continue };
-        let before = std::mem::replace(&mut track.newest, newest);
-        if let Some(plan) = own.plan.or_else(|| shared.plan.clone()) {
-            track.requested = plan;
+        if let Some(arrived) = take_newest(draft, &name) {
+            arrivals.insert(name, arrived);
         }
-        // `--now` on a commit to `global` does not release a subcluster's own changes, which its author has not seen.
-        let has_own_changes = newest.own.content != track.own.head.content;
-        // Nor does `--now` apply to a fix, which takes the rest of the stopped change with it.
-        let is_fix = fixed.contains(&name)
-            || fixed.contains(GLOBAL) && (has_own_changes || track.changes_global());
-        let is_now = own.now || shared.now && !has_own_changes;
-        if is_now && !is_fix && !newest.has_same_files(&before) {
-            urgent.insert(name.clone());
-        }
-        undo(draft, &name, before);
     }
-    start_waiting(draft, &urgent);
+    for (name, arrived) in &arrivals {
+        stops::end_if_undone(draft, name);
+        for stop in arrived.iter().filter_map(|change| change.options.retries.as_ref()) {
+            stops::retry(draft, stop);
+        }
+    }
+    stops::spread_global_stop(draft);
+    for name in draft.names() {
+        start_if_free(draft, &name, arrivals.get(&name).map_or(&[], Vec::as_slice));
+    }
 }
 
-/// Pins the nodes of all subclusters to their current releases when the first subcluster needs rollouts.
-fn manage(draft: &mut Draft<'_>) {
-    let is_managed = |state: &RolloutState| state.is_managed() || !state.intents.is_empty();
-    if !uses_rollouts(draft.input.settings) && !draft.states.values().any(is_managed) {
-        return;
-    }
-    let proven = draft.states.get(GLOBAL).and_then(|state| Some(state.track.as_ref()?.proven.head));
+/// The first release of a subcluster is stable, because there is nothing to return to.
+pub(super) fn add_tracks(draft: &mut Draft<'_>) {
+    let proven = draft.track(GLOBAL).map(|track| track.proven.head);
+    let is_delayed = delays_releases(draft.input.settings);
     for name in draft.names() {
         let Some(newest) = draft.input.newest(&name) else { continue };
         let state = draft.state(&name);
         if state.track.is_none() {
             let global = proven.unwrap_or(newest.global);
-            state.track = Some(Track::new(ReleaseHeads { global, ..newest }));
-            state.next_generation();
+            let mut track = Track::new(ReleaseHeads { global, ..newest });
+            track.follows_newest = !is_delayed && global == newest.global;
+            if !track.follows_newest {
+                state.next_generation();
+            }
+            state.track = Some(track);
         }
     }
 }
 
-/// Stores the options of a commit that is about to be pushed.
-pub(super) fn announce(draft: &mut Draft<'_>, subcluster: &str, intent: &PushIntent) {
-    /// The oldest are dropped first.
-    const MAX_INTENTS: usize = 16;
-    let intents = &mut draft.state(subcluster).intents;
-    intents.retain(|other| other.commit != intent.commit);
-    if intent.now || intent.plan.is_some() {
-        intents.push(intent.clone());
-        intents.drain(..intents.len().saturating_sub(MAX_INTENTS));
+/// Notes a subcluster's newest release. Returns the changes that have arrived, or `None` if it has not moved.
+fn take_newest(draft: &mut Draft<'_>, name: &str) -> Option<Vec<CommittedChange>> {
+    let input = draft.input;
+    let newest = input.newest(name)?;
+    let state = draft.state(name);
+    let track = state.track.as_mut().filter(|track| track.newest != newest)?;
+    let before = std::mem::replace(&mut track.newest, newest);
+    if let Some(rollout) = &mut track.rollout
+        && before != rollout.candidate
+        && before.has_same_files(&rollout.candidate)
+    {
+        // After a change to the settings, nodes may report either release.
+        rollout.add_superseded(before);
     }
-    manage(draft);
-}
-
-#[derive(Clone, Default)]
-struct CommitOptions {
-    now: bool,
-    plan: Option<PlanRequest>,
-}
-
-/// Removes the intents of pushes that are over, and returns the options that apply to the newest revision.
-fn take_intents(draft: &mut Draft<'_>, subcluster: &str) -> CommitOptions {
-    let (mut options, input) = (CommitOptions::default(), draft.input);
-    let state = draft.state(subcluster);
-    let Some((head, track)) = input.heads.get(subcluster).zip(state.track.as_ref()) else {
-        return options;
-    };
-    if track.newest.own.commit == head.commit {
-        return options;
+    if is_rewound(before.own, newest.own) || is_rewound(before.global, newest.global) {
+        state.revert_nodes();
+    } else if track.follows_newest {
+        state.next_generation();
     }
-    let is_only_commit = head.revision == track.newest.own.revision + 1;
-    for intent in state.intents.extract_if(.., |intent| intent.after != head.commit) {
-        options.now |= intent.now && intent.commit == head.commit;
-        // After several commits, this one may be an ancestor of the newest, which then contains its change.
-        if intent.commit == head.commit || !is_only_commit {
-            options.plan = intent.plan.or(options.plan);
-        }
+    let arrived = change::between(input.log, name, before.id(), newest.id());
+    if !newest.has_same_files(&before) {
+        undo(draft, name, &arrived);
     }
-    options
-}
-
-/// Lifts each stop whose files have been changed by a new commit. Returns the subclusters whose stop was lifted
-/// although some of those files have not been reverted.
-fn lift_stops(draft: &mut Draft<'_>) -> BTreeSet<String> {
-    let mut fixed = BTreeSet::new();
-    for name in draft.names() {
-        let track = |name: &str| draft.states.get(name)?.track.as_ref();
-        let Some(stop) = track(&name).and_then(|track| track.stop.as_ref()) else { continue };
-        let RolloutStop { subcluster, base, release, .. } = &stop.details;
-        let parts = [(&**subcluster, base.own, release.own), (GLOBAL, base.global, release.global)];
-        let is_touched = parts.into_iter().any(|(repository, base, stopped)| {
-            let before = track(repository).map(|track| track.newest.own.commit);
-            let after = draft.input.heads.get(repository).map(|head| head.commit);
-            let changed = |from, to| changed_files(draft.input, repository, from, to);
-            before.zip(after).is_some_and(|(before, after)| {
-                before != after
-                    && !changed(before, after).is_disjoint(&changed(base.commit, stopped.commit))
-            })
-        });
-        if !is_touched {
-            continue;
-        }
-        let is_reverted = parts.into_iter().all(|(repository, base, stopped)| {
-            let changed = |to| changed_files(draft.input, repository, base.commit, to);
-            let head = draft.input.heads.get(repository);
-            head.is_none_or(|head| changed(head.commit).is_disjoint(&changed(stopped.commit)))
-        });
-        if let Some(track) = &mut draft.state(&name).track {
-            track.stop = None;
-        }
-        fixed.extend((!is_reverted).then_some(name));
+    if before.global != newest.global {
+        apply_stricter_settings(draft, name);
     }
-    fixed
+    Some(arrived)
 }
 
-fn changed_files(
-    input: &PlannerInput<'_>,
-    repository: &str,
-    from: ecconfigd_git::protocol::Id,
-    to: ecconfigd_git::protocol::Id,
-) -> BTreeSet<String> {
-    let mut files = (input.changed_files)(repository, from, to).unwrap_or_default();
-    files.retain(|path| repository != GLOBAL || path != SETTINGS_NAME);
-    files
+/// Whether root has moved `boot` back. Nodes would otherwise keep the lost revisions, as if they had committed them.
+fn is_rewound(before: RepositoryHead, after: RepositoryHead) -> bool {
+    after.commit != before.commit && after.revision <= before.revision
 }
 
-/// If the commits since `before` restore stable files, makes them stable without waves.
-fn undo(draft: &mut Draft<'_>, name: &str, before: ReleaseHeads) {
-    let now = draft.input.now;
+/// Makes the newest release stable without waves if it restores a stable one. A candidate that has been undone only
+/// in part is withdrawn, because a freeze or a pause could keep its successor from replacing it.
+fn undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
+    let input = draft.input;
     let state = draft.state(name);
     let Some(track) = &mut state.track else { return };
     let newest = track.newest;
-    let mut changed = vec![
-        (&mut track.own, before.own, newest.own),
-        (&mut track.global, before.global, newest.global),
-    ];
-    changed.retain(|(_, before, newest)| before.content != newest.content);
-    // If both halves have changed, they may be one commit.
-    if changed.is_empty() || !changed.iter().all(|(part, _, newest)| part.is_restored_by(*newest)) {
+    let is_visible = !track.follows_newest;
+    // Where nothing is delayed, the previous release has nothing to skip, and is confirmed like any other.
+    let is_undo =
+        newest.has_same_files(&track.stable) || is_visible && track.is_restored_by(&newest);
+    if !is_undo && !is_candidate_undone(input, name, track, arrived) {
         return;
     }
-    changed.into_iter().for_each(|(part, _, newest)| part.advance(newest));
-    let (release, rollout) = (track.stable().release(), track.rollout.take());
-    // The other half may still have to be rolled out. Its nodes revert too, because they have the undone files.
-    state.revert_nodes();
-    if let Some(rollout) = &rollout {
-        state.record(rollout, now, RolloutOutcome::Superseded, None);
+    let rollout = track.rollout.take();
+    if is_undo {
+        track.set_stable(newest);
     }
-    state.record_undo(release, now);
-    draft.events.push((name.to_owned(), RolloutEvent::Stable(release, RolloutOutcome::Undo)));
+    state.revert_nodes();
+    if let Some(rollout) = rollout.filter(|_| is_visible) {
+        state.record(&rollout, input.now, RolloutOutcome::Superseded, None);
+    }
+    if is_undo {
+        if is_visible {
+            state.record_undo(newest.release(), input.now);
+        }
+        let event = RolloutEvent::Stable(newest.release(), RolloutOutcome::Undo);
+        draft.events.push((name.to_owned(), event));
+    }
 }
 
-/// Starts the rollout of each new release that nothing holds back. Those of `urgent` subclusters skip their waves.
-pub(super) fn start_waiting(draft: &mut Draft<'_>, urgent: &BTreeSet<String>) {
+/// Whether the changes that have arrived revert one of the candidate's, or restore one of its halves.
+fn is_candidate_undone(
+    input: &PlannerInput<'_>,
+    name: &str,
+    track: &Track,
+    arrived: &[CommittedChange],
+) -> bool {
+    let rollout = track.rollout.as_ref().filter(|rollout| !rollout.is_released());
+    let Some(Rollout { candidate, .. }) = rollout else { return false };
+    let Track { stable, newest, .. } = track;
+    let is_restored = |half: fn(&ReleaseHeads) -> RepositoryHead| {
+        half(candidate).content != half(stable).content
+            && half(newest).content == half(stable).content
+    };
+    let reverted: Vec<_> =
+        arrived.iter().flat_map(|change| change.options.reverts.clone()).collect();
+    let has_reverted = || {
+        let changes = change::between(input.log, name, stable.id(), candidate.id());
+        changes.iter().any(|change| change.is_among(&reverted))
+    };
+    is_restored(|release| release.own)
+        || is_restored(|release| release.global)
+        || !reverted.is_empty() && has_reverted()
+}
+
+fn apply_stricter_settings(draft: &mut Draft<'_>, name: &str) {
+    let input = draft.input;
+    let state = draft.state(name);
+    let Some(track) = &mut state.track else { return };
+    let rollout = track.rollout.as_mut().filter(|rollout| !rollout.is_released());
+    let Some(rollout) = rollout else { return };
+    let changes = change::between(input.log, name, track.stable.id(), rollout.candidate.id());
+    let changes_global = rollout.candidate.global.content != track.stable.global.content;
+    let requests = Requests::of(input.log, name, changes, &[]);
+    let current = plan_for(input, name, changes_global, &requests);
+    let plan = rollout.plan.clone().strictest(current, rollout.waves.len(), input.nodes, name);
+    let has_new_gates = plan.gates.is_some() && rollout.plan.gates.is_none();
+    rollout.plan = plan;
+    if has_new_gates {
+        state.next_generation();
+    }
+}
+
+/// The strictest of the requested plans.
+fn plan_for(
+    input: &PlannerInput<'_>,
+    name: &str,
+    changes_global: bool,
+    requests: &Requests,
+) -> Plan {
+    let plan = |request| Plan::new(input.settings, name, changes_global, request);
+    let plans = requests.plans.iter().map(plan);
+    let strictest = plans.reduce(|one, other| one.strictest(other, 0, input.nodes, name));
+    // A new leader may not have the reports yet.
+    let nodes = input.nodes.of(name).len().max(input.keys.get(name).copied().unwrap_or(0));
+    strictest.expect("there is always a request").scaled_to(nodes)
+}
+
+/// Starts the rollout of each release that nothing holds back any longer.
+pub(super) fn start_waiting(draft: &mut Draft<'_>) {
     for name in draft.names() {
-        let track = |name: &str| draft.states.get(name)?.track.as_ref();
-        let Some(own) = track(&name).filter(|track| track.has_waiting_release()) else { continue };
-        // A pause carries over even to a commit with `--now`, which would otherwise release the paused change.
-        let is_urgent = urgent.contains(&name) && own.paused_by.is_none();
-        let may_start = !is_frozen(draft.input.settings, &name, own.changes_global())
-            && windows::is_open(draft.input, &name, own.changes_global());
-        if own.stop_in_effect(track(GLOBAL)).is_none() && (is_urgent || may_start) {
-            start(draft, &name, is_urgent);
-        }
+        start_if_free(draft, &name, &[]);
+    }
+}
+
+fn start_if_free(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
+    let input = draft.input;
+    let Some(track) = draft.track(name).filter(|track| track.has_waiting_release()) else { return };
+    if track.stop_in_effect(draft.track(GLOBAL)).is_some() {
+        return;
+    }
+    // A pause carries over even to a commit with `--now`, which would otherwise release the paused change.
+    let arrived = if track.paused_by.is_some() { &[] } else { arrived };
+    let may_start = !is_frozen(input.settings, name, track.changes_global())
+        && windows::is_open(input, name, track.changes_global());
+    if !may_start && !arrived.iter().any(|change| change.options.now) {
+        return;
+    }
+    let (plan, is_urgent) = plan_newest(input, name, track, arrived);
+    let is_released = is_urgent || plan.waves.is_empty() && track.paused_by.is_none();
+    // Waves would take a release that was meant for all nodes away from those that have not polled yet.
+    let must_wait = !is_released && track.rollout.as_ref().is_some_and(Rollout::awaits_majority);
+    if is_urgent || may_start && !must_wait {
+        start(draft, name, plan, is_released);
+    }
+}
+
+/// The plan for the newest release, and whether its authors have all asked to skip it.
+fn plan_newest(
+    input: &PlannerInput<'_>,
+    name: &str,
+    track: &Track,
+    arrived: &[CommittedChange],
+) -> (Plan, bool) {
+    let changes = change::between(input.log, name, track.released().id(), track.newest.id());
+    let requests = Requests::of(input.log, name, changes, arrived);
+    (plan_for(input, name, track.changes_global(), &requests), requests.is_urgent)
+}
+
+/// Makes a waiting release the candidate, so that a command can act on it.
+pub(super) fn ensure_rollout(draft: &mut Draft<'_>, name: &str) {
+    if let Some(track) = draft.track(name).filter(|track| track.rollout.is_none()) {
+        let (plan, _) = plan_newest(draft.input, name, track, &[]);
+        start(draft, name, plan, false);
     }
 }
 
 /// Makes the newest release the candidate.
-pub(super) fn start(draft: &mut Draft<'_>, name: &str, is_urgent: bool) {
-    let (input, now) = (draft.input, draft.input.now);
-    let proven = draft.state(GLOBAL).track.as_ref().map(|track| track.proven.head.content);
+fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, is_released: bool) {
+    let now = draft.input.now;
+    let proven = draft.track(GLOBAL).map(|track| track.proven.head.content);
     let state = draft.state(name);
     let generation = state.next_generation();
     let Some(track) = &mut state.track else { return };
-    let (candidate, before) = (track.newest, track.rollout.take());
-    let plan = Plan::new(input.settings, name, track.changes_global(), &track.requested);
-    // A new leader may not have the reports yet.
-    let plan =
-        plan.scaled_to(input.nodes.of(name).len().max(input.keys.get(name).copied().unwrap_or(0)));
-    let mut superseded: Vec<ReleaseId> = before.iter().flat_map(Rollout::releases).collect();
-    superseded.drain(..superseded.len().saturating_sub(MAX_SUPERSEDED));
-    let is_released = is_urgent || plan.waves.is_empty() && track.paused_by.is_none();
-    track.rollout = Some(Rollout {
+    let candidate = track.newest;
+    let released = Stage::Released { promoted_by: None, is_confirmed: false };
+    let mut rollout = Rollout {
         candidate,
         plan,
         started: now,
         generation,
         is_shared: track.changes_global() && Some(candidate.global.content) != proven,
         waves: Vec::new(),
-        stage: if is_released { Stage::Released { promoted_by: None } } else { Stage::Updating },
+        stage: if is_released { released } else { Stage::Updating },
         census: Census::default(),
         lost: 0,
-        superseded,
+        superseded: Vec::new(),
+        restarts: 0,
         verdicts: Vec::new(),
-    });
-    if let Some(before) = &before {
-        state.record(before, now, RolloutOutcome::Superseded, None);
-    }
-}
-
-/// Stops a subcluster's rollout. If it has an unproven `global` revision, the other rollouts that have one stop too.
-pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
-    let now = draft.input.now;
-    let Some(track) = draft.states.get_mut(name).and_then(|state| state.track.as_mut()) else {
-        return;
     };
-    let base = track.stable().release();
-    let Some(rollout) = &mut track.rollout else { return };
-    let (aborted_by, failed, nodes, gates) = match cause {
-        StopCause::Aborted { by } => (Some(by), 0, Vec::new(), None),
-        StopCause::Failed { count, nodes } => (None, count, nodes, None),
-        StopCause::Gates(verdict) => {
-            rollout.set_verdict(&verdict);
-            (None, 0, Vec::new(), Some(Box::new(verdict)))
-        }
-    };
-    let outcome =
-        if aborted_by.is_some() { RolloutOutcome::Aborted } else { RolloutOutcome::Stopped };
-    let details = RolloutStop {
-        subcluster: name.to_owned(),
-        release: rollout.candidate.release(),
-        base,
-        time: now.seconds(),
-        wave: Some(rollout.waves.len()).filter(|wave| *wave > 0),
-        aborted_by,
-        failed,
-        nodes,
-        reverts: rollout.plan.reverts_on_failure,
-        gates,
-    };
-    let (is_shared, waves) = (rollout.is_shared, rollout.plan.waves.len());
-    for (other, state) in &mut draft.states {
-        let Some(track) = &mut state.track else { continue };
-        let is_affected = |rollout: &mut Rollout| other == name || is_shared && rollout.is_shared;
-        let Some(rollout) = track.rollout.take_if(is_affected) else { continue };
-        // A wave that has started in this step never reaches a node.
-        draft.events.retain(|(subcluster, event)| {
-            subcluster != other || !matches!(event, RolloutEvent::Wave { .. })
-        });
-        let reason = match other == name {
-            true => {
-                track.paused_by = None;
-                details.reason()
-            }
-            false => format!("in {name}: {}", details.reason()),
-        };
-        end_stopped(state, &rollout, now, outcome, reason);
-    }
-    // If the change to `global` has already been undone, only the subcluster's own change is left to hold back.
-    let global = draft.state(GLOBAL).track.as_ref();
-    let is_shared = is_shared
-        && global.is_some_and(|track| track.newest.global.content != track.proven.head.content);
-    if let Some(track) = &mut draft.state(if is_shared { GLOBAL } else { name }).track {
-        track.stop = Some(Stop { details: details.clone(), waves });
-    }
-    draft.events.push((name.to_owned(), RolloutEvent::Stopped(details)));
-}
-
-/// Ends the shared rollouts that have missed a stop of `global`. Their subcluster was unreadable at that time, or a
-/// backup has its state from before the stop.
-fn spread_global_stop(draft: &mut Draft<'_>) {
-    let stop = draft.states.get(GLOBAL).and_then(|state| state.track.as_ref()?.stop.as_ref());
-    let Some(Stop { details, .. }) = stop else { return };
-    let reason = format!("in {}: {}", details.subcluster, details.reason());
-    let outcome = match details.aborted_by {
-        Some(_) => RolloutOutcome::Aborted,
-        None => RolloutOutcome::Stopped,
-    };
-    for state in draft.states.values_mut() {
-        let Some(track) = &mut state.track else { continue };
-        if let Some(rollout) = track.rollout.take_if(|rollout| rollout.is_shared) {
-            end_stopped(state, &rollout, draft.input.now, outcome, reason.clone());
+    let before = track.rollout.take();
+    if let Some(before) = before.as_ref().filter(|before| !is_released || before.is_released()) {
+        rollout.superseded.clone_from(&before.superseded);
+        rollout.add_superseded(before.candidate);
+        if !before.is_released() {
+            rollout.restarts = before.restarts + u32::from(!before.waves.is_empty());
         }
     }
-}
-
-/// Tells the nodes that a rollout has stopped, and records it.
-fn end_stopped(
-    state: &mut RolloutState,
-    rollout: &Rollout,
-    now: Timestamp,
-    outcome: RolloutOutcome,
-    reason: String,
-) {
-    match rollout.plan.reverts_on_failure {
-        true => state.revert_nodes(),
-        false => _ = state.next_generation(),
+    track.rollout = Some(rollout);
+    if let Some(before) = before.filter(|_| !track.follows_newest) {
+        state.record(&before, now, RolloutOutcome::Superseded, None);
     }
-    state.record(rollout, now, outcome, Some(reason));
 }
 
 /// Makes finished candidates stable.
 pub(super) fn complete(draft: &mut Draft<'_>) {
     prove_global(draft);
-    let (now, names) = (draft.input.now, draft.names());
-    for name in &names {
-        let state = draft.states.entry(name.clone()).or_default();
-        let Some(track) = &mut state.track else { continue };
-        let before = track.stable();
-        let is_paused = track.paused_by.is_some();
-        let finished = track
-            .rollout
-            .take_if(|rollout| rollout.is_finished() && !rollout.is_shared && !is_paused);
-        if let Some(rollout) = &finished {
-            track.own.advance(rollout.candidate.own);
-            track.global.advance(rollout.candidate.global);
-        }
-        if track.rollout.is_none() {
-            // A revision with the same files needs no rollout. That includes changes to the settings.
-            for (part, newest) in
-                [(&mut track.own, track.newest.own), (&mut track.global, track.newest.global)]
-            {
-                if part.head.content == newest.content {
-                    part.advance(newest);
-                }
-            }
-            if !track.has_waiting_release() {
-                (track.paused_by, track.requested) = (None, PlanRequest::default());
-                track.stop.take_if(|stop| stop.details.subcluster == *name);
-            }
-        }
-        if track.stable() != before {
+    for name in draft.names() {
+        complete_rollout(draft, &name);
+    }
+    let may_follow = !delays_releases(draft.input.settings);
+    for name in draft.names() {
+        let Some(track) = draft.track(&name) else { continue };
+        let follows_newest = may_follow
+            && !track.has_waiting_release()
+            && track.paused_by.is_none()
+            && track.rollout.as_ref().is_none_or(Rollout::is_released);
+        let state = draft.state(&name);
+        if let Some(track) = &mut state.track
+            && std::mem::replace(&mut track.follows_newest, follows_newest) != follows_newest
+        {
             state.next_generation();
         }
-        let Some(rollout) = finished else { continue };
-        let (outcome, reason) = match &rollout.stage {
-            Stage::Released { promoted_by: Some(by) } => {
-                (RolloutOutcome::Promoted, Some(format!("promoted by {by}")))
-            }
-            Stage::Released { promoted_by: None } => (RolloutOutcome::Immediate, None),
-            _ => (RolloutOutcome::Complete, None),
-        };
-        state.record(&rollout, now, outcome, reason);
-        draft
-            .events
-            .push((name.clone(), RolloutEvent::Stable(rollout.candidate.release(), outcome)));
     }
-    let is_idle = |state: &RolloutState| {
-        let is_idle = |track: &Track| {
-            track.rollout.is_none() && track.stop.is_none() && !track.has_waiting_release()
-        };
-        state.intents.is_empty() && state.track.as_ref().is_none_or(is_idle)
+}
+
+fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
+    let now = draft.input.now;
+    let state = draft.state(name);
+    let Some(track) = &mut state.track else { return };
+    let before = track.stable;
+    let is_paused = track.paused_by.is_some();
+    let finished = track.rollout.take_if(|rollout| {
+        // Without waves, a subcluster keeps what its nodes have confirmed, whatever happens in the others. The
+        // rollout of `global` itself stays until they are done, because it is what proves the revision.
+        let is_kept = name != GLOBAL && rollout.plan.waves.is_empty() && rollout.census.count > 0;
+        rollout.is_finished() && !is_paused && (!rollout.is_shared || is_kept)
+    });
+    if let Some(rollout) = &finished {
+        track.set_stable(rollout.candidate);
+    }
+    if track.rollout.is_none() {
+        // A revision with the same files needs no rollout. That includes changes to the settings.
+        if track.stable.own.content == track.newest.own.content {
+            track.stable.own = track.newest.own;
+        }
+        if !track.changes_global() {
+            track.stable.global = track.newest.global;
+        }
+        if !track.has_waiting_release() {
+            track.paused_by = None;
+        }
+    }
+    let is_visible = !track.follows_newest;
+    if is_visible && track.stable != before {
+        state.next_generation();
+    }
+    let Some(rollout) = finished else { return };
+    let (outcome, reason) = match &rollout.stage {
+        Stage::Released { promoted_by: Some(by), .. } => {
+            (RolloutOutcome::Promoted, Some(format!("promoted by {by}")))
+        }
+        Stage::Released { .. } => (RolloutOutcome::Immediate, None),
+        _ => (RolloutOutcome::Complete, None),
     };
-    if !uses_rollouts(draft.input.settings) && draft.states.values().all(is_idle) {
-        for state in draft.states.values_mut().filter(|state| state.is_managed()) {
-            state.track = None;
-            state.next_generation();
-        }
+    if is_visible {
+        state.record(&rollout, now, outcome, reason);
     }
+    let event = RolloutEvent::Stable(rollout.candidate.release(), outcome);
+    draft.events.push((name.to_owned(), event));
 }
 
 /// The subclusters that keep the newest unproven `global` revision from becoming stable.
@@ -412,13 +363,13 @@ pub(super) fn awaited_subclusters<'a>(
         match shared(track).filter(|rollout| rollout.candidate.global.content == newest.content) {
             Some(rollout) if track.paused_by.is_none() => match &rollout.stage {
                 Stage::Passed => is_tested |= rollout.census.count > 0,
-                Stage::Released { promoted_by } => {
+                Stage::Released { promoted_by, is_confirmed: true } => {
                     is_tested |= promoted_by.is_some() || !rollout.plan.waves.is_empty()
                 }
                 _ => running.push(name.clone()),
             },
-            _ if track.global.head.content == newest.content => {}
-            _ if Plan::new(settings, name, true, &track.requested).waves.is_empty() => {}
+            _ if track.stable.global.content == newest.content => {}
+            _ if Plan::new(settings, name, true, &PlanRequest::default()).waves.is_empty() => {}
             _ => skipped.push((name, track)),
         }
     }
@@ -457,13 +408,12 @@ fn prove_global(draft: &mut Draft<'_>) {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
-    use ecconfigd_api::RolloutAction;
+    use ecconfigd_api::{RolloutAction, Timestamp};
     use ecconfigd_git::protocol::Id;
 
     use super::*;
-    use crate::rollout::{NodeObservation, NodeTable, Planner, PlannerCommand, RepositoryHead};
+    use crate::rollout::change::Unrecorded;
+    use crate::rollout::{NodeObservation, NodeTable, Planner, PlannerCommand};
 
     /// Takes a step with `global` at this revision, and only these other subclusters.
     fn step(
@@ -503,7 +453,7 @@ mod tests {
             has_heard_all_members: !with_keys.is_empty(),
             keys: &with_keys.iter().map(|name| (name.to_string(), 1)).collect(),
             requires_keys: !with_keys.is_empty(),
-            changed_files: &|_, _, _| None,
+            log: &Unrecorded,
         };
         let step = match command {
             Some(command) => Planner::default().execute(&input, &command).unwrap(),
@@ -538,6 +488,7 @@ mod tests {
             subcluster: "east".into(),
             seen: Timestamp::default(),
             has_key: false,
+            fetched: None,
             agent: None,
             has_mail_server: false,
             needs_restart: false,
@@ -565,8 +516,9 @@ mod tests {
         };
         step(&mut stopped, 2, &["west"], Some(abort));
         let west = states.get_mut("west").unwrap().track.as_mut().unwrap();
-        west.stop = stopped[GLOBAL].track.as_ref().unwrap().stop.clone();
-        west.rollout.as_mut().unwrap().stage = Stage::Released { promoted_by: None };
+        west.stops = stopped[GLOBAL].track.as_ref().unwrap().stops.clone();
+        west.rollout.as_mut().unwrap().stage =
+            Stage::Released { promoted_by: None, is_confirmed: true };
         for others in [&[][..], &["west"]] {
             step_with_nodes(&mut states, 3, others, None, (&NodeTable::default(), &["west"]));
             assert_eq!(states[GLOBAL].proven_global().unwrap().revision, 3);

@@ -379,7 +379,7 @@ mod tests {
                 has_heard_all_members: true,
                 keys: &BTreeMap::new(),
                 requires_keys: false,
-                changed_files: &|_, _, _| None,
+                log: &crate::rollout::change::Unrecorded,
             };
             let changes = match plans {
                 true => Planner::default().step(&input).changes,

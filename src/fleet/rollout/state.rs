@@ -12,12 +12,14 @@ use ecconfigd_api::{
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
-use super::plan::{Plan, PlanRequest, bucket_of};
+use super::plan::{Plan, bucket_of};
 
 /// Maximum number of finished rollouts that are remembered.
 const MAX_HISTORY: usize = 30;
 /// How many of a rollout's verdicts keep the figures of gates that did not fail.
 const MAX_DETAILED: usize = 8;
+/// Maximum number of superseded candidates whose reports count.
+const MAX_SUPERSEDED: usize = 16;
 /// Stands in for an account in [`Track::paused_by`]. Account names contain no spaces.
 pub(crate) const PAUSED_BY_GATES: &str = "inconclusive gates";
 
@@ -73,39 +75,40 @@ pub struct RolloutState {
     pub(crate) reverted_at: u64,
     /// See [`Assignment::attempt`].
     pub(crate) attempt: u32,
-    /// `None` while there are no rollouts, and nodes run the newest release.
+    /// `None` until the planner has seen the subcluster's first release.
     pub(crate) track: Option<Track>,
     /// The pinned release of each held node, by lowercase name.
     pub(crate) held: BTreeMap<String, Release>,
-    /// The options of commits that are being pushed.
-    pub(crate) intents: Vec<PushIntent>,
     /// Newest first.
     pub(crate) history: Vec<RolloutRecord>,
 }
 
-/// The releases of a subcluster whose nodes get their assignments from the planner.
+/// The releases of a subcluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Track {
-    pub(crate) own: StableRevision,
-    pub(crate) global: StableRevision,
+    pub(crate) stable: ReleaseHeads,
+    /// The release that was stable before, unless it was undone.
+    pub(crate) previous: Option<ReleaseHeads>,
     /// The newest release that the planner has seen.
     pub(crate) newest: ReleaseHeads,
     pub(crate) rollout: Option<Rollout>,
-    /// A stop that holds back newer releases. In the state of `global`, it applies to all subclusters.
-    pub(crate) stop: Option<Stop>,
+    /// The stops that hold back newer releases, oldest first. There are several if one of `global` has reached a
+    /// subcluster that has stopped too. In the state of `global`, they apply to all subclusters.
+    pub(crate) stops: Vec<Stop>,
     /// Who paused the rollout. It carries over to newer releases.
     pub(crate) paused_by: Option<String>,
-    /// The author's overrides of the plan. They carry over to newer releases, which contain the same change.
-    pub(crate) requested: PlanRequest,
+    /// Whether the site has no waves, freeze or window, and nothing holds `newest` back. Nodes and administrators are
+    /// then not told whether it is confirmed yet, which would end every long poll a second time.
+    pub(crate) follows_newest: bool,
     /// In the state of `global`: the last revision that all subclusters completed.
-    pub(crate) proven: StableRevision,
+    pub(crate) proven: ProvenRevision,
 }
 
-/// One half of the stable release.
+/// A revision of `global` that needs no further evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct StableRevision {
+pub(crate) struct ProvenRevision {
     pub(crate) head: RepositoryHead,
-    /// The content that was stable before, unless it was undone.
+    /// The content that was proven before, unless it was undone.
     pub(crate) previous: Option<Id>,
 }
 
@@ -127,8 +130,10 @@ pub(crate) struct Rollout {
     pub(crate) census: Census,
     /// The number of counted nodes that a new leader gave up waiting for. They are failures until all members respond.
     pub(crate) lost: usize,
-    /// Earlier candidates that some nodes may still run.
-    pub(crate) superseded: Vec<ReleaseId>,
+    /// Earlier candidates that some nodes may still run, oldest first.
+    pub(crate) superseded: Vec<ReleaseHeads>,
+    /// How many times a newer change has sent the oldest one back to the first wave.
+    pub(crate) restarts: u32,
     /// The final verdict of the gates on each wave that has one, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) verdicts: Vec<WaveVerdict>,
@@ -174,9 +179,10 @@ pub(crate) enum Stage {
     },
     /// All waves have passed. The nodes are still watched.
     Passed,
-    /// All nodes are assigned the candidate without waves, and their failures stop nothing.
+    /// All nodes are assigned the candidate at once. They are watched until half of them have confirmed it.
     Released {
         promoted_by: Option<String>,
+        is_confirmed: bool,
     },
 }
 
@@ -186,25 +192,28 @@ pub(crate) struct Stop {
     pub(crate) details: RolloutStop,
     /// The number of waves in the plan.
     pub(crate) waves: usize,
+    /// What the subcluster that has this copy was rolling out of its own repository.
+    pub(crate) own: Id,
+    /// Whether `global` got this stop too, and answers for the halves that the changes have there.
+    pub(crate) is_shared: bool,
+    /// Whether the subcluster that has this copy has stopped changes without a half in `global`. Nobody sees those in
+    /// another subcluster, so only a retry in this one releases them.
+    pub(crate) has_own_changes: bool,
 }
 
-/// The options of a commit. They are stored before the commit, so that no node gets it too early.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PushIntent {
-    /// The newest commit before the push. Once it is superseded, the push has either succeeded or never will.
-    pub after: Id,
-    /// The commit being pushed.
-    pub commit: Id,
-    /// Whether to skip the waves, a freeze and the maintenance windows.
-    pub now: bool,
-    /// Overrides of the plan.
-    pub plan: Option<PlanRequest>,
+impl Stop {
+    /// Whether both were stored for the same stopped rollout, possibly with different repositories.
+    pub(crate) fn is_copy_of(&self, other: &Self) -> bool {
+        let one = &self.details;
+        let other = &other.details;
+        one.subcluster == other.subcluster && one.release == other.release && one.time == other.time
+    }
 }
 
 impl RolloutState {
     /// The state of a subcluster for which the leader has not stored one yet. If `global` has a rollout state, the
     /// nodes get only its [proven](Self::proven_global) revision.
-    pub fn provisional(newest: Release, proven_global: Option<NumberedCommit>) -> Self {
+    pub fn provisional(newest: Release, global: Option<&Self>) -> Self {
         let head = |part: NumberedCommit| RepositoryHead {
             commit: part.commit,
             revision: part.revision,
@@ -212,17 +221,25 @@ impl RolloutState {
             content: part.commit,
         };
         let stable = |global| ReleaseHeads { own: head(newest.own), global: head(global) };
-        Self { track: proven_global.map(stable).map(Track::new), ..Self::default() }
+        let mut track = global.and_then(Self::proven_global).map(stable).map(Track::new);
+        if let Some(track) = &mut track {
+            track.follows_newest = global.is_some_and(Self::follows_newest);
+        }
+        Self { track, ..Self::default() }
     }
 
-    /// The assignment of `node`, whose name is case-insensitive. `newest` applies if there are no rollouts. The caller
-    /// adds the epoch, the settings and the newest release.
+    /// The assignment of `node`, whose name is case-insensitive. `newest` applies if the planner has not seen the
+    /// subcluster. The caller adds the epoch, the settings and the newest release.
     pub fn assignment(&self, node: &str, newest: Release) -> Assignment {
         // Lists call this for every node, and reported names are already in lower case.
         let lowered =
             node.bytes().any(|it| it.is_ascii_uppercase()).then(|| node.to_ascii_lowercase());
         let node = lowered.as_deref().unwrap_or(node);
-        let stable = self.stable().unwrap_or(newest);
+        let followed = match &self.track {
+            Some(track) => track.follows_newest.then(|| track.newest.release()),
+            None => Some(newest),
+        };
+        let stable = followed.or(self.stable()).unwrap_or(newest);
         let candidate = self.rollout().and_then(|rollout| {
             let kind = match rollout.stage {
                 Stage::Released { .. } => AssignmentKind::Released,
@@ -232,9 +249,9 @@ impl RolloutState {
         });
         let (release, kind) = match (self.held.get(node), candidate) {
             (Some(pinned), _) => (*pinned, AssignmentKind::Held),
+            (None, _) if followed.is_some() => (stable, AssignmentKind::Newest),
             (None, Some(candidate)) => candidate,
-            (None, None) if self.is_managed() => (stable, AssignmentKind::Stable),
-            (None, None) => (newest, AssignmentKind::Newest),
+            (None, None) => (stable, AssignmentKind::Stable),
         };
         Assignment {
             epoch: 0,
@@ -244,6 +261,7 @@ impl RolloutState {
             kind,
             stable,
             reverted_at: 2 * self.reverted_at,
+            is_stopped: false,
             attempt: self.attempt,
             traffic_interval: self.traffic_interval(),
             newest: None,
@@ -251,9 +269,9 @@ impl RolloutState {
         }
     }
 
-    /// Whether nodes get their releases from the planner, so that a commit does not reach them by itself.
-    pub fn is_managed(&self) -> bool {
-        self.track.is_some()
+    /// Whether nodes simply get each commit, because the site has no waves, freeze or window and nothing has stopped.
+    pub fn follows_newest(&self) -> bool {
+        self.track.as_ref().is_none_or(|track| track.follows_newest)
     }
 
     /// Whether there is a candidate, so that reports and the time can change the state.
@@ -263,7 +281,7 @@ impl RolloutState {
 
     /// See [`Assignment::traffic_interval`].
     pub fn traffic_interval(&self) -> Option<u32> {
-        let is_watched = |rollout: &&Rollout| !matches!(rollout.stage, Stage::Released { .. });
+        let is_watched = |rollout: &&Rollout| !rollout.is_released();
         Some(self.rollout().filter(is_watched)?.plan.gates.as_ref()?.traffic_interval)
     }
 
@@ -282,12 +300,20 @@ impl RolloutState {
         self.rollout().map(|rollout| rollout.started.seconds())
     }
 
-    /// The stable release; `None` if nodes run the newest one.
+    /// The stable release; `None` if the planner has not seen the subcluster.
     pub fn stable(&self) -> Option<Release> {
-        self.track.as_ref().map(|track| track.stable().release())
+        self.track.as_ref().map(|track| track.stable.release())
     }
 
-    /// The newest release that the planner has seen; `None` if nodes run the newest one.
+    /// The newest release whose files all nodes are assigned.
+    pub fn released(&self) -> Option<Release> {
+        let track = self.track.as_ref()?;
+        let released = track.released();
+        let newest = if track.newest.has_same_files(&released) { track.newest } else { released };
+        Some(newest.release())
+    }
+
+    /// The newest release that the planner has seen.
     pub fn last_planned(&self) -> Option<Release> {
         self.track.as_ref().map(|track| track.newest.release())
     }
@@ -304,12 +330,17 @@ impl RolloutState {
         Some(&track.stop_in_effect(global.track.as_ref())?.details)
     }
 
+    /// The stops that are stored with this repository, oldest first.
+    pub fn own_stops(&self) -> impl Iterator<Item = &RolloutStop> {
+        self.track.iter().flat_map(|track| &track.stops).map(|stop| &stop.details)
+    }
+
     /// The state with which a deleted subcluster is restored. Its unproven changes are paused unless a stop holds them
     /// back, because a stop that it shared with `global` may have ended without it.
     pub fn undeleted(&self, global: &Self, by: &str) -> Self {
         let mut state = self.clone();
         if let Some(track) = &mut state.track
-            && track.newest.own.content != track.own.head.content
+            && track.newest.own.content != track.released().own.content
             && self.stop(global).is_none()
         {
             track.paused_by.get_or_insert_with(|| by.to_owned());
@@ -329,11 +360,6 @@ impl RolloutState {
     /// Whether the node, whose name must be lowercase, is held.
     pub fn is_held(&self, node: &str) -> bool {
         self.held.contains_key(node)
-    }
-
-    /// Whether options are stored for a push of this commit.
-    pub fn has_intent(&self, commit: Id) -> bool {
-        self.intents.iter().any(|intent| intent.commit == commit)
     }
 
     /// The last finished rollouts, newest first.
@@ -418,26 +444,40 @@ fn keep_failures(verdict: &mut WaveVerdict) {
 
 impl Track {
     pub(crate) fn new(stable: ReleaseHeads) -> Self {
-        let part = |head| StableRevision { head, previous: None };
         Self {
-            own: part(stable.own),
-            global: part(stable.global),
+            stable,
+            previous: None,
             newest: stable,
             rollout: None,
-            stop: None,
+            stops: Vec::new(),
             paused_by: None,
-            requested: PlanRequest::default(),
-            proven: part(stable.global),
+            follows_newest: false,
+            proven: ProvenRevision { head: stable.global, previous: None },
         }
     }
 
-    pub(crate) fn stable(&self) -> ReleaseHeads {
-        ReleaseHeads { own: self.own.head, global: self.global.head }
+    /// The newest release that all nodes are assigned.
+    pub(crate) fn released(&self) -> ReleaseHeads {
+        let rollout = self.rollout.as_ref().filter(|rollout| rollout.is_released());
+        rollout.map_or(self.stable, |rollout| rollout.candidate)
+    }
+
+    /// Whether a release has the files that are stable, or were until the last rollout.
+    pub(crate) fn is_restored_by(&self, release: &ReleaseHeads) -> bool {
+        let mut known = [self.stable].into_iter().chain(self.previous);
+        known.any(|known| known.has_same_files(release))
+    }
+
+    pub(crate) fn set_stable(&mut self, release: ReleaseHeads) {
+        if !release.has_same_files(&self.stable) {
+            self.previous = (!self.is_restored_by(&release)).then_some(self.stable);
+        }
+        self.stable = release;
     }
 
     /// Whether the newest release has changes to `global` that this subcluster has not completed.
     pub(crate) fn changes_global(&self) -> bool {
-        self.newest.global.content != self.global.head.content
+        self.newest.global.content != self.stable.global.content
     }
 
     /// Like [`Self::changes_global`], for the release that reaches nodes next: a candidate with waves to go, or else the
@@ -445,31 +485,27 @@ impl Track {
     pub(crate) fn next_changes_global(&self) -> bool {
         let rollout = self.rollout.as_ref().filter(|rollout| !rollout.is_finished());
         let next = rollout.map_or(self.newest, |rollout| rollout.candidate);
-        next.global.content != self.global.head.content
+        next.global.content != self.stable.global.content
     }
 
     /// Whether the newest release has files that are neither stable nor being rolled out.
     pub(crate) fn has_waiting_release(&self) -> bool {
-        let latest = self.rollout.as_ref().map_or(self.stable(), |rollout| rollout.candidate);
+        let latest = self.rollout.as_ref().map_or(self.stable, |rollout| rollout.candidate);
         !self.newest.has_same_files(&latest)
     }
 
-    /// This subcluster's own stop, or else a stop of `global` if the newest release would carry a half of it.
+    /// This subcluster's own stop, or else a stop of `global` if the newest release would carry an unproven
+    /// revision of `global`.
     pub(crate) fn stop_in_effect<'a>(&'a self, global: Option<&'a Self>) -> Option<&'a Stop> {
         let shared = global.filter(|global| {
-            let has_own_half = global.stop.as_ref().is_some_and(|Stop { details, .. }| {
-                details.base.own.commit == self.own.head.commit
-                    && details.release.own != details.base.own
-            });
-            has_own_half
-                || self.changes_global() && self.newest.global.content != global.proven.head.content
+            self.changes_global() && self.newest.global.content != global.proven.head.content
         });
-        self.stop.as_ref().or_else(|| shared?.stop.as_ref())
+        self.stops.first().or_else(|| shared?.stops.first())
     }
 }
 
-impl StableRevision {
-    /// Whether a revision restores files that are stable, or were until the last change.
+impl ProvenRevision {
+    /// Whether a revision restores files that are proven, or were until the last change.
     pub(crate) fn is_restored_by(&self, head: RepositoryHead) -> bool {
         head.content == self.head.content || Some(head.content) == self.previous
     }
@@ -519,11 +555,35 @@ impl Rollout {
 
     /// Whether only other subclusters keep the candidate from becoming stable.
     pub(crate) fn is_finished(&self) -> bool {
-        matches!(self.stage, Stage::Passed | Stage::Released { .. })
+        matches!(self.stage, Stage::Passed | Stage::Released { is_confirmed: true, .. })
     }
 
-    /// The candidate and the ones that it has superseded.
-    pub(crate) fn releases(&self) -> impl Iterator<Item = ReleaseId> {
-        self.superseded.iter().copied().chain([self.candidate.id()])
+    /// Whether all nodes are assigned the candidate at once.
+    pub(crate) fn is_released(&self) -> bool {
+        matches!(self.stage, Stage::Released { .. })
+    }
+
+    /// Whether all nodes are assigned the candidate, and fewer than half have confirmed it.
+    pub(crate) fn awaits_majority(&self) -> bool {
+        matches!(self.stage, Stage::Released { is_confirmed: false, .. })
+    }
+
+    /// Assigns the candidate to all nodes at once.
+    pub(crate) fn release_to_all(&mut self, promoted_by: Option<String>) {
+        // The majority can make a superseded candidate stable, which must not happen to one that had waves to pass.
+        if !self.is_released() {
+            self.superseded.clear();
+        }
+        // A candidate that only waits for other subclusters has nothing left to prove.
+        self.stage = Stage::Released { promoted_by, is_confirmed: self.is_finished() };
+    }
+
+    pub(crate) fn add_superseded(&mut self, release: ReleaseHeads) {
+        self.superseded.push(release);
+        self.superseded.drain(..self.superseded.len().saturating_sub(MAX_SUPERSEDED));
+    }
+
+    pub(crate) fn has_superseded(&self, release: ReleaseId) -> bool {
+        self.superseded.iter().any(|superseded| superseded.id() == release)
     }
 }

@@ -10,7 +10,9 @@ use ecconfigd_api::{
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::Settings;
 
+use super::change::{self, ChangeLog, CommittedChange};
 use super::gates::{has_failed, wave_members};
+use super::majority;
 use super::plan::is_frozen;
 use super::planner::PlannerInput;
 use super::progress::{self, NodeProgress, Progress};
@@ -18,6 +20,32 @@ use super::releases::awaited_subclusters;
 use super::state::{Rollout, RolloutState, RolloutStates, Stage};
 use super::waves::{WaveTimers, lacks_mail_server, last_bucket, next_mail_server};
 use super::windows::{self, TimeZones};
+
+/// After this many restarts of the first wave, the status and the authors say that a rollout is making no progress.
+pub const MAX_RESTARTS: u32 = 3;
+
+/// The changes that a commit to a subcluster would take along: those that are not assigned to all of its nodes yet,
+/// oldest first. For `global`, these are its changes that wait in any subcluster.
+pub fn waiting_changes(
+    states: &RolloutStates,
+    log: &dyn ChangeLog,
+    subcluster: &str,
+) -> Vec<CommittedChange> {
+    let Some(own) = states.get(subcluster).and_then(|state| state.track.as_ref()) else {
+        return Vec::new();
+    };
+    let mut base = own.released();
+    if subcluster == GLOBAL {
+        let tracks = states.values().filter_map(|state| state.track.as_ref());
+        let released = tracks.map(|track| track.released().global);
+        base.global =
+            released.chain([base.global]).min_by_key(|head| head.revision).unwrap_or(base.global);
+    }
+    let mut changes = change::between(log, subcluster, base.id(), own.newest.id());
+    let reverted = change::reverted(&changes);
+    changes.retain(|change| !change.is_among(&reverted) && !change.is_settings_only(log));
+    changes
+}
 
 /// The status as far as the replicated state shows it, which is all that members other than the leader know. It has
 /// no nodes and no deadlines, and a blocked rollout appears as running. `newest` returns a subcluster's heads.
@@ -87,8 +115,20 @@ pub(super) fn combined(
     if subcluster != GLOBAL {
         return own;
     }
-    let others = participants(states).into_iter().filter(|name| name != GLOBAL);
-    let subclusters: Vec<RolloutStatus> = others.map(|name| status(&name)).collect();
+    let participants = participants(states);
+    // A subcluster without waves keeps a stopped revision that its nodes have confirmed.
+    let proven =
+        states.get(GLOBAL).and_then(RolloutState::proven_global).filter(|_| own.stop.is_some());
+    let keeps_stopped = |state: &RolloutState| {
+        state
+            .stable()
+            .zip(proven)
+            .is_some_and(|(stable, proven)| stable.global.revision > proven.revision)
+    };
+    let others = states.iter().filter(|(name, state)| {
+        *name != GLOBAL && (participants.contains(name) || keeps_stopped(state))
+    });
+    let subclusters: Vec<RolloutStatus> = others.map(|(name, _)| status(name)).collect();
     let severity = |status: &&RolloutStatus| {
         use RolloutPhase::{Blocked, Frozen, Paused, Running, Stopped};
         let is_idle =
@@ -140,17 +180,26 @@ pub(super) fn status_of(
         let awaits_window = own.has_waiting_release()
             && !is_frozen
             && windows::apply_to(settings, name, own.changes_global());
-        status.stable = Some(own.stable().release());
-        if let Some(rollout) = &own.rollout {
+        status.stable = Some(own.stable.release());
+        if own.follows_newest {
+            status.state = RolloutPhase::None;
+            status.stable = Some(own.newest.release());
+        } else if let Some(rollout) = &own.rollout {
+            status.restarts = rollout.restarts;
             status.state = RolloutPhase::Running;
             status.release = Some(rollout.candidate.release());
             status.queued = newest.filter(|_| own.has_waiting_release() || !is_seen);
             status.started = Some(rollout.started.seconds());
-            status.wave =
-                Some(rollout.waves.len()).filter(|wave| *wave > 0 && !rollout.is_finished());
+            status.wave = Some(rollout.waves.len())
+                .filter(|wave| *wave > 0 && !rollout.is_finished() && !rollout.is_released());
             status.waves = status.wave.map(|_| rollout.plan.waves.len());
             status.waiting = wait(WaitReason::Leader);
             status.gates.clone_from(&rollout.verdicts);
+            if rollout.restarts >= MAX_RESTARTS && !rollout.is_finished() {
+                let times = rollout.restarts;
+                status.reason =
+                    Some(format!("newer changes have restarted the first wave {times} times"));
+            }
             if rollout.is_finished() {
                 let (reason, subclusters) =
                     (WaitReason::Subclusters, awaited_subclusters(states, settings));
@@ -210,7 +259,14 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
     }
     let Some(state) = input.states.get(&name) else { return };
     let Some((rollout, timers)) = state.rollout().zip(timers) else { return };
-    if !timers.belong_to(rollout) || matches!(rollout.stage, Stage::Released { .. }) {
+    if let Some(since) = timers.majority_since
+        && rollout.awaits_majority()
+        && status.state == RolloutPhase::Running
+        && input.has_asked_all_members
+    {
+        status.waiting = Some(majority::waiting_for(input, &name, state, rollout, since));
+    }
+    if !timers.belong_to(rollout) || rollout.is_released() {
         return;
     }
     let mut nodes = progress::of_nodes(input, &name, state, rollout, Vec::new());
@@ -280,7 +336,9 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
         .iter()
         .filter(|wave| wave.state == WaveState::Pending && wave.pending.count > 0);
     let end = input.now.plus(remaining + bake * u32::try_from(later.count()).unwrap_or(0));
-    status.expected_end = (status.state == RolloutPhase::Running).then(|| end.seconds());
+    let is_starved = rollout.restarts >= MAX_RESTARTS;
+    status.expected_end =
+        (status.state == RolloutPhase::Running && !is_starved).then(|| end.seconds());
     status.waiting = Some(wait);
 }
 

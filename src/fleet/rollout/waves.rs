@@ -16,14 +16,14 @@ use ecconfigd_api::Timestamp;
 use super::gates::{self, GateAction, GateWatch};
 use super::plan::{Wave, bucket_of};
 use super::planner::{Draft, PlannerInput, RolloutEvent};
-use super::progress::{self, NEXT_POLL, NodeProgress, Progress};
-use super::releases::StopCause;
+use super::progress::{self, NodeProgress, Progress};
 use super::state::{Census, PAUSED_BY_GATES, Rollout, RolloutState, Stage, StartedWave, Track};
+use super::stops::StopCause;
 use super::windows;
 use crate::OFFLINE_AFTER;
 
 /// Maximum number of failed nodes whose output is stored with a stop.
-const MAX_NAMED: usize = 3;
+pub(super) const MAX_NAMED: usize = 3;
 /// Maximum number of mail servers that are added to one wave.
 const MAX_ADDED: usize = 64;
 /// Maximum length of each list in a [`Census`].
@@ -49,6 +49,9 @@ pub(super) struct WaveTimers {
     /// Whether only a maintenance window keeps the next wave from starting.
     pub(super) awaits_window: bool,
     pub(super) gates: GateWatch,
+    /// When this leader began to wait for a majority. It carries over to a successor, or frequent commits would keep
+    /// silent nodes from ever reaching their deadline.
+    pub(super) majority_since: Option<Timestamp>,
 }
 
 impl WaveTimers {
@@ -83,10 +86,7 @@ impl WaveTimers {
     /// How many counted nodes have reported only to members that this leader cannot reach, and their deadline.
     pub(super) fn missing(&self, rollout: &Rollout) -> (usize, Timestamp) {
         let missing = if self.knows_all_nodes { 0 } else { self.missing };
-        (
-            missing,
-            self.since.plus(NEXT_POLL + Duration::from_secs(rollout.plan.node_timeout.into())),
-        )
+        (missing, self.since.plus(rollout.plan.polling_timeout()))
     }
 
     /// How much of the bake time has passed.
@@ -194,7 +194,7 @@ fn count_missing(
 }
 
 fn watched_rollout(state: &RolloutState) -> Option<&Rollout> {
-    state.rollout().filter(|rollout| !matches!(rollout.stage, Stage::Released { .. }))
+    state.rollout().filter(|rollout| !rollout.is_released())
 }
 
 /// The failures of a subcluster's nodes, if there are more than its plan allows, or else a failed gate. Pauses and
@@ -244,17 +244,19 @@ fn failed_gates(
     (verdict.is_enforced && gates::has_failed(verdict)).then(|| StopCause::Gates(verdict.clone()))
 }
 
+/// Nodes that have keys exist, even if the servers have lost their reports. Others cannot stand in for them.
+pub(super) fn has_unknown_nodes(input: &PlannerInput<'_>, name: &str) -> bool {
+    input.keys.contains_key(name) && !input.nodes.of(name).any(|(_, node)| node.has_key)
+}
+
 /// Whether the rollout still needs a mail server to confirm its candidate, and is not waiting for one.
 pub(super) fn lacks_mail_server(
     input: &PlannerInput<'_>,
     name: &str,
     nodes: &[NodeProgress<'_>],
 ) -> bool {
-    // Nodes that have keys exist, even if the servers have lost their reports. Others cannot stand in for them.
-    let has_unknown_nodes =
-        input.keys.contains_key(name) && !nodes.iter().any(|node| node.node.has_key);
     let mut mail_servers = nodes.iter().filter(|node| node.node.has_mail_server).peekable();
-    (has_unknown_nodes || mail_servers.peek().is_some())
+    (has_unknown_nodes(input, name) || mail_servers.peek().is_some())
         && !mail_servers.any(|node| node.progress == Progress::Healthy || node.is_awaited())
 }
 
@@ -342,7 +344,7 @@ pub(super) fn advance(
         }
         if next == Next::Verify {
             rollout.stage = Stage::Verifying { generation: state.next_generation() };
-        } else if matches!(rollout.stage, Stage::Released { .. }) {
+        } else if rollout.is_released() {
             state.next_generation();
         }
         if let Some(track) = &mut state.track {
@@ -456,9 +458,12 @@ fn decide(
 }
 
 fn start_next_wave(rollout: &mut Rollout, nodes: &[NodeProgress<'_>], now: Timestamp) -> Next {
+    // A release without waves gets here if it was paused from the start.
+    if rollout.plan.waves.is_empty() {
+        rollout.release_to_all(None);
+        return Next::Continue;
+    }
     rollout.stage = match rollout.plan.waves.get(rollout.waves.len()) {
-        // A release without waves gets here if it was paused from the start.
-        None if rollout.waves.is_empty() => Stage::Released { promoted_by: None },
         None => Stage::Passed,
         Some(wave) => {
             let (limit, added) = (last_bucket(wave, nodes), Vec::new());

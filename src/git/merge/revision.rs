@@ -1,11 +1,12 @@
 //! Applies the changes of one revision to other files: reversed in its own subcluster, or forward in another one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ecconfigd_base::secret_path;
-use git2::{Error, Oid, Repository};
+use git2::{Delta, DiffFile, DiffFindOptions, Error, Oid, Repository};
 
 use super::{MergeResult, MergeStrategy, merge};
+use crate::protocol::Id;
 use crate::tree_files::{Difference, TreeFiles, blocking_file, difference, read_tree, write_tree};
 
 /// Begins the line of a commit message that names the origin of a cherry-pick.
@@ -32,6 +33,26 @@ pub fn revert(repository: &Repository, commit: Oid, newest: Oid) -> Result<Merge
     let [before, after] = trees_of(repository, commit)?;
     let newest = repository.find_commit(newest)?.tree_id();
     merge(repository, [after, newest, before], MergeStrategy::Abort)
+}
+
+/// The new path of each file that git considers renamed between two commits.
+///
+/// # Errors
+/// If the repository cannot be read.
+pub fn renamed_paths(
+    repository: &Repository,
+    from: Id,
+    to: Id,
+) -> Result<BTreeMap<String, String>, Error> {
+    let before = repository.find_commit(from.into())?.tree()?;
+    let after = repository.find_commit(to.into())?.tree()?;
+    let mut diff = repository.diff_tree_to_tree(Some(&before), Some(&after), None)?;
+    diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
+    let path = |file: DiffFile<'_>| {
+        String::from_utf8_lossy(file.path_bytes().unwrap_or_default()).into_owned()
+    };
+    let renamed = diff.deltas().filter(|delta| delta.status() == Delta::Renamed);
+    Ok(renamed.map(|delta| (path(delta.old_file()), path(delta.new_file()))).collect())
 }
 
 /// The path of a secret without its suffix, as the server names it. `None` for any other file.

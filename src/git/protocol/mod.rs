@@ -35,7 +35,9 @@ pub use ls_refs::LsRefs;
 pub use member_list::{KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list, member_list_tag};
 pub use negotiation::{Negotiated, ObjectLookup, ShallowUpdate, negotiate_v0, negotiate_v2};
 pub use pkt::{Pkt, PktReader};
-pub use push::{AT, BAKE, FORCE_INVALID, NOW, PushRequest, RefCommand, Reporting, WAVES};
+pub use push::{
+    AT, BAKE, FORCE_INVALID, INCLUDE, NOW, PushRequest, RETRY, RefCommand, Reporting, WAVES,
+};
 pub use report::{RefResult, report};
 pub use server_response::{PushReport, SidebandReader, read_refs};
 pub use sideband::{Band, Sideband};

@@ -17,6 +17,10 @@ pub const NOW: &str = "now";
 pub const WAVES: &str = "waves";
 /// The push option that sets the bake time of each wave, in seconds.
 pub const BAKE: &str = "bake";
+/// The push option that extends `now`, `waves` and `bake` to the waiting changes. Its value is the ID of the newest.
+pub const INCLUDE: &str = "include";
+/// The push option that retries a stopped rollout with this change. Its value is the ID of the stopped change.
+pub const RETRY: &str = "retry";
 
 /// A push request, without its pack.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

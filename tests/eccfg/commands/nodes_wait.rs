@@ -33,7 +33,8 @@ fn fails_immediately_when_a_node_rejects_the_revision() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.ok("pull");
-    one.commit_file("new.conf", "new\n");
+    let clone = server.git().clone_of("default");
+    clone.push_file("new.conf", "new\n");
     one.ok("pull");
     let mut pull = two.eccfg(&["pull"]);
     pull.env("ECCFG_CHECK", "echo no such option; false");
@@ -42,7 +43,7 @@ fn fails_immediately_when_a_node_rejects_the_revision() {
     assert!(printed.contains("1 of 2 nodes rejected revision 2 of default"), "{printed}");
     assert!(printed.contains("no such option"), "{printed}");
     // A newer revision may succeed, so the command waits again.
-    one.commit_file("new.conf", "newer\n");
+    clone.push_file("new.conf", "newer\n");
     one.ok("pull");
     assert!(one.fails(1, "nodes wait 2 --timeout 0").contains("nodes to run revision 2"));
     two.ok("pull");

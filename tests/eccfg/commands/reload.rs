@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::process::{Command, Output};
 
 use crate::fixture::{Server, eventually, text};
-use crate::machine::Machine;
+use crate::machine::{HealthyPeer, Machine};
 
 /// Pushes a new revision and pulls it with this reload command.
 fn pull(server: &Server, machine: &Machine, reload: Option<&str>) -> Output {
@@ -51,6 +51,7 @@ fn reload_runs_in_the_root_directory() {
 fn rejection_is_detected_from_the_output_despite_exit_status_0() {
     let server = Server::start();
     let machine = Machine::of(&server);
+    let _peer = HealthyPeer::of(&server);
     let rejection = "echo 'Reconfigure failed: no such module'";
     for reload in [rejection.to_owned(), format!("{rejection} >&2")] {
         let output = pull(&server, &machine, Some(&reload));
@@ -66,15 +67,18 @@ fn rejection_is_detected_from_the_output_despite_exit_status_0() {
 fn configured_command_must_exist_but_ec_console_is_optional() {
     let server = Server::start();
     let machine = Machine::of(&server);
+    let peer = HealthyPeer::of(&server);
     for (reload, code, reason) in
         [("/nowhere/ec_console x", 9, "not found"), ("/etc/passwd", 7, "denied")]
     {
         let output = pull(&server, &machine, Some(reload));
         assert_eq!(output.status.code(), Some(code), "{}", text(&output));
         assert!(text(&output).contains(reason), "{}", text(&output));
-        assert_eq!(machine.node_states("nodes"), ["failed"]);
+        assert_eq!(machine.node_states("nodes")[0], "failed");
         assert!(machine.node_details().contains(reason), "{}", machine.node_details());
     }
+    assert_eq!(pull(&server, &machine, Some("true")).status.code(), Some(0));
+    peer.remove();
     assert!(
         Command::new("ec_console").output().is_err(),
         "this test requires a machine without ec_console"

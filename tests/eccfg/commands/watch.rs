@@ -8,7 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::fixture::{Options, Server, eventually};
-use crate::machine::{ECCFG, Machine};
+use crate::machine::{ECCFG, HealthyPeer, Machine};
 
 #[test]
 fn each_commit_is_pulled_and_reloaded_automatically() {
@@ -169,6 +169,7 @@ fn reports_a_conflict_and_tries_the_next_revision() {
 fn reports_a_failed_check_once_and_tries_the_next_revision() {
     let server = Server::start();
     let machine = machine(&server);
+    let _peer = HealthyPeer::of(&server);
     machine.write_etc("environment", "ECCFG_CHECK='! grep -r broken \"$ECCFG_TREE\"'\n");
     let clone = server.git().clone_of("default");
     let watch = Watch::start(&machine);

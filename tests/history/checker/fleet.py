@@ -63,10 +63,11 @@ rollout "{SUBCLUSTER}" {{ {rollout} }}
                 pass
         return None
 
-    def try_commit(self, word, keeps=None):
+    def try_commit(self, word, keeps=None, retry=None):
         """Returns the new configuration if the commit was acknowledged.
 
         If `keeps` is the newest configuration, it stays unchanged, and the commit changes another file.
+        `retry` is the ID of a stopped change, whose stop the commit ends.
         """
         head = self.get(f"/subclusters/{SUBCLUSTER}?consistent")
         if not head or not head["commit"]:
@@ -74,13 +75,20 @@ rollout "{SUBCLUSTER}" {{ {rollout} }}
         value = f"{head['revision'] + 1} {word}"
         content, padding = (keeps, value.encode()) if keeps else (value, b"")
         commit = pack.commit(head["commit"], content, 1_700_000_000 + head["revision"], padding)
-        body = pack.push(head["commit"], *commit)
+        body = pack.push(head["commit"], *commit, option=retry and f"retry={retry}")
         response = self._request("POST", f"/config/{SUBCLUSTER}/git-receive-pack", body=body,
                                  headers={"Content-Type": "application/x-git-receive-pack-request"})
         return value if response and pack.reason(response) is None else None
 
-    def commit(self, word, keeps=None):
-        return until("a commit is accepted", lambda: self.try_commit(word, keeps))
+    def commit(self, word, keeps=None, retry=None):
+        return until("a commit is accepted", lambda: self.try_commit(word, keeps, retry))
+
+    def stopped_change(self):
+        return (self.rollout("stop") or {}).get("change")
+
+    def wait_for_stop(self):
+        """Returns the ID of the stopped change."""
+        return until("the rollout stops", self.stopped_change)
 
     def rollout(self, field):
         return (self.get(f"/subclusters/{SUBCLUSTER}/rollout?consistent") or {}).get(field)

@@ -23,10 +23,11 @@ def commit(parent, content, seconds, padding=b""):
     return _id(COMMIT, text), _pack([(COMMIT, text), (TREE, tree), *((BLOB, file) for _, file in files)])
 
 
-def push(parent, new, pack, branch=BRANCH):
+def push(parent, new, pack, branch=BRANCH, option=None):
     """The body of a git-receive-pack request."""
-    line = f"{parent} {new} {branch}\0 report-status".encode()
-    return b"%04x%s0000" % (len(line) + 4, line) + pack
+    command = f"{parent} {new} {branch}\0 report-status"
+    sections = [f"{command} push-options", option] if option else [command]
+    return b"".join(b"%04x%s0000" % (len(line) + 4, line) for line in map(str.encode, sections)) + pack
 
 
 def reason(response, branch=BRANCH):

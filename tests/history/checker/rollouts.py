@@ -7,7 +7,7 @@ from fleet import Fleet, revision, until
 
 
 class Rollouts(threading.Thread):
-    """Commits every few seconds, regardless of the state of the previous rollout."""
+    """Commits every few seconds, regardless of the state of the previous rollout. Most commits retry a stop."""
 
     def __init__(self, cluster, count, seed):
         super().__init__(daemon=True)
@@ -20,7 +20,8 @@ class Rollouts(threading.Thread):
 
     def run(self):
         while not self.stopping.wait(self.rng.uniform(0.5, 6)):
-            self.fleet.try_commit(self.rng.choice(["good", "good", "good", "invalid", "unhealthy"]))
+            word = self.rng.choice(["good", "good", "good", "invalid", "unhealthy"])
+            self.fleet.try_commit(word, retry=self.fleet.stopped_change() if self.rng.random() < 0.8 else None)
             self.outcomes.update(self.fleet.outcomes())
             # Restart agents that have exited, as systemd would.
             self.fleet.start()
@@ -33,7 +34,7 @@ class Rollouts(threading.Thread):
         fleet.start()
         # A late report about a superseded revision could otherwise stop the final one.
         self._wait_for_end()
-        last = fleet.commit("good")
+        last = fleet.commit("good", retry=fleet.stopped_change())
         fleet.wait_for(last)
         self._wait_for_end()
         stable, stopped = ({number for number, outcome in self.outcomes if outcome == it} for it in ("complete", "stopped"))

@@ -8,15 +8,15 @@ from fleet import until
 REVERT_TIMEOUT = 5
 
 
-def _good(fleet):
-    value = fleet.commit("good")
+def _good(fleet, retry=None):
+    value = fleet.commit("good", retry=retry)
     fleet.wait_for(value)
     until("all nodes have confirmed the revision", fleet.all_have_reported)
     return value
 
 
-def _bad(fleet, word):
-    value = fleet.commit(word)
+def _bad(fleet, word, retry=None):
+    value = fleet.commit(word, retry=retry)
     until(f"all nodes try {value}", lambda: fleet.have_seen(value) == fleet.nodes)
     return value
 
@@ -30,22 +30,32 @@ def time_to_revert(node):
 def reload_fails(fleet):
     fleet.configure()
     stable = _good(fleet)
-    _bad(fleet, "invalid")
+    bad = fleet.commit("invalid")
+    fleet.wait_for_stop()
+
+    def have_reported():
+        count = len(fleet.have_seen(bad))
+        return f"{count} nodes: {count} failed" in fleet.nodes[0].eccfg("nodes", "--failed", code=None)
+
+    until("all nodes that tried the revision have reported the failure", have_reported)
     fleet.wait_for(stable)
-    summary = f"{len(fleet.nodes)} nodes: {len(fleet.nodes)} failed"
-    until("all nodes have reported the failure", lambda: summary in fleet.nodes[0].eccfg("nodes", "--failed", code=None))
-    return f"the slowest node reverted after {max(map(time_to_revert, fleet.nodes)):.2f} s"
+    # The stop can spare the slowest nodes.
+    failed = fleet.have_seen(bad)
+    assert 2 * len(failed) > len(fleet.nodes), f"the rollout stopped after {len(failed)} failures"
+    return f"the slowest node reverted after {max(map(time_to_revert, failed)):.2f} s"
 
 
 def health_check_fails_or_hangs(fleet):
-    stable = _good(fleet)
+    stable = _good(fleet, retry=fleet.wait_for_stop())
+    stopped = None
     for word in ("unhealthy", "hangs"):
-        _bad(fleet, word)
+        _bad(fleet, word, retry=stopped)
         fleet.wait_for(stable)
+        stopped = fleet.wait_for_stop()
 
 
 def mail_server_dies_while_all_servers_are_down_and_half_the_nodes_lose_power(fleet):
-    stable = _good(fleet)
+    stable = _good(fleet, retry=fleet.wait_for_stop())
     _bad(fleet, "dies")
     for machine in [*fleet.cluster.members, *fleet.nodes[::2]]:
         machine.kill()
@@ -53,7 +63,7 @@ def mail_server_dies_while_all_servers_are_down_and_half_the_nodes_lose_power(fl
     fleet.wait_for(stable)
     fleet.cluster.heal()
     fleet.cluster.wait_for_members()
-    _good(fleet)
+    _good(fleet, retry=fleet.wait_for_stop())
 
 
 def key_is_revoked_on_another_member_during_a_long_poll(fleet):

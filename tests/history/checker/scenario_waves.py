@@ -13,8 +13,8 @@ def _finish(fleet, value):
     assert fleet.outcomes()[0] == (revision(value), "complete"), fleet.outcomes()
 
 
-def _in_first_wave(fleet):
-    value = fleet.commit("good")
+def _in_first_wave(fleet, retry=None):
+    value = fleet.commit("good", retry=retry)
     until("the canary runs the revision", lambda: fleet.nodes[0].runs(value))
     return value
 
@@ -51,7 +51,7 @@ def reload_fails_in_the_first_wave(fleet):
 
 def leader_is_killed_in_the_second_wave(fleet):
     leader = fleet.cluster.leader()
-    value = fleet.commit("good")
+    value = fleet.commit("good", retry=fleet.wait_for_stop())
     waiting = fleet.nodes[leader].spawn("rollout", "wait", "--timeout", "200")
     until("the second wave has started", lambda: len(fleet.have_seen(value)) > 1)
     fleet.cluster.members[leader].kill()
@@ -90,7 +90,7 @@ def canary_fails_during_the_bake_time(fleet):
 def aborted_change_is_not_released_by_another_commit(fleet):
     fleet.configure(f"{WAVES} bake = 3600")
     stable = fleet.nodes[0].file.read_text()
-    value = _in_first_wave(fleet)
+    value = _in_first_wave(fleet, retry=fleet.wait_for_stop())
     fleet.nodes[1].admin("rollout", "abort")
     fleet.wait_for(stable)
     aborted = fleet.rollout("release")
@@ -104,7 +104,7 @@ def aborted_change_is_not_released_by_another_commit(fleet):
 
 def superseding_rollout_stays_paused_across_a_leader_change(fleet):
     canary, other = fleet.nodes[:2]
-    first = _in_first_wave(fleet)
+    first = _in_first_wave(fleet, retry=fleet.wait_for_stop())
     fleet.commit_settings(f"{WAVES} bake = 0")
     canary.kill()
     second = fleet.commit("good")

@@ -12,11 +12,11 @@ use ecconfigd_api::{
 use ecconfigd_changes::proposals::{OpenProposal, Review};
 use ecconfigd_changes::{
     ConfigStore, NewFiles, PreparedChange, Pusher, active_settings, authorize_creation, prepare,
-    proposals, validate_push,
+    proposals, secrets, validate_push,
 };
 use ecconfigd_fleet::rollout::{
-    NodeObservation, NodeTable, Planner, PlannerCommand, PlannerInput, PushIntent, RepositoryHead,
-    RolloutStates, replicated_status,
+    ChangeLog, ChangeOptions, ChangePart, CommittedChange, NodeObservation, NodeTable, Planner,
+    PlannerCommand, PlannerInput, RepositoryHead, RolloutStates, replicated_status,
 };
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
@@ -60,12 +60,34 @@ pub struct TestSite {
     /// Makes each written file unique.
     writes: u32,
     read: BTreeMap<&'static str, ReadProposal>,
+    /// The commits that were pushed with `now`.
+    urgent: Vec<Id>,
     planner: Planner,
     states: RolloutStates,
     nodes: NodeTable,
     now: Timestamp,
     files: RefCell<BTreeMap<Id, SiteTree>>,
     dir: TempDir,
+}
+
+/// Takes each range of revisions for one change, with the options of its last commit.
+struct PushLog<'a> {
+    store: &'a ConfigStore,
+    urgent: &'a [Id],
+}
+
+impl ChangeLog for PushLog<'_> {
+    fn changes(&self, subcluster: &str, parent: Id, commit: Id) -> Vec<CommittedChange> {
+        let parts = vec![ChangePart { subcluster: subcluster.to_owned(), parent, commit }];
+        let options =
+            ChangeOptions { now: self.urgent.contains(&commit), ..ChangeOptions::default() };
+        Vec::from_iter((parent != commit).then_some(CommittedChange { number: 0, parts, options }))
+    }
+
+    fn changed_files(&self, name: &str, from: Id, to: Id) -> Option<BTreeSet<String>> {
+        let subcluster = self.store.get(name).ok()?;
+        secrets::changed_plaintexts(&subcluster, from, to, Default::default).ok()
+    }
 }
 
 fn author(who: &str) -> Author {
@@ -95,6 +117,7 @@ impl TestSite {
             commits: BTreeMap::new(),
             writes: 0,
             read: BTreeMap::new(),
+            urgent: Vec::new(),
             planner: Planner::default(),
             states: RolloutStates::new(),
             nodes: NodeTable::default(),
@@ -133,11 +156,7 @@ impl TestSite {
                 let old = snapshot.get(&name).map_or(Id::ZERO, |reference| reference.target);
                 let new = self.write_commits(to, base, edits, merge)?;
                 if now {
-                    let intent = PushIntent { after: old, commit: new, now, plan: None };
-                    self.plan(
-                        Some(PlannerCommand::Announce { subcluster: to.into(), intent }),
-                        false,
-                    );
+                    self.urgent.push(new);
                 }
                 self.push(
                     to,
@@ -379,6 +398,7 @@ impl TestSite {
         let Some(own) = pick(&self.known_commits(name), commit) else { return };
         let global = pick(&self.known_commits(GLOBAL), commit).unwrap();
         self.nodes.record(NodeObservation {
+            fetched: None,
             node: node(name, 1),
             subcluster: name.into(),
             seen: self.now,
@@ -416,11 +436,6 @@ impl TestSite {
             Some((name.to_owned(), RepositoryHead { commit, revision, content: content.unwrap() }))
         };
         let heads: BTreeMap<_, _> = SUBCLUSTERS.into_iter().filter_map(head).collect();
-        let changed_files = |name: &str, from, to| -> Option<BTreeSet<String>> {
-            let subcluster = self.store.get(name).ok()?;
-            let (from, to) = (subcluster.revision_of(from)?, subcluster.revision_of(to)?);
-            Some(browse::changed_files(&subcluster, from, to).ok()?.into_iter().collect())
-        };
         let active = active_settings(&self.store).unwrap();
         let input = PlannerInput {
             zones: &Default::default(),
@@ -434,7 +449,7 @@ impl TestSite {
             has_heard_all_members: has_reports,
             keys: &BTreeMap::new(),
             requires_keys: false,
-            changed_files: &changed_files,
+            log: &PushLog { store: &self.store, urgent: &self.urgent },
         };
         let step = match command {
             Some(command) => self.planner.execute(&input, &command).ok()?,

@@ -50,7 +50,7 @@ pub(crate) fn outcome(visit: &Visit, subcluster: &str, revision: u64) -> Phrase 
     let is_older = |record: &RolloutRecord| record.release.own.revision < revision;
     match record_of(state.history(), revision) {
         Some(record) => outcome_badge(record.outcome),
-        None if stable.is_none_or(|stable| stable == revision) => {
+        None if state.follows_newest() || stable == Some(revision) => {
             Phrase::badge(Tone::Neutral, "Released")
         }
         // In `global`, it may also be a change to the settings, which needs no rollout.

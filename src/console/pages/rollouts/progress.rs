@@ -176,7 +176,9 @@ fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
             Phrase::from("Updated nodes keep the release, and the others stay on ") + stable + "."
         }
     };
-    card.with(Paragraph::muted(effect + " Revert the change, commit a fix, or retry the rollout."))
+    card.with(Paragraph::muted(
+        effect + " Revert the change, or retry the rollout, with or without a fix.",
+    ))
 }
 
 pub(super) fn add_waves(shown: &ShownRollout, page: &mut Page) {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use ecconfigd_git::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
+use ecconfigd_git::protocol::{BAKE, FORCE_INVALID, INCLUDE, NOW, RETRY, WAVES};
 
 #[derive(Debug, Args)]
 pub struct CommitOptions {
@@ -60,7 +60,7 @@ pub struct CommitWaitOptions {
 #[derive(Debug, Args)]
 pub struct WaveOptions {
     /// Deploy to all nodes immediately, overriding any waves, freeze or maintenance window. The override is recorded.
-    #[arg(long, conflicts_with_all = ["waves", "bake"])]
+    #[arg(long, conflicts_with_all = ["waves", "bake", "retry"])]
     pub now: bool,
     /// Roll out in these waves: groups or percentages of nodes, such as canary,10%,50%. The override is recorded.
     #[arg(long, value_name = "LIST")]
@@ -68,6 +68,12 @@ pub struct WaveOptions {
     /// Monitor each wave for this long before starting the next. The override is recorded.
     #[arg(long, value_name = "SECONDS")]
     pub bake: Option<u32>,
+    /// Let --now, --waves and --bake also cover the waiting changes up to this one.
+    #[arg(long, value_name = "ID")]
+    pub include: Option<String>,
+    /// End this stop, and roll out the stopped changes together with this one. `eccfg rollout` shows the ID.
+    #[arg(long, value_name = "ID")]
+    pub retry: Option<String>,
 }
 
 impl DeployOptions {
@@ -95,6 +101,8 @@ impl WaveOptions {
             self.now.then(|| NOW.to_owned()),
             self.waves.as_ref().map(|waves| format!("{WAVES}={waves}")),
             self.bake.map(|seconds| format!("{BAKE}={seconds}")),
+            self.include.as_ref().map(|id| format!("{INCLUDE}={id}")),
+            self.retry.as_ref().map(|id| format!("{RETRY}={id}")),
         ];
         options.into_iter().flatten().collect()
     }

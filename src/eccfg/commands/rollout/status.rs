@@ -7,6 +7,7 @@ use ecconfigd_api::{
 use ecconfigd_base::message::shorten;
 use ecconfigd_base::time::utc;
 use ecconfigd_client::sanitize;
+use ecconfigd_fleet::rollout::MAX_RESTARTS;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::counted;
 
@@ -85,6 +86,9 @@ pub fn progress(status: &RolloutStatus) -> String {
         }
         _ if reason == Some(WaitReason::Subclusters) => {
             format!("{release} is waiting for other subclusters")
+        }
+        _ if wave.is_empty() && reason == Some(WaitReason::Updates) => {
+            format!("{release} is going to all nodes at once")
         }
         _ if wave.is_empty() => format!("{release} is pending"),
         _ => format!("{release} is{wave}"),
@@ -180,7 +184,14 @@ fn facts(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> {
     let time = |time: Option<u64>| time.map(|time| moment(time, context.now));
     let (wait, stop) = (status.waiting.as_ref(), status.stop.as_ref());
     let is_settled = matches!(status.state, RolloutPhase::None | RolloutPhase::Complete);
+    let has_kept = |stable: Release| {
+        let mut others = status.subclusters.iter().filter_map(|other| other.stable);
+        others.any(|other| other.global.revision > stable.global.revision)
+    };
     let stable = status.stable.filter(|_| !is_settled).map(|stable| match stop {
+        Some(stop) if stop.reverts && has_kept(stable) => {
+            format!("{stable}; updated nodes revert to it, except in the subclusters that have completed")
+        }
         Some(stop) if stop.reverts => format!("{stable}; updated nodes revert to it"),
         Some(_) => format!("{stable}; updated nodes do not revert"),
         None => stable.to_string(),
@@ -239,22 +250,22 @@ fn is_queued(status: &RolloutStatus, included: &IncludedRevision) -> bool {
     })
 }
 
+/// The number, author and subject of a revision. `mark` follows the number.
+pub fn included_line(included: &IncludedRevision, mark: &str) -> String {
+    let IncludedRevision { subcluster, revision, author, subject, .. } = included;
+    let global = if subcluster == GLOBAL { "global " } else { "" };
+    let text = format!("{global}r{revision}{mark} | {} | {}", clean(author), clean(subject));
+    shorten(&text, WIDTH - LABEL_WIDTH)
+}
+
 /// One line for each revision that is not stable, with its author and subject.
 pub fn included_lines(status: &RolloutStatus) -> Vec<String> {
     let line = |included: &IncludedRevision| {
-        let IncludedRevision { subcluster, revision, author, subject } = included;
-        let global = if subcluster == GLOBAL { "global " } else { "" };
-        let queued = if is_queued(status, included) { " (queued)" } else { "" };
-        let text = format!("{global}r{revision}{queued} | {} | {}", clean(author), clean(subject));
-        shorten(&text, WIDTH - LABEL_WIDTH)
+        included_line(included, if is_queued(status, included) { " (queued)" } else { "" })
     };
     let mut lines: Vec<String> = status.includes.iter().map(line).collect();
-    let own = status.includes.iter().filter(|included| included.subcluster != GLOBAL);
-    if let Some((oldest, stable)) =
-        own.map(|included| included.revision).min().zip(status.completed)
-        && let omitted @ 1.. = oldest.saturating_sub(stable.saturating_add(1))
-    {
-        lines.push(format!("and {}", counted(omitted as usize, "earlier revision")));
+    if let omitted @ 1.. = status.omitted_revisions() {
+        lines.push(format!("and {}", counted(omitted, "earlier revision")));
     }
     let labels = [label("Includes")].into_iter().chain(std::iter::repeat(" ".repeat(LABEL_WIDTH)));
     labels.zip(lines).map(|(label, line)| label + &line).collect()
@@ -294,6 +305,11 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
         RolloutPhase::Running if awaits_window(status) => {
             vec![format!("To release it now, {}", run("promote"))]
         }
+        RolloutPhase::Running if status.restarts >= MAX_RESTARTS => vec![
+            "To let it finish, stop committing, or set `freeze = yes` in global/ecconfigd.conf."
+                .to_owned(),
+            format!("To release it now, {}", run("promote")),
+        ],
         RolloutPhase::Blocked => vec![
             "To see why no node counts, run `eccfg nodes`.".to_owned(),
             format!("To release it untested, {}", run("promote")),

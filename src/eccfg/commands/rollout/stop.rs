@@ -52,10 +52,9 @@ pub fn revert_command(status: &RolloutStatus, local: Option<&str>) -> Option<Str
 
 /// How to commit a fix, starting with "run".
 pub fn fix_commands(status: &RolloutStatus, local: Option<&str>) -> String {
-    format!(
-        "run `eccfg pull --now`{}, edit the files, and run `eccfg commit`",
-        location(status, local)
-    )
+    let id = status.stop.as_ref().map(|stop| format!("{:.7}", stop.change)).unwrap_or_default();
+    let location = location(status, local);
+    format!("run `eccfg pull --now`{location}, edit, and run `eccfg commit --retry {id}`")
 }
 
 /// How to start the newest release from the first wave, starting with "run".

@@ -31,6 +31,7 @@ fn nodes(names: &str) -> NodeSample {
 
 fn included(subcluster: &str, revision: u64, subject: &str) -> IncludedRevision {
     IncludedRevision {
+        change: ecconfigd_git::protocol::Id::from_bytes([revision as u8; 20]),
         subcluster: subcluster.into(),
         revision,
         author: "postmaster".into(),
@@ -100,6 +101,7 @@ fn stopped() -> RolloutStatus {
         ..NodeFailure::default()
     };
     let stop = RolloutStop {
+        change: ecconfigd_git::protocol::Id::from_hex(&b"3f2a91c0".repeat(5)).unwrap(),
         subcluster: "default".into(),
         release: release(14, 3),
         base: release(13, 3),

@@ -13,7 +13,7 @@ use super::world::World;
 
 pub const EAST: usize = 1;
 pub const WEST: usize = 2;
-const LAB: usize = 3;
+pub const LAB: usize = 3;
 /// Longer than any rollout takes.
 pub const LATER: u64 = 300;
 
@@ -119,13 +119,6 @@ fn pause_carries_over_to_a_commit_with_now() {
 }
 
 #[test]
-fn fix_starts_at_the_first_wave_even_with_now() {
-    let mut fleet = Fleet::new();
-    fleet.change(EAST, 0).change(EAST, 1).control(EAST, Abort);
-    fleet.commit(EAST, 1, Impact::Good, Pace::Now).expect(EAST, Running, &[(4, 1), (1, 1)]);
-}
-
-#[test]
 fn now_on_global_does_not_release_the_changes_of_a_subcluster() {
     let mut fleet = Fleet::new();
     fleet.change(EAST, 0).commit(GLOBAL, 0, Impact::Good, Pace::Now);
@@ -133,22 +126,20 @@ fn now_on_global_does_not_release_the_changes_of_a_subcluster() {
 }
 
 #[test]
-fn stopped_global_change_holds_back_a_subcluster_without_waves_until_it_is_undone() {
+fn stop_of_global_spares_a_subcluster_without_waves_that_has_confirmed_it() {
     let mut fleet = Fleet::new();
-    fleet.change(GLOBAL, 0).control(WEST, Abort).change(LAB, 0).expect(LAB, Stopped, &[(1, 1)]);
-    fleet.then(Step::Commit(CommitSpec::new(GLOBAL, Edit::Undo(1)))).expect(
-        LAB,
-        Complete,
-        &[(2, 3)],
-    );
+    fleet.change(GLOBAL, 0).control(WEST, Abort).change(LAB, 0).expect(LAB, Complete, &[(2, 2)]);
+    fleet.change(GLOBAL, 2).expect(LAB, Stopped, &[(2, 2)]).expect(EAST, Stopped, &[(1, 1); 2]);
 }
 
 #[test]
 fn paused_subcluster_is_waited_for_only_if_no_other_has_tested_global() {
     let mut fleet = Fleet::new();
     fleet.change(GLOBAL, 0).control(EAST, Pause).control(WEST, Pause);
-    fleet.wait(LATER).expect(LAB, Running, &[(1, 2)]);
-    fleet.control(WEST, Resume).wait(LATER).expect(LAB, Complete, &[(1, 2)]);
+    let proven =
+        |fleet: &mut Fleet| fleet.0.servers.view.state(GLOBAL).proven_global().unwrap().revision;
+    assert_eq!(proven(fleet.wait(LATER).expect(LAB, Complete, &[(1, 2)])), 1);
+    assert_eq!(proven(fleet.control(WEST, Resume).wait(LATER)), 2);
     fleet.expect(EAST, Paused, &[(1, 2), (1, 1)]);
 }
 
@@ -186,17 +177,6 @@ fn blocked_rollout_continues_when_a_mail_server_counts_again() {
 }
 
 #[test]
-fn waves_of_a_failed_push_do_not_apply_to_the_next_commit() {
-    let (mut fleet, edit) = (Fleet::new(), Edit::File { file: 0, effect: Impact::Good, every: 1 });
-    fleet.then(Step::Commit(CommitSpec {
-        pace: Pace::CustomWaves,
-        is_lost: true,
-        ..CommitSpec::new(LAB, edit)
-    }));
-    fleet.change(LAB, 1).expect(LAB, Complete, &[(2, 1)]);
-}
-
-#[test]
 fn new_leader_stops_waiting_for_silent_nodes_that_are_held_or_removed() {
     let mut fleet = Fleet::new();
     fleet.then(Step::Node(5, NodeStep::Join)).change(EAST, 0);
@@ -214,18 +194,6 @@ fn node_that_joins_does_not_stand_in_for_one_on_a_silent_site() {
         Stopped,
         &[(2, 1), (1, 1), (1, 1)],
     );
-}
-
-#[test]
-fn only_a_commit_to_the_stopped_files_starts_again_at_the_first_wave() {
-    let mut fleet = Fleet::new();
-    fleet.commit(EAST, 0, Impact::FailsLate(5), Pace::Planned).wait(LATER).expect(
-        EAST,
-        Stopped,
-        &[(1, 1); 2],
-    );
-    fleet.commit(EAST, 1, Impact::Good, Pace::Now).expect(EAST, Stopped, &[(1, 1); 2]);
-    fleet.change(EAST, 0).expect(EAST, Running, &[(4, 1), (1, 1)]);
 }
 
 #[test]
@@ -255,15 +223,20 @@ fn stopped_release_that_was_fetched_for_editing_is_no_fallback_once_rollouts_are
     let mut fleet = Fleet::new();
     fleet.change(EAST, 0).control(EAST, Abort).then(Step::Node(1, NodeStep::PullNow));
     fleet.then(Step::Settings(Policy::NO_ROLLOUTS));
-    fleet.commit(EAST, 0, Impact::Rejected, Pace::Planned).wait(LATER);
-    fleet.commit(EAST, 0, Impact::FailsAtOnce, Pace::Planned).wait(LATER);
-    fleet.expect(EAST, RolloutPhase::None, &[(1, 2), (1, 1)]);
+    for effect in [Impact::Rejected, Impact::FailsAtOnce] {
+        let edit = Edit::File { file: 0, effect, every: 1 };
+        fleet
+            .then(Step::Commit(CommitSpec { retries: true, ..CommitSpec::new(EAST, edit) }))
+            .wait(LATER);
+    }
+    fleet.expect(EAST, Stopped, &[(1, 2); 2]);
 }
 
 /// `east` and `west` are testing the newest files of `global`. The freeze keeps `lab` on a candidate that was undone.
 #[test]
 fn freeze_is_shown_where_it_holds_back_a_release() {
     let mut fleet = Fleet::new();
+    fleet.then(Step::Node(4, NodeStep::Remove));
     fleet.change(GLOBAL, 0).then(Step::Freeze(EAST, true)).then(Step::Freeze(WEST, true));
     fleet.change(GLOBAL, 1).then(Step::Freeze(GLOBAL, true));
     fleet.then(Step::Commit(CommitSpec::new(GLOBAL, Edit::Undo(1)))).wait(LATER);

@@ -7,10 +7,10 @@ use ecconfigd_fleet::rollout::RepositoryHead;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_settings::SETTINGS_NAME;
 
-use super::scenario::{Edit, FILES, GLOBAL, Impact, Policy, REPOSITORIES};
+use super::scenario::{Edit, GLOBAL, Impact, LINES, Policy, REPOSITORIES};
 
-/// A set of changes, one bit for each. A change is one version of one file, so the set also identifies a tree.
-pub type Changes = u128;
+/// A set of changes, one bit for each. A change is one version of one line, so the set also identifies a tree.
+pub type ChangeSet = u128;
 /// The newest commit of each repository.
 pub type Heads = [Id; REPOSITORIES.len()];
 
@@ -20,8 +20,8 @@ pub struct Commit {
     revision: u64,
     /// For a node's placeholder: the commit that it pushed.
     stands_for: Option<Id>,
-    /// The change that each file has.
-    tree: [usize; FILES],
+    /// The change that each line has, followed by that of the key.
+    tree: [usize; LINES + 1],
     /// `None` if the settings file is invalid. Only that of `global` applies.
     pub policy: Option<Policy>,
 }
@@ -49,7 +49,7 @@ impl CommitGraph {
     pub fn new(policy: Policy) -> (Self, Heads) {
         let mut history = Self::default();
         let heads = REPOSITORIES.map(|_| {
-            let tree = [(); FILES].map(|()| history.add_change(Impact::Good, 1));
+            let tree = [(); LINES + 1].map(|()| history.add_change(Impact::Good, 1));
             let policy = Some(policy);
             history.add(Commit { parent: None, revision: 1, stands_for: None, tree, policy })
         });
@@ -62,6 +62,8 @@ impl CommitGraph {
             Edit::File { file, effect, every } => {
                 commit.tree[file] = self.add_change(effect, every)
             }
+            Edit::RotateKey => commit.tree[LINES] = self.add_change(Impact::Good, 1),
+            Edit::Revert(_) => unreachable!("a revert needs the records of the changes"),
             Edit::Undo(count) => {
                 let mut trees: Vec<_> = self.log(parent).map(|(_, commit)| commit.tree).collect();
                 trees.dedup();
@@ -71,9 +73,22 @@ impl CommitGraph {
         self.add(commit)
     }
 
+    /// Undoes the changes from `before` to `after` on top of `parent`. `None` if their lines have changed since.
+    pub fn revert(&mut self, parent: Id, before: Id, after: Id) -> Option<Id> {
+        let mut commit = self.child(parent);
+        let before = self.get(before).tree;
+        let after = self.get(after).tree;
+        for line in (0..=LINES).filter(|line| before[*line] != after[*line]) {
+            if std::mem::replace(&mut commit.tree[line], before[line]) != after[line] {
+                return None;
+            }
+        }
+        Some(self.add(commit))
+    }
+
     /// Replaces every file with one that works.
     pub fn repair(&mut self, parent: Id) -> Id {
-        let tree = [(); FILES].map(|()| self.add_change(Impact::Good, 1));
+        let tree = [(); LINES + 1].map(|()| self.add_change(Impact::Good, 1));
         self.add(Commit { tree, ..self.child(parent) })
     }
 
@@ -86,6 +101,9 @@ impl CommitGraph {
     pub fn record_on_node(&mut self, base: Id, pushed: Id) -> Option<Id> {
         let parent = self.get(pushed).parent?;
         let others = self.changed_files(base, parent);
+        if self.get(base).tree[LINES] != self.get(pushed).tree[LINES] {
+            return None;
+        }
         if others.is_empty() {
             return Some(pushed);
         }
@@ -94,7 +112,7 @@ impl CommitGraph {
         }
         let (before, after) = (self.get(parent).tree, self.get(pushed).tree);
         let mut placeholder = Commit { stands_for: Some(pushed), ..self.child(base) };
-        for file in (0..FILES).filter(|file| before[*file] != after[*file]) {
+        for file in (0..LINES).filter(|file| before[*file] != after[*file]) {
             placeholder.tree[file] = after[file];
         }
         Some(self.add(placeholder))
@@ -129,11 +147,16 @@ impl CommitGraph {
         is_newer(release.own, other.own) || is_newer(release.global, other.global)
     }
 
-    pub fn tree(&self, id: Id) -> Changes {
+    pub fn tree(&self, id: Id) -> ChangeSet {
         self.get(id).tree.iter().fold(0, |changes, change| changes | 1 << change)
     }
 
-    pub fn files(&self, release: ReleaseId) -> Changes {
+    /// The changes that are only a new key.
+    pub fn keys(&self) -> ChangeSet {
+        self.commits.iter().fold(0, |keys, commit| keys | 1 << commit.tree[LINES])
+    }
+
+    pub fn files(&self, release: ReleaseId) -> ChangeSet {
         self.tree(release.own) | self.tree(release.global)
     }
 
@@ -143,7 +166,7 @@ impl CommitGraph {
         release: ReleaseId,
         node: usize,
         filter: impl Fn(Impact) -> bool,
-    ) -> Changes {
+    ) -> ChangeSet {
         let selected = self.effects(release, node).filter(|(_, effect)| filter(*effect));
         selected.fold(0, |changes, (change, _)| changes | 1 << change)
     }
@@ -163,11 +186,12 @@ impl CommitGraph {
         self.effects(release, node).any(|(_, other)| other == effect)
     }
 
+    /// Secrets compare by plaintext.
     pub fn changed_files(&self, from: Id, to: Id) -> BTreeSet<String> {
         let (from, to) = (self.get(from), self.get(to));
-        let files = (0..FILES).filter(|file| from.tree[*file] != to.tree[*file]);
+        let files = (0..LINES).filter(|file| from.tree[*file] != to.tree[*file]);
         let settings = (from.policy != to.policy).then(|| SETTINGS_NAME.to_owned());
-        files.map(|file| format!("{file}.conf")).chain(settings).collect()
+        files.map(|line| format!("{}.conf", line / 2)).chain(settings).collect()
     }
 
     pub fn head(&self, commit: Id) -> RepositoryHead {
@@ -205,7 +229,7 @@ impl CommitGraph {
 
     fn add_change(&mut self, effect: Impact, every: usize) -> usize {
         self.changes.push(Change { effect, every });
-        assert!(self.changes.len() <= Changes::BITS as usize);
+        assert!(self.changes.len() <= ChangeSet::BITS as usize);
         self.changes.len() - 1
     }
 }

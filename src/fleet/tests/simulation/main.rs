@@ -10,6 +10,7 @@
 //! | `oracle` | the rules |
 //! | `shrink` | the smallest scenario that still fails |
 //! | `decisions` | scripted scenarios for what the rules leave open |
+//! | `consent` | scripted scenarios for stops, for the options of a change, and for sites without waves |
 //! | `gates` | scripted scenarios for the gates |
 //! | `calendar`, `windows` | the maintenance windows, and scripted scenarios for them |
 //! | `scale` | the duration of a planning step |
@@ -22,6 +23,7 @@
 )]
 
 mod calendar;
+mod consent;
 mod decisions;
 mod gates;
 mod history;
@@ -50,8 +52,10 @@ const SECOND: Millis = 1000;
 /// Each of these must occur at least once in 100 scenarios, so that the rules cannot hold because nothing happens.
 const SITUATIONS: &[&str] = &[
     "abort",
+    "changes included",
+    "commits behind a stop",
     "commits on nodes",
-    "commits without rollouts",
+    "commits without waves",
     "conflicts",
     "elections",
     "failed writes",
@@ -65,14 +69,17 @@ const SITUATIONS: &[&str] = &[
     "restarts",
     "restores",
     "resume",
+    "retries by a commit",
     "retry",
     "rollouts blocked",
     "rollouts superseded",
     "rollouts with invalid settings",
     "stale assignments ignored",
     "starts in a window",
+    "stops by a majority",
     "stops by failures",
     "stops by gates",
+    "stops undone",
     "trials interrupted",
     "undos",
     "waits for a window",
@@ -89,8 +96,8 @@ fn run(scenario: &Scenario, is_traced: bool) -> Oracle {
 }
 
 /// Describes how the scenario of a seed fails.
-fn explain(seed: u64) -> String {
-    let scenario = Scenario::draw(seed);
+fn explain(seed: u64, draw: fn(u64) -> Scenario) -> String {
+    let scenario = draw(seed);
     let rule = run(&scenario, false).violation.unwrap().rule;
     let scenario = shrink::shrink(scenario, rule);
     let Oracle { violation, log, .. } = run(&scenario, true);
@@ -104,7 +111,7 @@ fn explain(seed: u64) -> String {
 }
 
 /// Runs the scenarios, lists the seeds that fail, and explains the first.
-fn explore(seeds: Range<u64>) -> Coverage {
+fn explore(seeds: Range<u64>, draw: fn(u64) -> Scenario) -> Coverage {
     /// The run ends after this many failures.
     const MAX_FAILURES: usize = 20;
     let (next, failed) = (AtomicU64::new(seeds.start), Mutex::new(Vec::new()));
@@ -115,7 +122,7 @@ fn explore(seeds: Range<u64>) -> Coverage {
             if seed >= seeds.end || failed.lock().unwrap().len() >= MAX_FAILURES {
                 return all;
             }
-            let oracle = std::panic::catch_unwind(|| run(&Scenario::draw(seed), false));
+            let oracle = std::panic::catch_unwind(|| run(&draw(seed), false));
             let oracle = oracle.unwrap_or_else(|_| panic!("seed {seed} panicked"));
             if let Some(violation) = &oracle.violation {
                 println!("seed {seed} fails: {}", violation.details);
@@ -130,9 +137,14 @@ fn explore(seeds: Range<u64>) -> Coverage {
         sum(workers.into_iter().flat_map(|worker| worker.join().unwrap()))
     });
     if let Some(first) = failed.into_inner().unwrap().into_iter().min() {
-        panic!("{}", explain(first));
+        panic!("{}", explain(first, draw));
     }
     coverage
+}
+
+/// Runs a scenario that once failed.
+fn repeat(seed: u64) {
+    explore(seed..seed + 1, Scenario::draw_basic);
 }
 
 fn sum(counts: impl Iterator<Item = (&'static str, u64)>) -> Coverage {
@@ -142,7 +154,7 @@ fn sum(counts: impl Iterator<Item = (&'static str, u64)>) -> Coverage {
 }
 
 fn explore_and_check_coverage(first: u64, count: u64) {
-    let coverage = explore(first..first + count);
+    let coverage = explore(first..first + count, Scenario::draw);
     println!("{count} scenarios from seed {first}: {coverage:#?}");
     for situation in SITUATIONS {
         assert!(
@@ -159,7 +171,7 @@ fn number_from(variable: &str) -> Option<u64> {
 #[test]
 fn rules_hold_with_fixed_seeds() {
     match number_from("ECCONFIGD_SIMULATION_SEED") {
-        Some(seed) => _ = explore(seed..seed + 1),
+        Some(seed) => _ = explore(seed..seed + 1, Scenario::draw),
         None => explore_and_check_coverage(0, 1000),
     }
 }
@@ -167,58 +179,58 @@ fn rules_hold_with_fixed_seeds() {
 /// After a restore, an unhealthy node has no release to revert to and installs the candidate without a health check.
 #[test]
 fn node_that_was_unhealthy_before_a_retreat_does_not_fail_its_wave() {
-    explore(1_075_071..1_075_072);
+    repeat(1_075_071);
 }
 
 #[test]
 fn stop_of_global_ends_a_rollout_that_starts_in_the_same_step() {
     for seed in [357_991_417_125_760, 357_991_417_128_348, 357_991_417_155_808, 356_768_342_421_520]
     {
-        explore(seed..seed + 1);
+        repeat(seed);
     }
 }
 
 /// The node commits on top of a stopped release before it hears of the stop, and then runs `eccfg pull --now`.
 #[test]
 fn node_that_pulls_its_own_commit_early_leaves_the_stopped_release() {
-    explore(357_991_417_139_817..357_991_417_139_818);
+    repeat(357_991_417_139_817);
 }
 
 #[test]
 fn gates_do_not_wait_for_the_traffic_of_a_removed_node() {
-    explore(357_991_417_164_644..357_991_417_164_645);
+    repeat(357_991_417_164_644);
 }
 
 #[test]
 fn node_whose_only_report_is_cut_off_is_unknown_to_a_new_leader() {
-    explore(356_768_342_416_848..356_768_342_416_849);
+    repeat(356_768_342_416_848);
 }
 
 /// During a freeze, the canary commits the subcluster's half of a joint change again.
 #[test]
 fn node_does_not_load_its_own_commit_in_the_wave_of_another_release() {
-    explore(356_768_342_405_207..356_768_342_405_208);
+    repeat(356_768_342_405_207);
 }
 
 #[test]
 fn half_that_is_committed_again_is_a_change_of_its_own() {
-    explore(288_663_933_050_320..288_663_933_050_321);
+    repeat(288_663_933_050_320);
 }
 
 #[test]
 fn report_after_the_bake_time_counts_although_the_node_is_then_cut_off() {
-    explore(288_663_933_091_235..288_663_933_091_236);
+    repeat(288_663_933_091_235);
 }
 
 #[test]
 fn node_remembers_a_failure_after_many_later_ones() {
-    explore(43_219_377_203_896..43_219_377_203_897);
+    repeat(43_219_377_203_896);
 }
 
 /// The files are from `eccfg pull --now`, and the node is returning to the release that its mail server runs.
 #[test]
 fn crash_does_not_load_stopped_files() {
-    explore(43_219_377_228_055..43_219_377_228_056);
+    repeat(43_219_377_228_055);
 }
 
 #[test]

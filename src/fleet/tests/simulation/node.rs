@@ -6,7 +6,7 @@ use ecconfigd_fleet::agent::{
     StaleAssignment,
 };
 
-use super::history::{Changes, CommitGraph};
+use super::history::{ChangeSet, CommitGraph};
 use super::oracle::{Load, Oracle};
 use super::scenario::{CONFIRM, Impact, NodeSpec, REPOSITORIES};
 use super::traffic::MailTraffic;
@@ -47,7 +47,7 @@ pub struct NodeFaults {
 pub struct MailProcess {
     pub loaded: ReleaseId,
     /// The changes that only take effect at a start, as of the last one.
-    pub started_with: Changes,
+    pub started_with: ChangeSet,
     /// The loaded changes that fail late, and when they do.
     fuses: Vec<(usize, Millis)>,
 }
@@ -304,7 +304,7 @@ impl Node {
         self.mail_server.loaded = self.current;
     }
 
-    fn restart_changes(&self, history: &CommitGraph) -> Changes {
+    fn restart_changes(&self, history: &CommitGraph) -> ChangeSet {
         let needs_restart =
             |effect| matches!(effect, Impact::NeedsRestart | Impact::FailsAfterRestart);
         history.select(self.mail_server.loaded, self.index, needs_restart)

@@ -87,6 +87,7 @@ fn report_success(servers: &mut Servers, history: &CommitGraph, now: Millis) {
             subcluster: REPOSITORIES[1].to_owned(),
             seen: timestamp(now),
             has_key: true,
+            fetched: None,
             agent: Some(agent),
             has_mail_server: true,
             needs_restart: false,

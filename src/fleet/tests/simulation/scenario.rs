@@ -10,16 +10,14 @@ use super::calendar::{self, WindowTimes};
 pub const REPOSITORIES: [&str; 4] = ["global", "east", "west", "lab"];
 pub const GLOBAL: usize = 0;
 pub const SUBCLUSTERS: std::ops::Range<usize> = 1..REPOSITORIES.len();
-/// The number of files in each repository, apart from the settings.
-pub const FILES: usize = 3;
+/// The number of lines in each repository that changes replace. The first two share a file, and the last is a secret.
+pub const LINES: usize = 3;
 /// The number of members that serve nodes.
 pub const SITES: usize = 3;
 /// The setting `confirm`, in seconds.
 pub const CONFIRM: u64 = 10;
 /// The setting `gate_wait`, in seconds.
 pub const GATE_WAIT: u64 = 40;
-/// The waves and the bake time of a commit that has its own. No policy has a longer bake time.
-pub const CUSTOM_PLAN: (&[&str], u32) = (&["25%", "100%"], 60);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
@@ -82,10 +80,14 @@ pub enum Impact {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Edit {
-    /// Changes one file. The effect applies to the nodes whose index is a multiple of `every`.
+    /// Changes one line. The effect applies to the nodes whose index is a multiple of `every`.
     File { file: usize, effect: Impact, every: usize },
     /// Restores the files from this many changes ago.
     Undo(usize),
+    /// Reverts the change that is this many back, with both halves, and records that.
+    Revert(usize),
+    /// Encrypts the secret again.
+    RotateKey,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +95,19 @@ pub enum Pace {
     Planned,
     Now,
     CustomWaves,
+    /// One wave without a bake time.
+    Hasty,
+}
+
+impl Pace {
+    /// The waves and the bake time, if the commit has its own.
+    pub fn plan(self) -> Option<(&'static [&'static str], u32)> {
+        match self {
+            Self::CustomWaves => Some((&["25%", "100%"], 60)),
+            Self::Hasty => Some((&["100%"], 0)),
+            Self::Planned | Self::Now => None,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,8 +119,13 @@ pub struct CommitSpec {
     pub pace: Pace,
     /// The node on which it is committed.
     pub node: Option<usize>,
-    /// Whether the push fails after it was announced.
+    /// Whether the push fails.
     pub is_lost: bool,
+    /// Whether its author confirms the waiting changes. A job, the scheduler and a key rotation never do, and the
+    /// planner must not rely on the servers having refused their commits.
+    pub includes_waiting: bool,
+    /// Whether its author retries the stop that the status shows.
+    pub retries: bool,
 }
 
 /// Durations are in seconds.
@@ -169,12 +189,6 @@ impl Policy {
         gates: None,
     };
 
-    pub fn uses_rollouts(&self) -> bool {
-        self.frozen.contains(&true)
-            || self.waves.iter().any(|waves| !waves.is_empty())
-            || self.has_windows()
-    }
-
     pub fn has_windows(&self) -> bool {
         self.windows.iter().any(|windows| !windows.is_empty())
     }
@@ -235,12 +249,73 @@ impl NodeSpec {
 
 impl CommitSpec {
     pub fn new(repository: usize, edit: Edit) -> Self {
-        Self { repository, edit, global: None, pace: Pace::Planned, node: None, is_lost: false }
+        Self {
+            repository,
+            edit,
+            global: None,
+            pace: Pace::Planned,
+            node: None,
+            is_lost: false,
+            includes_waiting: false,
+            retries: false,
+        }
     }
 }
 
 impl Scenario {
     pub fn draw(seed: u64) -> Self {
+        let mut scenario = Self::draw_basic(seed);
+        let random = &mut Random(!seed);
+        scenario.add_intentions(random);
+        if random.percent(40) {
+            scenario.add_unattended_commits(random);
+        }
+        if random.percent(15) {
+            scenario.remove_waves();
+        }
+        scenario
+    }
+
+    /// Lets the authors confirm, retry and revert.
+    fn add_intentions(&mut self, random: &mut Random) {
+        for (_, step) in &mut self.steps {
+            let Step::Commit(commit) = step else { continue };
+            if commit.pace == Pace::CustomWaves && random.percent(50) {
+                commit.pace = Pace::Hasty;
+            }
+            commit.includes_waiting = commit.pace != Pace::Planned && random.percent(60);
+            commit.retries = commit.pace != Pace::Now && random.percent(35);
+            if let Edit::Undo(count) = commit.edit
+                && random.percent(60)
+            {
+                *commit =
+                    CommitSpec { edit: Edit::Revert(count), global: None, node: None, ..*commit };
+            }
+        }
+    }
+
+    /// Adds the commits of a job, of the scheduler and of a key rotation.
+    fn add_unattended_commits(&mut self, random: &mut Random) {
+        let repository = random.pick(&[GLOBAL, 1, 1]);
+        let comment = Edit::File { file: 1, effect: Impact::Good, every: 1 };
+        for _ in 0..1 + random.below(5) {
+            let job = CommitSpec::new(repository, comment);
+            let scheduled = CommitSpec { pace: random.pick(&[Pace::Now, Pace::Hasty]), ..job };
+            let rotation = CommitSpec::new(repository, Edit::RotateKey);
+            let commit = random.pick(&[job, job, job, scheduled, rotation]);
+            let position = 1 + random.below(self.steps.len());
+            self.steps.insert(position, (random.pick(&[0, 1, 8, 20]), Step::Commit(commit)));
+        }
+    }
+
+    /// Makes it a site that has never heard of rollouts.
+    fn remove_waves(&mut self) {
+        self.policy = Policy::NO_ROLLOUTS;
+        self.steps.retain(|(_, step)| !matches!(step, Step::Settings(_)));
+    }
+
+    /// A scenario without [`Self::add_intentions`] and the like. The tests of single seeds use it.
+    pub fn draw_basic(seed: u64) -> Self {
         let mut random = Random(seed);
         let count = match random.below(100) {
             0 => 30 + random.below(171),
@@ -397,7 +472,7 @@ impl Draw {
             45..48 => Impact::FailsAfterRestart,
             _ => Impact::Good,
         };
-        Edit::File { file: random.below(FILES), effect, every: random.pick(&[1, 1, 1, 2, 5]) }
+        Edit::File { file: random.below(LINES), effect, every: random.pick(&[1, 1, 1, 2, 5]) }
     }
 
     fn commit(&mut self) -> Step {
@@ -414,6 +489,8 @@ impl Draw {
             pace,
             node: self.random.percent(20).then(|| self.any_node()),
             is_lost: self.random.percent(3),
+            includes_waiting: false,
+            retries: false,
         })
     }
 

@@ -1,15 +1,16 @@
 //! The simulated members: the replicated state, the reports that each has received, and the leader's [`Planner`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::rc::Rc;
 
 use ecconfigd_api::{Assignment, NewestRelease, RolloutStatus, Timestamp};
 use ecconfigd_fleet::rollout::{
-    NodeObservation, NodeTable, Planner, PlannerInput, RepositoryHead, RolloutState, RolloutStates,
-    TimeZones, replicated_status,
+    ChangeLog, CommittedChange, NodeObservation, NodeTable, Planner, PlannerInput, RepositoryHead,
+    RolloutState, RolloutStates, TimeZones, replicated_status,
 };
 use ecconfigd_git::file_history::CommittedFile;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_settings::{ActiveSettings, Settings};
 
 use super::Millis;
@@ -26,6 +27,29 @@ pub struct View {
     pub heads: Heads,
     pub states: RolloutStates,
     pub settings: Rc<Settings>,
+    /// The records of the changes, oldest first.
+    pub changes: Rc<Vec<CommittedChange>>,
+}
+
+pub struct SimulatedLog<'a> {
+    pub history: &'a CommitGraph,
+    pub changes: &'a [CommittedChange],
+}
+
+impl ChangeLog for SimulatedLog<'_> {
+    fn changes(&self, subcluster: &str, base: Id, head: Id) -> Vec<CommittedChange> {
+        let commits = self.history.log(head).map(|(commit, _)| commit);
+        let commits: Vec<Id> = commits.take_while(|commit| *commit != base).collect();
+        let is_in_range = |change: &&CommittedChange| {
+            change.is_among(&commits)
+                && change.parts.iter().any(|part| part.subcluster == subcluster)
+        };
+        self.changes.iter().filter(is_in_range).cloned().collect()
+    }
+
+    fn changed_files(&self, _: &str, from: Id, to: Id) -> Option<BTreeSet<String>> {
+        Some(self.history.changed_files(from, to))
+    }
 }
 
 #[derive(Clone)]
@@ -105,6 +129,7 @@ impl Servers {
             heads,
             states: no_rollouts(),
             settings: settings(history, &heads),
+            changes: Rc::default(),
         };
         let mut servers = Self {
             view: Rc::new(view),
@@ -157,7 +182,7 @@ impl Servers {
                 && self.sites.iter().all(|site| site.cut_off.is_none()),
             keys: &self.keys,
             requires_keys: self.requires_keys,
-            changed_files: &|_, from, to| Some(history.changed_files(from, to)),
+            log: &SimulatedLog { history, changes: &self.view.changes },
         };
         Some(call(&mut leader.planner, &input))
     }

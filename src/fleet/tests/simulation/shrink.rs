@@ -63,6 +63,7 @@ fn simplifications(scenario: &Scenario) -> Vec<Scenario> {
             CommitSpec { global: None, ..commit },
             CommitSpec { node: None, ..commit },
             CommitSpec { pace: Pace::Planned, ..commit },
+            CommitSpec { retries: false, ..commit },
             CommitSpec { edit, ..commit },
         ] {
             add(&|scenario| scenario.steps[index].1 = Step::Commit(simpler));

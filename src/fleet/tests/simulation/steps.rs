@@ -1,15 +1,19 @@
 //! Carries out the steps of a scenario, and the repairs that end every scenario.
 
+use std::rc::Rc;
+
 use ecconfigd_api::{RolloutAction, RolloutPhase, UpdateMethod};
-use ecconfigd_fleet::rollout::{PlanRequest, PlannerCommand, PushIntent, uses_rollouts};
+use ecconfigd_fleet::rollout::{
+    ChangeOptions, ChangePart, CommittedChange, PlanRequest, PlannerCommand, stop_to_retry,
+    waiting_changes,
+};
 use ecconfigd_git::protocol::Id;
 
 use super::oracle::AcceptedPush;
 use super::scenario::{
-    CUSTOM_PLAN, CommitSpec, GLOBAL, NodeStep, Pace, Policy, REPOSITORIES, SUBCLUSTERS, Scenario,
-    Step,
+    CommitSpec, Edit, GLOBAL, NodeStep, Pace, Policy, REPOSITORIES, SUBCLUSTERS, Scenario, Step,
 };
-use super::servers::{no_rollouts, settings};
+use super::servers::{SimulatedLog, no_rollouts, settings};
 use super::world::{Host, Pull, World, WorldEvent};
 use super::{Millis, SECOND};
 
@@ -44,7 +48,7 @@ impl World {
         self.set_policy(Some(Policy { frozen, windows, gates: None, ..policy }));
         for repository in 0..REPOSITORIES.len() {
             let head = self.history.repair(self.servers.view.heads[repository]);
-            self.push(&[(repository, head)], Pace::Planned, false);
+            self.push(&[(repository, head)], Pace::Planned, ChangeOptions::default());
         }
         (0..self.hosts.len()).for_each(|index| self.take(Step::Node(index, NodeStep::Unhold)));
         // Nodes that still run a bad release can stop the repair once, and it is blocked if they are all unhealthy.
@@ -237,18 +241,13 @@ impl World {
 
     fn set_policy(&mut self, policy: Option<Policy>) {
         let head = self.history.set_policy(self.servers.view.heads[GLOBAL], policy);
-        self.push(&[(GLOBAL, head)], Pace::Planned, false);
+        self.push(&[(GLOBAL, head)], Pace::Planned, ChangeOptions::default());
     }
 
     fn commit(&mut self, commit: CommitSpec) {
-        let edits = [(commit.repository, commit.edit)]
-            .into_iter()
-            .chain(commit.global.map(|edit| (GLOBAL, edit)));
-        let heads = self.servers.view.heads;
-        let parts = edits
-            .map(|(repository, edit)| (repository, self.history.edit(heads[repository], edit)));
-        let parts: Vec<(usize, Id)> = parts.collect();
-        if !self.push(&parts, commit.pace, commit.is_lost) {
+        let mut options = self.options_for(commit);
+        let Some(parts) = self.create_commits(commit, &mut options) else { return };
+        if commit.is_lost || !self.push(&parts, commit.pace, options) {
             return;
         }
         if let Some(Host { node, .. }) = commit.node.and_then(|index| self.hosts[index].as_mut())
@@ -268,33 +267,85 @@ impl World {
         }
     }
 
-    /// Returns whether the commits have been accepted.
-    fn push(&mut self, parts: &[(usize, Id)], pace: Pace, is_lost: bool) -> bool {
-        // A push that needs no announcement can reach the planner together with the next one.
+    /// What the author asks for, given what the servers show.
+    fn options_for(&self, commit: CommitSpec) -> ChangeOptions {
         let view = &self.servers.view;
-        let needs_pins = uses_rollouts(&view.settings) && !view.state(GLOBAL).is_managed();
-        for &(repository, commit) in parts.iter().filter(|_| needs_pins || pace != Pace::Planned) {
-            let (waves, bake) = CUSTOM_PLAN;
-            let plan = PlanRequest {
-                waves: waves.iter().map(|wave| (*wave).to_owned()).collect(),
-                bake: Some(bake),
-            };
-            let (after, plan) =
-                (self.servers.view.heads[repository], (pace == Pace::CustomWaves).then_some(plan));
-            let intent = PushIntent { after, commit, now: pace == Pace::Now, plan };
-            if !self.execute(&PlannerCommand::Announce {
-                subcluster: REPOSITORIES[repository].to_owned(),
-                intent,
-            }) {
-                return false;
-            }
+        let plan = commit.pace.plan().map(|(waves, bake)| PlanRequest {
+            waves: waves.iter().map(|wave| (*wave).to_owned()).collect(),
+            bake: Some(bake),
+        });
+        let log = SimulatedLog { history: &self.history, changes: &view.changes };
+        let newest_waiting = || {
+            let waiting = waiting_changes(&view.states, &log, REPOSITORIES[commit.repository]);
+            waiting.last().map(CommittedChange::id)
+        };
+        let stop = stop_to_retry(&view.states, REPOSITORIES[commit.repository]);
+        ChangeOptions {
+            now: commit.pace == Pace::Now,
+            plan,
+            includes: commit.includes_waiting.then(newest_waiting).flatten(),
+            retries: stop.filter(|_| commit.retries),
+            reverts: Vec::new(),
         }
-        if is_lost || self.servers.leader.is_none() {
+    }
+
+    /// The new commit in each repository. `None` if there is nothing to revert, or the revert has a conflict.
+    fn create_commits(
+        &mut self,
+        commit: CommitSpec,
+        options: &mut ChangeOptions,
+    ) -> Option<Vec<(usize, Id)>> {
+        let heads = self.servers.view.heads;
+        let Edit::Revert(count) = commit.edit else {
+            let global = commit.global.map(|edit| (GLOBAL, edit));
+            let edits = [(commit.repository, commit.edit)].into_iter().chain(global);
+            let create = |(repository, edit): (usize, Edit)| {
+                (repository, self.history.edit(heads[repository], edit))
+            };
+            return Some(edits.map(create).collect());
+        };
+        let changes = self.servers.view.changes.clone();
+        let changes_files = |part: &ChangePart| {
+            part.subcluster == REPOSITORIES[commit.repository]
+                && self.history.tree(part.parent) != self.history.tree(part.commit)
+        };
+        let reverted = changes
+            .iter()
+            .rev()
+            .filter(|change| change.parts.iter().any(changes_files))
+            .nth(count - 1)?;
+        options.reverts.push(reverted.id());
+        // The author was shown the changes that wait in another subcluster than that of this one.
+        options
+            .includes
+            .take_if(|_| reverted.parts[0].subcluster != REPOSITORIES[commit.repository]);
+        let revert = |part: &ChangePart| {
+            let repository = REPOSITORIES.iter().position(|name| *name == part.subcluster)?;
+            Some((repository, self.history.revert(heads[repository], part.parent, part.commit)?))
+        };
+        reverted.parts.iter().map(revert).collect()
+    }
+
+    /// Returns whether the commits have been accepted. They can reach the planner together with the next ones.
+    fn push(&mut self, parts: &[(usize, Id)], pace: Pace, options: ChangeOptions) -> bool {
+        let is_planned = self.servers.view.state(GLOBAL).stable().is_some();
+        if self.servers.leader.is_none() || !is_planned && !self.execute(&PlannerCommand::Plan) {
             return false;
         }
         self.outdated = self.servers.view.clone();
         let (history, before) = (&self.history, self.servers.view.heads);
+        let part = |&(repository, commit): &(usize, Id)| ChangePart {
+            subcluster: REPOSITORIES[repository].to_owned(),
+            parent: before[repository],
+            commit,
+        };
+        let change = CommittedChange {
+            number: self.servers.view.index + 1,
+            parts: parts.iter().map(part).collect(),
+            options: options.clone(),
+        };
         self.servers.append(history, |view| {
+            Rc::make_mut(&mut view.changes).push(change);
             parts.iter().for_each(|(repository, commit)| view.heads[*repository] = *commit);
             if history.get(view.heads[GLOBAL]).policy != history.get(before[GLOBAL]).policy {
                 view.settings = settings(history, &view.heads);
@@ -303,7 +354,7 @@ impl World {
         self.oracle.on_push(
             history,
             &self.servers.view,
-            AcceptedPush { before, after: self.servers.view.heads, pace },
+            AcceptedPush { before, after: self.servers.view.heads, pace, options },
         );
         self.end_long_polls();
         self.plan_soon();

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use ecconfigd_api::{Assignment, RolloutPhase, UpdateMethod};
+use ecconfigd_api::{Assignment, UpdateMethod};
 use ecconfigd_fleet::agent::{AgentOutcome, AgentRequest};
-use ecconfigd_fleet::rollout::{NodeObservation, PlannerCommand, PlannerStep, awaits_window};
+use ecconfigd_fleet::rollout::{
+    NodeObservation, PlannerCommand, PlannerStep, RolloutState, awaits_window,
+};
+use ecconfigd_git::protocol::Id;
 
 use super::history::CommitGraph;
 use super::node::{Node, Pause, Surroundings};
@@ -182,7 +185,15 @@ impl World {
         if pull == Pull::Automatic && updates == UpdateMethod::Manual {
             return self.report(index, None);
         }
-        let confirmed = self.servers.leader.as_ref().map(|_| (self.servers.view.clone(), true));
+        let newest = self.history.newest(&self.servers.view.heads, subcluster);
+        let is_planned = self
+            .servers
+            .view
+            .state(subcluster)
+            .last_planned()
+            .is_none_or(|planned| planned == newest);
+        let can_confirm = self.servers.leader.is_some() && is_planned;
+        let confirmed = can_confirm.then(|| (self.servers.view.clone(), true));
         for (view, is_confirmed) in
             [(self.servers.view_at(site).clone(), false)].into_iter().chain(confirmed)
         {
@@ -194,12 +205,38 @@ impl World {
             let request =
                 AgentRequest { has_mail_server, is_confirmed, retries: pull == Pull::Retry };
             if node.start(&self.history, assignment.clone(), request).is_ok() {
+                let release = assignment.release.id();
+                let current = node.current;
                 self.oracle.on_assignment(&self.history, node, &view, assignment, request.retries);
+                if release != current {
+                    self.note_fetch(
+                        index,
+                        if release.own == current.own { release.global } else { release.own },
+                    );
+                }
                 return self.work(index);
             }
             self.oracle.count("stale assignments ignored");
         }
         self.report(index, None);
+    }
+
+    /// The member tells the leader that a node with a key has fetched a commit.
+    fn note_fetch(&mut self, index: usize, commit: Id) {
+        let Some(Host { node, .. }) = &self.hosts[index] else { return };
+        let site = &mut self.servers.sites[node.spec.site];
+        let Some(report) = site.reports.get_mut(&index).filter(|_| node.spec.has_key) else {
+            return;
+        };
+        report.observation.fetched = Some(commit);
+        if let Some(leader) = self.servers.leader.as_mut().filter(|_| site.cut_off.is_none())
+            && leader
+                .nodes
+                .get(&node.name)
+                .is_some_and(|known| known.seen == report.observation.seen)
+        {
+            leader.nodes.record(report.observation.clone());
+        }
     }
 
     pub fn plan_soon(&mut self) {
@@ -260,7 +297,10 @@ impl World {
 
     fn show_status(&mut self) {
         let policy = self.history.policy(self.servers.view.heads[GLOBAL]);
-        if awaits_window(&self.servers.view.states, &self.servers.view.settings) {
+        let states = &self.servers.view.states;
+        if awaits_window(states, &self.servers.view.settings)
+            || states.values().any(RolloutState::is_rolling_out)
+        {
             self.plan_in(TICK);
         }
         for subcluster in SUBCLUSTERS {
@@ -277,9 +317,6 @@ impl World {
                 continue;
             }
             self.oracle.on_status(subcluster, &status, is_complete);
-            if status.state != RolloutPhase::Complete {
-                self.plan_in(TICK);
-            }
         }
     }
 
@@ -337,6 +374,7 @@ impl World {
             subcluster: REPOSITORIES[subcluster].to_owned(),
             seen: timestamp(self.now),
             has_key,
+            fetched: None,
             agent: Some(agent),
             has_mail_server,
             needs_restart: node.needs_restart(&self.history),

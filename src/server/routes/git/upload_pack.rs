@@ -86,6 +86,9 @@ async fn fetch(
     request: FetchRequest,
     end: Option<BatchEnd>,
 ) -> Result<Body, Error> {
+    if let Some((node, commit)) = caller.node.as_ref().zip(request.wants.first()) {
+        app.nodes.local.note_fetch(&node.name, *commit);
+    }
     let request = Arc::new(request);
     let result = loop {
         let (shared, subcluster, request) = (app.clone(), subcluster.clone(), request.clone());

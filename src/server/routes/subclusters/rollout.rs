@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ecconfigd_api::{NodeSample, RolloutOutcome, RolloutStatus, query};
+use ecconfigd_api::{NodeSample, RolloutOutcome, RolloutPhase, RolloutStatus, query};
 use ecconfigd_control::{App, Caller, Error, included, rollouts};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
@@ -27,11 +27,16 @@ pub(super) async fn handle(
         rollouts::execute(app, caller, &name, command).await?;
     }
     let mut status = rollouts::status(app, &name).await;
-    if status.queued.or(status.release) != status.stable {
+    if status.state != RolloutPhase::None && status.queued.or(status.release) != status.stable {
         let (worker, range) = (app.clone(), status.clone());
-        let read = move || included::revisions(&worker, &range);
+        let read = move || {
+            let includes = included::revisions(&worker, &range);
+            let newest_waiting = included::newest_waiting(&worker, &range.subcluster, &includes);
+            (includes, newest_waiting)
+        };
         // A command has already been executed, so a busy server must not fail the request.
-        status.includes = app.pools.reads.run_for(caller, read).await.unwrap_or_default();
+        (status.includes, status.newest_waiting) =
+            app.pools.reads.run_for(caller, read).await.unwrap_or_default();
     }
     restrict(&mut status, &|name| caller.may(app, Action::ReadFiles(name)));
     Ok(json::respond(StatusCode::OK, &status))
@@ -107,7 +112,7 @@ mod tests {
         let half = json!({ "commit": "1".repeat(40), "revision": 2 });
         let release = json!({ "own": half, "global": half });
         let stop = json!({
-            "subcluster": "east", "release": release, "base": release, "time": 1, "failed": 1, "reverts": true,
+            "subcluster": "east", "change": half["commit"], "release": release, "base": release, "time": 1, "failed": 1, "reverts": true,
             "nodes": [{ "node": "mta1", "reason": "secret", "failure": { "output": ["secret"] } }],
         });
         let of = |name| json!({ "subcluster": name, "state": "stopped", "reason": "secret", "stop": stop });
@@ -129,7 +134,7 @@ mod tests {
             "metric": "deferred", "verdict": "failed", "updated": figures, "others": figures, "baseline": figures,
         });
         let stop = json!({
-            "subcluster": "east", "release": release, "base": release, "time": 1, "failed": 0, "reverts": true,
+            "subcluster": "east", "change": half["commit"], "release": release, "base": release, "time": 1, "failed": 0, "reverts": true,
             "nodes": [], "gates": { "wave": 1, "verdict": "failed", "is_enforced": true, "results": [result] },
         });
         let status = json!({ "subcluster": "west", "state": "stopped", "stop": stop });

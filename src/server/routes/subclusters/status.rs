@@ -78,7 +78,7 @@ fn assign(
         let Some(assignment) = assigned(&head.name) else {
             // Without `global` there is no assignment, and the newest revision may be unproven.
             let state = snapshot(&head.name).and_then(|own| own.overrides().rollout.as_ref());
-            if snapshot(GLOBAL).is_none() && state.is_some_and(|state| state.is_managed()) {
+            if snapshot(GLOBAL).is_none() && state.is_some_and(|state| !state.follows_newest()) {
                 *head = SubclusterHead { name: head.name.clone(), ..unreadable_head(GLOBAL) };
             }
             continue;
@@ -214,6 +214,7 @@ pub(super) async fn wait_for_change(
     let (timed_out, drained) = (sleep(limit), drain.requested());
     tokio::pin!(timed_out, drained);
     let mut known_revert = None;
+    let mut has_waited = false;
     loop {
         // Subscribe before reading, so that no change is missed in between.
         let mut changes = match node {
@@ -235,7 +236,12 @@ pub(super) async fn wait_for_change(
         } else {
             return Ok(status);
         }
-        tracing::trace!("long poll is waiting for a change");
+        if has_waited {
+            tracing::trace!("long poll has woken up, and keeps waiting");
+        } else {
+            tracing::trace!("long poll is waiting for a change");
+        }
+        has_waited = true;
         tokio::select! {
             () = changes.changed() => {}
             () = &mut timed_out => return Ok(status),

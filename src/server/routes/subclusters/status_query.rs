@@ -7,7 +7,7 @@ use std::time::Duration;
 use ecconfigd_api::NodeReport;
 use ecconfigd_api::query::{parameter, parameters};
 use ecconfigd_control::limits::{MAX_LONG_POLL, MAX_QUERY_SUBCLUSTERS};
-use ecconfigd_control::{App, Caller, Error, node_identity};
+use ecconfigd_control::{App, Caller, Error, node_identity, rollouts};
 use ecconfigd_http::response::{Body, JSON};
 use ecconfigd_http::{CountedStream, RequestBody};
 use ecconfigd_momentum::GLOBAL;
@@ -19,6 +19,7 @@ use super::event_stream;
 use super::status::{PollingNode, status_list, wait_for_change};
 use crate::auth::cross_site::is_not_from_browser;
 use crate::routes::members;
+use crate::service::CONSISTENT;
 
 /// The header with the sender's machine ID.
 const MACHINE: &str = "ecconfigd-machine";
@@ -33,6 +34,8 @@ pub(crate) struct StatusQuery {
     report: Option<Box<NodeReport>>,
     /// If set, the revisions assigned to this node are returned instead of the newest ones.
     node: Option<PollingNode>,
+    /// Whether the client takes the response as proof that there is nothing newer.
+    is_consistent: bool,
 }
 
 impl StatusQuery {
@@ -48,7 +51,9 @@ impl StatusQuery {
         let current = report.as_ref().and_then(|report| Some(report.agent.as_ref()?.current));
         let node =
             parameter(query, "rollouts")?.map(|name| PollingNode { name, wants_newest, current });
-        Ok(Self { names: distinct(names)?, wait, report, node })
+        let is_consistent =
+            query.is_some_and(|query| query.split('&').any(|word| word == CONSISTENT));
+        Ok(Self { names: distinct(names)?, wait, report, node, is_consistent })
     }
 
     /// Rejects node reports that a web page could have forged.
@@ -81,6 +86,9 @@ impl StatusQuery {
             names = visible.map(|name| name.to_string()).chain([GLOBAL.to_owned()]).collect();
         }
         let node = self.node;
+        if self.is_consistent && node.is_some() {
+            Box::pin(require_planned(app, &names)).await?;
+        }
         let status = status_list(app, &names, node.as_ref())?;
         let is_known = status.is_known(headers.typed_get().as_ref());
         let is_head = *request.method() == Method::HEAD;
@@ -117,6 +125,18 @@ impl StatusQuery {
         response.extensions_mut().insert(CountedStream(Arc::new(share)));
         Ok(response)
     }
+}
+
+/// A node that has just committed would otherwise take its previous assignment for a restore, and go back.
+async fn require_planned(app: &App, names: &[String]) -> Result<(), Error> {
+    for name in names {
+        if !rollouts::planned(app, name).await {
+            return Err(Error::Unavailable(format!(
+                "the leader has not assigned the latest revision of {name} to the nodes yet\nhint: try again"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Sorts and deduplicates the names, and enforces the limit.

@@ -3,8 +3,9 @@
 //! The oracle knows what mail servers loaded and how healthy they really were, what operators did, and what operators
 //! and nodes were told. It never looks into the planner's state or a node's memory. `releases` checks that what the
 //! servers announce is justified by what happened on the nodes, and `nodes` checks that every load is justified by
-//! what the servers announced.
+//! what the servers announced. `consent` knows who asked for what.
 
+mod consent;
 mod gates;
 mod nodes;
 mod releases;
@@ -14,6 +15,7 @@ mod windows;
 use std::collections::BTreeMap;
 
 use ecconfigd_api::ReleaseId;
+use ecconfigd_fleet::rollout::ChangeOptions;
 use ecconfigd_git::protocol::Id;
 
 use super::history::{CommitGraph, Heads};
@@ -31,7 +33,7 @@ pub enum Rule {
     FreshEvidence,
     AlwaysWatched,
     BackToStable,
-    StoppedChangeDoesNotRideAlong,
+    OnlyAPersonEndsAStop,
     CommandsNameTheirTarget,
     UndoIsFast,
     ReportsAreClaimsAboutOneself,
@@ -39,11 +41,13 @@ pub enum Rule {
     RestartsAreNotProvenByReload,
     FailClosed,
     Progress,
+    OptionsBelongToTheirChange,
     NoGoingBackwards,
     CheckFirst,
     RememberFailures,
     GatesDecide,
     WindowsHold,
+    MajorityDecides,
 }
 
 #[derive(Debug)]
@@ -56,11 +60,12 @@ pub struct Violation {
 pub type Coverage = BTreeMap<&'static str, u64>;
 
 /// An accepted push.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub struct AcceptedPush {
     pub before: Heads,
     pub after: Heads,
     pub pace: Pace,
+    pub options: ChangeOptions,
 }
 
 pub struct Oracle {
@@ -81,6 +86,10 @@ pub struct Oracle {
     reverts: [Vec<u64>; REPOSITORIES.len()],
     /// The indexes of the views in which an operator retried a rollout.
     retries: Vec<u64>,
+    /// The stop that was shown to the operator who gave the last command.
+    shown_stop: Option<Id>,
+    /// Which subclusters were stopped when the last command was given.
+    was_stopped: [bool; REPOSITORIES.len()],
     /// The commits that span a subcluster and `global`.
     joint: Vec<(usize, AcceptedPush)>,
     /// The pushes that the planner has not seen.
@@ -107,6 +116,8 @@ impl Oracle {
             proven: Default::default(),
             reverts: Default::default(),
             retries: Vec::new(),
+            shown_stop: None,
+            was_stopped: [false; REPOSITORIES.len()],
             joint: Vec::new(),
             pushes: Vec::new(),
             checked: 0,
@@ -133,11 +144,16 @@ impl Oracle {
 }
 
 impl AcceptedPush {
+    fn moves(&self, repository: usize) -> bool {
+        self.before[repository] != self.after[repository]
+    }
+
+    /// Whether this is the push that a commit names.
+    fn has_commit(&self, commit: &Id) -> bool {
+        (0..REPOSITORIES.len()).any(|part| self.moves(part) && self.after[part] == *commit)
+    }
+
     fn changes(&self, history: &CommitGraph, repository: usize) -> bool {
         history.tree(self.before[repository]) != history.tree(self.after[repository])
     }
-}
-
-fn halves(release: ReleaseId) -> [Id; 2] {
-    [release.own, release.global]
 }

@@ -5,7 +5,7 @@ use ecconfigd_fleet::agent::{ActionResult, AgentAction, AgentOutcome};
 
 use super::{Oracle, Rule};
 use crate::Millis;
-use crate::history::{Changes, CommitGraph};
+use crate::history::{ChangeSet, CommitGraph};
 use crate::node::Node;
 use crate::scenario::{GLOBAL, Impact, NodeSpec};
 use crate::servers::View;
@@ -24,7 +24,7 @@ pub struct Truth {
     time: Millis,
     pub(super) is_unhealthy: bool,
     pub(super) needs_restart: bool,
-    pub(super) confirmed: Option<(Changes, Millis)>,
+    pub(super) confirmed: Option<(ChangeSet, Millis)>,
     pub(super) failure: Option<WaveFailure>,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct NodeFacts {
     /// The latest report that the leader has.
     pub(super) known: Option<Truth>,
     /// The files with which the mail server last passed a health check, and when.
-    pub(super) confirmed: Option<(Changes, Millis)>,
+    pub(super) confirmed: Option<(ChangeSet, Millis)>,
     pub(super) failure: Option<WaveFailure>,
     /// The assigned release when the node was last about to be held.
     pub(super) pin: Option<ReleaseId>,
@@ -55,6 +55,10 @@ pub(super) struct NodeFacts {
     pub(super) suspect_at: Millis,
     /// When an update last failed, or a healthy mail server became unhealthy.
     pub(super) blamed_at: Millis,
+    /// When an update last met a conflict, a crash or an unhealthy mail server.
+    pub(super) disturbed_at: Millis,
+    /// The releases with which the mail server has passed a health check.
+    pub(super) healthy_with: Vec<ReleaseId>,
     is_unhealthy: bool,
     /// The assignment that the agent last acted on, and the index of its view.
     assigned: Option<(Assignment, u64)>,
@@ -63,11 +67,11 @@ pub(super) struct NodeFacts {
     /// The releases that the node was assigned, committed or fetched, and the index of the last view that allowed it.
     granted: Vec<(ReleaseId, u64)>,
     /// The releases that were checked out after a commit on the node.
-    committed: Vec<ReleaseId>,
+    pub(super) committed: Vec<ReleaseId>,
     /// Whether the mail server has read its files by itself since the last reload.
     has_booted: bool,
     /// The changes that the agent has restarted the mail server with.
-    restarted_with: Changes,
+    restarted_with: ChangeSet,
     /// The release that has passed its trial, as long as the mail server runs it.
     tried: Option<ReleaseId>,
     /// Releases that must not be loaded before a retry.
@@ -95,6 +99,8 @@ impl NodeFacts {
             troubled_until: 0,
             suspect_at: 0,
             blamed_at: 0,
+            disturbed_at: 0,
+            healthy_with: Vec::new(),
             is_unhealthy: false,
             assigned: None,
             newest_seen: None,
@@ -278,6 +284,9 @@ impl Oracle {
         let was_unhealthy = std::mem::replace(&mut record.is_unhealthy, !is_healthy);
         if is_healthy {
             record.confirmed = Some((history.files(loaded), self.now));
+            if record.healthy_with.last() != Some(&loaded) {
+                record.healthy_with.push(loaded);
+            }
             return;
         }
         record.suspect_at = self.now;
@@ -305,6 +314,7 @@ impl Oracle {
             ActionResult::Failed | ActionResult::Rejected => record.fail(release, now),
             ActionResult::Blocked => {
                 (record.was_blocked, record.blamed_at) = (true, now);
+                record.disturbed_at = now;
                 record.fail_wave(release, Rule::UnhealthyIsNotOk);
                 self.count("conflicts");
             }
@@ -338,6 +348,7 @@ impl Oracle {
         let record = &mut self.nodes[node.index];
         record.struggle(release);
         (record.is_on_trial, record.blamed_at) = (false, self.now);
+        record.disturbed_at = self.now;
     }
 
     pub fn on_loop(&mut self, node: &Node, action: AgentAction) {
@@ -354,6 +365,9 @@ impl Oracle {
         report: &AgentReport,
         outcome: Option<AgentOutcome>,
     ) -> Truth {
+        if report.health == NodeHealth::Unhealthy {
+            self.nodes[node.index].disturbed_at = self.now;
+        }
         let record = &self.nodes[node.index];
         let truth = Truth {
             time: self.now,
@@ -476,6 +490,8 @@ impl Oracle {
         match granted {
             None => Err(Rule::Assignment),
             Some(_) if assignment.kind == AssignmentKind::Held => Ok(()),
+            // The stop is over, and a node that has missed it starts its next trial from what it has.
+            Some(_) if assignment.kind == AssignmentKind::Newest => Ok(()),
             Some(granted) if reverted.is_some_and(|reverted| granted < *reverted) => {
                 Err(Rule::BackToStable)
             }
@@ -495,7 +511,7 @@ impl Oracle {
                 let has_commit =
                     parts.map(|(part, commit)| history.includes(commit, push.after[part]));
                 let has_change = parts.map(|(part, commit)| {
-                    let is_old = |change: Changes| {
+                    let is_old = |change: ChangeSet| {
                         history
                             .log(push.before[part])
                             .any(|(old, _)| history.tree(old) & change != 0)

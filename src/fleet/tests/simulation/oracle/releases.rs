@@ -8,29 +8,35 @@ use ecconfigd_api::{
 };
 use ecconfigd_fleet::rollout::{CommandError, PlannerCommand, RolloutEvent};
 use ecconfigd_git::protocol::Id;
-use ecconfigd_settings::SETTINGS_NAME;
 
+use super::consent::OpenStop;
 use super::waves::Watch;
-use super::{AcceptedPush, Oracle, Rule, halves};
+use super::{AcceptedPush, Oracle, Rule};
 use crate::SECOND;
-use crate::history::{Changes, CommitGraph};
-use crate::scenario::{CUSTOM_PLAN, GLOBAL, Pace, REPOSITORIES, SUBCLUSTERS};
+use crate::history::{ChangeSet, CommitGraph};
+use crate::scenario::{GLOBAL, REPOSITORIES, SUBCLUSTERS};
 use crate::servers::View;
 
 /// What operators have done and have been told. A restore takes it back to the time of the backup.
 #[derive(Clone)]
 pub struct Ledger {
     pub(super) subclusters: [SubclusterFacts; REPOSITORIES.len()],
-    stops: Vec<StoppedChange>,
+    /// Oldest first.
+    pub(super) accepted: Vec<AcceptedPush>,
+    pub(super) stops: Vec<OpenStop>,
     /// The last revision of `global` that was stable for all.
-    proven_global: Id,
+    pub(super) proven_global: Id,
 }
 
 #[derive(Clone)]
 pub(super) struct SubclusterFacts {
     pub(super) stable: ReleaseId,
-    /// For each half: the tree that was stable before, unless it was undone.
-    previous: [Option<Changes>; 2],
+    /// The files that were stable before, unless they were undone.
+    previous: Option<ChangeSet>,
+    /// Whether the status last showed that there are no waves.
+    has_no_waves: bool,
+    /// The lines of `global` that have become stable in a rollout without waves.
+    confirmed_without_waves: ChangeSet,
     pub(super) rollout: Option<Watch>,
     /// While it is paused: the nodes that were assigned the candidate before.
     pub(super) paused: Option<BTreeSet<usize>>,
@@ -38,25 +44,16 @@ pub(super) struct SubclusterFacts {
     pub(super) held: Vec<(usize, ReleaseId)>,
 }
 
-#[derive(Clone)]
-struct StoppedChange {
-    subcluster: usize,
-    /// For each half: the changes, and the files that they are in.
-    halves: [(Changes, BTreeSet<String>); 2],
-    /// Whether the half in `global` is stopped in all subclusters.
-    is_shared: bool,
-}
-
 /// One planning step.
-struct Context<'a> {
-    history: &'a CommitGraph,
-    view: &'a View,
-    pushes: Vec<AcceptedPush>,
+pub(super) struct PlanningStep<'a> {
+    pub(super) history: &'a CommitGraph,
+    pub(super) view: &'a View,
+    pub(super) pushes: Vec<AcceptedPush>,
     /// The command's repository, action and target.
-    control: Option<(usize, RolloutAction, ReleaseId)>,
+    pub(super) control: Option<(usize, RolloutAction, ReleaseId)>,
 }
 
-impl Context<'_> {
+impl PlanningStep<'_> {
     fn is(&self, wanted: RolloutAction, subcluster: usize) -> bool {
         self.control.is_some_and(|(target, action, _)| {
             action == wanted && [GLOBAL, subcluster].contains(&target)
@@ -64,7 +61,7 @@ impl Context<'_> {
     }
 }
 
-fn index_of(name: &str) -> usize {
+pub(super) fn index_of(name: &str) -> usize {
     REPOSITORIES.iter().position(|other| *other == name).unwrap()
 }
 
@@ -72,13 +69,16 @@ impl Ledger {
     pub(super) fn new(history: &CommitGraph, view: &View) -> Self {
         let subcluster = |index| SubclusterFacts {
             stable: history.newest(&view.heads, index).id(),
-            previous: [None; 2],
+            previous: None,
+            has_no_waves: false,
+            confirmed_without_waves: 0,
             rollout: None,
             paused: None,
             held: Vec::new(),
         };
         Self {
             subclusters: std::array::from_fn(subcluster),
+            accepted: Vec::new(),
             stops: Vec::new(),
             proven_global: view.heads[GLOBAL],
         }
@@ -86,17 +86,15 @@ impl Ledger {
 }
 
 impl SubclusterFacts {
-    fn is_undone_by(&self, history: &CommitGraph, half: usize, commit: Id) -> bool {
-        let tree = history.tree(commit);
-        tree == history.tree(halves(self.stable)[half]) || Some(tree) == self.previous[half]
+    fn is_restored_by(&self, history: &CommitGraph, release: ReleaseId) -> bool {
+        let files = history.files(release);
+        files == history.files(self.stable) || Some(files) == self.previous
     }
 
     fn set_stable(&mut self, history: &CommitGraph, release: ReleaseId) {
-        for (half, commit) in halves(release).into_iter().enumerate() {
-            let before = history.tree(halves(self.stable)[half]);
-            if history.tree(commit) != before {
-                self.previous[half] = (!self.is_undone_by(history, half, commit)).then_some(before);
-            }
+        let before = history.files(self.stable);
+        if history.files(release) != before {
+            self.previous = (!self.is_restored_by(history, release)).then_some(before);
         }
         self.stable = release;
     }
@@ -106,7 +104,7 @@ impl Oracle {
     pub fn on_push(&mut self, history: &CommitGraph, view: &View, push: AcceptedPush) {
         let joint = SUBCLUSTERS
             .filter(|index| push.changes(history, *index) && push.changes(history, GLOBAL));
-        self.joint.extend(joint.map(|index| (index, push)));
+        self.joint.extend(joint.map(|index| (index, push.clone())));
         let policy = history.policy(view.heads[GLOBAL]);
         let applied = view.settings.rollout.of(REPOSITORIES[1]);
         let is_applied =
@@ -114,19 +112,8 @@ impl Oracle {
         self.require(Rule::FailClosed, is_applied, || {
             "the newest valid settings do not apply".to_owned()
         });
-        if view.status(history, 1).state != RolloutPhase::None {
-            return self.pushes.push(push);
-        }
-        let needs_rollout =
-            history.policy(push.before[GLOBAL]).uses_rollouts() || push.pace == Pace::CustomWaves;
-        self.require(Rule::Assignment, !needs_rollout, || {
-            "a commit bypassed the planner".to_owned()
-        });
-        self.count("commits without rollouts");
-        for index in SUBCLUSTERS {
-            self.ledger.subclusters[index].stable = history.newest(&view.heads, index).id();
-        }
-        self.note_stable_releases();
+        self.ledger.accepted.push(push.clone());
+        self.pushes.push(push);
     }
 
     pub fn on_restore(&mut self, history: &CommitGraph, view: &View, ledger: Option<Ledger>) {
@@ -164,6 +151,14 @@ impl Oracle {
                         history.numbered(*release)
                     )
                 });
+                let holders = [index_of(subcluster), GLOBAL].into_iter();
+                self.shown_stop = holders
+                    .flat_map(|holder| view.state(holder).own_stops())
+                    .next()
+                    .map(|stop| stop.change);
+                self.was_stopped = std::array::from_fn(|index| {
+                    view.status(history, index).state == RolloutPhase::Stopped
+                });
                 if is_outdated {
                     self.count("outdated commands rejected");
                 }
@@ -189,8 +184,23 @@ impl Oracle {
             return;
         }
         let control = command.and_then(|command| self.note_command(command));
-        let step = Context { history, view, pushes: std::mem::take(&mut self.pushes), control };
+        let step =
+            PlanningStep { history, view, pushes: std::mem::take(&mut self.pushes), control };
         let undone = self.expected_undos(&step);
+        // The reports that stop a candidate may also confirm the one before it.
+        let is_base_of_stop = |name: &str, release: Release| {
+            events.iter().any(|(stopped, event)| {
+                stopped == name
+                    && matches!(event, RolloutEvent::Stopped(stop) if stop.base == release)
+            })
+        };
+        for (name, event) in events.iter().filter(|(name, _)| index_of(name) != GLOBAL) {
+            if let RolloutEvent::Stable(release, RolloutOutcome::Immediate) = *event
+                && is_base_of_stop(name, release)
+            {
+                self.check_stable(&step, index_of(name), release, RolloutOutcome::Immediate);
+            }
+        }
         // The first stop ends every watch whose rollout has stopped in this step.
         for (name, event) in events {
             if let RolloutEvent::Stopped(stop) = event
@@ -205,7 +215,14 @@ impl Oracle {
                 self.check_stop(&step, stop);
             }
         }
-        self.lift_stops(&step);
+        self.tighten_watches(&step);
+        // An undo comes first, because it can change what is stable.
+        for (name, event) in events.iter().filter(|(name, _)| index_of(name) != GLOBAL) {
+            if let RolloutEvent::Stable(release, RolloutOutcome::Undo) = *event {
+                self.check_stable(&step, index_of(name), release, RolloutOutcome::Undo);
+            }
+        }
+        self.end_stops(&step);
         for (name, event) in events.iter().filter(|(name, _)| index_of(name) != GLOBAL) {
             let index = index_of(name);
             match *event {
@@ -216,8 +233,10 @@ impl Oracle {
                     let policy = history.policy(view.heads[GLOBAL]);
                     self.require_window((history, &policy), index, release.id());
                 }
+                RolloutEvent::Stable(_, RolloutOutcome::Undo) => {}
+                RolloutEvent::Stable(release, RolloutOutcome::Immediate)
+                    if is_base_of_stop(name, release) => {}
                 RolloutEvent::Stable(release, outcome) => {
-                    self.trace(|| format!("{name}: {release} is stable ({outcome:?})"));
                     self.check_stable(&step, index, release, outcome);
                 }
                 RolloutEvent::Gates(_, ref verdict) => self.check_verdict(index, verdict),
@@ -231,9 +250,8 @@ impl Oracle {
             });
             self.check_subcluster(&step, index, is_paused_by_gates);
         }
-        for (index, half, tree) in undone {
-            let is_stable =
-                history.tree(halves(self.ledger.subclusters[index].stable)[half]) == tree;
+        for (index, files) in undone {
+            let is_stable = history.files(self.ledger.subclusters[index].stable) == files;
             self.require(Rule::UndoIsFast, is_stable, || {
                 format!("an undo is not stable in {}", REPOSITORIES[index])
             });
@@ -275,31 +293,40 @@ impl Oracle {
                         .map(|pin| (index, pin)),
                 );
             }
-            PlannerCommand::Announce { .. } => {}
+            PlannerCommand::Plan => {}
         }
         None
     }
 
-    /// The subclusters and halves that must have a tree as their stable one after this step.
-    fn expected_undos(&self, step: &Context<'_>) -> Vec<(usize, usize, Changes)> {
+    /// The subclusters that must have these files as their stable ones after this step.
+    fn expected_undos(&self, step: &PlanningStep<'_>) -> Vec<(usize, ChangeSet)> {
         let ([push], history) = (&step.pushes[..], step.history) else { return Vec::new() };
-        let mut expected = Vec::new();
-        for index in SUBCLUSTERS {
-            let changed = [index, GLOBAL]
-                .into_iter()
-                .enumerate()
-                .filter(|(_, part)| push.changes(history, *part));
+        let undo = |index: usize| {
             let subcluster = &self.ledger.subclusters[index];
-            if changed
-                .clone()
-                .all(|(half, part)| subcluster.is_undone_by(history, half, push.after[part]))
-            {
-                expected.extend(
-                    changed.map(|(half, part)| (index, half, history.tree(push.after[part]))),
-                );
+            let newest = history.newest(&push.after, index).id();
+            let is_changed = push.changes(history, index) || push.changes(history, GLOBAL);
+            // A candidate that nodes have just confirmed becomes stable first.
+            let is_released = subcluster.rollout.as_ref().is_some_and(|watch| watch.is_released);
+            let can_wait = !subcluster.has_no_waves && !is_released;
+            (is_changed && can_wait && subcluster.is_restored_by(history, newest))
+                .then(|| (index, history.files(newest)))
+        };
+        SUBCLUSTERS.filter_map(undo).collect()
+    }
+
+    /// Stricter settings apply to the rollouts in progress.
+    fn tighten_watches(&mut self, step: &PlanningStep<'_>) {
+        if step.pushes.iter().any(|push| push.moves(GLOBAL)) {
+            let policy = step.history.policy(step.view.heads[GLOBAL]);
+            for (index, subcluster) in self.ledger.subclusters.iter_mut().enumerate() {
+                if let Some(watch) = &mut subcluster.rollout {
+                    let tree = |release: ReleaseId| step.history.tree(release.global);
+                    let changes_global = tree(watch.candidate) != tree(subcluster.stable);
+                    let follows_global = changes_global && policy.waves[index].is_empty();
+                    watch.tighten(&policy, if follows_global { GLOBAL } else { index }, self.now);
+                }
             }
         }
-        expected
     }
 
     fn is_unproven_global(&self, history: &CommitGraph, index: usize, global: Id) -> bool {
@@ -309,7 +336,7 @@ impl Oracle {
             && ![proven, stable].map(|id| history.tree(id)).contains(&history.tree(global))
     }
 
-    fn check_stop(&mut self, step: &Context<'_>, stop: &RolloutStop) {
+    fn check_stop(&mut self, step: &PlanningStep<'_>, stop: &RolloutStop) {
         let (history, origin, release) =
             (step.history, index_of(&stop.subcluster), stop.release.id());
         self.count("stops");
@@ -320,19 +347,13 @@ impl Oracle {
             || stop.reason(),
         );
         if !is_aborted && stop.gates.is_none() {
-            self.check_blame(origin, stop);
+            self.check_blame(history, origin, stop);
         }
         let base =
             if origin == GLOBAL { stop.base.id() } else { self.ledger.subclusters[origin].stable };
         let is_shared = self.is_unproven_global(history, origin.max(1), release.global)
             && history.tree(base.global) != history.tree(release.global);
-        let halves = [0, 1].map(|half| {
-            let (from, to) = (halves(base)[half], halves(release)[half]);
-            let mut files = history.changed_files(from, to);
-            files.remove(SETTINGS_NAME);
-            (history.tree(to) & !history.tree(from), files)
-        });
-        self.ledger.stops.push(StoppedChange { subcluster: origin, halves, is_shared });
+        self.note_stop(step, stop, is_shared);
         self.ledger.subclusters[origin].paused = None;
         for index in SUBCLUSTERS {
             let Some(watch) = &self.ledger.subclusters[index].rollout else { continue };
@@ -363,6 +384,8 @@ impl Oracle {
                 self.reverts[index].push(step.view.index);
             }
             if has_stopped {
+                let files = history.files(watch.candidate);
+                self.ledger.subclusters[index].previous.take_if(|previous| *previous == files);
                 self.ledger.subclusters[index].rollout = None;
             }
             self.require(Rule::WholeChanges, has_stopped || is_superseded || !must_stop, || {
@@ -371,63 +394,27 @@ impl Oracle {
         }
     }
 
-    fn lift_stops(&mut self, step: &Context<'_>) {
-        let is_lifted = |stop: &StoppedChange| {
-            let is_touched = |push: &AcceptedPush| {
-                [stop.subcluster, GLOBAL].into_iter().zip(&stop.halves).any(|(part, (_, files))| {
-                    !step
-                        .history
-                        .changed_files(push.before[part], push.after[part])
-                        .is_disjoint(files)
-                })
-            };
-            let is_retried = step.control.is_some_and(|(target, action, _)| {
-                action == RolloutAction::Retry
-                    && (target == stop.subcluster || !stop.halves[1].1.is_empty())
-            });
-            is_retried || step.pushes.iter().any(is_touched)
-        };
-        self.ledger.stops.retain(|stop| !is_lifted(stop));
-    }
-
     /// The servers have announced a candidate, which may be the one from before.
-    fn check_candidate(&mut self, step: &Context<'_>, index: usize, release: Release) {
+    fn check_candidate(&mut self, step: &PlanningStep<'_>, index: usize, release: Release) {
         let (history, name, candidate) = (step.history, REPOSITORIES[index], release.id());
         let subcluster = &self.ledger.subclusters[index];
         if subcluster.rollout.as_ref().is_some_and(|watch| watch.candidate == candidate) {
             return;
         }
         let (stable, supersedes) = (subcluster.stable, subcluster.rollout.is_some());
-        let stopped = self.ledger.stops.iter().fold(0, |changes, stop| match stop.halves {
-            [(own, _), (global, _)] if stop.subcluster == index => changes | own | global,
-            [_, (global, _)] if stop.is_shared => {
-                changes | global & !history.tree(self.ledger.proven_global)
-            }
-            _ => changes,
-        });
-        let carries_stopped = history.files(candidate) & !history.files(stable) & stopped != 0;
+        let released = subcluster.rollout.as_ref().filter(|watch| watch.is_released);
+        let base = released.map_or(stable, |watch| watch.candidate);
         let rule = match step.is(RolloutAction::Promote, index) {
             true => Rule::CommandsNameTheirTarget,
-            false => Rule::StoppedChangeDoesNotRideAlong,
+            false => Rule::OnlyAPersonEndsAStop,
         };
-        self.require(rule, !carries_stopped, || {
-            format!("{name} rolls out {release}, which has a stopped change")
-        });
+        self.check_stops_hold(history, index, candidate, rule);
 
         let policy = history.policy(step.view.heads[GLOBAL]);
         let changes_global = history.tree(candidate.global) != history.tree(stable.global);
-        let has_own_changes = history.tree(candidate.own) != history.tree(stable.own);
-        let has_pace = |pace, part: usize| {
-            step.pushes
-                .iter()
-                .any(|push| push.pace == pace && push.before[part] != push.after[part])
-        };
-        let is_urgent =
-            has_pace(Pace::Now, index) || has_pace(Pace::Now, GLOBAL) && !has_own_changes;
-        let is_custom = has_pace(Pace::CustomWaves, index) || has_pace(Pace::CustomWaves, GLOBAL);
+        let demands = self.demands(step, &policy, index, base, candidate);
+        let is_urgent = demands.is_urgent;
         let is_frozen = policy.frozen[index] || changes_global && policy.frozen[GLOBAL];
-        let has_waves =
-            !policy.waves[index].is_empty() || changes_global && !policy.waves[GLOBAL].is_empty();
         let is_valid = history.get(step.view.heads[GLOBAL]).policy.is_some();
         let rule = if is_valid { Rule::Assignment } else { Rule::FailClosed };
         let may_start = !is_frozen || is_urgent || step.is(RolloutAction::Promote, index);
@@ -441,24 +428,22 @@ impl Oracle {
         if !is_valid {
             self.count("rollouts with invalid settings");
         }
-        let mut watch = Watch::new(candidate, policy, step.view.index, self.now);
-        watch.needs_waves = (!is_urgent && (has_waves || is_custom)).then_some(rule);
-        watch.is_urgent = is_urgent;
-        if is_custom {
-            watch.policy.bake = CUSTOM_PLAN.1;
-        }
+        let has_options = step.pushes.iter().any(|push| push.options.now);
+        let rule = if has_options { Rule::OptionsBelongToTheirChange } else { rule };
+        let mut watch = Watch::new(candidate, policy, demands, step.view.index, self.now);
+        watch.needs_waves = (!watch.demands.waves.is_empty()).then_some(rule);
         self.ledger.subclusters[index].rollout = Some(watch);
     }
 
     /// All nodes are assigned the candidate without waves.
-    fn check_released(&mut self, step: &Context<'_>, index: usize) {
+    fn check_released(&mut self, step: &PlanningStep<'_>, index: usize) {
         let Some(watch) = &mut self.ledger.subclusters[index].rollout else { return };
         let (candidate, needs_waves, history) = (watch.candidate, watch.needs_waves, step.history);
         if std::mem::replace(&mut watch.is_released, true) {
             return;
         }
         // A release without waves that was paused from the start is released when it is resumed.
-        let is_requested = watch.is_urgent && watch.view == step.view.index
+        let is_requested = watch.demands.is_urgent && watch.view == step.view.index
             || step.is(RolloutAction::Promote, index);
         if !is_requested {
             let policy = history.policy(step.view.heads[GLOBAL]);
@@ -488,32 +473,52 @@ impl Oracle {
 
     fn check_stable(
         &mut self,
-        step: &Context<'_>,
+        step: &PlanningStep<'_>,
         index: usize,
         release: Release,
         outcome: RolloutOutcome,
     ) {
         let (history, name) = (step.history, REPOSITORIES[index]);
+        self.trace(|| format!("{name}: {release} is stable ({outcome:?})"));
+        let subcluster = &mut self.ledger.subclusters[index];
+        let policy = history.policy(step.view.heads[GLOBAL]);
+        let had_no_waves =
+            subcluster.rollout.as_ref().is_some_and(|watch| watch.policy.waves[index].is_empty());
+        if outcome != RolloutOutcome::Complete && (had_no_waves || policy.waves[index].is_empty()) {
+            subcluster.confirmed_without_waves |= history.tree(release.global.commit);
+        }
+        let watched =
+            self.ledger.subclusters[index].rollout.as_ref().filter(|watch| watch.is_released);
+        let is_superseded = |watch: &Watch| history.is_newer(watch.candidate, release.id());
+        if outcome == RolloutOutcome::Immediate && watched.is_some_and(is_superseded) {
+            self.check_majority(history, index, release.id());
+            self.ledger.subclusters[index].set_stable(history, release.id());
+            return self.note_stable_releases();
+        }
         if outcome == RolloutOutcome::Undo {
             self.count("undos");
             let subcluster = &self.ledger.subclusters[index];
-            let is_undo = [0, 1]
-                .iter()
-                .all(|half| subcluster.is_undone_by(history, *half, halves(release.id())[*half]));
+            let is_undo = subcluster.is_restored_by(history, release.id());
             self.require(Rule::UndoIsFast, is_undo, || {
                 format!("{release} of {name} is not an undo")
             });
-            self.reverts[index].push(step.view.index);
+            // Without waves, nodes try an undo like any other commit, and fall back to what they had.
+            if !self.ledger.subclusters[index].has_no_waves {
+                self.reverts[index].push(step.view.index);
+            }
         } else {
             self.check_candidate(step, index, release);
             self.note_end_of_pause(step, index);
             let is_paused = self.ledger.subclusters[index].paused.is_some();
-            self.require(Rule::StoppedChangeDoesNotRideAlong, !is_paused, || {
+            self.require(Rule::OnlyAPersonEndsAStop, !is_paused, || {
                 format!("{name} completed in a pause")
             });
             match outcome {
                 RolloutOutcome::Complete => self.check_last_wave(history, index),
-                _ => self.check_released(step, index),
+                _ => {
+                    self.check_released(step, index);
+                    self.check_majority(history, index, release.id());
+                }
             }
         }
         let subcluster = &mut self.ledger.subclusters[index];
@@ -522,13 +527,35 @@ impl Oracle {
         self.note_stable_releases();
     }
 
-    fn note_end_of_pause(&mut self, step: &Context<'_>, index: usize) {
+    /// A commit that undoes a part of the candidate ends its rollout, and its nodes return to the stable release.
+    fn note_withdrawal(&mut self, step: &PlanningStep<'_>, index: usize) {
+        let history = step.history;
+        let subcluster = &mut self.ledger.subclusters[index];
+        let stable = subcluster.stable;
+        let newest = history.newest(&step.view.heads, index).id();
+        let is_undone = |watch: &mut Watch| {
+            let is_restored = |half: fn(ReleaseId) -> Id| {
+                let tree = |release| history.tree(half(release));
+                tree(watch.candidate) != tree(stable) && tree(newest) == tree(stable)
+            };
+            is_restored(|release| release.own)
+                || is_restored(|release| release.global)
+                || step.pushes.iter().any(|push| !push.options.reverts.is_empty())
+        };
+        subcluster.rollout.take_if(is_undone);
+    }
+
+    fn note_end_of_pause(&mut self, step: &PlanningStep<'_>, index: usize) {
         let is_ended =
             step.is(RolloutAction::Resume, index) || step.is(RolloutAction::Promote, index);
+        let own_files = step.history.tree(step.view.heads[index]);
+        let has_own_change =
+            own_files != step.history.tree(self.ledger.subclusters[index].stable.own);
+        let is_skipped = has_own_change && step.is(RolloutAction::Promote, GLOBAL);
         let stays_paused = || match step.view.status(step.history, index).state {
             RolloutPhase::Paused => true,
             // A command for `global` skips a subcluster that was already stopped.
-            RolloutPhase::Stopped => !self.is_rolling_out(index),
+            RolloutPhase::Stopped => self.was_stopped[index] || is_skipped,
             _ => false,
         };
         if is_ended && !stays_paused() {
@@ -537,20 +564,39 @@ impl Oracle {
     }
 
     /// Compares the status and the assignments with what the events have justified.
-    fn check_subcluster(&mut self, step: &Context<'_>, index: usize, is_paused_by_gates: bool) {
+    fn check_subcluster(
+        &mut self,
+        step: &PlanningStep<'_>,
+        index: usize,
+        is_paused_by_gates: bool,
+    ) {
         let (history, view, name) = (step.history, step.view, REPOSITORIES[index]);
         let status = view.status(history, index);
-        let (stable, subcluster) = (status.stable.unwrap(), &mut self.ledger.subclusters[index]);
+        let (stable, subcluster) = (
+            view.state(index).stable().or(status.stable).unwrap(),
+            &mut self.ledger.subclusters[index],
+        );
         let is_proven = history.files(stable.id()) == history.files(subcluster.stable);
         subcluster.stable = stable.id();
-        if status.state == RolloutPhase::None {
-            subcluster.previous = [None; 2];
-        }
+        subcluster.has_no_waves = status.state == RolloutPhase::None;
+        self.check_stop_is_open(index, status.stop.as_ref());
         self.require(Rule::BackToStable, is_proven, || {
             format!("{stable} is stable in {name} without a rollout")
         });
         self.note_end_of_pause(step, index);
-        if status.started.is_some() {
+        let assigned = view.assignment(history, index, "unknown").release;
+        if status.state == RolloutPhase::None
+            && history.files(assigned.id()) != history.files(stable.id())
+        {
+            let watch = self.ledger.subclusters[index].rollout.as_ref();
+            if watch
+                .is_none_or(|watch| history.files(watch.candidate) != history.files(assigned.id()))
+            {
+                self.count("commits without waves");
+                self.check_candidate(step, index, view.state(index).verdicts().unwrap().0);
+            }
+            self.check_released(step, index);
+        } else if status.started.is_some() {
             self.check_candidate(step, index, status.release.unwrap());
             if view.assignment(history, index, "unknown").kind == AssignmentKind::Released {
                 self.check_released(step, index);
@@ -561,6 +607,7 @@ impl Oracle {
                 self.check_last_wave(history, index);
             }
         } else {
+            self.note_withdrawal(step, index);
             let is_gone = self.ledger.subclusters[index].rollout.is_none();
             self.require(Rule::Progress, is_gone, || {
                 format!("the rollout of {name} ended without an outcome")
@@ -583,7 +630,7 @@ impl Oracle {
             let before = subcluster.paused.get_or_insert_with(|| reached.clone());
             before.extend(subcluster.held.iter().map(|(node, _)| *node));
             let is_contained = reached.is_subset(before);
-            self.require(Rule::StoppedChangeDoesNotRideAlong, is_contained, || {
+            self.require(Rule::OnlyAPersonEndsAStop, is_contained, || {
                 format!("a paused change has reached more nodes of {name}")
             });
         }
@@ -600,7 +647,7 @@ impl Oracle {
     }
 
     /// A revision of `global` becomes stable only when no subcluster is still testing it.
-    fn check_global(&mut self, step: &Context<'_>) {
+    fn check_global(&mut self, step: &PlanningStep<'_>) {
         let history = step.history;
         let proven = step
             .view
@@ -614,13 +661,15 @@ impl Oracle {
             let subcluster = &self.ledger.subclusters[index];
             let stable = subcluster.stable.global;
             let is_testing = subcluster.paused.is_none()
+                && history.tree(stable) != history.tree(proven)
                 && subcluster
                     .rollout
                     .as_ref()
                     .is_some_and(|watch| watch.candidate.global == proven && !watch.is_finished());
-            let is_early = !history.contains(proven, stable)
-                && !is_undo(stable)
-                && history.tree(stable) != history.tree(proven);
+            // Without waves, a subcluster keeps what its nodes have confirmed.
+            let is_early = history.tree(stable) & !subcluster.confirmed_without_waves != 0
+                && !history.log(proven).any(|(old, _)| history.tree(old) == history.tree(stable))
+                && !is_undo(stable);
             self.require(Rule::WholeChanges, !is_early && (!is_testing || is_undo(proven)), || {
                 format!(
                     "a revision of global became stable before {} had completed it",

@@ -2,9 +2,11 @@
 
 use ecconfigd_api::{ReleaseId, RolloutPhase, RolloutStatus, RolloutStop, WaitReason, WaveState};
 
+use super::consent::Demands;
+use super::nodes::NodeFacts;
 use super::{Oracle, Rule};
 use crate::history::CommitGraph;
-use crate::scenario::{Policy, REPOSITORIES, SUBCLUSTERS};
+use crate::scenario::{Impact, Policy, REPOSITORIES, SUBCLUSTERS};
 use crate::{Millis, SECOND};
 
 /// After this time, the leader has a report that a node sent after its trouble had ended.
@@ -21,8 +23,9 @@ pub(super) struct Watch {
     pub(super) started: Millis,
     /// The rule that forbids skipping the waves.
     pub(super) needs_waves: Option<Rule>,
-    /// Whether it was committed with `--now`.
-    pub(super) is_urgent: bool,
+    pub(super) demands: Demands,
+    /// When the settings raised the bake time, and to what.
+    raised_bake: Option<(Millis, u32)>,
     pub(super) is_released: bool,
     has_passed: bool,
     /// The mail servers that certainly count, and when they loaded the candidate.
@@ -35,14 +38,21 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    pub(super) fn new(candidate: ReleaseId, policy: Policy, view: u64, started: Millis) -> Self {
+    pub(super) fn new(
+        candidate: ReleaseId,
+        policy: Policy,
+        demands: Demands,
+        view: u64,
+        started: Millis,
+    ) -> Self {
         Self {
             candidate,
-            policy,
+            policy: Policy { bake: demands.bake, ..policy },
             view,
             started,
             needs_waves: None,
-            is_urgent: false,
+            demands,
+            raised_bake: None,
             is_released: false,
             has_passed: false,
             witnesses: Vec::new(),
@@ -50,6 +60,19 @@ impl Watch {
             pauses: Vec::new(),
             shown: (RolloutPhase::Running, WaitReason::Leader),
         }
+    }
+
+    pub(super) fn tighten(&mut self, policy: &Policy, index: usize, now: Millis) {
+        let has_waves = !policy.waves[index].is_empty();
+        if self.is_released || !has_waves && self.demands.follows_settings {
+            return;
+        }
+        if self.demands.follows_settings && policy.bake > self.policy.bake {
+            self.raised_bake.get_or_insert((now, policy.bake));
+        }
+        self.policy.max_failed = self.policy.max_failed.min(policy.max_failed);
+        self.policy.reverts |= policy.reverts;
+        self.policy.gates = self.policy.gates.or(policy.gates);
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -70,7 +93,11 @@ impl Watch {
             .iter()
             .map(|(start, end)| to.min(*end).saturating_sub(from.max(*start)))
             .sum();
-        to >= from + paused + Millis::from(self.policy.bake) * SECOND
+        let end = |bake: u32| from + paused + Millis::from(bake) * SECOND;
+        let raised = self
+            .raised_bake
+            .filter(|(time, _)| *time < from + Millis::from(self.policy.bake) * SECOND);
+        to >= end(raised.map_or(self.policy.bake, |(_, bake)| bake))
     }
 }
 
@@ -81,9 +108,13 @@ impl Oracle {
 
     /// Whether the status promises that the rollout continues without an operator.
     pub fn is_advancing(&self, subcluster: usize) -> bool {
-        let shown = self.ledger.subclusters[subcluster].rollout.as_ref().map(|watch| watch.shown);
-        shown.is_some_and(|(phase, reason)| {
-            phase == RolloutPhase::Running && reason != WaitReason::Subclusters
+        self.ledger.subclusters[subcluster].rollout.as_ref().is_some_and(|watch| {
+            match watch.shown {
+                (RolloutPhase::Running, reason) => reason != WaitReason::Subclusters,
+                // Without waves, the status promises nothing, but the nodes can stop the release until their deadline.
+                (RolloutPhase::None, _) => self.now < watch.started + 4 * RECOVERY,
+                _ => false,
+            }
         })
     }
 
@@ -115,7 +146,7 @@ impl Oracle {
             WaitReason::Resume => self.ledger.subclusters[index].paused.is_some(),
             WaitReason::Freeze => status.queued.is_some(),
             WaitReason::Window => has_deadline || status.state == RolloutPhase::Blocked,
-            WaitReason::Leader => !is_informed,
+            WaitReason::Leader => !is_informed || status.state == RolloutPhase::None,
         };
         self.require(Rule::Progress, is_explained, || {
             format!("{name} is {:?} and shows {wait:?}", status.state)
@@ -145,8 +176,13 @@ impl Oracle {
         let failures = failures
             .filter(|failure| failure.release == watch.candidate && failure.view >= watch.view);
         let rules: Vec<Rule> = failures.map(|failure| failure.rule).collect();
+        let has_waves = |name: &&str| status.plan.iter().any(|wave| wave.name == *name);
+        let is_planned = status.plan.is_empty() || watch.demands.waves.iter().all(has_waves);
         let ignored = rules.get(watch.policy.max_failed).copied().filter(|_| !watch.is_released);
 
+        self.require(Rule::OptionsBelongToTheirChange, is_planned, || {
+            format!("{name} lacks a wave that an author expects: {:?}", status.plan)
+        });
         self.require(Rule::ReportsAreClaimsAboutOneself, is_counted_once, || {
             format!("{name} shows {:?}", status.plan)
         });
@@ -202,6 +238,7 @@ impl Oracle {
             return;
         };
         let is_reliable = may_count
+            && record.disturbed_at + RECOVERY < watch.started
             && record.troubled_until.max(record.suspect_at).max(record.blamed_at) + RECOVERY
                 < watch.started;
         let is_current = watch.candidate == release && view >= watch.view && !watch.is_released;
@@ -298,9 +335,59 @@ impl Oracle {
         }
     }
 
+    /// The mail servers that certainly count in the rollout of a subcluster, because nothing has happened to them.
+    fn reliable_nodes(&self, index: usize) -> Vec<usize> {
+        let Some(watch) = &self.ledger.subclusters[index].rollout else { return Vec::new() };
+        let is_reliable = |node: &usize| {
+            let record = &self.nodes[*node];
+            let troubled_until =
+                record.troubled_until.max(record.suspect_at).max(record.disturbed_at);
+            record.spec.subcluster == index
+                && record.spec.has_mail_server
+                && record.known.is_some()
+                && !record.committed.contains(&watch.candidate)
+                && self.may_count(*node)
+                && troubled_until + RECOVERY < watch.started
+        };
+        (0..self.nodes.len()).filter(is_reliable).collect()
+    }
+
+    /// A release that all nodes got at once has become stable.
+    pub(super) fn check_majority(
+        &mut self,
+        history: &CommitGraph,
+        index: usize,
+        release: ReleaseId,
+    ) {
+        if self.ledger.subclusters[index].rollout.as_ref().is_some_and(|watch| watch.has_passed) {
+            return;
+        }
+        let has_confirmed = |node: &&NodeFacts| {
+            let is_enough = |other: &ReleaseId| {
+                history.files(*other) == history.files(release) || history.is_newer(*other, release)
+            };
+            node.spec.subcluster == index && node.healthy_with.iter().any(is_enough)
+        };
+        let confirmed = self.nodes.iter().filter(has_confirmed).count();
+        let counted = self.reliable_nodes(index).len();
+        self.require(Rule::MajorityDecides, 2 * confirmed >= counted, || {
+            format!(
+                "{} is stable, but only {confirmed} of {counted} nodes have confirmed it",
+                history.numbered(release)
+            )
+        });
+    }
+
     /// Nodes have stopped a rollout.
-    pub(super) fn check_blame(&mut self, index: usize, stop: &RolloutStop) {
+    pub(super) fn check_blame(&mut self, history: &CommitGraph, index: usize, stop: &RolloutStop) {
         self.count("stops by failures");
+        if self.ledger.subclusters[index].rollout.as_ref().is_some_and(|watch| watch.is_released) {
+            self.count("stops by a majority");
+            let counted = self.reliable_nodes(index).len();
+            return self.require(Rule::MajorityDecides, 2 * stop.failed > counted, || {
+                format!("{} of {counted} nodes have stopped a rollout without waves", stop.failed)
+            });
+        }
         let started =
             self.ledger.subclusters[index].rollout.as_ref().map_or(self.now, |watch| watch.started);
         let had_trouble = |until: Millis| until + RECOVERY >= started;
@@ -309,7 +396,8 @@ impl Oracle {
             let (record, name) = (&self.nodes[node], &failed.node);
             let is_own = record.spec.subcluster == index && self.may_count(node);
             let is_guilty = had_trouble(record.troubled_until.max(record.blamed_at))
-                || record.has_struggled_with(stop.release.id());
+                || record.has_struggled_with(stop.release.id())
+                || history.has(stop.release.id(), node, Impact::FailsAtOnce);
             let rule = if had_trouble(record.suspect_at) {
                 Rule::UnhealthyIsNotOk
             } else {

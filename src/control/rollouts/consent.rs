@@ -1,0 +1,156 @@
+//! Checks what the author of a commit asks of its rollout, before the commit is accepted.
+//!
+//! The planner makes the same decisions again from the recorded options, so a change that arrives in between is never
+//! covered. These checks are there to refuse a commit while its author can still decide otherwise.
+
+use ecconfigd_api::{ErrorCode, Problem, RolloutStop};
+use ecconfigd_changes::active_settings;
+use ecconfigd_fleet::rollout::{
+    ChangeOptions, CommittedChange, PlannerCommand, RolloutStates, StopId, retried_subclusters,
+    waiting_changes,
+};
+use ecconfigd_git::protocol::{INCLUDE, Id, RETRY};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::access::Action;
+use ecconfigd_replication::Submission;
+use ecconfigd_repository as repository;
+
+use super::change_log::RecordedChanges;
+use super::view::{self, SubclusterRollout};
+use crate::push::PushOptions;
+use crate::{App, Caller, Error, included};
+
+/// Maximum number of waiting changes that an error lists.
+const MAX_LISTED: usize = 5;
+
+/// The options to record with a change to these subclusters: one, or a subcluster followed by `global`. Precedes every
+/// move of `boot`. Blocks.
+///
+/// # Errors
+/// If the plan is invalid, the options name another stop or waiting change than the current one, or the caller may
+/// not retry the stop.
+pub(crate) fn change_options(
+    app: &App,
+    caller: &Caller,
+    subclusters: &[&str],
+    options: &PushOptions,
+) -> Result<ChangeOptions, Error> {
+    let mut recorded = ChangeOptions {
+        now: options.now,
+        plan: options.plan.clone(),
+        reverts: options.reverts.clone(),
+        ..ChangeOptions::default()
+    };
+    for name in subclusters {
+        check_plan(app, name, options)?;
+        ensure_planned(app, name)?;
+    }
+    let Some(subcluster) = subclusters.first() else { return Ok(recorded) };
+    if let Some(id) = &options.retry {
+        recorded.retries = Some(stop_to_retry(app, caller, subcluster, id)?);
+    }
+    if options.include.is_some() {
+        recorded.includes = included_change(app, subcluster, options)?;
+    }
+    Ok(recorded)
+}
+
+/// Ensures that the requested waves fit the subcluster.
+fn check_plan(app: &App, subcluster: &str, options: &PushOptions) -> Result<(), repository::Error> {
+    let Some(plan) = &options.plan else { return Ok(()) };
+    let checked = plan.validate(&active_settings(&app.store)?.settings, subcluster);
+    checked.map_err(|error| repository::Error::BadRef(error.to_string()))
+}
+
+/// The first release that the planner sees is stable without a rollout, so it has to see the one before this commit.
+fn ensure_planned(app: &App, subcluster: &str) -> Result<(), Error> {
+    if SubclusterRollout::of(app, subcluster).is_some_and(|rollout| !rollout.is_stored) {
+        super::run(app, Submission::by_server(), PlannerCommand::Plan)?;
+    }
+    Ok(())
+}
+
+/// A fix may belong in `global` although the stop is another subcluster's, so the ID alone selects the stop.
+fn stop_to_retry(app: &App, caller: &Caller, subcluster: &str, id: &str) -> Result<StopId, Error> {
+    let states = view::states(app);
+    let others = states.keys().map(String::as_str).filter(|name| caller.sees(name));
+    let named_stop = |name: &str| {
+        let stop = states.get(name)?.own_stops().find(|stop| has_id(stop.change, id))?;
+        Some(StopId { subcluster: name.to_owned(), change: stop.change })
+    };
+    let Some(stop) = [subcluster, GLOBAL].into_iter().chain(others).find_map(named_stop) else {
+        let mut text = format!(
+            "cannot retry change {id}: it is not what has stopped\nnote: nothing was committed\n"
+        );
+        match stop_of(&states, subcluster) {
+            Some(RolloutStop { change, .. }) => text.push_str(&format!(
+                "hint: to see the stop of change {change:.7}, run `eccfg rollout --subcluster {subcluster}`"
+            )),
+            None => text.push_str(&format!("hint: no rollout of {subcluster} is stopped, so commit without {RETRY}")),
+        }
+        return Err(Problem::new(ErrorCode::Rejected, text).into());
+    };
+    for name in retried_subclusters(&states, &stop) {
+        app.authorize(caller.actor(), Action::DirectRollout(&name))?;
+    }
+    Ok(stop)
+}
+
+fn stop_of<'a>(states: &'a RolloutStates, subcluster: &str) -> Option<&'a RolloutStop> {
+    states.get(subcluster)?.stop(states.get(GLOBAL)?)
+}
+
+/// The newest waiting change, which the options must name. `None` if there is nothing to include.
+pub(crate) fn included_change(
+    app: &App,
+    subcluster: &str,
+    options: &PushOptions,
+) -> Result<Option<Id>, Error> {
+    // Behind a stop, the commit is accepted and waits, whichever options it has.
+    if options.include.is_none() && stop_of(&view::states(app), subcluster).is_some() {
+        return Ok(None);
+    }
+    let mut waiting = waiting(app, subcluster);
+    let is_named = |change: &CommittedChange| {
+        options.include.as_ref().is_some_and(|id| has_id(change.id(), id))
+    };
+    if waiting.last().is_some_and(is_named) {
+        return Ok(waiting.last().map(CommittedChange::id));
+    }
+    waiting.retain(|change| !change.is_among(&options.reverts));
+    match waiting.last() {
+        None => Ok(None),
+        Some(newest) if is_named(newest) => Ok(Some(newest.id())),
+        Some(newest) => Err(unconfirmed(app, subcluster, &waiting, newest.id()).into()),
+    }
+}
+
+fn unconfirmed(app: &App, subcluster: &str, waiting: &[CommittedChange], newest: Id) -> Problem {
+    let mut text = "this commit would take along changes that you have not confirmed\n".to_owned();
+    for change in waiting.iter().rev().take(MAX_LISTED) {
+        // A joint change is described by its part in this subcluster, which the caller may read.
+        let part =
+            change.parts.iter().find(|part| [subcluster, GLOBAL].contains(&&*part.subcluster));
+        let summary = part.and_then(|part| included::summary(app, &part.subcluster, part.commit));
+        text.push_str(&format!("  {:.7} {}\n", change.id(), summary.unwrap_or_default()));
+    }
+    if waiting.len() > MAX_LISTED {
+        text.push_str(&format!("  and {} more\n", waiting.len() - MAX_LISTED));
+    }
+    text.push_str(&format!(
+        "note: nothing was committed\n\
+         hint: to deploy them too, add `--{INCLUDE} {newest:.7}`, or with git `-o {INCLUDE}={newest:.7}`"
+    ));
+    Problem::new(ErrorCode::Rejected, text)
+}
+
+/// The changes that a commit to a subcluster would take along, oldest first. Blocks.
+pub(crate) fn waiting(app: &App, subcluster: &str) -> Vec<CommittedChange> {
+    let states = view::states(app);
+    let state = app.log.state();
+    waiting_changes(&states, &RecordedChanges { app, changes: &state.changes }, subcluster)
+}
+
+fn has_id(commit: Id, abbreviated: &str) -> bool {
+    commit.to_string().starts_with(abbreviated)
+}

@@ -1,0 +1,320 @@
+//! What a stop holds back, and what ends it.
+//!
+//! A stop holds back the changes between the stable release and the candidate. It is stored with each repository that
+//! has a part of one: with `global` it holds back new revisions of `global` everywhere, and with a subcluster all of
+//! that subcluster's. Only a person ends it, by undoing those changes or by naming it in a retry.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ecconfigd_api::{FailedNode, ReleaseId, RolloutOutcome, RolloutStop, Timestamp, WaveVerdict};
+use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_settings::SETTINGS_NAME;
+
+use super::change::{self, ChangeLog, CommittedChange, StopId};
+use super::planner::{Draft, RolloutEvent};
+use super::state::{ReleaseHeads, Rollout, RolloutState, RolloutStates, Stop, Track};
+
+/// Why a rollout stops.
+pub(super) enum StopCause {
+    Aborted { by: String },
+    Failed { count: usize, nodes: Vec<FailedNode> },
+    Gates(WaveVerdict),
+}
+
+/// Stops a subcluster's rollout. If it has an unproven `global` revision, the other rollouts that have one stop too.
+pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
+    let input = draft.input;
+    let Some(track) = draft.track_mut(name) else { return };
+    let base = track.stable.release();
+    let Some(rollout) = &mut track.rollout else { return };
+    let release = rollout.candidate.release();
+    let changes = change::between(input.log, name, base.id(), release.id());
+    let newest = changes.iter().rfind(|change| !change.is_settings_only(input.log));
+    let mut details = RolloutStop {
+        subcluster: name.to_owned(),
+        change: newest.map_or(release.own.commit, CommittedChange::id),
+        release,
+        base,
+        time: input.now.seconds(),
+        wave: Some(rollout.waves.len()).filter(|wave| *wave > 0),
+        aborted_by: None,
+        failed: 0,
+        nodes: Vec::new(),
+        reverts: rollout.plan.reverts_on_failure,
+        gates: None,
+    };
+    match cause {
+        StopCause::Aborted { by } => details.aborted_by = Some(by),
+        StopCause::Failed { count, nodes } => {
+            details.failed = count;
+            details.nodes = nodes;
+        }
+        StopCause::Gates(verdict) => {
+            rollout.set_verdict(&verdict);
+            details.gates = Some(Box::new(verdict));
+        }
+    }
+    let is_shared = rollout.is_shared;
+    let waves = rollout.plan.waves.len();
+    track.paused_by = None;
+    let is_affected =
+        |other: &str, rollout: &Rollout| other == name || is_shared && rollout.is_shared;
+    let ended = end_rollouts(draft, &details, is_affected);
+    let mut holders = holders(draft, name, is_shared, &changes);
+    let is_shared = holders.contains(GLOBAL);
+    let newest_own_change = |draft: &Draft<'_>, holder: &str| {
+        let stable = draft.track(holder)?.stable.id();
+        let changes = change::between(input.log, holder, stable, ended.get(holder)?.id());
+        changes.iter().rfind(|change| !change.has_part_in(GLOBAL)).map(CommittedChange::id)
+    };
+    if is_shared {
+        let others = ended.keys().filter(|other| newest_own_change(draft, other).is_some());
+        holders.extend(others.cloned());
+        let is_in_global = |change: &&CommittedChange| {
+            change.has_part_in(GLOBAL) && !change.is_settings_only(input.log)
+        };
+        details.change =
+            changes.iter().rfind(is_in_global).map_or(details.change, CommittedChange::id);
+    }
+    let shared = details.clone();
+    for holder in &holders {
+        let own_change = newest_own_change(draft, holder);
+        let Some(track) = draft.track_mut(holder) else { continue };
+        let mut stop = Stop {
+            details: shared.clone(),
+            waves,
+            own: ended.get(holder).unwrap_or(&track.stable).own.commit,
+            is_shared,
+            has_own_changes: own_change.is_some(),
+        };
+        // The ID says whether a retry is meant to release the subcluster's own changes too.
+        if let Some(change) = own_change.filter(|_| is_shared) {
+            stop.details.change = change;
+        }
+        if holder == name {
+            details.change = stop.details.change;
+        }
+        track.stops.push(stop);
+        // During a freeze, the candidate may have been undone before it stopped.
+        end_if_undone(draft, holder);
+    }
+    draft.events.push((name.to_owned(), RolloutEvent::Stopped(details)));
+}
+
+/// The repositories whose later revisions must wait because these changes have stopped in `origin`.
+fn holders(
+    draft: &Draft<'_>,
+    origin: &str,
+    is_shared: bool,
+    changes: &[CommittedChange],
+) -> BTreeSet<String> {
+    let is_global_pending =
+        |track: &Track| track.newest.global.content != track.proven.head.content;
+    if !is_shared || !draft.track(GLOBAL).is_some_and(is_global_pending) {
+        return BTreeSet::from([origin.to_owned()]);
+    }
+    let parts = changes.iter().flat_map(|change| &change.parts);
+    let mut names: BTreeSet<String> = parts.map(|part| part.subcluster.clone()).collect();
+    // A subcluster without waves may have confirmed its joint change already.
+    names.retain(|name| name == origin || draft.track(name).is_some_and(Track::changes_global));
+    names.insert(GLOBAL.to_owned());
+    names
+}
+
+/// Ends the shared rollouts that have missed a stop of `global`. Their subcluster was unreadable at that time, or a
+/// backup has its state from before the stop.
+pub(super) fn spread_global_stop(draft: &mut Draft<'_>) {
+    if let Some(stop) = draft.track(GLOBAL).and_then(|track| track.stops.first().cloned()) {
+        end_rollouts(draft, &stop.details, |_, rollout| rollout.is_shared);
+    }
+}
+
+/// Returns the candidates of the rollouts that have ended, by subcluster.
+fn end_rollouts(
+    draft: &mut Draft<'_>,
+    stop: &RolloutStop,
+    is_affected: impl Fn(&str, &Rollout) -> bool,
+) -> BTreeMap<String, ReleaseHeads> {
+    let mut ended = BTreeMap::new();
+    for (name, state) in &mut draft.states {
+        let Some(track) = &mut state.track else { continue };
+        let Some(rollout) = track.rollout.take_if(|rollout| is_affected(name, rollout)) else {
+            continue;
+        };
+        track.follows_newest = false;
+        // Without waves, a return to the previous release can fail too. Its files must not pass for an undo after that.
+        track.previous.take_if(|previous| previous.has_same_files(&rollout.candidate));
+        // A wave that has started in this step never reaches a node.
+        draft.events.retain(|(subcluster, event)| {
+            subcluster != name || !matches!(event, RolloutEvent::Wave { .. })
+        });
+        record_stop(state, name, &rollout, stop, draft.input.now);
+        ended.insert(name.clone(), rollout.candidate);
+    }
+    ended
+}
+
+/// Tells the nodes that a rollout has stopped, and adds it to the history.
+fn record_stop(
+    state: &mut RolloutState,
+    name: &str,
+    rollout: &Rollout,
+    stop: &RolloutStop,
+    now: Timestamp,
+) {
+    if rollout.plan.reverts_on_failure {
+        state.revert_nodes();
+    } else {
+        state.next_generation();
+    }
+    let outcome = match stop.aborted_by {
+        Some(_) => RolloutOutcome::Aborted,
+        None => RolloutOutcome::Stopped,
+    };
+    let mut reason = stop.reason();
+    if name != stop.subcluster {
+        reason = format!("in {}: {reason}", stop.subcluster);
+    }
+    state.record(rollout, now, outcome, Some(reason));
+}
+
+/// Ends each stop that is stored with a repository if each of its changes has been reverted, or its files have their
+/// stable content again.
+pub(super) fn end_if_undone(draft: &mut Draft<'_>, holder: &str) {
+    let log = draft.input.log;
+    let Some(track) = draft.track_mut(holder) else { return };
+    let mut stops = std::mem::take(&mut track.stops);
+    stops.retain(|stop| track.has_waiting_release() && !is_undone(log, holder, track, stop));
+    track.stops = stops;
+}
+
+fn is_undone(log: &dyn ChangeLog, holder: &str, track: &Track, stop: &Stop) -> bool {
+    let newest = track.newest.id();
+    let base = ReleaseId { own: track.stable.own.commit, global: stop.details.base.global.commit };
+    let stopped = ReleaseId { own: stop.own, global: stop.details.release.global.commit };
+    let has_same_plaintexts = |one: ReleaseId, other: ReleaseId| {
+        let is_unchanged = |subcluster: &str, one, other| {
+            let files = log.changed_files(subcluster, one, other).unwrap_or_default();
+            files.iter().all(|path| subcluster == GLOBAL && path == SETTINGS_NAME)
+        };
+        is_unchanged(GLOBAL, one.global, other.global)
+            && (holder == GLOBAL || is_unchanged(holder, one.own, other.own))
+    };
+    // A revert counts for nothing if the same files were committed again before the planner saw it.
+    let later = change::between(log, holder, base, newest);
+    let reverted =
+        change::reverted(if has_same_plaintexts(stopped, newest) { &[] } else { &later });
+    let mut changes = change::between(log, holder, base, stopped);
+    changes.retain(|change| !change.is_among(&reverted));
+    // A new key changes no plaintext, so a stopped rotation would otherwise count as undone from the start.
+    if has_same_plaintexts(base, stopped) {
+        return changes.iter().all(|change| change.is_settings_only(log));
+    }
+    let is_origin = holder == stop.details.subcluster;
+    let is_global_restored = || {
+        let commits =
+            Commits { stable: base.global, stopped: stopped.global, newest: newest.global };
+        has_stable_files(log, &changes, GLOBAL, commits).unwrap_or(false)
+    };
+    let is_own_restored = |changes: &[CommittedChange]| {
+        let commits = Commits { stable: base.own, stopped: stopped.own, newest: newest.own };
+        has_stable_files(log, changes, holder, commits).unwrap_or(false)
+    };
+    if holder == GLOBAL {
+        is_global_restored()
+    } else if !stop.is_shared {
+        is_global_restored() && is_own_restored(&changes)
+    } else if is_origin || !is_global_restored() {
+        is_own_restored(&changes)
+    } else {
+        // The other changes of this subcluster were only rolling out together with the ones that have stopped.
+        let mut joint = changes.clone();
+        joint.retain(|change| change.has_part_in(GLOBAL));
+        is_own_restored(&joint)
+    }
+}
+
+/// Three revisions of one repository.
+struct Commits {
+    stable: Id,
+    stopped: Id,
+    newest: Id,
+}
+
+/// Whether every file that the changes have touched in a repository has its stable content again. `None` if a commit
+/// cannot be read.
+fn has_stable_files(
+    log: &dyn ChangeLog,
+    changes: &[CommittedChange],
+    subcluster: &str,
+    commits: Commits,
+) -> Option<bool> {
+    let mut differing = log.changed_files(subcluster, commits.stable, commits.newest)?;
+    differing.retain(|path| subcluster != GLOBAL || path != SETTINGS_NAME);
+    // A stopped new file is not gone if it only has another name.
+    for (old, new) in log.renames(subcluster, commits.stopped, commits.newest)? {
+        if differing.contains(&new) {
+            differing.insert(old);
+        }
+    }
+    let parts = changes.iter().flat_map(|change| &change.parts);
+    for part in parts.filter(|part| part.subcluster == subcluster) {
+        if !log.changed_files(subcluster, part.parent, part.commit)?.is_disjoint(&differing) {
+            return Some(false);
+        }
+    }
+    Some(true)
+}
+
+/// The stop that `eccfg rollout retry` in a subcluster is about: its own, or else that of `global`.
+pub fn stop_to_retry(states: &RolloutStates, subcluster: &str) -> Option<StopId> {
+    [subcluster, GLOBAL].into_iter().find_map(|name| {
+        let stop = states.get(name)?.own_stops().next()?;
+        Some(StopId { subcluster: name.to_owned(), change: stop.change })
+    })
+}
+
+/// The repositories in which a retry ends a stop: the named one and, if `global` has a part of the changes, all that
+/// have nothing but such changes. Empty if the stop has ended already.
+pub fn retried_subclusters(states: &RolloutStates, named: &StopId) -> Vec<String> {
+    let Some(stop) = named_stop(states, named) else { return Vec::new() };
+    let copy_in = |name: &str| stops_in(states, name).find(|other| other.is_copy_of(stop));
+    let is_shared = copy_in(GLOBAL).is_some();
+    let is_released = |name: &&String| {
+        **name == named.subcluster
+            || is_shared && copy_in(name).is_some_and(|copy| !copy.has_own_changes)
+    };
+    states.keys().filter(is_released).cloned().collect()
+}
+
+fn stops_in<'a>(states: &'a RolloutStates, name: &str) -> impl Iterator<Item = &'a Stop> + use<'a> {
+    let track = states.get(name).and_then(|state| state.track.as_ref());
+    track.into_iter().flat_map(|track| &track.stops)
+}
+
+fn named_stop<'a>(states: &'a RolloutStates, named: &StopId) -> Option<&'a Stop> {
+    stops_in(states, &named.subcluster).find(|stop| stop.details.change == named.change)
+}
+
+/// Ends a stop, and lets nodes try the releases again that have failed on them.
+pub(super) fn retry(draft: &mut Draft<'_>, named: &StopId) {
+    let Some(retried) = named_stop(&draft.states, named).cloned() else { return };
+    let holders = retried_subclusters(&draft.states, named);
+    let is_shared = holders.iter().any(|name| name == GLOBAL);
+    for (name, state) in &mut draft.states {
+        let is_holder = holders.contains(name);
+        if let Some(track) = state.track.as_mut().filter(|_| is_holder) {
+            track.stops.retain(|stop| !stop.is_copy_of(&retried));
+        }
+        if is_holder || is_shared {
+            state.attempt += 1;
+            let generation = state.next_generation();
+            // Nodes try again what has failed on them, so their earlier answers do not count.
+            let rollout = state.track.as_mut().and_then(|track| track.rollout.as_mut());
+            if let Some(rollout) = rollout.filter(|rollout| rollout.awaits_majority()) {
+                rollout.generation = generation;
+            }
+        }
+    }
+}

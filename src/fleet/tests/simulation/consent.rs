@@ -1,0 +1,183 @@
+//! Stops that only a person ends, options that belong to their change, and sites without waves.
+
+use ecconfigd_api::RolloutAction::{Abort, Retry};
+use ecconfigd_api::RolloutPhase;
+use ecconfigd_api::RolloutPhase::{Complete, Frozen, Running, Stopped};
+
+use super::decisions::{EAST, Fleet, LAB, LATER, WEST};
+use super::scenario::{CommitSpec, Edit, GLOBAL, Impact, NodeStep, Pace, Policy, Step};
+
+fn good(repository: usize, file: usize) -> CommitSpec {
+    CommitSpec::new(repository, Edit::File { file, effect: Impact::Good, every: 1 })
+}
+
+fn without_waves() -> Fleet {
+    let mut fleet = Fleet::new();
+    fleet.then(Step::Settings(Policy::NO_ROLLOUTS));
+    fleet
+}
+
+#[test]
+fn no_commit_ends_a_stop_unless_it_names_it() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).control(EAST, Abort);
+    let now = CommitSpec { pace: Pace::Now, includes_waiting: true, ..good(EAST, 2) };
+    for commit in [good(EAST, 1), good(EAST, 0), now, CommitSpec::new(EAST, Edit::RotateKey)] {
+        fleet.then(Step::Commit(commit)).expect(EAST, Stopped, &[(1, 1); 2]);
+    }
+    fleet.then(Step::Commit(CommitSpec { retries: true, ..good(EAST, 0) }));
+    fleet.expect(EAST, Running, &[(7, 1), (1, 1)]);
+}
+
+#[test]
+fn revert_ends_a_stop_although_a_job_has_changed_the_same_file() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).control(EAST, Abort).change(EAST, 1);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(2))));
+    fleet.expect(EAST, Running, &[(4, 1), (1, 1)]);
+}
+
+#[test]
+fn stop_lasts_until_each_of_its_changes_is_undone() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).change(EAST, 2).control(EAST, Abort);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(1)))).expect(
+        EAST,
+        Stopped,
+        &[(1, 1); 2],
+    );
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(3)))).expect(
+        EAST,
+        Complete,
+        &[(5, 1); 2],
+    );
+}
+
+#[test]
+fn undoing_one_half_does_not_release_the_other() {
+    for (undone, origin) in [(EAST, EAST), (GLOBAL, EAST), (EAST, WEST), (GLOBAL, WEST)] {
+        let mut fleet = Fleet::new();
+        let joint = CommitSpec { global: Some(good(GLOBAL, 0).edit), ..good(EAST, 0) };
+        fleet.then(Step::Commit(joint)).control(origin, Abort);
+        fleet.then(Step::Commit(CommitSpec::new(undone, Edit::Undo(1)))).wait(LATER);
+        assert_eq!(fleet.0.phase(EAST), Stopped);
+        assert!(fleet.0.oracle.violation.is_none());
+    }
+}
+
+#[test]
+fn retry_in_another_subcluster_does_not_release_a_change_that_it_does_not_list() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).change(GLOBAL, 0).control(EAST, Abort).control(WEST, Retry).wait(LATER);
+    assert_eq!([fleet.0.phase(EAST), fleet.0.phase(WEST)], [Stopped, Complete]);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(1)))).wait(LATER);
+    assert_eq!(fleet.0.phase(EAST), Complete);
+    assert!(fleet.0.oracle.violation.is_none());
+}
+
+#[test]
+fn change_that_shared_a_stopped_rollout_follows_a_revert_but_not_a_retry_elsewhere() {
+    let revert = Step::Commit(CommitSpec::new(GLOBAL, Edit::Revert(1)));
+    let retry = Step::Control { repository: WEST, action: Retry, is_outdated: false };
+    for (step, expected) in [(revert, Complete), (retry, Stopped)] {
+        let mut fleet = Fleet::new();
+        fleet.change(GLOBAL, 0).change(EAST, 0).control(WEST, Abort).then(step).wait(LATER);
+        assert_eq!([fleet.0.phase(EAST), fleet.0.phase(WEST)], [expected, Complete]);
+        assert!(fleet.0.oracle.violation.is_none());
+    }
+}
+
+#[test]
+fn stopped_key_rotation_stays_stopped_although_no_plaintext_differs() {
+    let mut fleet = Fleet::new();
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::RotateKey))).control(EAST, Abort);
+    fleet.then(Step::Freeze(WEST, true)).change(EAST, 0).wait(LATER);
+    assert_eq!(fleet.0.phase(EAST), Stopped);
+}
+
+#[test]
+fn now_takes_a_waiting_change_along_only_if_it_was_confirmed() {
+    let mut fleet = Fleet::new();
+    let now = CommitSpec { pace: Pace::Now, ..good(EAST, 2) };
+    fleet.then(Step::Freeze(EAST, true)).change(EAST, 0);
+    fleet.then(Step::Commit(now)).expect(EAST, Frozen, &[(1, 2); 2]);
+    fleet.then(Step::Commit(CommitSpec { includes_waiting: true, ..now }));
+    fleet.expect(EAST, Complete, &[(4, 2); 2]);
+}
+
+#[test]
+fn waves_of_one_change_do_not_weaken_another() {
+    for paces in [[Pace::Hasty, Pace::Planned], [Pace::Planned, Pace::Hasty]] {
+        let mut fleet = Fleet::new();
+        fleet.then(Step::Freeze(EAST, true));
+        for pace in paces {
+            fleet.commit(EAST, 0, Impact::Good, pace);
+        }
+        fleet.then(Step::Freeze(EAST, false)).expect(EAST, Running, &[(3, 3), (1, 2)]);
+    }
+}
+
+#[test]
+fn longer_bake_time_applies_to_the_rollout_in_progress() {
+    let mut fleet = Fleet::new();
+    let policy = fleet.0.history.policy(fleet.0.servers.view.heads[GLOBAL]);
+    fleet.change(EAST, 0).then(Step::Settings(Policy { bake: 1000, ..policy }));
+    fleet.wait(LATER).expect(EAST, Running, &[(2, 1), (1, 1)]);
+}
+
+#[test]
+fn undo_is_fast_only_if_both_halves_were_stable_together() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).wait(LATER).change(GLOBAL, 0).wait(LATER);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(1))));
+    fleet.expect(EAST, Running, &[(3, 2), (2, 2)]);
+}
+
+#[test]
+fn status_says_when_newer_changes_keep_restarting_the_first_wave() {
+    let mut fleet = Fleet::new();
+    for restarts in 0..4 {
+        let world = &fleet.change(EAST, 1).0;
+        let status = world.servers.view.status(&world.history, EAST);
+        assert_eq!((status.restarts, status.reason.is_some()), (restarts, restarts == 3));
+    }
+}
+
+#[test]
+fn without_waves_a_failure_on_most_nodes_holds_back_later_commits() {
+    let mut fleet = without_waves();
+    fleet.change(EAST, 2).expect(EAST, RolloutPhase::None, &[(2, 2); 2]);
+    fleet.commit(EAST, 0, Impact::FailsAtOnce, Pace::Planned).wait(20);
+    fleet.change(EAST, 1).expect(EAST, Stopped, &[(2, 2); 2]);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(2))));
+    fleet.expect(EAST, RolloutPhase::None, &[(5, 2); 2]);
+}
+
+#[test]
+fn without_waves_a_failure_on_half_of_the_nodes_stops_nothing() {
+    let mut fleet = without_waves();
+    let edit = Edit::File { file: 0, effect: Impact::FailsAtOnce, every: 2 };
+    fleet.then(Step::Commit(CommitSpec::new(EAST, edit))).wait(LATER);
+    fleet.expect(EAST, RolloutPhase::None, &[(1, 2), (2, 2)]);
+}
+
+#[test]
+fn without_waves_silence_stops_a_rollout_only_after_the_nodes_have_fetched_it() {
+    let mut fleet = without_waves();
+    fleet.then(Step::Node(4, NodeStep::PowerOff(400))).change(LAB, 0).wait(LATER);
+    assert_eq!(fleet.0.phase(LAB), RolloutPhase::None);
+
+    fleet.wait(LATER).then(Step::Node(4, NodeStep::LoseReports(1000))).change(LAB, 0).wait(LATER);
+    fleet.expect(LAB, Stopped, &[(2, 2)]);
+    fleet.control(LAB, Retry).expect(LAB, RolloutPhase::None, &[(3, 2)]);
+}
+
+#[test]
+fn failure_in_a_subcluster_without_waves_stops_a_change_to_global() {
+    let mut fleet = Fleet::new();
+    // Of the nodes that it reaches, only node 4 of `lab` fails.
+    fleet.then(Step::Node(0, NodeStep::Remove));
+    let edit = Edit::File { file: 0, effect: Impact::Rejected, every: 4 };
+    fleet.then(Step::Commit(CommitSpec::new(GLOBAL, edit))).wait(LATER);
+    fleet.expect(WEST, Stopped, &[(1, 1); 2]);
+}
